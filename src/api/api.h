@@ -4,7 +4,7 @@
  *
  * The API does no I/O. A call starts with a parsed request. It either responds immediately, or returns an awaited
  * request and continues with its result. Connections, timeouts and the order of responses belong to the server
- * (server/clients.h).
+ * (server/connections.h).
  */
 #ifndef CORACLE_API_API_H
 #define CORACLE_API_API_H
@@ -20,7 +20,7 @@
 /* etcd's default for --max-request-bytes. */
 #define API_VALUE_BYTES_MAX_DEFAULT (1536u * 1024)
 
-/* Per-method gRPC counters for /metrics, updated by server/client_http2.c and etcd/json.c. */
+/* Per-method gRPC counters for /metrics, updated by server/connection_http2.c and etcd/json_gateway.c. */
 #define API_METHODS_MAX 64u
 #define API_GRPC_STATUS_COUNT 17u /* of enum grpc_status */
 struct api_method_calls {
@@ -81,7 +81,7 @@ struct api_host {
     uint64_t machine; /* identifies the host; 0 if unknown */
     struct safe_points safe_points;
     uint64_t open_files, open_files_max, resident_bytes, virtual_bytes;
-    uint64_t thread_room; /* the threads that the process may still start, plus 1; 0 if there is no limit */
+    uint64_t thread_headroom; /* the threads that the process may still start, plus 1; 0 if there is no limit */
     double cpu_seconds;
     uint64_t client_bytes_sent, client_bytes_received;
     uint64_t requests_total, requests_failed;
@@ -141,8 +141,8 @@ struct api {
        token for the user with this number, and returns false if this member has only a verification key. */
     void (*entropy)(void *user, void *data, size_t size);
     bool (*issue_auth_token)(void *user, uint64_t number, struct buffer *out);
-    struct largest_prefixes *largest_prefixes; /* for /metrics (usage.h); NULL disables the scan */
-    struct shares watch_shares;                /* memory of watchers, by owner (etcd/watch.h) */
+    struct largest_prefixes *largest_prefixes; /* for /metrics (prefix_usage.h); NULL disables the scan */
+    struct shares watch_shares;                /* memory of watchers, by owner (etcd/watch_service.h) */
     struct etcd_watch_message *watch_message;  /* the event message being encoded; may be NULL */
 };
 

@@ -1,4 +1,8 @@
 #include "api/backup_status.h"
+#include "codec/protobuf_message.h"
+#include "kv/backup_registry.h"
+#include "proto/binary.h"
+#include "proto/coracle.pb-c.h"
 
 /* A timestamp that is up to this far in the future counts as the present. */
 #define CLOCK_SKEW_S 30u
@@ -119,7 +123,7 @@ void safe_points_note(struct safe_points *points, const struct backup_registry *
     if (slot != NULL) *slot = (struct safe_point){record->version, event->time_s - event->safe_s, now};
 }
 
-void safe_points_report(const struct safe_points *points, struct backup_clock now, struct member_get_stats *out)
+void safe_points_report(const struct safe_points *points, struct backup_clock now, struct member_report *out)
 {
     for (size_t i = 0; i < ARRAY_COUNT(points->items); i++) {
         const struct safe_point *point = &points->items[i];
@@ -140,7 +144,7 @@ static uint64_t age_of(uint64_t timestamp_s, uint64_t now_s)
     return timestamp_s - now_s <= CLOCK_SKEW_S ? 0 : BACKUP_AGE_UNKNOWN;
 }
 
-static uint64_t safe_age_of(const struct archive_record *record, const struct member_get_stats *reports,
+static uint64_t safe_age_of(const struct archive_record *record, const struct member_report *reports,
                             uint32_t report_count, uint64_t now_s)
 {
     uint64_t age_s = BACKUP_AGE_UNKNOWN;
@@ -153,7 +157,7 @@ static uint64_t safe_age_of(const struct archive_record *record, const struct me
     return age_s != BACKUP_AGE_UNKNOWN ? age_s : age_of(record->safe_s, now_s);
 }
 
-void backup_status_compute(const struct backup_registry *registry, const struct member_get_stats *reports,
+void backup_status_compute(const struct backup_registry *registry, const struct member_report *reports,
                            uint32_t report_count, time_ns wall_clock, struct backup_status *out)
 {
     uint64_t now_s = seconds_of(wall_clock);
@@ -176,4 +180,83 @@ void backup_status_compute(const struct backup_registry *registry, const struct 
                                  age_of(record->first_s, now_s) >= ARCHIVE_FIRST_BASE_BACKUP_S;
         }
     }
+}
+
+void backup_report_encode(const struct backup_report *report, struct buffer *request)
+{
+    Coracle__BackupReport message = CORACLE__BACKUP_REPORT__INIT;
+    message.kind = report->kind;
+    message.target = proto_binary(bytes_of_string(report->target));
+    message.problem = proto_binary(bytes_of_string(report->problem));
+    message.is_writer = report->is_writer;
+    message.safe_age_ms = report->safe_age_ms;
+    message.safe_revision = report->safe_revision;
+    message.interval_ms = report->interval_ms;
+    message.size_bytes = report->size_bytes;
+    message.error_count = report->error_count;
+
+    Coracle__AuthStatusExtension extension = CORACLE__AUTH_STATUS_EXTENSION__INIT;
+    extension.report = &message;
+    protobuf_pack(&extension.base, request);
+}
+
+_Static_assert(BACKUP_PROBLEM_BYTES == BACKUP_TARGET_BYTES, "one function escapes both");
+
+void backup_report_escape(struct bytes text, char out[static BACKUP_TARGET_BYTES])
+{
+    struct buffer escaped = {0};
+    for (size_t i = 0; i < text.size; i++) {
+        uint8_t byte = text.data[i];
+        bool is_printable = byte >= ' ' && byte <= '~';
+        if (escaped.size + (is_printable ? 1 : 3) >= BACKUP_TARGET_BYTES) break;
+        buffer_append_format(&escaped, is_printable ? "%c" : "%%%02X", byte);
+    }
+    buffer_append_byte(&escaped, '\0');
+    memcpy(out, escaped.data, escaped.size);
+    buffer_free(&escaped);
+}
+
+static enum error decode_legacy_backup_report(const Coracle__AuthStatusExtension *extension, struct backup_report *out)
+{
+    uint64_t age = extension->old_age;
+    if (age == 0) return ERR_NOT_FOUND;
+    uint64_t age_s = age == 1 ? 0 : age - 2;
+    *out = (struct backup_report){.kind = age == 1 ? BACKUP_REPORT_VERIFYING : BACKUP_REPORT_SAFE,
+                                  .target = BACKUP_UNNAMED_TARGET,
+                                  .is_writer = true,
+                                  .safe_age_ms = age_s <= UINT64_MAX / 1000 ? age_s * 1000 : UINT64_MAX,
+                                  .size_bytes = extension->old_size_bytes,
+                                  .error_count = extension->old_error_count};
+    return ERR_OK;
+}
+
+static enum error decode_backup_report(const Coracle__BackupReport *message, struct backup_report *out)
+{
+    uint64_t kind = message->kind;
+    if (kind > BACKUP_REPORT_BACKUP_SAVED) return ERR_NOT_FOUND;
+    *out = (struct backup_report){.kind = (enum backup_report_kind)kind,
+                                  .is_writer = message->is_writer,
+                                  .safe_age_ms = message->safe_age_ms,
+                                  .safe_revision = message->safe_revision,
+                                  .interval_ms = message->interval_ms,
+                                  .size_bytes = message->size_bytes,
+                                  .error_count = message->error_count};
+    backup_report_escape(proto_bytes(message->target), out->target);
+    backup_report_escape(proto_bytes(message->problem), out->problem);
+    return kind != 0 && (out->target[0] == '\0') == (kind == BACKUP_REPORT_BACKUP_SAVED) ? ERR_OK : ERR_BAD_REQUEST;
+}
+
+enum error backup_report_decode(struct bytes request, struct backup_report *out)
+{
+    struct arena arena = {0};
+    ProtobufCMessage *unpacked;
+    enum error error = ERR_BAD_REQUEST;
+    if (protobuf_unpack(&coracle__auth_status_extension__descriptor, request, PROTOBUF_MEMORY_BYTES_MAX, &arena,
+                        &unpacked, NULL) == PROTOBUF_GOOD) {
+        const Coracle__AuthStatusExtension *extension = (const Coracle__AuthStatusExtension *)unpacked;
+        error = extension->report != NULL ? decode_backup_report(extension->report, out)
+                                          : decode_legacy_backup_report(extension, out);
+    }
+    arena_free(&arena);
+    return error;
 }

@@ -14,9 +14,54 @@
 #ifndef CORACLE_API_BACKUP_STATUS_H
 #define CORACLE_API_BACKUP_STATUS_H
 
-#include "api/backup_report.h"
 #include "api/member_report.h"
+#include "base/bytes.h"
+#include "base/error.h"
 #include "kv/backup_registry.h"
+
+/*
+ * Backup reports: the status that an archiver, a restore drill or a backup sends to the cluster.
+ *
+ * A report is an extra field of AuthStatusRequest (proto/coracle.proto), which etcd ignores. It carries ages rather
+ * than timestamps, so the sender's clock doesn't matter.
+ */
+
+#define BACKUP_TARGET_BYTES 256u
+#define BACKUP_PROBLEM_BYTES 256u
+
+enum backup_report_kind {
+    BACKUP_REPORT_VERIFYING = 1, /* the archiver hasn't verified yet what the archive can restore */
+    BACKUP_REPORT_SAFE,          /* the archive is verified; safe_age_ms and safe_revision are set */
+    BACKUP_REPORT_UNRESTORABLE,  /* a restore would lack the cluster's recent state; overrides earlier reports */
+    BACKUP_REPORT_DRILL_PASSED,  /* `coracle archive check --restore`; safe_revision is the one that it compared */
+    BACKUP_REPORT_DRILL_FAILED,
+    BACKUP_REPORT_BACKUP_SAVED, /* `coracle backup` has stored its file; nothing else is set */
+};
+
+struct backup_report {
+    enum backup_report_kind kind;
+    char target[BACKUP_TARGET_BYTES];   /* from backup_target_name; empty only for BACKUP_SAVED */
+    char problem[BACKUP_PROBLEM_BYTES]; /* a message for the operator, or ""; possible even with SAFE */
+    bool is_writer;                     /* false for a standby archiver */
+    uint64_t safe_age_ms;               /* of the newest point in time that can be restored */
+    uint64_t safe_revision;
+    uint64_t interval_ms; /* --interval: the maximum lag of a healthy archive */
+    uint64_t size_bytes;  /* 0 if unknown */
+    uint64_t error_count; /* since the archiver's start */
+};
+
+/* Appends the report to an encoded AuthStatusRequest. */
+void backup_report_encode(const struct backup_report *report, struct buffer *request);
+
+/*
+ * Decodes the report in an AuthStatusRequest, and escapes its strings. A report from release 0.4 gets the target
+ * BACKUP_UNNAMED_TARGET (kv/backup_registry.h). Errors: ERR_NOT_FOUND if there is no report or its kind is unknown;
+ * ERR_BAD_REQUEST if it is malformed.
+ */
+enum error backup_report_decode(struct bytes request, struct backup_report *out);
+
+/* Copies as much of a text as fits, with %XX for each byte that isn't printable ASCII. */
+void backup_report_escape(struct bytes text, char out[static BACKUP_TARGET_BYTES]);
 
 /* Half of ARCHIVE_BEHIND_S, so that the log alone shows a healthy archive as healthy. */
 #define BACKUP_HEARTBEAT_S 30u
@@ -52,7 +97,7 @@ bool backup_event_is_due(const struct backup_registry *registry, const struct ba
 /* Records the safe point of a SAFE event, if the registry has the archive as ARCHIVE_SAFE. Ignores all other events. */
 void safe_points_note(struct safe_points *points, const struct backup_registry *registry,
                       const struct backup_event *event, struct backup_clock now);
-void safe_points_report(const struct safe_points *points, struct backup_clock now, struct member_get_stats *out);
+void safe_points_report(const struct safe_points *points, struct backup_clock now, struct member_report *out);
 
 /* ---- computing the status ---- */
 
@@ -72,7 +117,7 @@ struct backup_status {
 };
 
 /* `reports` come from all reachable members, including this one. *out borrows the registry. */
-void backup_status_compute(const struct backup_registry *registry, const struct member_get_stats *reports,
+void backup_status_compute(const struct backup_registry *registry, const struct member_report *reports,
                            uint32_t report_count, time_ns wall_clock, struct backup_status *out);
 
 #endif

@@ -20,23 +20,23 @@ void api_alarms(const struct api *api, struct alarms *out);
 /* Starts handling a request for one route (api/routes.c). Returns the same values as api_begin. */
 typedef enum api_wait api_handler(struct api_call *call, const struct http1_request *request);
 
-api_handler api_put;                                  /* rest/put.c: POST /v1/data */
-api_handler api_list, api_delete_prefix;              /* rest/list.c: /v1/data */
-api_handler api_get_key, api_put_key, api_delete_key; /* rest/key.c: /v1/data/{key} */
-api_handler api_history;                              /* rest/history.c */
-api_handler api_txn;                                  /* rest/txn.c */
-api_handler api_audit;                                /* rest/audit.c */
-api_handler api_watch;                                /* rest/watch.c */
+api_handler api_put;                                  /* rest/rest_key.c: POST /v1/data */
+api_handler api_list, api_delete_prefix;              /* rest/rest_list.c: /v1/data */
+api_handler api_get_key, api_put_key, api_delete_key; /* rest/rest_key.c: /v1/data/{key} */
+api_handler api_history;                              /* rest/rest_history.c */
+api_handler api_txn;                                  /* rest/rest_txn.c */
+api_handler api_audit;                                /* rest/rest_history.c */
+api_handler api_watch;                                /* rest/rest_watch.c */
 api_handler api_cluster, api_version;                 /* cluster.c */
-api_handler api_members, api_member_add;              /* rest/members.c: /v1/cluster/members */
-api_handler api_member_change;                        /* rest/members.c: /v1/cluster/members/{member} */
-api_handler api_upgrade;                              /* rest/members.c: /v1/cluster/upgrade */
-api_handler api_snapshot;                             /* rest/snapshot.c */
-api_handler api_backups, api_backups_forget;          /* rest/backups.c */
+api_handler api_members, api_member_add;              /* rest/rest_members.c: /v1/cluster/members */
+api_handler api_member_change;                        /* rest/rest_members.c: /v1/cluster/members/{member} */
+api_handler api_upgrade;                              /* rest/rest_members.c: /v1/cluster/upgrade */
+api_handler api_snapshot;                             /* rest/rest_backups.c */
+api_handler api_backups, api_backups_forget;          /* rest/rest_backups.c */
 api_handler api_health, api_livez, api_readyz;        /* health.c */
-api_handler api_diagnostics;                          /* cluster_health.c */
+api_handler api_diagnostics;                          /* cluster_status.c */
 api_handler api_usage;                                /* usage.c */
-api_handler api_console, api_root;                    /* console.c: /console/ and / */
+api_handler api_console, api_root;                    /* routes.c: /console/ and / */
 api_handler api_metrics;                              /* metrics.c */
 
 /* Returns the rest of the request's path after `root`. The path must start with `root`. */
@@ -55,5 +55,39 @@ const struct member_urls *api_client_urls(const struct api_host *host, const str
 /* A browser's EventSource stops after an error status, but reconnects when a stream closes. So if the request accepts
    an event stream and `error` is transient, responds with an empty stream that names the error, and returns true. */
 bool api_watch_ask_to_reconnect(const struct api_call *call, const struct http1_request *request, enum error error);
+
+/*
+ * ---- writing responses: JSON, plain text and errors ----
+ */
+
+#define API_JSON "application/json"
+#define API_TEXT "text/plain; charset=utf-8"
+
+/* Appends only the response header, and sets `closes` in it. The caller appends the body to call->out. */
+void api_reply_head(const struct api_call *call, const struct http_response *response);
+/* Appends a complete response, and sets `closes` and `body_bytes` in its header. Returns API_DONE. */
+enum api_wait api_reply(const struct api_call *call, const struct http_response *response, struct bytes body);
+/* Responds with a JSON value and a trailing newline, for terminals. Frees `body`, and returns API_DONE. */
+enum api_wait api_reply_json(const struct api_call *call, struct buffer *body);
+
+/* Responds with an error whose message is `why`. If `why` is NULL or empty, uses error_text and generic advice. Frees
+   `why`, and returns API_DONE. */
+enum api_wait api_fail(const struct api_call *call, enum error error, struct buffer *why);
+/* Responds with ERR_BAD_METHOD. `allow` lists the methods that the path supports. */
+enum api_wait api_fail_method(const struct api_call *call, const char *allow);
+
+/* A key or value as a JSON field. Valid UTF-8 is written as a string. Other bytes are written as base64, under a
+   different field name. */
+struct api_field {
+    const char *name; /* the literal text before the value, such as `,"v":` */
+    struct bytes bytes;
+    size_t string_bytes; /* 0 if the value is written as base64 */
+};
+struct api_field api_field(const char *plain_name, const char *base64_name, struct bytes bytes);
+/* Returns the field for a key in responses that the CLI parses. The CLI can't parse strings with a NUL byte, so such a
+   key is written as base64, too. The field opens a JSON object. */
+struct api_field api_key_field(struct bytes key);
+size_t api_field_bytes(const struct api_field *field);
+void api_write_field(const struct api_field *field, struct buffer *out);
 
 #endif

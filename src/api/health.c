@@ -4,7 +4,6 @@
  * Liveness never depends on other members, because restarting a node whose cluster has no quorum makes matters worse.
  */
 #include "api/handlers.h"
-#include "api/reply.h"
 #include "base/check.h"
 #include "codec/json.h"
 

@@ -22,7 +22,6 @@
     FIELD(is_disk_full)                                                                                                \
     FIELD(durable_index)                                                                                               \
     FIELD(unguarded_ports)                                                                                             \
-    FIELD(thread_room)                                                                                                 \
     FIELD(audit_lines_missing)                                                                                         \
     FIELD(priority)                                                                                                    \
     FIELD(serves_as_learner)                                                                                           \
@@ -31,10 +30,11 @@
     FIELD(audit_level)
 #define COPY(name) to->name = from->name;
 
-void member_report_encode(const struct member_get_stats *from, struct buffer *out)
+void member_report_encode(const struct member_report *from, struct buffer *out)
 {
     Coracle__MemberReport message = CORACLE__MEMBER_REPORT__INIT, *to = &message;
     NUMBERS(COPY)
+    to->thread_room = from->thread_headroom;
 
     uint64_t lags[MEMBER_REPORT_LAGS_MAX];
     to->lags = lags;
@@ -55,9 +55,10 @@ void member_report_encode(const struct member_get_stats *from, struct buffer *ou
     protobuf_pack(&message.base, out);
 }
 
-static void copy_member_report(const Coracle__MemberReport *from, struct member_get_stats *to)
+static void copy_member_report(const Coracle__MemberReport *from, struct member_report *to)
 {
     NUMBERS(COPY)
+    to->thread_headroom = from->thread_room;
     for (size_t i = 0; i < from->n_lags && i < MEMBER_REPORT_LAGS_MAX; i++) {
         to->lags[i] = (struct archive_lag){(uint32_t)(from->lags[i] >> 32), (uint32_t)from->lags[i]};
     }
@@ -67,11 +68,11 @@ static void copy_member_report(const Coracle__MemberReport *from, struct member_
     }
 }
 
-bool member_report_decode(struct bytes data, struct member_get_stats *out)
+bool member_report_decode(struct bytes data, struct member_report *out)
 {
     struct arena arena = {0};
     ProtobufCMessage *message;
-    *out = (struct member_get_stats){0};
+    *out = (struct member_report){0};
     bool good = protobuf_unpack(&coracle__member_report__descriptor, data, PROTOBUF_MEMORY_BYTES_MAX, &arena, &message,
                                 NULL) == PROTOBUF_GOOD;
     if (good) copy_member_report((const Coracle__MemberReport *)message, out);

@@ -24,7 +24,7 @@ struct archive_lag {
 };
 #define MEMBER_REPORT_LAGS_MAX 5u
 
-struct member_get_stats {
+struct member_report {
     uint64_t clock_ms;          /* the member's Unix time */
     uint64_t machine;           /* identifies the host; 0 if unknown */
     uint64_t log_sync_us;       /* mean WAL write and sync time in the last minutes; 0 if there was none */
@@ -35,7 +35,7 @@ struct member_get_stats {
     uint64_t disk_needed_bytes; /* 0 if the free space is unknown */
     uint64_t open_files;        /* of the process */
     uint64_t open_files_max;    /* its limit */
-    uint64_t thread_room;       /* the threads that it may still start, plus 1; 0 if there is no limit */
+    uint64_t thread_headroom;   /* the threads that it may still start, plus 1; 0 if there is no limit */
     uint64_t certificate_days;  /* until the node's first certificate expires, plus 1; 0 if there is none */
     uint64_t exposed_ports;     /* ports reachable without TLS: bit 0 for clients, bit 1 for peers */
     uint64_t unguarded_ports;   /* ports that need neither a certificate nor the secret; same bits */
@@ -53,8 +53,8 @@ struct member_get_stats {
     struct member_progress progress[MEMBERS_MAX]; /* only a leader fills it in */
 };
 
-void member_report_encode(const struct member_get_stats *from, struct buffer *out);
+void member_report_encode(const struct member_report *from, struct buffer *out);
 /* Returns false if the report is malformed. */
-bool member_report_decode(struct bytes data, struct member_get_stats *out);
+bool member_report_decode(struct bytes data, struct member_report *out);
 
 #endif

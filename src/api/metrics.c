@@ -6,12 +6,11 @@
 #include <inttypes.h>
 
 #include "api/audit/audit.h"
-#include "api/cluster_health.h"
+#include "api/cluster_status.h"
 #include "api/etcd/etcd.h"
-#include "api/etcd/watch.h"
+#include "api/etcd/watch_service.h"
 #include "api/handlers.h"
-#include "api/reply.h"
-#include "api/usage.h"
+#include "api/usage_report.h"
 
 #define METRICS_TEXT "text/plain; version=0.0.4; charset=utf-8"
 

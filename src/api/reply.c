@@ -1,4 +1,4 @@
-#include "api/reply.h"
+#include "api/handlers.h"
 
 #include "api/audit/audit.h"
 #include "codec/base64.h"

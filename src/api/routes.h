@@ -21,7 +21,7 @@
  *      GET    /health             linearizable (?serializable=true: local) -> {"health":"true","reason":""} or 503
  *      GET    /livez, /readyz     (?verbose, ?exclude=NAME; /livez/NAME)
  *      GET    /version, /metrics
- *      POST   /v3/…               etcd's methods as JSON (api/etcd/json.h)
+ *      POST   /v3/…               etcd's methods as JSON (api/etcd/json_gateway.h)
  *
  * docs/openapi.yaml is the full reference. An unknown parameter is rejected with 400. A key's ETag is its modification
  * revision; If-Match and If-None-Match work for every single-key request. If a get accepts only
@@ -35,7 +35,7 @@
  * CSRF protection: any website can make a browser send requests, even to a node that only the browser's host can reach.
  * So a cross-origin request other than GET, HEAD or OPTIONS is rejected with 403. Browsers indicate this in
  * Sec-Fetch-Site, or else by an Origin that differs from Host. Other clients send neither header.
- * server/client_host_check.c prevents DNS rebinding.
+ * server/host_header_check.c prevents DNS rebinding.
  */
 #ifndef CORACLE_API_ROUTES_H
 #define CORACLE_API_ROUTES_H

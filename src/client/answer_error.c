@@ -41,7 +41,7 @@ static const struct {
 
 enum error client_call_error(enum grpc_status status, struct bytes text)
 {
-    /* One text stands for two errors: see api/etcd/error.h. */
+    /* One text stands for two errors: see api/etcd/etcd_error.h. */
     if (status == GRPC_UNAVAILABLE && bytes_equal(text, bytes_of_string(NO_SPACE_TEXT))) return ERR_NO_SPACE;
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         if (bytes_equal(text, bytes_of_string(texts[i].text))) return texts[i].error;

@@ -2,7 +2,7 @@
  * answer_error.h - translates the errors in answers of the etcd interface and of REST to rows of base/error.h, so that
  * the same rules for retries apply everywhere.
  *
- * api/etcd/error.h does the opposite. If a text means different things for etcd and Coracle, the more careful meaning
+ * api/etcd/etcd_error.h does the opposite. If a text means different things for etcd and Coracle, the more careful meaning
  * counts.
  */
 #ifndef CORACLE_CLIENT_ANSWER_ERROR_H

@@ -94,7 +94,7 @@ function consoleOf(member) {
 }
 
 function diagnosticView({ level, what, why, command }) {
-  return h("div", { class: `finding ${level}` }, h("strong", {}, what), command && h("code", {}, command), h("p", {}, why));
+  return h("div", { class: `diagnostic ${level}` }, h("strong", {}, what), command && h("code", {}, command), h("p", {}, why));
 }
 
 function memberRow(member, cluster) {

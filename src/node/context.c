@@ -282,7 +282,7 @@ static void context_refresh_host(void *user, struct api_host *host)
     host->resident_bytes = usage.resident_bytes;
     host->virtual_bytes = usage.virtual_bytes;
     host->open_files = usage.open_files;
-    host->thread_room = usage.threads_left == OS_NO_LIMIT ? 0 : usage.threads_left + 1;
+    host->thread_headroom = usage.threads_left == OS_NO_LIMIT ? 0 : usage.threads_left + 1;
     host->machine = usage.machine;
     if (context->disk_queue != NULL) host->disk_space = os_disk_queue_space(context->disk_queue);
     host->cpu_seconds = (double)usage.cpu_time / (double)TIME_NS_PER_S;

@@ -2,9 +2,9 @@
    Shared by HTTP/1.1 and HTTP/2. */
 #include "api/etcd/etcd.h"
 #include "api/routes.h"
-#include "api/usage.h"
+#include "api/usage_report.h"
 #include "base/mem.h"
-#include "server/client.h"
+#include "server/connection.h"
 
 static void end_audit(struct http_call *call)
 {

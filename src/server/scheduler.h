@@ -41,7 +41,7 @@ struct flow {
     STAILQ_HEAD(, postponed_result) postponed;
     uint64_t recent_work; /* in the current second; the connection resets it */
     uint64_t origin;      /* set by the connection; see struct caller */
-    /* The account that this connection and its memory are charged to (caller_owner). 0 for a guest (clients.h). */
+    /* The account that this connection and its memory are charged to (caller_owner). 0 for a guest (connections.h). */
     uint64_t owner;
     enum flow_queue { FLOW_IDLE, FLOW_IS_LIGHT, FLOW_IS_BUSY, FLOW_IS_NEXT } queue;
 };

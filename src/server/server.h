@@ -2,13 +2,13 @@
  * server.h - one running node: connects the replog, the key-value store and the clients to the ports. The simulator
  * runs the same code.
  *
- *      server_config.h          settings and ports
- *      replog/running_member.h  this node's cluster member: WAL, snapshots and peer connections
- *      clients.h                client connections and their requests
- *      identities.h             authentication
- *      awaited_requests.h       requests in flight to the replog, and their authorization
- *      scheduler.h              fair division of each loop iteration among clients
- *      snapshot_copies.h        snapshot downloads
+ *     server_config.h          settings and ports
+ *     replog/running_member.h  this node's cluster member: WAL, snapshots and peer connections
+ *     connections.h            client connections and their requests
+ *     authenticator.h          authentication
+ *     awaited_requests.h       requests in flight to the replog, and their authorization
+ *     scheduler.h              fair division of each loop iteration among clients
+ *     snapshot_download.h      snapshot downloads
  *
  * Everything runs on the core thread, except the `run` functions of disk jobs. During a loop iteration, callbacks step
  * the replog. At its end, the server flushes the replog, executes its effects, sends the buffered responses and sets

@@ -308,7 +308,7 @@ class OperationsTest(e2e.TestCase):
 
     def test_metrics(self):
         names = set(constant("src/api/metrics.c", r'"((?:etcd|coracle|process|grpc)_[a-z_]+[a-z])"'))
-        names |= set(constant("src/api/usage.c", r'"(coracle_[a-z_]+[a-z])"'))
+        names |= set(constant("src/api/usage_report.c", r'"(coracle_[a-z_]+[a-z])"'))
         names |= {f"coracle_archive_{name}" for name in constant("src/backup/archive/archiver_service.c", r'\{"([a-z_]+)", "')}
         named = set(re.findall(r"`((?:etcd|coracle|process|grpc)_[a-z_]+)`", self.text))
         self.assertGreater(len(named), 5)

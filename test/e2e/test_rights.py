@@ -65,7 +65,7 @@ def server_methods():
 
 
 def server_aliases():
-    return re.findall(r'\{"(/v3/[^"]+)", "(/v3/[^"]+)"\}', sources("src/api/etcd/method.c"))
+    return re.findall(r'\{"(/v3/[^"]+)", "(/v3/[^"]+)"\}', sources("src/api/etcd/etcd.c"))
 
 
 def server_routes():

@@ -51,7 +51,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     buffer_free(&first);
     buffer_free(&second);
 
-    struct member_get_stats report = {0};
+    struct member_report report = {0};
     struct backup_status status;
     safe_points_report(&points, now, &report);
     backup_status_compute(&loaded, &report, 1, now.wall, &status);

@@ -4,8 +4,8 @@
  * If a JSON Web Token is accepted and written again, the new one must say the same.
  */
 #include "api/credentials.h"
-#include "api/jwt.h"
 #include "base/check.h"
+#include "server/jwt.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -5,7 +5,7 @@
  * If protobuf-c reads a message, we must read the same values. If it doesn't, we must reject the message as malformed,
  * unless is_read_leniently says why not.
  */
-#include "api/etcd/request.h"
+#include "api/etcd/kv_codec.h"
 #include "base/check.h"
 #include "base/protobuf_wire.h"
 #include "codec/protobuf_message.h"
@@ -78,7 +78,7 @@ static void check_compare(const struct txn_compare *ours, const Etcdserverpb__Co
     };
     CHECK(same(ours->key, theirs->key) && same(ours->range_end, theirs->range_end));
     if ((unsigned)theirs->target > COMPARE_LEASE || (unsigned)theirs->result > COMPARE_NOT_EQUAL) {
-        CHECK(ours->target == COMPARE_VERSION); /* request.c replaces it by one with the same outcome */
+        CHECK(ours->target == COMPARE_VERSION); /* kv_codec.c replaces it by one with the same outcome */
         return;
     }
     CHECK((int)ours->target == (int)theirs->target && (int)ours->result == (int)theirs->result);

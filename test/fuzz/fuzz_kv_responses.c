@@ -5,7 +5,7 @@
  * structs. Both encoders must write the same bytes. The hand-written readers of the load generator and of the archiver
  * must find the same values in them, and protobuf-c must find the same events in the archiver's records.
  */
-#include "api/etcd/encode.h"
+#include "api/etcd/kv_codec.h"
 #include "backup/archive/change_feed.h"
 #include "base/check.h"
 #include "client/load_calls.h"

@@ -9,7 +9,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct member_get_stats report;
+    struct member_report report;
     if (!member_report_decode(bytes_of(data, size), &report)) return 0;
     struct buffer first = {0}, second = {0};
     member_report_encode(&report, &first);

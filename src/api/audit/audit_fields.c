@@ -1,6 +1,6 @@
 #include "api/audit/audit_fields.h"
 
-#include "api/etcd/request.h"
+#include "api/etcd/kv_codec.h"
 #include "codec/base64.h"
 #include "codec/json.h"
 #include "codec/protobuf_message.h"

@@ -1,7 +1,7 @@
 /*
  * etcd.h - the methods of the etcd v3 API: their table, and the dispatch of unary calls.
  *
- * A unary method takes one message and returns one. gRPC (server/client_http2.c) and the JSON gateway (etcd/json.h)
+ * A unary method takes one message and returns one. gRPC (server/connection_http2.c) and the JSON gateway (etcd/json_gateway.h)
  * look up the method by its path, and start the call with the encoded request. The response is ready either immediately
  * or after an awaited request. etcd/stream.h is the interface of streaming methods. Each service has a file named after
  * it.
@@ -12,8 +12,8 @@
 #include <protobuf-c/protobuf-c.h>
 
 #include "api/api.h"
-#include "api/etcd/encode.h"
-#include "api/etcd/error.h"
+#include "api/etcd/etcd_error.h"
+#include "api/etcd/kv_codec.h"
 #include "base/arena.h"
 #include "base/work.h"
 
@@ -144,6 +144,14 @@ enum api_wait etcd_begin_read(struct etcd_call *call);
 void etcd_finish_with_header(struct etcd_call *call, const struct kv_result *result);
 /* Copies call->received to call->message, for `finish`. */
 void etcd_keep_message(struct etcd_call *call);
+
+/* ---- the wait queue of a lock or election (lock_election_service.c) ---- */
+
+/* Returns the record of the last waiter created before revision `created`, or NULL. Borrowed until the store
+   changes. */
+const struct store_record *wait_queue_before(const struct store *store, struct bytes prefix, store_revision created);
+/* Returns the first waiter's record, or NULL. Borrowed until the store changes. */
+const struct store_record *wait_queue_first(const struct store *store, struct bytes prefix);
 
 /* ---- the services; the table of each is at the end of its file ---- */
 

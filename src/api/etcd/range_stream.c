@@ -9,7 +9,7 @@
  * In the first two phases, the call yields between steps (API_YIELD). RangeStream skips measuring, because it sends
  * each batch as a separate message.
  */
-#include "api/etcd/request.h"
+#include "api/etcd/kv_codec.h"
 #include "api/etcd/stream.h"
 #include "base/check.h"
 #include "base/work.h"
@@ -133,12 +133,6 @@ static const struct store *range_call_store_of(struct range_call *call)
     if (error == ETCD_ERROR_NONE) return store;
     range_call_finish(call, etcd_error_status(error), etcd_error_text(error));
     return NULL;
-}
-
-/* Returns true if the scan has no more records than those already read. */
-static bool is_scan_done(const struct range_call *call)
-{
-    return range_scan_done(&call->scan);
 }
 
 /* Returns the size of a lease's key as a field of the response, and writes the field unless `at` is NULL. */
@@ -268,7 +262,7 @@ static void range_call_write(struct range_call *call, const struct store *store)
         uint32_t first;
         size_t bytes = select_next_batch(call, store, &first);
         written += bytes;
-        bool last = is_scan_done(call) && call->at == call->record_count;
+        bool last = range_scan_done(&call->scan) && call->at == call->record_count;
         if (bytes == 0 && !last) continue;
         if (range_call_is_stream(call)) {
             send_chunk(call, first, bytes, last);
@@ -316,12 +310,12 @@ static void reject_size(struct range_call *call)
 /* Runs one step of measuring. Returns true once all records are measured. */
 static bool range_call_measure(struct range_call *call, const struct store *store)
 {
-    for (uint32_t i = 0; i < MEASURED_BATCHES_PER_STEP && !is_scan_done(call); i++) {
+    for (uint32_t i = 0; i < MEASURED_BATCHES_PER_STEP && !range_scan_done(&call->scan); i++) {
         size_t count = range_scan_next(&call->scan, store, call->records, BATCH_RECORDS);
         for (size_t j = 0; j < count; j++) call->message_bytes += record_size(call, call->records[j]);
         work_add_key_visits(count);
     }
-    if (!is_scan_done(call)) return false;
+    if (!range_scan_done(&call->scan)) return false;
     call->message_bytes += head_size(call) + tail_size(call);
     return true;
 }

@@ -23,7 +23,7 @@ void etcd_stream_open(struct api *api, const struct etcd_method *method, const s
         return;
     }
     if (method->stream != NULL && !method->for_learners && api->kv != NULL && etcd_rejects_as_learner(api))
-        etcd_stream_finish(stream, etcd_error_status(ETCD_ERROR_LEARNER), etcd_error_text(ETCD_ERROR_LEARNER));
+        etcd_stream_fail(stream, ETCD_ERROR_LEARNER);
 }
 
 void etcd_stream_free(struct etcd_stream *stream)

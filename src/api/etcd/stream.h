@@ -2,7 +2,7 @@
  * stream.h - streaming methods: those with several requests, several responses, or several awaited requests.
  *
  * Each method is a small state machine. It receives events, and acts through its carrier (api.h): a gRPC call
- * (server/client_http2.c), or an HTTP response body (etcd/text_stream.h). So one implementation serves both.
+ * (server/connection_http2.c), or an HTTP response body (etcd/json_gateway.h). So one implementation serves both.
  *
  *      client ── etcd_stream_message, _half_closed ──▶ ┌────────┐ ──▶ etcd_stream_begin, _sent, _finish ──▶ client
  *             ── etcd_stream_drained ────────────────▶ │ method │
@@ -112,15 +112,7 @@ void etcd_stream_hold(struct etcd_stream *stream, bool held);
 
 /* ---- the methods ---- */
 
-extern const struct etcd_stream_kind etcd_keep_alive;
-extern const struct etcd_stream_kind etcd_lock;
-extern const struct etcd_stream_kind etcd_campaign;
-extern const struct etcd_stream_kind etcd_observe;
-extern const struct etcd_stream_kind etcd_health_watch;
-extern const struct etcd_stream_kind etcd_snapshot;
-extern const struct etcd_stream_kind etcd_hash;
 extern const struct etcd_stream_kind etcd_hash_kv;
-extern const struct etcd_stream_kind etcd_watch; /* etcd/watch.h */
 extern const struct etcd_stream_kind etcd_range_stream;
 extern const struct etcd_stream_kind etcd_large_range;
 extern const struct etcd_stream_kind etcd_large_lease; /* LeaseTimeToLive for a lease with many keys */

@@ -40,7 +40,7 @@
 #ifndef CORACLE_BACKUP_ARCHIVE_ARCHIVER_H
 #define CORACLE_BACKUP_ARCHIVE_ARCHIVER_H
 
-#include "api/backup_report.h"
+#include "api/backup_status.h"
 #include "backup/archive/base_backup.h"
 #include "backup/archive/change_feed.h"
 #include "backup/archive/retention.h"

@@ -7,7 +7,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "api/backup_report.h"
+#include "api/backup_status.h"
 #include "backup/archive/change_feed.h"
 #include "backup/archive/jobs.h"
 #include "backup/snapshot_download.h"

@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "api/etcd/request.h"
+#include "api/etcd/kv_codec.h"
 #include "backup/restore/offline_log.h"
 #include "base/mem.h"
 #include "base/random.h"

@@ -21,7 +21,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "api/backup_report.h"
+#include "api/backup_status.h"
 #include "base/bytes.h"
 #include "base/error.h"
 

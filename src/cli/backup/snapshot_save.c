@@ -1,6 +1,6 @@
 #include "cli/backup/snapshot_save.h"
 
-#include "api/backup_report.h"
+#include "api/backup_status.h"
 #include "cli/backup/new_file.h"
 #include "cli/progress.h"
 #include "cli/remote.h"

@@ -7,7 +7,7 @@
 #include <sys/utsname.h>
 #include <time.h>
 
-#include "api/usage.h"
+#include "api/usage_report.h"
 #include "cli/backup/new_file.h"
 #include "cli/cluster/ask_nodes.h"
 #include "cli/cluster/node_view.h"

@@ -1,5 +1,5 @@
 /*
- * doctor.c - `coracle doctor`: says how the cluster is and what to do. The rules are in api/findings.h, and the nodes
+ * doctor.c - `coracle doctor`: says how the cluster is and what to do. The rules are in api/diagnostics.h, and the nodes
  * apply them, so that this command and the console say the same.
  */
 #include "cli/call.h"

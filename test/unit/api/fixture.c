@@ -3,8 +3,8 @@
 #include <stdlib.h>
 
 #include "../commands.h"
-#include "api/etcd/request.h"
-#include "api/etcd/watch.h"
+#include "api/etcd/kv_codec.h"
+#include "api/etcd/watch_service.h"
 #include "base/check.h"
 #include "base/mem.h"
 

@@ -2,7 +2,7 @@
  * Stories of archivers, drills and backups. Reports take the way that they take in a node: the wire format, the decision
  * to log, the command, the registry. What the doctor then says is checked.
  */
-#include "api/findings.h"
+#include "api/diagnostics.h"
 #include "base/protobuf_wire.h"
 #include "kv/command.h"
 
@@ -83,7 +83,7 @@ static void restart(void)
 static const char *diagnose(enum diagnostic_level level)
 {
     static char text[4096];
-    struct member_get_stats report = {0};
+    struct member_report report = {0};
     struct cluster_state cluster = {.has_leader = true};
     safe_points_report(&story.points, story.now, &report);
     backup_status_compute(&story.registry, &report, 1, story.now.wall, &cluster.backups);

@@ -162,8 +162,7 @@ static void test_follower_shows_the_view_of_the_leader(void **state)
     assert_int_equal(shown(0, "entries_behind"), -1);
     assert_int_equal(shown(1, "round_trip_us"), -1); /* was measured when this member led */
 
-    struct member_get_stats report = {.durable_index = 100,
-                                      .progress = {{0x22, 0, 0}, {0x11, 3, 400}, {0x33, 70, 900}}};
+    struct member_report report = {.durable_index = 100, .progress = {{0x22, 0, 0}, {0x11, 3, 400}, {0x33, 70, 900}}};
     struct buffer encoded = {0};
     member_report_encode(&report, &encoded);
     fixture.host.member.peers[0].report = buffer_bytes(&encoded);

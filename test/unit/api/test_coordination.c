@@ -8,8 +8,8 @@
 #include <cmocka.h>
 
 #include "../commands.h"
-#include "api/etcd/place.h"
-#include "api/etcd/watch.h"
+#include "api/etcd/etcd.h"
+#include "api/etcd/watch_service.h"
 #include "base/protobuf_wire.h"
 #include "base/random.h"
 #include "base/work.h"

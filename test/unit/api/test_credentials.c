@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "api/jwt.h"
 #include "codec/base64.h"
+#include "server/jwt.h"
 
 static struct bytes text(const char *string)
 {

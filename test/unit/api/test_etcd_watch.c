@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "api/etcd/watch.h"
+#include "api/etcd/watch_service.h"
 #include "base/mem.h"
 #include "base/protobuf_wire.h"
 #include "base/work.h"

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "api/etcd/watch.h"
+#include "api/etcd/watch_service.h"
 #include "fixture.h"
 
 static struct fixture fixture;

@@ -9,7 +9,7 @@
 
 #include "../harness/harness.h"
 #include "../harness/requests.h"
-#include "txn_maker.h"
+#include "../txn_maker.h"
 
 static struct bytes key(const char *text)
 {

@@ -106,8 +106,7 @@ GENERATED_LIBRARIES = {"peer_proto": {"replog"}, "proto": {"codec", "api"}}
 WIRE_FORMAT_HEADER = "base/protobuf_wire.h"
 WIRE_FORMAT_USERS = {
     "src/base/protobuf_wire.c",
-    "src/api/etcd/request.c",  # fuzz_kv_requests
-    "src/api/etcd/encode.c",  # fuzz_kv_responses
+    "src/api/etcd/kv_codec.c",  # fuzz_kv_requests, fuzz_kv_responses
     "src/backup/archive/change_feed.c",  # fuzz_kv_responses
     "src/backup/archive/change_file.c",  # fuzz_kv_responses
     "src/client/load_calls.c",  # fuzz_kv_responses

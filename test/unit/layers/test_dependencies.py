@@ -29,7 +29,7 @@ class Dependencies(unittest.TestCase):
 
     def test_the_own_code_exists(self):
         paths = [name for name in documented(own_code=True) if "/" in name]
-        self.assertIn("src/api/jwt.h", paths)
+        self.assertIn("src/server/jwt.h", paths)
         self.assertEqual([path for path in paths if not (ROOT / path).exists()], [])
 
     def test_each_way_to_name_a_library_is_found(self):

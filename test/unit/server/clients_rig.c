@@ -2,7 +2,7 @@
 
 #include <malloc.h>
 
-#include "api/etcd/watch.h"
+#include "api/etcd/watch_service.h"
 #include "base/check.h"
 #include "http/http2.h"
 

@@ -1,12 +1,12 @@
 /*
- * clients_rig.h - runs server/clients.c over the log of a cluster with one member, and sockets that accept as many
+ * clients_rig.h - runs server/connections.c over the log of a cluster with one member, and sockets that accept as many
  * bytes as a test allows.
  */
 #ifndef CORACLE_TEST_CLIENTS_RIG_H
 #define CORACLE_TEST_CLIENTS_RIG_H
 
 #include "../api/fixture.h"
-#include "server/clients.h"
+#include "server/connections.h"
 
 #define RIG_SOCKETS_MAX 256u
 #define RIG_REQUESTS_MAX 4096u

@@ -1,11 +1,11 @@
 server_tests = [
     'catch_up',
-    'clients',
+    'connections',
     'costs',
-    'identities',
+    'authenticator',
     'repair',
-    'rights',
-    'snapshot_copies',
+    'permissions',
+    'snapshot_download',
     'scheduler',
 ]
 test_support += files('clients_rig.c')

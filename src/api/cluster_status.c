@@ -1,0 +1,481 @@
+#include <inttypes.h>
+
+#include "api/cluster_status.h"
+
+#include "api/audit/audit.h"
+#include "api/diagnostics.h"
+#include "api/handlers.h"
+#include "base/hex.h"
+#include "base/mem.h"
+#include "base/release.h"
+#include "base/work.h"
+#include "codec/json.h"
+
+const struct peer_stats *api_find_peer(const struct api_host *host, member_id id)
+{
+    for (uint32_t i = 0; i < host->member.peer_count; i++) {
+        if (host->member.peers[i].id == id) return &host->member.peers[i];
+    }
+    return NULL;
+}
+
+/* Returns the days until the node's first certificate expires, plus 1. Returns 0 if there is no certificate. */
+static uint64_t certificate_days(const struct api_host *host)
+{
+    uint64_t first = 0;
+    for (unsigned port = 0; port < API_PORT_COUNT; port++) {
+        const struct api_encryption *encryption = &host->encryption[port];
+        if (!encryption->has_certificate) continue;
+        double left = encryption->certificate_days_left;
+        uint64_t days = left > 0 ? (uint64_t)left + 1 : 1;
+        if (first == 0 || days < first) first = days;
+    }
+    return first;
+}
+
+static uint64_t saturating_excess(uint64_t value, uint64_t over)
+{
+    return value > over ? value - over : 0;
+}
+
+/* Returns the size of the state in this member's snapshots. A witness stores the snapshots of data members. */
+static uint64_t state_bytes_of(const struct api *api)
+{
+    const struct api_host *host = api->host;
+    if (!host->is_witness) return api->kv != NULL ? store_memory_bytes(kv_store(api->kv)) : 0;
+    uint64_t largest = host->member.snapshot_bytes;
+    for (uint32_t i = 0; i < host->member.peer_count; i++) {
+        struct member_report report;
+        if (member_report_decode(host->member.peers[i].report, &report) && report.data_bytes > largest)
+            largest = report.data_bytes;
+    }
+    return largest;
+}
+
+struct disk_headroom api_disk_headroom(const struct api *api)
+{
+    const struct api_host *host = api->host;
+    const struct disk_space *space = &host->disk_space;
+    if (!space->is_known) return (struct disk_headroom){0};
+    const struct member_config *config = host->member_config;
+    uint64_t state_bytes = state_bytes_of(api);
+    /* The WAL grows until a snapshot is due, retains a tail for peers, and always needs space for the next segment. */
+    uint64_t due_bytes = host->is_witness ? state_bytes : state_bytes / 100 * config->snapshot_state_percent;
+    if (due_bytes < config->snapshot_log_bytes_min) due_bytes = config->snapshot_log_bytes_min;
+    uint64_t growth_bytes = saturating_excess(due_bytes + config->log_tail_bytes, host->member.log_bytes);
+    struct disk_headroom log = {space->log_free_bytes, growth_bytes + config->segment_bytes};
+    /* The old snapshot stays until the new one is complete. */
+    struct disk_headroom snapshots = {space->snapshot_free_bytes,
+                                      state_bytes + saturating_excess(state_bytes, host->member.snapshot_bytes)};
+    if (space->is_shared) return (struct disk_headroom){log.free_bytes, log.needed_bytes + snapshots.needed_bytes};
+    return log.free_bytes + snapshots.needed_bytes <= snapshots.free_bytes + log.needed_bytes ? log : snapshots;
+}
+
+/* The leader computes each lag from indexes read at the same time, so the lag stays meaningful in an old report. */
+static void cluster_report_progress(const struct api_host *host, struct member_progress out[static MEMBERS_MAX])
+{
+    const struct raft_status *raft = &host->log.raft;
+    out[0] = (struct member_progress){.id = host->log.self,
+                                      .entries_behind = saturating_excess(raft->commit, raft->durable_index)};
+    for (uint32_t i = 0; i < host->log_peer_count && i + 1 < MEMBERS_MAX; i++) {
+        const struct raft_peer_status *status = &host->log_peers[i];
+        const struct peer_stats *peer = api_find_peer(host, status->id);
+        out[i + 1] = (struct member_progress){.id = status->id,
+                                              .entries_behind = saturating_excess(raft->commit, status->match),
+                                              .round_trip_us = peer != NULL ? (uint64_t)peer->round_trip / 1000 : 0};
+    }
+}
+
+static bool has_other_secret(const struct api_host *host)
+{
+    const struct public_key *own = &host->member.secret_key, *replicated = &host->log.members->secret_key;
+    return !public_key_is_none(own) && !public_key_is_none(replicated) && !public_key_is(own, replicated);
+}
+
+static struct backup_clock clock_of(const struct api *api)
+{
+    return (struct backup_clock){.wall = api->host->wall_clock, .monotonic = replog_current(api->replog)->now};
+}
+
+static struct member_report build_own_report(const struct api *api)
+{
+    const struct api_host *host = api->host;
+    const struct store *store = kv_store(api->kv);
+    struct kv_status status;
+    kv_status(api->kv, &status);
+    struct disk_headroom headroom = api_disk_headroom(api);
+    struct audit_status audit =
+        api->audit != NULL ? audit_status(api->audit) : (struct audit_status){.level = AUDIT_OFF};
+    struct member_report report = {
+        .clock_ms = (uint64_t)(api->host->wall_clock / TIME_NS_PER_MS),
+        .machine = host->machine,
+        .log_sync_us = (uint64_t)host->member.log_sync_recent_mean / 1000,
+        .data_bytes = host->is_witness ? 0 : store_memory_bytes(store),
+        .quota_bytes = host->quota_bytes,
+        .quota_used_bytes = store_memory_bytes(store) - store_history_bytes(store),
+        .disk_free_bytes = headroom.free_bytes,
+        .disk_needed_bytes = headroom.needed_bytes,
+        .open_files = host->open_files,
+        .open_files_max = host->open_files_max,
+        .thread_headroom = host->thread_headroom,
+        .certificate_days = certificate_days(host),
+        .exposed_ports = host->encryption[API_CLIENT_PORT].is_exposed ? 1u : 0u,
+        .unguarded_ports = (host->encryption[API_CLIENT_PORT].is_unguarded ? 1u : 0u) |
+                           (host->encryption[API_MEMBER_PORT].is_unguarded ? 2u : 0u),
+        .early_compactions = status.early_compactions,
+        .audit_lines_missing = audit.sink.lines_missing,
+        .audit_gap_count = audit.sink.gap_count,
+        .audit_level = audit.level,
+        .is_recovering = host->log.raft.recovering,
+        .is_disk_full = host->log.disk_full,
+        .has_other_secret = has_other_secret(host),
+        .priority = replog_settings(api->replog)->priority,
+        .serves_as_learner = host->serves_as_learner,
+        .durable_index = host->log.raft.durable_index,
+    };
+    safe_points_report(&host->safe_points, clock_of(api), &report);
+    if (host->log.raft.role == RAFT_LEADER) cluster_report_progress(host, report.progress);
+    return report;
+}
+
+void api_report_member(struct api *api, struct buffer *out)
+{
+    api->refresh_host(api->user);
+    api->refresh_log(api->user);
+    struct member_report report = build_own_report(api);
+    member_report_encode(&report, out);
+}
+
+bool api_find_report(const struct api *api, member_id id, struct member_report *out)
+{
+    if (id == api->host->log.self) {
+        *out = build_own_report(api);
+        return true;
+    }
+    const struct peer_stats *peer = api_find_peer(api->host, id);
+    return peer != NULL && peer->reachable && peer->report.size > 0 && member_report_decode(peer->report, out);
+}
+
+bool api_find_progress(const struct api *api, member_id id, struct member_progress *out)
+{
+    struct member_report report;
+    if (!api_find_report(api, api->host->log.raft.leader, &report)) return false;
+    for (size_t i = 0; i < MEMBERS_MAX; i++) {
+        *out = report.progress[i];
+        if (out->id == id) return true;
+    }
+    return false;
+}
+
+void api_compare_audit_levels(struct api *api)
+{
+    api->refresh_host(api->user);
+    const struct replog_status *log = api_log(api);
+    for (uint32_t i = 0; i < log->members->count; i++) {
+        const struct configured_member *member = &log->members->items[i];
+        struct member_report report;
+        if (member->witness || member->id == log->self || !api_find_report(api, member->id, &report)) continue;
+        audit_note_member(api->audit, log->members, i, report.audit_level);
+    }
+}
+
+/* ---- archives and backups ---- */
+
+bool api_has_backup_registry(const struct api *api)
+{
+    uint32_t release = api_log(api)->members->release;
+    return release == 0 || release >= BACKUP_REGISTRY_RELEASE;
+}
+
+struct backup_clock api_backup_clock(const struct api *api)
+{
+    api->refresh_member(api->user);
+    return clock_of(api);
+}
+
+uint64_t api_backup_time_s(const struct api *api)
+{
+    time_ns wall = api_backup_clock(api).wall;
+    return wall >= TIME_NS_PER_S ? (uint64_t)(wall / TIME_NS_PER_S) : 1;
+}
+
+void api_backup_status(const struct api *api, struct backup_status *out)
+{
+    const struct configuration *members = api_log(api)->members;
+    struct member_report reports[MEMBERS_MAX];
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < members->count; i++) count += api_find_report(api, members->items[i].id, &reports[count]);
+    backup_status_compute(kv_backups(api->kv), reports, count, api->host->wall_clock, out);
+}
+
+/* ---- the diagnostics route ---- */
+
+static void collect_cluster_state(struct api *api, struct cluster_state *state, struct member_report *reports)
+{
+    const struct replog_status *log = api_log(api);
+    const struct alarms *alarms = kv_alarms(api->kv);
+    *state = (struct cluster_state){
+        .member_count = log->members->count,
+        .has_leader = log->raft.leader != 0,
+        .is_over_quota = alarms_any(alarms, ALARM_NO_SPACE),
+        .is_corrupt = alarms_any(alarms, ALARM_CORRUPT) || log->diverged,
+        .has_authentication = kv_users(api->kv)->enabled,
+        .trusts_addresses = log->members->policy == ADMISSION_ADDRESSES,
+        .report_interval_ms = (uint64_t)(api->host->member_config->rpc_timeout / 2 / TIME_NS_PER_MS),
+        .now_ms = api->host->wall_clock / TIME_NS_PER_MS,
+    };
+    api_backup_status(api, &state->backups);
+    for (uint32_t i = 0; i < state->member_count; i++) {
+        const struct configured_member *member = &log->members->items[i];
+        const struct peer_stats *peer = api_find_peer(api->host, member->id);
+        bool is_self = member->id == log->self;
+        struct member_state *out = &state->members[i];
+        *out = (struct member_state){.member = member,
+                                     .is_reachable = is_self || (peer != NULL && peer->reachable),
+                                     .entries_behind = UINT64_MAX};
+        /* A missing report alone proves nothing: reports are also briefly missing after a start. */
+        out->is_empty = !state->has_leader && peer != NULL && peer->reachable && peer->report.size == 0;
+        out->version = is_self ? api->host->version : peer != NULL ? peer->version : "";
+        if (api_find_report(api, member->id, &reports[i])) out->report = &reports[i];
+        struct member_progress progress;
+        if (api_find_progress(api, member->id, &progress)) out->entries_behind = progress.entries_behind;
+    }
+}
+
+static void write_diagnostics_json(const struct diagnostics *diagnostics, struct buffer *out)
+{
+    json_append_format(out, "{'sentence':%s,'level':%s,'findings':[", diagnostics->sentence,
+                       diagnostic_level_name(diagnostics->level));
+    for (uint32_t i = 0; i < diagnostics->count; i++) {
+        const struct diagnostic *diagnostic = &diagnostics->items[i];
+        if (i > 0) buffer_append_byte(out, ',');
+        json_append_format(out, "{'level':%s,'what':%s,'why':%s", diagnostic_level_name(diagnostic->level),
+                           diagnostic->what, diagnostic->why);
+        if (diagnostic->command[0] != '\0') json_append_format(out, ",'command':%s", diagnostic->command);
+        buffer_append_byte(out, '}');
+    }
+    buffer_append_string(out, "]}");
+}
+
+enum api_wait api_diagnostics(struct api_call *call, const struct http1_request *request)
+{
+    struct api *api = call->api;
+    (void)request;
+    enum error error = users_identify(kv_users(api->kv), &call->awaited_request.caller);
+    if (api->host->is_witness && api_log(api)->raft.leader != 0) error = ERR_WITNESS;
+    if (error != ERR_OK) return api_fail(call, error, NULL);
+    api->refresh_host(api->user);
+    struct cluster_state state;
+    struct member_report reports[MEMBERS_MAX];
+    struct diagnostics *diagnostics = mem_alloc(sizeof *diagnostics);
+    struct buffer body = {0};
+    collect_cluster_state(api, &state, reports);
+    diagnostics_evaluate(&state, diagnostics);
+    /* A witness may be the only member left to say which members the cluster waits for. So it sends the summary, but
+       not the details, which require authentication. */
+    if (api->host->is_witness) diagnostics->count = 0;
+    write_diagnostics_json(diagnostics, &body);
+    mem_free(diagnostics);
+    work_add(body.size * WORK_JSON_BYTE);
+    return api_reply_json(call, &body);
+}
+
+/*
+ * ---- GET /v1/cluster and /version; IDs are 16 hex digits, because JSON numbers can't hold 64 bits ----
+ */
+
+const struct member_urls *api_client_urls(const struct api_host *host, const struct configured_member *member)
+{
+    const struct peer_stats *peer = api_find_peer(host, member->id);
+    const struct member_urls *own = member->id == host->log.self ? host->client_urls : NULL;
+    if (peer != NULL) own = &peer->client_urls;
+    return own != NULL && own->count > 0 ? own : &member->client_urls;
+}
+
+static const char *role_name(enum raft_role role)
+{
+    switch (role) {
+    case RAFT_LEADER:
+        return "leader";
+    case RAFT_CANDIDATE:
+        return "candidate";
+    case RAFT_PRE_CANDIDATE:
+        return "pre-candidate";
+    default:
+        return "follower";
+    }
+}
+
+/* Writes the first address, or "" if none is known. */
+static void write_address(struct buffer *out, const char *name, const struct member_urls *urls)
+{
+    char address[ADDRESS_TEXT_BYTES] = "";
+    if (urls->count > 0) address_format(address, sizeof address, urls->items[0].host, urls->items[0].port);
+    json_append_format(out, ",%s:%s", name, address);
+}
+
+/* Writes the leader's view of another member. */
+static void write_progress(struct buffer *out, const struct api_host *host, member_id id)
+{
+    for (uint32_t i = 0; i < host->log_peer_count; i++) {
+        const struct raft_peer_status *peer = &host->log_peers[i];
+        if (peer->id != id) continue;
+        json_append_format(out, ",'match_index':%" PRIu64 ",'needs_snapshot':%hhd", peer->match, peer->needs_snapshot);
+    }
+}
+
+/* Only authenticated users may see the addresses and stats of members, and a witness can't authenticate users. */
+static bool is_withheld(const struct api *api, bool self)
+{
+    return api->host->is_witness && !self && !replog_join_is_open(api->replog);
+}
+
+/* Writes the ID of the member's public key, if it is known. This node's own key may not be pinned yet. */
+static void write_key_id(struct buffer *out, const struct api *api, const struct configured_member *member, bool self)
+{
+    const struct public_key *key = self ? &api->host->member.key : &member->key;
+    bool is_token = !self && (member->join_token_expiry_s != 0 || member->node_id[0] == 0);
+    if (is_token || public_key_is_none(key)) return;
+
+    struct key_id id = key_id_of(key);
+    char hex[HEX_TEXT_BYTES(KEY_ID_BYTES)];
+    hex_encode(bytes_of(id.bytes, KEY_ID_BYTES), hex);
+    buffer_append_format(out, ",\"key_id\":\"%s\"", hex);
+}
+
+static void write_member_json(struct buffer *out, const struct api *api, const struct replog_status *status,
+                              const struct configured_member *member)
+{
+    static const struct member_urls nowhere;
+    bool self = member->id == status->self, withheld = is_withheld(api, self);
+    const struct peer_stats *peer = api_find_peer(api->host, member->id);
+    json_append_format(out, ",{'node_id':%s,'member_id':'%016" PRIx64 "'", member->node_id, member->id);
+    write_address(out, "rpc_address", withheld ? &nowhere : &member->peer_urls);
+    const struct member_urls *client_urls = withheld ? &nowhere : api_client_urls(api->host, member);
+    write_address(out, "api_address", client_urls);
+    if (client_urls->count > 0 && client_urls->items[0].https) json_append_format(out, ",'api_tls':true");
+    if (!withheld) write_key_id(out, api, member, self);
+    const char *version = self ? api->host->version : peer != NULL ? peer->version : "";
+    if (version[0] != 0) json_append_format(out, ",'version':%s", version);
+    bool is_reachable = self || (peer != NULL && peer->reachable);
+    bool leads = member->id == status->raft.leader, learns = member->role == MEMBER_LEARNER;
+    if (member->witness) json_append_format(out, ",'witness':true");
+    json_append_format(out, ",'reachable':%hhd,'is_leader':%hhd,'learner':%hhd", is_reachable, leads, learns);
+    if (member->role == MEMBER_JOINING) json_append_format(out, ",'joining':true");
+    if (member->replaces != 0) json_append_format(out, ",'replaces':'%016" PRIx64 "'", member->replaces);
+    struct member_progress progress;
+    if (api->kv != NULL && api_find_progress(api, member->id, &progress)) {
+        if (progress.round_trip_us > 0) json_append_format(out, ",'round_trip_us':%" PRIu64, progress.round_trip_us);
+        json_append_format(out, ",'entries_behind':%" PRIu64, progress.entries_behind);
+    }
+    struct member_report report;
+    bool has_report = !withheld && api->kv != NULL && api_find_report(api, member->id, &report);
+    if (status->raft.role == RAFT_LEADER && !self) {
+        write_progress(out, api->host, member->id);
+    } else if (has_report) {
+        json_append_format(out, ",'match_index':%" PRIu64, report.durable_index);
+    }
+    if (has_report) json_append_format(out, ",'log_sync_us':%" PRIu64, report.log_sync_us);
+    if (has_report && !member->witness) {
+        json_append_format(out, ",'data_bytes':%" PRIu64 ",'priority':%" PRIu64, report.data_bytes, report.priority);
+        if (learns && report.serves_as_learner != 0) json_append_format(out, ",'serves_clients':true");
+    }
+    if (has_report && report.disk_needed_bytes > 0) {
+        json_append_format(out, ",'disk_free_bytes':%" PRIu64 ",'disk_needed_bytes':%" PRIu64, report.disk_free_bytes,
+                           report.disk_needed_bytes);
+    }
+    buffer_append_byte(out, '}');
+}
+
+void api_write_members(const struct api *api, struct buffer *out)
+{
+    const struct replog_status *status = api_log(api);
+    json_append_format(out, ",'admission':{'policy':%s,'secret':%hhd},'members':[",
+                       status->members->policy == ADMISSION_ADDRESSES ? "addresses" : "credentials",
+                       (bool)!public_key_is_none(&status->members->secret_key));
+    for (uint32_t i = 0; i < status->members->count; i++)
+        write_member_json(out, api, status, &status->members->items[i]);
+    buffer_append_byte(out, ']');
+}
+
+/* Writes the leader's name, as `coracle status` shows it, and its id. A leader that isn't in the list of members has
+   only an id. */
+static void write_leader(struct buffer *out, const struct replog_status *status)
+{
+    member_id leader = status->raft.leader;
+    const struct configured_member *member = configuration_find(status->members, leader);
+    json_append_format(out, ",'leader':%s,'leader_id':", member != NULL ? member->node_id : NULL);
+    buffer_append_format(out, leader != 0 ? "\"%016" PRIx64 "\"" : "null", leader);
+}
+
+/* Writes the cluster's alarms. Problems of this member's own disk and data are separate flags. */
+static void write_alarms_json(struct buffer *out, const struct alarms *alarms)
+{
+    buffer_append_string(out, ",\"alarms\":[");
+    if (alarms_any(alarms, ALARM_NO_SPACE)) json_append_format(out, ",'NOSPACE'");
+    if (alarms_any(alarms, ALARM_CORRUPT)) json_append_format(out, ",'CORRUPT'");
+    buffer_append_byte(out, ']');
+}
+
+/* Writes the ports that other hosts can reach without TLS. */
+static void write_exposed_ports(struct buffer *out, const struct api_host *host)
+{
+    buffer_append_string(out, ",\"unencrypted_ports\":[");
+    if (host->encryption[API_CLIENT_PORT].is_exposed) json_append_format(out, ",'api_port'");
+    buffer_append_byte(out, ']');
+}
+
+static void write_cluster(struct buffer *out, const struct api *api, const struct replog_status *status)
+{
+    const struct raft_status *raft = &status->raft;
+    char release[RELEASE_TEXT_BYTES];
+    release_format(api_log(api)->members->release, release);
+    json_append_format(out,
+                       "{'cluster_id':'%016" PRIx64 "','node_id':%s,'member_id':'%016" PRIx64
+                       "','version':%s,'cluster_release':%s",
+                       status->cluster_id, api->host->node_id, status->self, api->host->version, release);
+    write_leader(out, status);
+    json_append_format(out,
+                       ",'role':%s,'term':%" PRIu64 ",'commit_index':%" PRIu64 ",'applied_index':%" PRIu64
+                       ",'last_index':%" PRIu64 ",'first_index':%" PRIu64 ",'snapshot_index':%" PRIu64,
+                       role_name(raft->role), raft->term, raft->commit, raft->applied, raft->last_index,
+                       raft->first_index, status->snapshot_index);
+    if (api->host->is_witness) {
+        json_append_format(out, ",'witness':true");
+    } else {
+        json_append_format(out, ",'revision':%" PRId64 ",'apply_hash':'%016" PRIx64 "'",
+                           store_current_revision(kv_store(api->kv)), status->apply_hash);
+    }
+    json_append_format(out, ",'last_term':%" PRIu64, raft->last_term);
+    json_append_format(out, ",'recovering':%hhd,'diverged':%hhd,'disk_full':%hhd", raft->recovering, status->diverged,
+                       status->disk_full);
+    if (!api->caught_up) json_append_format(out, ",'catching_up':true");
+    if (!api->host->is_witness) write_alarms_json(out, kv_alarms(api->kv));
+    write_exposed_ports(out, api->host);
+    api_write_members(api, out);
+    buffer_append_byte(out, '}');
+}
+
+enum api_wait api_cluster(struct api_call *call, const struct http1_request *request)
+{
+    const struct api *api = call->api;
+    (void)request;
+    enum error error = users_identify(kv_users(api->kv), &call->awaited_request.caller);
+    if (error != ERR_OK) return api_fail(call, error, NULL);
+    api->refresh_host(api->user);
+    struct buffer body = {0};
+    write_cluster(&body, api, api_log(api));
+    work_add(body.size * WORK_JSON_BYTE);
+    return api_reply_json(call, &body);
+}
+
+enum api_wait api_version(struct api_call *call, const struct http1_request *request)
+{
+    (void)request;
+    struct buffer body = {0};
+    json_append_format(&body,
+                       "{'etcdserver':'" ETCD_VERSION "','etcdcluster':'" API_ETCD_STORAGE_VERSION
+                       "','storage':'" API_ETCD_STORAGE_VERSION "','coracle':%s}",
+                       call->api->host->version);
+    return api_reply_json(call, &body);
+}

@@ -1,0 +1,46 @@
+/*
+ * cluster_status.h - this member's view of the whole cluster, from its own stats and from the reports of the other
+ * members.
+ */
+#ifndef CORACLE_API_CLUSTER_STATUS_H
+#define CORACLE_API_CLUSTER_STATUS_H
+
+#include "api/api.h"
+#include "api/member_report.h"
+
+/* Appends this member's encoded report for its peers (member_handler.report). api->kv must be set. */
+void api_report_member(struct api *api, struct buffer *out);
+
+/* Returns a peer's stats as of the last api.refresh_member. Returns NULL if there are none, or if `id` is this
+   member. */
+const struct peer_stats *api_find_peer(const struct api_host *host, member_id id);
+
+struct disk_headroom {
+    uint64_t free_bytes;
+    uint64_t needed_bytes; /* how much the member's files may still grow at the current state size; 0 if unknown */
+};
+
+/* Returns this member's free and needed disk space. If the WAL and the snapshots are on different disks, returns the
+   one with less headroom. Call api.refresh_host first. */
+struct disk_headroom api_disk_headroom(const struct api *api);
+
+/* Gets the latest report of any member, including this one. Returns false if there is none, or the member is
+   unreachable. Call api.refresh_host and api.refresh_log first. */
+bool api_find_report(const struct api *api, member_id id, struct member_report *out);
+
+/* Finds the leader's view of a member. A follower has it from the leader's last report. Returns false if there is no
+   leader, or if it hasn't reported since it was elected. */
+bool api_find_progress(const struct api *api, member_id id, struct member_progress *out);
+
+/* Returns true if the cluster's release supports the backup registry. No backup event may be proposed otherwise. */
+bool api_has_backup_registry(const struct api *api);
+/* These return the current clocks for a report, and the Unix time for an event. Both call api.refresh_member. */
+struct backup_clock api_backup_clock(const struct api *api);
+uint64_t api_backup_time_s(const struct api *api);
+/* *out is valid until the replog is next stepped. Call api.refresh_member first. */
+void api_backup_status(const struct api *api, struct backup_status *out);
+
+/* Passes the audit levels of the other data members to api->audit. Requires an audit log and a replog. */
+void api_compare_audit_levels(struct api *api);
+
+#endif

@@ -1,0 +1,589 @@
+#include "api/diagnostics.h"
+#include "base/node_id.h"
+
+#include <stdarg.h>
+
+/* The same threshold as for the certificate expiration warnings in the node's log. */
+#define CERTIFICATE_DAYS 30u
+/* A member that lags less catches up within a second. */
+#define ENTRIES_BEHIND 10000u
+/* Above this WAL sync time, every write is noticeably slow. */
+#define SLOW_SYNC_US 100000u
+/* A node has this many threads, and starts some of them only when it needs them. */
+#define THREADS_NEEDED 8u
+/* Leases and certificates depend on clocks that agree. */
+#define CLOCK_DIFFERENCE_MS 5000
+
+static void vformat_into(char *out, size_t size, const char *format, va_list arguments)
+{
+    struct buffer text = {0};
+    buffer_append_vformat(&text, format, arguments);
+    size_t length = text.size < size ? text.size : size - 1;
+    if (length > 0) memcpy(out, text.data, length);
+    out[length] = '\0';
+    buffer_free(&text);
+}
+
+static void format_into(char *out, size_t size, const char *format, ...) __attribute__((format(printf, 3, 4)));
+static void format_into(char *out, size_t size, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    vformat_into(out, size, format, arguments);
+    va_end(arguments);
+}
+
+/* Inserts a diagnostic after all that are at least as severe. The caller fills in `why` and `command`. */
+static struct diagnostic *add_diagnostic(struct diagnostics *out, enum diagnostic_level level, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+static struct diagnostic *add_diagnostic(struct diagnostics *out, enum diagnostic_level level, const char *format, ...)
+{
+    if (out->count == DIAGNOSTICS_MAX) out->count--;
+    uint32_t index = 0;
+    while (index < out->count && out->items[index].level >= level) index++;
+    memmove(&out->items[index + 1], &out->items[index], (out->count - index) * sizeof out->items[0]);
+    out->count++;
+    struct diagnostic *diagnostic = &out->items[index];
+    *diagnostic = (struct diagnostic){.level = level};
+    va_list arguments;
+    va_start(arguments, format);
+    vformat_into(diagnostic->what, sizeof diagnostic->what, format, arguments);
+    va_end(arguments);
+    return diagnostic;
+}
+
+#define WHY(diagnostic, ...) format_into((diagnostic)->why, sizeof(diagnostic)->why, __VA_ARGS__)
+#define COMMAND(diagnostic, ...) format_into((diagnostic)->command, sizeof(diagnostic)->command, __VA_ARGS__)
+
+static const char *member_label(const struct member_state *state)
+{
+    return state->member->node_id[0] != '\0' ? state->member->node_id : "the member that hasn't started yet";
+}
+
+/* Returns true if the name is safe to use unquoted in a shell command. An unstarted member has no name, and release 0.4
+   accepted any name. */
+static bool has_plain_name(const struct member_state *state)
+{
+    return node_id_is_valid(bytes_of_string(state->member->node_id));
+}
+
+static const char *plural_suffix(uint64_t count)
+{
+    return count == 1 ? "" : "s";
+}
+
+/* `whole` must not be 0. Both numbers come from another member, so they may be large enough to overflow. */
+static uint64_t percent_of(uint64_t part, uint64_t whole)
+{
+    return part <= UINT64_MAX / 100 ? 100 * part / whole : part / (whole / 100 + 100);
+}
+
+static bool state_is_voter(const struct member_state *state)
+{
+    return state->member->role == MEMBER_VOTER;
+}
+
+/* A wiped node sends no report until it has rejoined. */
+static bool is_recovering(const struct member_state *state)
+{
+    return state->report != NULL ? state->report->is_recovering != 0 : state->is_empty;
+}
+
+/* ---- rules for one member ---- */
+
+static void check_reachability(const struct member_state *state, struct diagnostics *out)
+{
+    if (!state->is_reachable) {
+        struct diagnostic *diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s can't be reached", member_label(state));
+        WHY(diagnostic,
+            "Start it, or repair its network. It catches up by itself. If its disk is lost, start it with an "
+            "empty data directory. It may then need the cluster secret, or a token from `coracle member replace`.");
+        COMMAND(diagnostic, "systemctl status coracle");
+    } else if (state->entries_behind != UINT64_MAX && state->entries_behind >= ENTRIES_BEHIND) {
+        struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "%s is %llu entries behind",
+                                                       member_label(state), (unsigned long long)state->entries_behind);
+        WHY(diagnostic, "It is catching up. If the number doesn't fall, its disk or its network is too slow.");
+    }
+    /* A learner that serves clients is meant to remain a learner. */
+    bool stays_learner =
+        state->member->role == MEMBER_LEARNER && state->report != NULL && state->report->serves_as_learner != 0;
+    if (!state_is_voter(state) && !stays_learner) {
+        struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_NOTE, "%s doesn't vote", member_label(state));
+        if (state->member->role == MEMBER_JOINING) {
+            WHY(diagnostic, "It gets its vote by itself once it has caught up.");
+        } else {
+            WHY(diagnostic, "It is a learner, until somebody promotes it.");
+            COMMAND(diagnostic, "coracle member promote %016llx", (unsigned long long)state->member->id);
+            if (has_plain_name(state)) COMMAND(diagnostic, "coracle member promote %s", state->member->node_id);
+        }
+    }
+}
+
+static void check_disk(const struct member_state *state, struct diagnostics *out)
+{
+    const struct member_report *report = state->report;
+    if (report->is_disk_full != 0) {
+        struct diagnostic *diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_BAD, "The disk of %s is full", member_label(state));
+        WHY(diagnostic, "The member can't store writes until there is room. In its data directory you may only delete "
+                        "*.damaged-<n>.");
+    } else if (report->disk_free_bytes < report->disk_needed_bytes) {
+        struct diagnostic *diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "The disk of %s has %llu MB free, and the member needs %llu MB",
+                           member_label(state), (unsigned long long)(report->disk_free_bytes / 1000000),
+                           (unsigned long long)(report->disk_needed_bytes / 1000000 + 1));
+        WHY(diagnostic,
+            "%s Remove files of other programs, enlarge the disk, or delete keys. In its data directory you may only "
+            "delete *.damaged-<n>.",
+            state->member->witness
+                ? "While another member is away, the witness keeps a long log and two snapshots of the cluster's data. "
+                  "If they don't fit, writes stop."
+                : "Its log and two snapshots of its state must fit, or it will stop storing writes.");
+        COMMAND(diagnostic, "df -h");
+    }
+    if (report->log_sync_us >= SLOW_SYNC_US) {
+        struct diagnostic *diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "The disk of %s is slow: a sync takes %llu ms", member_label(state),
+                           (unsigned long long)(report->log_sync_us / 1000));
+        WHY(diagnostic, "Each write waits for the disks of a majority. Look for other programs that use this disk.");
+    }
+    if (report->is_recovering != 0) {
+        struct diagnostic *diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s is recovering, and doesn't vote", member_label(state));
+        WHY(diagnostic, "It may have lost data, and takes part again once it has everything. Keep the other members "
+                        "running.");
+    }
+}
+
+static void check_audit(const struct cluster_state *cluster, const struct member_state *state, struct diagnostics *out)
+{
+    const struct member_report *report = state->report;
+    if (report->audit_lines_missing > 0) {
+        struct diagnostic *diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "The audit log of %s lacks %llu line%s", member_label(state),
+                           (unsigned long long)report->audit_lines_missing, plural_suffix(report->audit_lines_missing));
+        WHY(diagnostic,
+            "Its disk was full or too slow; the node's log has the cause. Lines with the action lines_missing mark "
+            "the gaps. This finding stays until the node is restarted.");
+        COMMAND(diagnostic, "journalctl -u coracle -g 'audit log'");
+    }
+    if (report->audit_gap_count > 0) {
+        struct diagnostic *diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "The audit log of %s has %llu gap%s", member_label(state),
+                           (unsigned long long)report->audit_gap_count, plural_suffix(report->audit_gap_count));
+        WHY(diagnostic,
+            "Its file was deleted, moved or truncated, or the node crashed or ran without the log. Lines with "
+            "the action lines_missing have the reason. This finding stays until the node is restarted.");
+        COMMAND(diagnostic, "journalctl -u coracle -g 'audit log'");
+    }
+
+    for (uint32_t i = 0; i < cluster->member_count && !state->member->witness; i++) {
+        const struct member_state *other = &cluster->members[i];
+        if (other->report == NULL || other->report->audit_level <= report->audit_level) continue;
+        const char *flag = report->audit_level == 0 ? "--audit-log" : "--audit-reads";
+        struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "%s runs without %s, unlike %s",
+                                                       member_label(state), flag, member_label(other));
+        WHY(diagnostic,
+            "Each node logs only the requests that it gets, so a client can avoid the audit log by using "
+            "this one. Restart it with %s.",
+            flag);
+        return;
+    }
+}
+
+static void check_limits(const struct member_state *state, struct diagnostics *out)
+{
+    const struct member_report *report = state->report;
+    if (report->quota_bytes > 0 && report->quota_used_bytes > report->quota_bytes / 5 * 4) {
+        struct diagnostic *diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s has used %llu %% of its quota", member_label(state),
+                           (unsigned long long)(percent_of(report->quota_used_bytes, report->quota_bytes)));
+        WHY(diagnostic, "When it is used up, puts are refused. Delete keys, or raise --quota-bytes on all nodes.");
+    }
+    if (report->open_files_max > 0 && report->open_files > report->open_files_max / 5 * 4) {
+        struct diagnostic *diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s has %llu open files, and may have %llu", member_label(state),
+                           (unsigned long long)report->open_files, (unsigned long long)report->open_files_max);
+        WHY(diagnostic, "Raise LimitNOFILE= of the service, or let fewer clients connect.");
+        COMMAND(diagnostic, "systemctl edit coracle");
+    }
+    if (report->thread_headroom > 0 && report->thread_headroom <= THREADS_NEEDED) {
+        struct diagnostic *diagnostic = add_diagnostic(
+            out, DIAGNOSTIC_WARNING, "%s may start only %llu more thread%s", member_label(state),
+            (unsigned long long)(report->thread_headroom - 1), plural_suffix(report->thread_headroom - 1));
+        WHY(diagnostic, "Without threads it can't check passwords or look up names, and may fail to start again. Raise "
+                        "TasksMax= or LimitNPROC= of the service, or the container's limit of pids.");
+        COMMAND(diagnostic, "systemctl edit coracle");
+    }
+    if (report->early_compactions > 0) {
+        struct diagnostic *diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_NOTE, "%s has shortened the history %llu time%s", member_label(state),
+                           (unsigned long long)report->early_compactions, plural_suffix(report->early_compactions));
+        WHY(diagnostic, "It took too much memory. Clients that read old revisions may find them compacted. Give the "
+                        "nodes more memory or a larger --history-bytes.");
+    }
+}
+
+static void diagnostics_check_certificate(const struct member_state *state, struct diagnostics *out)
+{
+    uint64_t days = state->report->certificate_days;
+    if (days == 0 || days > CERTIFICATE_DAYS) return;
+    struct diagnostic *diagnostic =
+        days == 1 ? add_diagnostic(out, DIAGNOSTIC_BAD, "A certificate of %s ends within a day, or has ended",
+                                   member_label(state))
+                  : add_diagnostic(out, DIAGNOSTIC_WARNING, "A certificate of %s ends in %llu day%s",
+                                   member_label(state), (unsigned long long)(days - 1), plural_suffix(days - 1));
+    WHY(diagnostic, "Renew it, and copy it to the node, which reads it without a restart.");
+    if (has_plain_name(state)) COMMAND(diagnostic, "coracle cert node %s --renew", state->member->node_id);
+}
+
+static void check_access(const struct cluster_state *cluster, const struct member_state *state, struct diagnostics *out)
+{
+    if (state->member->witness) return; /* it serves no clients */
+    bool is_plain = (state->report->exposed_ports & 1) != 0;
+    struct diagnostic *diagnostic;
+    if (cluster->has_authentication) {
+        if (!is_plain) return;
+        diagnostic = add_diagnostic(out, DIAGNOSTIC_NOTE, "%s talks to clients without TLS", member_label(state));
+        WHY(diagnostic, "Passwords and data cross the network as plain text.");
+    } else if (is_plain || (state->report->unguarded_ports & 1) != 0) {
+        diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "Everybody who reaches %s may read and change all keys",
+                                    member_label(state));
+        WHY(diagnostic, "Its port for clients is open to other machines, without %s and without users.",
+            is_plain ? "TLS" : "certificates for clients");
+        COMMAND(diagnostic, "coracle auth enable");
+    }
+}
+
+static void check_secret(const struct member_state *state, struct diagnostics *out)
+{
+    if (state->report->has_other_secret == 0) return;
+    struct diagnostic *diagnostic = add_diagnostic(
+        out, DIAGNOSTIC_WARNING, "The cluster secret of %s isn't the one in effect", member_label(state));
+    WHY(diagnostic,
+        "If it loses its disk, it can't rejoin with that secret. Correct its --cluster-secret-file. If you are "
+        "rotating the secret, restart the other members with the new one, too.");
+}
+
+static void check_clock(const struct cluster_state *cluster, const struct member_state *state, struct diagnostics *out)
+{
+    uint64_t there_ms = state->report->clock_ms, here_ms = (uint64_t)cluster->now_ms;
+    bool is_ahead = there_ms > here_ms;
+    uint64_t difference_ms = is_ahead ? there_ms - here_ms : here_ms - there_ms;
+    if (difference_ms < CLOCK_DIFFERENCE_MS + (is_ahead ? 0 : cluster->report_interval_ms)) return;
+    struct diagnostic *diagnostic =
+        add_diagnostic(out, DIAGNOSTIC_WARNING, "The clock of %s is %llu s %s the one here", member_label(state),
+                       (unsigned long long)(difference_ms / 1000), is_ahead ? "ahead of" : "behind");
+    WHY(diagnostic, "Certificates, tokens and times in logs depend on it.");
+    COMMAND(diagnostic, "timedatectl status");
+}
+
+/* ---- cluster-wide rules ---- */
+
+/* Admission by address is only a risk if other hosts can reach a peer port without a certificate. */
+static void check_admission(const struct cluster_state *cluster, struct diagnostics *out)
+{
+    if (!cluster->trusts_addresses) return;
+    bool is_exposed = false;
+    for (uint32_t i = 0; i < cluster->member_count; i++) {
+        const struct member_report *report = cluster->members[i].report;
+        is_exposed |= report != NULL && (report->unguarded_ports & 2) != 0;
+    }
+    struct diagnostic *diagnostic = add_diagnostic(out, is_exposed ? DIAGNOSTIC_WARNING : DIAGNOSTIC_NOTE,
+                                                   "The cluster admits new nodes by their address");
+    WHY(diagnostic,
+        "Whoever takes over the address of a stopped member, or the name of a pod in k8s mode, becomes a member "
+        "and gets all data. To require credentials, restart the nodes one by one with the same "
+        "--cluster-secret-file, or enable authentication. This prints a secret:");
+    COMMAND(diagnostic, "openssl rand -hex 32");
+}
+
+static void check_versions(const struct cluster_state *cluster, struct diagnostics *out)
+{
+    const char *first = "";
+    for (uint32_t i = 0; i < cluster->member_count; i++) {
+        const char *version = cluster->members[i].version;
+        if (version[0] == '\0') continue;
+        if (first[0] == '\0') first = version;
+        if (strcmp(first, version) == 0) continue;
+        struct diagnostic *diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_NOTE, "The members run %s and %s", first, version);
+        WHY(diagnostic, "Upgrade the others, too. The upgrade finishes by itself a day later.");
+        return;
+    }
+}
+
+static void check_size(const struct cluster_state *cluster, struct diagnostics *out)
+{
+    unsigned voters = 0;
+    for (uint32_t i = 0; i < cluster->member_count; i++) voters += state_is_voter(&cluster->members[i]);
+    if (voters >= 3) return;
+    struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_NOTE, "The cluster can't lose any member");
+    WHY(diagnostic, "Three members go on without one of them. Add members on other machines.");
+    COMMAND(diagnostic, "coracle member add");
+}
+
+/* Two voters on one host fail together. */
+static void check_shared_hosts(const struct cluster_state *cluster, struct diagnostics *out)
+{
+    for (uint32_t i = 0; i < cluster->member_count; i++) {
+        const struct member_state *a = &cluster->members[i];
+        for (uint32_t j = 0; j < i; j++) {
+            const struct member_state *b = &cluster->members[j];
+            bool same = a->report != NULL && b->report != NULL && a->report->machine != 0 &&
+                        a->report->machine == b->report->machine && state_is_voter(a) && state_is_voter(b);
+            if (!same) continue;
+            struct diagnostic *diagnostic =
+                add_diagnostic(out, DIAGNOSTIC_NOTE, "%s and %s run on one machine", member_label(b), member_label(a));
+            WHY(diagnostic, "They are lost together. That is fine for a trial.");
+            return;
+        }
+    }
+}
+
+/* ---- rules for archives and backups ---- */
+
+#define FORGET_ADVICE "If this archive is no longer in use, run `coracle archive forget` with its name."
+#define FUTURE_ADVICE "The clock of this member, or of the one that recorded it, is or was wrong."
+
+static void check_archive(const struct archive_status *archive, struct diagnostics *out)
+{
+    const struct archive_record *record = archive->record;
+    const char *target = record->target;
+    unsigned long long age_s = archive->safe_age_s;
+    struct diagnostic *diagnostic;
+    if (record->state == ARCHIVE_UNRESTORABLE) {
+        diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "The archive can't restore this cluster (%s)", target);
+    } else if (record->state == ARCHIVE_UNVERIFIED) {
+        bool is_trouble = archive->is_behind || archive->problem[0] != '\0';
+        diagnostic = add_diagnostic(out, is_trouble ? DIAGNOSTIC_WARNING : DIAGNOSTIC_NOTE,
+                                    "The archive has no full copy yet (%s)", target);
+    } else if (age_s == BACKUP_AGE_UNKNOWN) {
+        diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING,
+                                    "The last report of the archive is dated in the future (%s)", target);
+    } else if (archive->is_behind) {
+        diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "The archive lacks the changes of the last %llu min (%s)",
+                                    age_s / 60, target);
+    } else if (archive->problem[0] != '\0') {
+        diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "The archiver reports a problem with the archive (%s)", target);
+    } else {
+        diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_NOTE, "The archive has all changes up to %llu s ago (%s)", age_s, target);
+    }
+
+    if (diagnostic->level != DIAGNOSTIC_NOTE) COMMAND(diagnostic, "journalctl -u coracle-archive");
+    if (archive->problem[0] != '\0') {
+        WHY(diagnostic, "Its archiver says: \"%s\". %s", archive->problem,
+            archive->is_silent ? "No archiver writes to it now. " FORGET_ADVICE : "Its log has the details.");
+        return;
+    }
+    WHY(diagnostic, "Its size is %llu MB. Errors of the archiver since its start: %llu. %s",
+        (unsigned long long)(record->size_bytes / 1000000), (unsigned long long)record->error_count,
+        diagnostic->level == DIAGNOSTIC_NOTE ? record->drill_s == 0
+                                                   ? "Rehearse a restore with `coracle archive check --restore`."
+                                                   : "It has had a restore drill."
+        : age_s == BACKUP_AGE_UNKNOWN        ? FUTURE_ADVICE " Check that its archiver runs."
+        : archive->is_silent                 ? "No archiver reaches the cluster; start one. " FORGET_ADVICE
+                                             : "Its log says what is in the way.");
+}
+
+static void check_drill(const struct archive_status *archive, struct diagnostics *out)
+{
+    const struct archive_record *record = archive->record;
+    struct diagnostic *diagnostic;
+    if (record->drill_failed) {
+        diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "The last restore drill of the archive failed (%s)",
+                                    record->target);
+        WHY(diagnostic, "The drill says: \"%s\". This warning stays until `coracle archive check --restore` passes. %s",
+            record->drill_problem[0] != '\0' ? record->drill_problem : "failed", FORGET_ADVICE);
+    } else if (archive->drill_age_s == BACKUP_AGE_UNKNOWN) {
+        diagnostic = add_diagnostic(
+            out, DIAGNOSTIC_NOTE, "The last restore drill of the archive is dated in the future (%s)", record->target);
+        WHY(diagnostic, FUTURE_ADVICE " Run `coracle archive check --restore` again.");
+    } else if (archive->drill_age_s >= ARCHIVE_DRILL_OVERDUE_S) {
+        diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_NOTE, "The last restore drill of the archive was %llu days ago (%s)",
+                           (unsigned long long)(archive->drill_age_s / 86400), record->target);
+        WHY(diagnostic, "Check the timer that runs `coracle archive check --restore`. " FORGET_ADVICE);
+    }
+}
+
+/* Each archive and the last backup are checked separately, so that a healthy one never hides a broken one. */
+static void check_backups(const struct backup_status *backups, struct diagnostics *out)
+{
+    const struct backup_registry *registry = backups->registry;
+    bool has_good_archive = false;
+    for (uint32_t i = 0; i < registry->count; i++) {
+        const struct archive_status *archive = &backups->archives[i];
+        if (archive->record->state != ARCHIVE_ONLY_DRILLED) check_archive(archive, out);
+        if (archive->record->drill_s != 0) check_drill(archive, out);
+        has_good_archive |= archive->record->state == ARCHIVE_SAFE && !archive->is_behind;
+    }
+
+    struct diagnostic *diagnostic;
+    if (registry->has_overflowed) {
+        diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING,
+                                    "An archive isn't monitored, since the cluster remembers at most %u",
+                                    BACKUP_REGISTRY_TARGETS_MAX);
+        WHY(diagnostic, "Run `coracle archive forget` for those that are no longer in use.");
+        COMMAND(diagnostic, "coracle archive list");
+    }
+
+    if (registry->backup_s == 0) {
+        if (has_good_archive) return;
+        diagnostic = add_diagnostic(out, DIAGNOSTIC_NOTE, "Nobody has made a backup of this cluster");
+        WHY(diagnostic, "Make one each night, and try once to restore it.");
+    } else if (backups->backup_age_s == BACKUP_AGE_UNKNOWN) {
+        diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "The last backup is dated in the future");
+        WHY(diagnostic, FUTURE_ADVICE " Make a new backup.");
+    } else if (backups->backup_age_s >= BACKUP_OVERDUE_S) {
+        diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "The last backup is %llu days old",
+                                    (unsigned long long)(backups->backup_age_s / 86400));
+        WHY(diagnostic, "Make one each night, and try once to restore it. If you rely on an archive instead, run "
+                        "`coracle archive forget --last-backup`.");
+    } else {
+        return;
+    }
+    COMMAND(diagnostic, "coracle backup today.snap");
+}
+
+/* ---- alarms ---- */
+
+static void check_alarms(const struct cluster_state *cluster, struct diagnostics *out)
+{
+    if (cluster->is_over_quota) {
+        struct diagnostic *diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_BAD, "The quota was used up, so puts are refused");
+        WHY(diagnostic, "Delete keys, or raise --quota-bytes on all nodes. Then disarm the alarm.");
+        COMMAND(diagnostic, "coracle alarm disarm");
+    }
+    if (cluster->is_corrupt) {
+        struct diagnostic *diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_BAD, "The contents of the members differ, so writes are refused");
+        WHY(diagnostic, "Keep the data of all nodes, and read 'A node has diverged' in OPERATIONS.md.");
+        COMMAND(diagnostic, "coracle hashkv");
+    }
+}
+
+/* ---- the summary ---- */
+
+/* Names the unreachable voters. A member that has lost its data needs all of them (replog/raft/raft.h,
+   'Recovering'). */
+static void summarize_missing_voters(const struct cluster_state *cluster, unsigned missing, struct diagnostics *out)
+{
+    struct buffer names = {0};
+    unsigned away = 0;
+    bool needs_all = false;
+    for (uint32_t i = 0; i < cluster->member_count; i++) {
+        const struct member_state *state = &cluster->members[i];
+        if (!state_is_voter(state)) continue;
+        needs_all |= is_recovering(state);
+        if (!state->is_reachable) buffer_append_format(&names, "%s%s", away++ > 0 ? ", " : "", member_label(state));
+    }
+    buffer_append_byte(&names, '\0');
+    if (away > 0 && (needs_all || missing >= away)) {
+        format_into(out->sentence, sizeof out->sentence, "Nothing is written. The cluster waits for %s.",
+                    (char *)names.data);
+    } else if (away > 0) {
+        format_into(out->sentence, sizeof out->sentence, "Nothing is written. The cluster waits for %u of these: %s.",
+                    missing, (char *)names.data);
+    }
+    buffer_free(&names);
+}
+
+/* `voters` and `serving` count only data members. */
+static void summarize_with_witness(unsigned voters, unsigned serving, bool witness_votes, unsigned spare,
+                                   const char *rejected, struct diagnostics *out)
+{
+    char who[48], margin[48] = "";
+    format_into(who, sizeof who, "%u of %u data members serve%s", serving, voters, serving == 1 ? "s" : "");
+    if (serving == voters) format_into(who, sizeof who, "All %u data members serve", voters);
+    if (serving == voters && voters <= 2)
+        format_into(who, sizeof who, "%s", voters == 1 ? "The only data member serves" : "Both data members serve");
+    if (serving < voters || !witness_votes) {
+        format_into(margin, sizeof margin, " The cluster can lose %u more.", spare);
+        if (spare == 0) format_into(margin, sizeof margin, " The cluster can't lose another member.");
+    }
+    format_into(out->sentence, sizeof out->sentence, "%s, %s.%s%s", who,
+                witness_votes ? "and the witness votes" : "but the witness doesn't vote", margin, rejected);
+}
+
+static void diagnostics_summarize(const struct cluster_state *cluster, struct diagnostics *out)
+{
+    unsigned voters = 0, serving = 0, witnesses = 0, witnesses_up = 0;
+    for (uint32_t i = 0; i < cluster->member_count; i++) {
+        const struct member_state *state = &cluster->members[i];
+        if (!state_is_voter(state)) continue;
+        voters++;
+        bool is_up = state->is_reachable && !is_recovering(state);
+        serving += is_up;
+        witnesses += state->member->witness;
+        witnesses_up += state->member->witness && is_up;
+    }
+    unsigned quorum = voters / 2 + 1;
+    char *sentence = out->sentence;
+    size_t size = sizeof out->sentence;
+    if (!cluster->has_leader || serving < quorum) {
+        out->level = DIAGNOSTIC_BAD;
+        if (serving < quorum) {
+            unsigned missing = quorum - serving;
+            struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_BAD, "The quorum is lost");
+            WHY(diagnostic, "Bring members back with their data: then nothing is lost. If they are gone for good, this "
+                            "command shows the way back. It changes nothing by itself.");
+            COMMAND(diagnostic, "coracle recover");
+            format_into(sentence, size, "Only %u of %u members %s up. The cluster serves again once %u more %s back.",
+                        serving, voters, serving == 1 ? "is" : "are", missing, missing == 1 ? "is" : "are");
+            if (witnesses > 0) summarize_missing_voters(cluster, missing, out);
+        } else {
+            format_into(sentence, size, "The members are electing a leader. Until then, nothing is written.");
+        }
+        return;
+    }
+    out->level = out->count == 0 ? DIAGNOSTIC_NOTE : out->items[0].level;
+    const char *rejected = cluster->is_over_quota || cluster->is_corrupt ? " Writes are refused." : "";
+    unsigned spare = serving - quorum;
+    if (witnesses > 0) {
+        summarize_with_witness(voters - witnesses, serving - witnesses_up, witnesses_up > 0, spare, rejected, out);
+    } else if (serving == voters) {
+        if (voters == 1) format_into(sentence, size, "The only member serves.%s", rejected);
+        if (voters > 1) format_into(sentence, size, "All %u members serve.%s", voters, rejected);
+    } else if (spare == 0) {
+        format_into(sentence, size, "%u of %u members serve. The cluster can't lose another one.%s", serving, voters,
+                    rejected);
+    } else {
+        format_into(sentence, size, "%u of %u members serve. The cluster can lose %u more.%s", serving, voters, spare,
+                    rejected);
+    }
+}
+
+void diagnostics_evaluate(const struct cluster_state *cluster, struct diagnostics *out)
+{
+    *out = (struct diagnostics){.count = 0};
+    check_alarms(cluster, out);
+    for (uint32_t i = 0; i < cluster->member_count; i++) {
+        const struct member_state *state = &cluster->members[i];
+        check_reachability(state, out);
+        if (state->report == NULL) continue;
+        check_disk(state, out);
+        check_audit(cluster, state, out);
+        check_limits(state, out);
+        diagnostics_check_certificate(state, out);
+        check_access(cluster, state, out);
+        check_secret(state, out);
+        check_clock(cluster, state, out);
+    }
+    check_admission(cluster, out);
+    check_versions(cluster, out);
+    check_size(cluster, out);
+    check_shared_hosts(cluster, out);
+    check_backups(&cluster->backups, out);
+    diagnostics_summarize(cluster, out);
+}
+
+const char *diagnostic_level_name(enum diagnostic_level level)
+{
+    static const char *const names[] = {"note", "warning", "bad"};
+    return names[level];
+}

@@ -1,0 +1,65 @@
+/*
+ * diagnostics.h - the rules that diagnose a cluster. Each diagnostic says what is wrong, what that means, and which
+ * command helps. The console and `coracle doctor` show the list that the REST API returns.
+ *
+ * The rules are stateless. Their inputs are the members' reports (member_report.h), this member's view of its peers,
+ * and the backup status (backup_status.h).
+ */
+#ifndef CORACLE_API_DIAGNOSTICS_H
+#define CORACLE_API_DIAGNOSTICS_H
+
+#include "api/backup_status.h"
+#include "api/member_report.h"
+#include "base/bytes.h"
+#include "replog/running_member.h"
+
+enum diagnostic_level {
+    DIAGNOSTIC_NOTE,    /* informational; no action needed */
+    DIAGNOSTIC_WARNING, /* will cause trouble, or the cluster can't lose another member */
+    DIAGNOSTIC_BAD,     /* requests fail, or data is at risk */
+};
+
+struct diagnostic {
+    enum diagnostic_level level;
+    char what[160];    /* a sentence without the final period */
+    char why[480];     /* what it means, and what to do */
+    char command[160]; /* the command that helps; "" if there is none */
+};
+
+#define DIAGNOSTICS_MAX 64u
+
+struct diagnostics {
+    char sentence[160]; /* a summary of the cluster's state */
+    enum diagnostic_level level;
+    uint32_t count;
+    struct diagnostic items[DIAGNOSTICS_MAX]; /* most severe first */
+};
+
+/* The local view of one member. */
+struct member_state {
+    const struct configured_member *member;
+    bool is_reachable;
+    bool is_empty;                      /* its node runs, but has no log yet */
+    uint64_t entries_behind;            /* UINT64_MAX if unknown */
+    const char *version;                /* "" if unknown */
+    const struct member_report *report; /* NULL if there is no recent report */
+};
+
+struct cluster_state {
+    struct member_state members[MEMBERS_MAX];
+    uint32_t member_count;
+    bool has_leader;
+    bool is_over_quota, is_corrupt; /* the alarms of the cluster */
+    bool has_authentication;
+    bool trusts_addresses;       /* the admission policy is ADMISSION_ADDRESSES */
+    uint64_t report_interval_ms; /* a report's clock may lag by this much because of the report's age */
+    int64_t now_ms;              /* this member's Unix time */
+    struct backup_status backups;
+};
+
+void diagnostics_evaluate(const struct cluster_state *state, struct diagnostics *out);
+
+/* Returns "good", "note", "warning" or "bad". */
+const char *diagnostic_level_name(enum diagnostic_level level);
+
+#endif

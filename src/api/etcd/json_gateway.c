@@ -1,0 +1,418 @@
+#include "api/etcd/json_gateway.h"
+
+#include "api/audit/audit.h"
+#include "api/handlers.h"
+#include "base/check.h"
+#include "base/mem.h"
+#include "codec/json_parse.h"
+#include "codec/transcode.h"
+
+/* Unlike REST responses, those of etcd's gateway have no trailing newline. */
+static void reply_json(const struct api_call *call, int status, const struct buffer *body)
+{
+    api_reply(call, &(struct http_response){.status = status, .content_type = API_JSON}, buffer_bytes(body));
+}
+
+static void reply_error(struct api_call *call, enum grpc_status status, struct bytes text)
+{
+    struct buffer body = {0};
+    audit_rejected_grpc(call->awaited_request.caller.audit, status, text);
+    etcd_error_write_json(status, text, &body);
+    reply_json(call, etcd_error_http_status(status), &body);
+    buffer_free(&body);
+}
+
+void etcd_json_reject(struct api_call *call, enum error error)
+{
+    audit_rejected(call->awaited_request.caller.audit, error);
+    reply_error(call, (enum grpc_status)error_grpc_code(error), bytes_of_string(error_text(error)));
+}
+
+/* Counts the call in the gRPC metrics, with one request and one response. The duration isn't known here. */
+static void gateway_count_call(struct api *api, const struct etcd_method *method, enum grpc_status status)
+{
+    struct api_method_calls *calls = &api->host->calls[etcd_method_number(method)];
+    calls->started++;
+    calls->messages_received++;
+    calls->handled[status]++;
+    if (status == GRPC_OK) calls->messages_sent++;
+}
+
+static void gateway_reply(struct api_call *call, const struct buffer *message)
+{
+    const struct etcd_call *etcd = call->etcd;
+    gateway_count_call(call->api, etcd->method, etcd->status);
+    if (etcd->status != GRPC_OK) {
+        reply_error(call, etcd->status, bytes_of_string(etcd->text));
+        return;
+    }
+    struct buffer body = {0}, problem = {0};
+    if (transcode_to_json(etcd->method->response, buffer_bytes(message), &body, &problem)) {
+        reply_json(call, 200, &body);
+    } else {
+        reply_error(call, GRPC_INTERNAL, buffer_bytes(&problem));
+    }
+    buffer_free(&body);
+    buffer_free(&problem);
+}
+
+/* Streams the response to `message`, because it is too large to build in one step. */
+static void reply_in_parts(struct api_call *call, const struct etcd_method *method, struct bytes message)
+{
+    gateway_count_call(call->api, method, GRPC_OK);
+    etcd_text_stream_open(call, method, &etcd_json_object);
+    etcd_text_stream_request(call, message);
+}
+
+static enum api_wait gateway_finish(struct api_call *call, const struct kv_result *result)
+{
+    struct buffer response = {0};
+    enum api_wait wait = etcd_finish(call->etcd, result, &response);
+    if (wait == API_STREAM) {
+        reply_in_parts(call, call->etcd->method, buffer_bytes(&call->etcd->message));
+    } else if (wait == API_DONE) {
+        gateway_reply(call, &response);
+    }
+    call->awaited_request = api_take_awaited_request(&call->etcd->awaited_request, wait);
+    buffer_free(&response);
+    return wait;
+}
+
+enum api_wait etcd_json_begin(struct api_call *call, const struct http1_request *request)
+{
+    const struct etcd_method *method = etcd_method_of_json(request->path);
+    if (method == NULL) {
+        reply_error(call, GRPC_NOT_FOUND, bytes_of_string("Not Found"));
+        return API_DONE;
+    }
+    if (request->method != HTTP1_POST) {
+        reply_error(call, GRPC_UNIMPLEMENTED, bytes_of_string("Method Not Allowed"));
+        return API_DONE;
+    }
+    enum etcd_error error = ETCD_ERROR_LEARNER;
+    if (method->stream != NULL && (call->api->host->is_witness || etcd_rejects_for_state(call->api, method, &error))) {
+        reply_error(call, etcd_error_status(error), bytes_of_string(etcd_error_text(error)));
+        return API_DONE;
+    }
+    if (method->stream != NULL) {
+        const struct etcd_text_format *format = method->one_response ? &etcd_json_object : &etcd_json_lines;
+        return etcd_text_stream_begin(call, method, format, request->body);
+    }
+    if (call->etcd == NULL) call->etcd = mem_alloc_zero(sizeof *call->etcd);
+    call->finish = gateway_finish;
+    struct buffer message = {0}, problem = {0}, response = {0};
+    size_t used;
+    enum api_wait wait = API_DONE;
+    call->etcd->awaited_request.caller = call->awaited_request.caller;
+    if (request->body.size > 0 && !transcode_from_json(method->request, request->body, &used, &message, &problem)) {
+        reply_error(call, GRPC_INVALID_ARGUMENT, buffer_bytes(&problem));
+    } else {
+        wait = etcd_begin(call->api, call->etcd, method, buffer_bytes(&message), &response);
+        if (wait == API_DONE) gateway_reply(call, &response);
+        if (wait == API_STREAM) reply_in_parts(call, method, buffer_bytes(&message));
+    }
+    call->awaited_request = api_take_awaited_request(&call->etcd->awaited_request, wait);
+    buffer_free(&message);
+    buffer_free(&problem);
+    buffer_free(&response);
+    return wait;
+}
+
+/* The response buffer is reused up to this capacity. It is small, because many streams are idle for a long time. */
+#define SPARE_BYTES_MAX 1024u
+/* The maximum number of requests in one body. They are all parsed in one step. */
+#define REQUESTS_MAX 10000u
+
+struct etcd_text_stream {
+    struct api_call *call;
+    const struct etcd_method *method;
+    const struct etcd_text_format *format;
+    struct etcd_stream *stream;
+    struct buffer response; /* the method's next message */
+    struct buffer requests; /* the rest of the body, from `at` on */
+    size_t at;
+    uint32_t request_count;
+    size_t kept_bytes; /* memory that the method holds */
+    bool held;
+    bool reading; /* read_requests is running */
+    bool begun;   /* a piece was sent */
+    bool wrote;   /* a piece was sent since the last tick */
+    time_ns quiet_since;
+    bool in_parts; /* one large message is being sent in parts */
+    struct transcode_parts parts;
+};
+
+/* ---- the method's carrier ---- */
+
+static struct buffer *text_stream_on_begin(void *user)
+{
+    struct etcd_text_stream *text = user;
+    buffer_clear(&text->response);
+    return &text->response;
+}
+
+static struct buffer *begin_piece(struct etcd_text_stream *text, int status)
+{
+    struct api_call *call = text->call;
+    text->wrote = true;
+    if (!text->begun) {
+        text->begun = true;
+        call->status = status;
+        call->content_type = text->format->content_type;
+    }
+    return call->carrier->begin(call->carrier_user);
+}
+
+static void text_stream_on_finish(void *user, int code, struct bytes problem)
+{
+    struct etcd_text_stream *text = user;
+    enum grpc_status status = (enum grpc_status)code;
+    struct api_call *call = text->call;
+    if (status == GRPC_OK && text->in_parts) {
+        transcode_parts_end(&text->parts, begin_piece(text, 200));
+        call->carrier->sent(call->carrier_user);
+    } else if (status != GRPC_OK || !text->begun) {
+        struct buffer *out = begin_piece(text, etcd_error_http_status(status));
+        if (status != GRPC_OK) text->format->write_error(status, problem, out);
+        call->carrier->sent(call->carrier_user);
+    }
+    call->carrier->finish(call->carrier_user, code, problem);
+}
+
+static void text_stream_on_sent(void *user)
+{
+    struct etcd_text_stream *text = user;
+    struct api_call *call = text->call;
+    struct buffer problem = {0}, *out = begin_piece(text, 200);
+    struct bytes response = buffer_bytes(&text->response);
+    bool is_last = false;
+    bool good = text->in_parts ? transcode_part_to_json(text->method->response, &text->parts, response, out, &problem)
+                               : text->format->write(text->method, response, out, &is_last, &problem);
+    call->carrier->sent(call->carrier_user);
+    CHECK(good); /* this node encoded the message itself */
+    buffer_free(&problem);
+    if (text->response.capacity > SPARE_BYTES_MAX) buffer_free(&text->response);
+    if (is_last) etcd_stream_finish(text->stream, GRPC_OK, "");
+}
+
+static void text_stream_on_announce(void *user, uint64_t size_bytes)
+{
+    (void)size_bytes; /* the size as protobuf, not as JSON */
+    ((struct etcd_text_stream *)user)->in_parts = true;
+}
+
+static void text_stream_on_submit(void *user, const struct awaited_request *awaited_request)
+{
+    struct api_call *call = ((struct etcd_text_stream *)user)->call;
+    call->carrier->submit(call->carrier_user, awaited_request);
+}
+
+static size_t text_stream_on_waiting_bytes(const void *user)
+{
+    const struct api_call *call = ((const struct etcd_text_stream *)user)->call;
+    return call->carrier->waiting_bytes(call->carrier_user);
+}
+
+static void text_stream_on_await_drain(void *user, size_t bytes)
+{
+    struct api_call *call = ((struct etcd_text_stream *)user)->call;
+    call->carrier->await_drain(call->carrier_user, bytes);
+}
+
+static void text_stream_count_memory(const struct etcd_text_stream *text)
+{
+    const struct api_call *call = text->call;
+    call->carrier->report_memory(call->carrier_user, sizeof *text + text->requests.capacity + text->kept_bytes);
+}
+
+static void text_stream_on_report_memory(void *user, size_t bytes)
+{
+    struct etcd_text_stream *text = user;
+    text->kept_bytes = bytes;
+    text_stream_count_memory(text);
+}
+
+/* ---- the client's requests ---- */
+
+/* Passes the body's objects to the method, one after the other. Malformed JSON ends the requests, as in etcd. */
+static void read_requests(struct etcd_text_stream *text)
+{
+    if (text->reading || text->held) return;
+    text->reading = true;
+    struct buffer message = {0};
+    while (!text->held && !text->stream->finished) {
+        size_t left = text->requests.size - text->at, used;
+        buffer_clear(&message);
+        if (left == 0 || !transcode_from_json(text->method->request, bytes_of(text->requests.data + text->at, left),
+                                              &used, &message, NULL)) {
+            buffer_free(&text->requests);
+            text->at = 0;
+            etcd_stream_half_closed(text->stream);
+            break;
+        }
+        text->at += used;
+        if (text->request_count++ == REQUESTS_MAX) {
+            etcd_stream_finish(text->stream, GRPC_RESOURCE_EXHAUSTED, "coracle: more than 10000 requests in one body");
+            break;
+        }
+        etcd_stream_message(text->stream, buffer_bytes(&message));
+    }
+    buffer_free(&message);
+    text->reading = false;
+    text_stream_count_memory(text);
+}
+
+/* Parses the single object of a method that takes one request. Malformed JSON is rejected as for unary methods. An
+   empty body counts as {}. */
+static void text_stream_read_request(struct etcd_text_stream *text, struct bytes body)
+{
+    struct buffer message = {0}, problem = {0};
+    size_t used;
+    if (body.size == 0 || transcode_from_json(text->method->request, body, &used, &message, &problem)) {
+        etcd_stream_message(text->stream, buffer_bytes(&message));
+    } else {
+        buffer_append_byte(&problem, 0);
+        text->format = &etcd_json_object; /* no stream has started, so use the unary error format */
+        etcd_stream_finish(text->stream, GRPC_INVALID_ARGUMENT, (const char *)problem.data);
+    }
+    buffer_free(&message);
+    buffer_free(&problem);
+    etcd_stream_half_closed(text->stream);
+}
+
+static void text_stream_on_hold(void *user, bool held)
+{
+    struct etcd_text_stream *text = user;
+    text->held = held;
+    read_requests(text);
+}
+
+static const struct api_carrier to_text = {.begin = text_stream_on_begin,
+                                           .sent = text_stream_on_sent,
+                                           .announce = text_stream_on_announce,
+                                           .report_memory = text_stream_on_report_memory,
+                                           .finish = text_stream_on_finish,
+                                           .submit = text_stream_on_submit,
+                                           .waiting_bytes = text_stream_on_waiting_bytes,
+                                           .await_drain = text_stream_on_await_drain,
+                                           .hold = text_stream_on_hold};
+
+void etcd_text_stream_open(struct api_call *call, const struct etcd_method *method,
+                           const struct etcd_text_format *format)
+{
+    CHECK(call->stream == NULL);
+    struct etcd_text_stream *text = mem_alloc_zero(sizeof *text);
+    call->stream = text;
+    text->call = call;
+    text->method = method;
+    text->format = format;
+    etcd_stream_open(call->api, method, &call->awaited_request.caller, &to_text, text, &text->stream);
+}
+
+void etcd_text_stream_request(struct api_call *call, struct bytes message)
+{
+    etcd_stream_message(call->stream->stream, message);
+}
+
+enum api_wait etcd_text_stream_begin(struct api_call *call, const struct etcd_method *method,
+                                     const struct etcd_text_format *format, struct bytes body)
+{
+    etcd_text_stream_open(call, method, format);
+    struct etcd_text_stream *text = call->stream;
+    if (method->one_request) {
+        text_stream_read_request(text, body);
+    } else if (json_count_values(body) > JSON_REQUEST_VALUES_MAX) { /* all requests are parsed in one step */
+        etcd_stream_finish(text->stream, GRPC_RESOURCE_EXHAUSTED, "coracle: the JSON has too many values");
+    } else {
+        buffer_append(&text->requests, body.data, body.size);
+        read_requests(text);
+    }
+    return API_STREAM;
+}
+
+/* ---- events from the server ---- */
+
+void api_stream_result(struct api_call *call, uint64_t tag, const struct kv_result *result)
+{
+    etcd_stream_result(call->stream->stream, tag, result);
+}
+
+void api_stream_drained(struct api_call *call)
+{
+    etcd_stream_drained(call->stream->stream);
+}
+
+void api_stream_full(struct api_call *call)
+{
+    etcd_stream_full(call->stream->stream);
+}
+
+bool api_stream_ends(const struct api_call *call)
+{
+    return etcd_stream_ends(call->stream->stream);
+}
+
+void api_stream_stop(struct api_call *call)
+{
+    if (!api_stream_ends(call)) etcd_stream_fail(call->stream->stream, ETCD_ERROR_STOPPED);
+}
+
+void api_stream_tick(struct api_call *call, time_ns now)
+{
+    struct etcd_text_stream *text = call->stream;
+    const struct etcd_text_format *format = text->format;
+    etcd_stream_tick(text->stream, now);
+    if (text->stream->finished || format->idle_text == NULL) return;
+    if (!text->wrote && now >= text->quiet_since + format->idle_interval) {
+        format->idle(call);
+        if (!text->wrote) {
+            buffer_append_string(begin_piece(text, 200), format->idle_text);
+            call->carrier->sent(call->carrier_user);
+        }
+    }
+    if (text->wrote) text->quiet_since = now;
+    text->wrote = false;
+}
+
+void api_stream_close(struct api_call *call)
+{
+    struct etcd_text_stream *text = call->stream;
+    if (text == NULL) return;
+    call->stream = NULL;
+    etcd_stream_free(text->stream);
+    buffer_free(&text->response);
+    buffer_free(&text->requests);
+    mem_free(text);
+}
+
+/* ---- the gateway's formats ---- */
+
+static bool text_stream_write_line(const struct etcd_method *method, struct bytes message, struct buffer *out,
+                                   bool *is_last, struct buffer *problem)
+{
+    (void)is_last;
+    buffer_append_string(out, "{\"result\":");
+    if (!transcode_to_json(method->response, message, out, problem)) return false;
+    buffer_append_string(out, "}\n");
+    return true;
+}
+
+static void write_error_line(enum grpc_status status, struct bytes text, struct buffer *out)
+{
+    buffer_append_string(out, "{\"error\":");
+    etcd_error_write_json(status, text, out);
+    buffer_append_string(out, "}\n");
+}
+
+const struct etcd_text_format etcd_json_lines = {
+    .content_type = API_JSON, .write = text_stream_write_line, .write_error = write_error_line};
+
+static bool write_object(const struct etcd_method *method, struct bytes message, struct buffer *out, bool *is_last,
+                         struct buffer *problem)
+{
+    (void)is_last;
+    return transcode_to_json(method->response, message, out, problem);
+}
+
+const struct etcd_text_format etcd_json_object = {
+    .content_type = API_JSON, .write = write_object, .write_error = etcd_error_write_json};

@@ -1,0 +1,58 @@
+/*
+ * json_gateway.h - the JSON gateway: etcd's methods as POST requests with JSON bodies under /v3/. codec/transcode.h converts
+ * the messages.
+ *
+ * If the body isn't valid JSON for the request's type, or if the method fails, the response is {"code","message"}, with
+ * the HTTP status that corresponds to the gRPC code.
+ */
+#ifndef CORACLE_API_ETCD_JSON_GATEWAY_H
+#define CORACLE_API_ETCD_JSON_GATEWAY_H
+
+#include "api/etcd/etcd.h"
+#include "api/etcd/stream.h"
+
+/* Only for paths of the gateway (etcd_is_json_path). */
+enum api_wait etcd_json_begin(struct api_call *call, const struct http1_request *request);
+
+/* Responds with the error's text from base/error.h, in the gateway's format. */
+void etcd_json_reject(struct api_call *call, enum error error);
+
+/*
+ * Text streams run streaming methods over plain HTTP. A text stream is the method's carrier (etcd/stream.h): it formats
+ * each response as text, and sends it through the carrier of the HTTP body.
+ *
+ * The request body has arrived completely, and contains all messages as concatenated JSON objects, or exactly one
+ * object if the method takes one request. The end of the body half-closes the stream. An error before the first
+ * response sets the HTTP status; a later one is appended as text.
+ */
+
+/* The output format of a text stream. */
+struct etcd_text_format {
+    const char *content_type;
+    /* Appends the text for one message, which may be empty. Returns false with a message in `problem` on failure. Sets
+       *is_last to close the HTTP response before the method finishes. */
+    bool (*write)(const struct etcd_method *method, struct bytes message, struct buffer *out, bool *is_last,
+                  struct buffer *problem);
+    /* Appends the error that terminates the response. */
+    void (*write_error)(enum grpc_status status, struct bytes text, struct buffer *out);
+    /* Called after idle_interval without output. May request a response from the method (etcd_text_stream_request). If
+       that produces no output, idle_text is written. A NULL idle_text disables both. */
+    void (*idle)(struct api_call *call);
+    const char *idle_text;
+    time_ns idle_interval;
+};
+
+/* The gateway's format: {"result":…} and {"error":…}, one in each line. */
+extern const struct etcd_text_format etcd_json_lines;
+/* For methods with one response: that response, or {"code","message"}. */
+extern const struct etcd_text_format etcd_json_object;
+
+/* Starts the method. `body` is borrowed until the function returns. Responses go to call->carrier. */
+enum api_wait etcd_text_stream_begin(struct api_call *call, const struct etcd_method *method,
+                                     const struct etcd_text_format *format, struct bytes body);
+/* Starts the method without a JSON body. The caller sends the requests as protobuf, with etcd_text_stream_request. */
+void etcd_text_stream_open(struct api_call *call, const struct etcd_method *method,
+                           const struct etcd_text_format *format);
+void etcd_text_stream_request(struct api_call *call, struct bytes message);
+
+#endif

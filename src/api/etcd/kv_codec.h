@@ -1,0 +1,84 @@
+/*
+ * kv_codec.h - hand-written protobuf for the hot path: requests and responses of Range, Put, DeleteRange and Txn, and
+ * watch events. test/fuzz/fuzz_kv_requests.c and fuzz_kv_responses.c compare it with protobuf-c.
+ *
+ * The encoders write directly from the store's records, and compute all sizes first, so that no bytes are moved. Other
+ * responses take only their header or a record from here, and use protobuf-c for the rest.
+ */
+#ifndef CORACLE_API_ETCD_KV_CODEC_H
+#define CORACLE_API_ETCD_KV_CODEC_H
+
+#include "api/etcd/etcd_error.h"
+#include "base/arena.h"
+#include "base/bytes.h"
+#include "kv/kv.h"
+#include "store/store_request.h"
+
+struct etcd_header {
+    uint64_t cluster_id;
+    member_id member;
+    store_revision revision;
+    raft_term term;
+};
+
+/* Writes a record as an mvccpb.KeyValue in field `number`. `keys_only` leaves out only the value. */
+size_t etcd_kv_size(uint32_t number, const struct store_record *record, bool keys_only);
+uint8_t *etcd_put_kv(uint8_t *at, uint32_t number, const struct store_record *record, bool keys_only);
+/* Appends the record with all of its fields. */
+void etcd_append_kv(struct buffer *out, uint32_t number, const struct store_record *record);
+
+/* Writes a ResponseHeader as field 1. */
+size_t etcd_header_size(const struct etcd_header *header);
+void etcd_append_header(struct buffer *out, const struct etcd_header *header);
+
+/* Appends a RangeResponse, PutResponse, DeleteRangeResponse or TxnResponse, depending on response->kind. The response's
+   records must still exist. */
+void etcd_append_response(struct buffer *out, const struct etcd_header *header, const struct txn_response *response);
+/* Like etcd_append_response, but appends nothing and returns false if the response exceeds `bytes_max`. */
+bool etcd_append_small_response(struct buffer *out, const struct etcd_header *header,
+                                const struct txn_response *response, size_t bytes_max);
+/* Begins a RangeStreamResponse. The caller appends a RangeResponse of `response_bytes` next. */
+void etcd_append_range_part_head(struct buffer *out, size_t response_bytes);
+
+/* Appends one event of a WatchResponse: DELETE for a tombstone, otherwise PUT. `previous` may be NULL. */
+void etcd_append_event(struct buffer *out, const struct store_record *record, const struct store_record *previous);
+/* Returns the size of the longest run of complete events that fits into `bytes_max`. The first event is always
+   included. */
+size_t etcd_fragment_bytes(struct bytes events, uint64_t bytes_max);
+/* Appends a WatchResponse. Its header and events are encoded already, because many watchers share them. */
+void etcd_append_watch_response(struct buffer *out, struct bytes header, int64_t watch_id, bool is_fragment,
+                                struct bytes events);
+
+/*
+ * The decoders fill the structs of store/store_request.h, and validate them as etcd does. The results point into the
+ * message or the arena. Invalid protobuf gives ETCD_ERROR_MALFORMED. After an error, a range, put or delete has the
+ * fields that could be decoded.
+ */
+
+/* The default of --max-txn-ops, as in etcd, and its maximum. The log format has 16 bits for the count. */
+#define ETCD_TXN_OPS_MAX_DEFAULT 128u
+#define ETCD_TXN_OPS_MAX_HIGH UINT16_MAX
+
+enum etcd_error etcd_read_range(struct bytes message, struct range_request *out);
+enum etcd_error etcd_read_put(struct bytes message, struct put_request *out);
+enum etcd_error etcd_read_delete(struct bytes message, struct delete_request *out);
+/* `ops_max` is api_host.txn_ops_max. */
+enum etcd_error etcd_read_txn(struct bytes message, uint32_t ops_max, struct arena *arena, struct txn *out);
+/* Returns true if the transaction has ranges, and all of them are serializable. Such a transaction needs no read
+   barrier. */
+bool etcd_txn_is_serializable(const struct txn *txn);
+
+/*
+ * etcd rejects a transaction that changes a key twice: that puts it twice, or puts and deletes it, in operations that
+ * can both execute. The two branches of a transaction are exclusive, so both may put the same key. Deletes may overlap.
+ */
+
+enum etcd_txn_keys {
+    ETCD_TXN_KEYS_DISTINCT,
+    ETCD_TXN_KEYS_CHANGED_TWICE,
+    ETCD_TXN_KEYS_TOO_MANY, /* too many keys in nested transactions to check within the work limit */
+};
+/* Takes O(n log n) for a list, and O(n) for each transaction nested in it. */
+enum etcd_txn_keys etcd_txn_keys(const struct txn *txn, struct arena *arena);
+
+#endif

@@ -1,0 +1,622 @@
+#include "api/etcd/watch_service.h"
+
+#include "api/audit/audit.h"
+#include "api/etcd/stream.h"
+#include "base/check.h"
+#include "base/hash_table.h"
+#include "base/mem.h"
+#include "base/probe.h"
+#include "base/random.h"
+#include "base/work.h"
+#include "codec/protobuf_message.h"
+#include "proto/binary.h"
+#include "proto/etcd/rpc.pb-c.h"
+
+/* The watch ID of a response that isn't about one particular watch. */
+#define ID_NONE (-1)
+/* The work of one delivery to a watcher, without copying the events (base/work.h). */
+#define DELIVERY_WORK 300u
+/* The approximate memory of a watcher in the registry, excluding its key. */
+#define WATCHER_BYTES 128u
+/* The largest message that protobuf allows. */
+#define PROTOBUF_BYTES_MAX ((uint64_t)INT32_MAX)
+
+/* A client's watcher. */
+struct stream_watch {
+    struct hash_link in_stream;
+    struct watcher *watcher;
+    int64_t id;
+    store_revision start_revision;
+    uint32_t share_bytes; /* charged to api->watch_shares */
+    bool fragments;       /* large responses may be split into fragments */
+    bool notifies;        /* the client requested periodic progress notifications */
+    bool sent_since_tick; /* events were sent since the last progress report was due */
+};
+
+struct watch_stream {
+    struct etcd_stream stream;
+    struct etcd_watch_owner owner;
+    struct hash_table watches; /* by id */
+    uint32_t notifies_count;
+    int64_t next_id;
+    /* The highest start_revision of all watches. If start_is_unsure is set, this is only an upper bound, because that
+       watch was removed. */
+    store_revision start_revision_max;
+    bool start_is_unsure;
+    store_revision sent_revision; /* the highest revision in a response header so far */
+    uint64_t checked_users;       /* auth_state_of when the watches were last authorized */
+    time_ns notify_at;            /* 0 if not known yet */
+    bool full;                    /* the output limit is reached */
+    bool held;
+    bool is_current;    /* the current request has already passed a read barrier */
+    struct buffer late; /* a denied request that awaits a read barrier; empty if there is none */
+};
+
+static struct watch_registry *watch_stream_hub_of(const struct watch_stream *stream)
+{
+    return kv_watch_registry(stream->stream.api->kv);
+}
+
+/* ---- a stream's watchers, by id ---- */
+
+/* Clients choose the IDs, so the hash is seeded to prevent hash flooding. */
+static uint64_t seed_of(const struct watch_stream *stream)
+{
+    return kv_hash_seed(stream->stream.api->kv);
+}
+
+static uint64_t hash_id(int64_t id, uint64_t seed)
+{
+    return random_mix((uint64_t)id ^ seed);
+}
+
+static uint64_t hash_watch(const struct hash_link *link, uint64_t seed)
+{
+    return hash_id(CONTAINER_OF(link, struct stream_watch, in_stream)->id, seed);
+}
+
+static struct stream_watch *watch_stream_find(const struct watch_stream *stream, int64_t id)
+{
+    struct hash_link *link = hash_table_chain(&stream->watches, hash_id(id, seed_of(stream)));
+    for (; link != NULL; link = link->next) {
+        struct stream_watch *watch = CONTAINER_OF(link, struct stream_watch, in_stream);
+        if (watch->id == id) return watch;
+    }
+    return NULL;
+}
+
+/* Returns NULL after the last watch. The caller may remove the returned watch. */
+static struct stream_watch *next_watch(const struct watch_stream *stream, struct hash_cursor *cursor)
+{
+    struct hash_link *link = hash_table_next(&stream->watches, cursor);
+    return link != NULL ? CONTAINER_OF(link, struct stream_watch, in_stream) : NULL;
+}
+
+static void watch_stream_add(struct watch_stream *stream, struct stream_watch *watch)
+{
+    hash_table_insert(&stream->watches, &watch->in_stream, hash_watch, seed_of(stream));
+    stream->notifies_count += watch->notifies;
+}
+
+static void watch_stream_remove(struct watch_stream *stream, struct stream_watch *watch)
+{
+    hash_table_remove(&stream->watches, &watch->in_stream, hash_id(watch->id, seed_of(stream)));
+    stream->notifies_count -= watch->notifies;
+    if (watch->start_revision == stream->start_revision_max) stream->start_is_unsure = true;
+    watch_remove(watch_stream_hub_of(stream), watch->watcher);
+    struct shares *shares = &stream->stream.api->watch_shares;
+    shares_give_back(shares, caller_owner(&stream->stream.caller), watch->share_bytes);
+    if (shares->taken == 0) shares_free(shares);
+    mem_free(watch);
+}
+
+/* ---- responses ---- */
+
+static void watch_stream_hold_or_release(struct watch_stream *stream)
+{
+    bool held = stream->full || stream->late.size > 0;
+    if (held == stream->held) return;
+    stream->held = held;
+    etcd_stream_hold(&stream->stream, held); /* may deliver further messages */
+}
+
+/* Pauses a stream whose client reads too slowly, until its queue is down to half of the limit. */
+static void watch_on_full(struct etcd_stream *base)
+{
+    struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
+    if (stream->full) return;
+    stream->full = true;
+    watch_owner_pause(&stream->owner.registry);
+    etcd_stream_await_drain(base, ETCD_STREAM_WAITING_BYTES_MAX / 2);
+    watch_stream_hold_or_release(stream);
+}
+
+static void stop_if_full(struct watch_stream *stream)
+{
+    if (etcd_stream_waiting_bytes(&stream->stream) > ETCD_STREAM_WAITING_BYTES_MAX) etcd_stream_full(&stream->stream);
+}
+
+static void watch_on_drained(struct etcd_stream *base)
+{
+    struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
+    if (!stream->full) return;
+    stream->full = false;
+    watch_owner_resume(watch_stream_hub_of(stream), &stream->owner.registry);
+    watch_stream_hold_or_release(stream);
+}
+
+struct watch_reply {
+    int64_t id;
+    store_revision revision; /* 0 means the current one */
+    bool created;
+    bool canceled;
+    store_revision compact_revision;
+    const char *reason; /* NULL if there is none */
+};
+
+static void track_sent_revision(struct watch_stream *stream, store_revision revision)
+{
+    if (revision > stream->sent_revision) stream->sent_revision = revision;
+}
+
+/* Sends a response without events. */
+static void watch_stream_respond(struct watch_stream *stream, const struct watch_reply *response)
+{
+    if (stream->stream.finished) return;
+    Etcdserverpb__WatchResponse message = ETCDSERVERPB__WATCH_RESPONSE__INIT;
+    message.watch_id = response->id;
+    message.created = response->created;
+    message.canceled = response->canceled;
+    message.compact_revision = response->compact_revision;
+    if (response->reason != NULL) message.cancel_reason = (char *)response->reason;
+
+    struct buffer *out = etcd_stream_begin(&stream->stream);
+    const struct api *api = stream->stream.api;
+    struct etcd_header header = response->revision > 0 ? etcd_header_at(api, response->revision) : etcd_header_now(api);
+    etcd_append_header(out, &header);
+    protobuf_pack(&message.base, out);
+    etcd_stream_sent(&stream->stream);
+    track_sent_revision(stream, header.revision);
+    stop_if_full(stream);
+}
+
+/* Cancels a watch for an auth error. Clients match the reason, so it has the format of Go's gRPC errors. */
+static void watch_stream_reject(struct watch_stream *stream, int64_t id, bool created, enum error error)
+{
+    enum etcd_error rejected = etcd_error_of(error);
+    /* The credentials weren't verified, since authentication was off here; force a reconnect. */
+    if (error == ERR_NOT_READY) {
+        etcd_stream_fail(&stream->stream, rejected);
+        return;
+    }
+    struct buffer reason = {0};
+    buffer_append_format(&reason, "rpc error: code = %s desc = %s", grpc_status_name(etcd_error_status(rejected)),
+                         etcd_error_text(rejected));
+    buffer_append_byte(&reason, 0);
+    watch_stream_respond(
+        stream,
+        &(struct watch_reply){.id = id, .created = created, .canceled = true, .reason = (const char *)reason.data});
+    buffer_free(&reason);
+}
+
+/* ---- requests ---- */
+
+static unsigned classes_of(const Etcdserverpb__WatchCreateRequest *request)
+{
+    unsigned classes = request->prev_kv ? WATCH_PREVIOUS : 0;
+    for (size_t i = 0; i < request->n_filters; i++) {
+        if (request->filters[i] == ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT) classes |= WATCH_NO_PUT;
+        if (request->filters[i] == ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NODELETE) {
+            classes |= WATCH_NO_DELETE;
+        }
+    }
+    return classes;
+}
+
+/* ---- permissions ---- */
+
+/* Returns a number that changes whenever the auth state does. The auth revision alone doesn't change when
+   authentication is enabled. */
+static uint64_t auth_state_of(const struct users *users)
+{
+    return 2 * users->revision + users->enabled;
+}
+
+static enum error check_read(const struct watch_stream *stream, const struct caller *caller, struct bytes key,
+                             struct bytes range_end)
+{
+    struct bytes first = bytes_of("", 1); /* the lowest possible key */
+    return users_check_read(kv_users(stream->stream.api->kv), caller, key.size > 0 ? key : first, range_end);
+}
+
+/* If users or roles have changed, cancels the watches that the caller may no longer read. */
+static void reauthorize_watches(struct watch_stream *stream)
+{
+    uint64_t state = auth_state_of(kv_users(stream->stream.api->kv));
+    if (state == stream->checked_users) return;
+    stream->checked_users = state;
+    /* A token with an old auth revision can't create a watch, but may keep one. The user's current permissions
+       apply. */
+    struct caller caller = stream->stream.caller;
+    caller.token_revision = 0;
+    struct hash_cursor cursor = {0};
+    for (struct stream_watch *watch; (watch = next_watch(stream, &cursor)) != NULL;) {
+        struct bytes key, range_end;
+        watcher_range(watch->watcher, &key, &range_end);
+        enum error rejected = check_read(stream, &caller, key, range_end);
+        if (rejected == ERR_OK) continue;
+        int64_t id = watch->id;
+        watch_stream_remove(stream, watch);
+        watch_stream_reject(stream, id, false, rejected);
+    }
+}
+
+uint64_t etcd_watch_memory_bytes(const struct api *api)
+{
+    const struct watch_registry *registry = kv_watch_registry(api->kv);
+    return watch_memory_bytes(registry) + watch_watcher_count(registry) * sizeof(struct stream_watch);
+}
+
+static uint32_t share_bytes(size_t key_bytes)
+{
+    return (uint32_t)(sizeof(struct stream_watch) + WATCHER_BYTES + key_bytes);
+}
+
+bool etcd_watch_is_allowed(const struct api *api, const struct caller *caller, size_t key_bytes)
+{
+    uint64_t max = api->host->watch_memory_max;
+    if (max == 0 || shares_allow(&api->watch_shares, caller_owner(caller), share_bytes(key_bytes), max)) return true;
+    api->host->over_budget[API_BUDGET_WATCHES]++;
+    return false;
+}
+
+/* Creates a watcher and sets *out. Returns NULL, or the reason if the watcher can't be created. */
+static const char *watch_stream_create(struct watch_stream *stream, const Etcdserverpb__WatchCreateRequest *request,
+                                       struct stream_watch **out)
+{
+    if (request->start_revision < 0) return etcd_error_text(ETCD_ERROR_COMPACTED);
+    struct api *api = stream->stream.api;
+    const struct caller *caller = &stream->stream.caller;
+    size_t key_bytes = request->key.len + request->range_end.len;
+    if (!etcd_watch_is_allowed(api, caller, key_bytes)) return etcd_error_text(ETCD_ERROR_TOO_MANY_REQUESTS);
+    struct stream_watch *watch = mem_alloc_zero(sizeof *watch);
+    struct watch_options options = {
+        .key = proto_bytes(request->key),
+        .range_end = proto_bytes(request->range_end),
+        .start_revision = request->start_revision,
+        .classes = classes_of(request),
+        .owner = &stream->owner.registry,
+        .user = watch,
+    };
+    enum error error = watch_add(watch_stream_hub_of(stream), &options, &watch->watcher);
+    if (error != ERR_OK) {
+        mem_free(watch);
+        return error == ERR_BAD_REQUEST ? "mvcc: watcher range is empty" : etcd_error_text(etcd_error_of(error));
+    }
+    watch->id = request->watch_id;
+    if (watch->id == 0) {
+        while (watch_stream_find(stream, stream->next_id) != NULL) stream->next_id++;
+        watch->id = stream->next_id++;
+    } else if (watch_stream_find(stream, watch->id) != NULL) {
+        watch_remove(watch_stream_hub_of(stream), watch->watcher);
+        mem_free(watch);
+        return "mvcc: duplicate watch ID provided on the WatchStream";
+    }
+    watch->share_bytes = share_bytes(key_bytes);
+    shares_take(&api->watch_shares, caller_owner(caller), watch->share_bytes);
+    watch->start_revision = request->start_revision;
+    watch->fragments = request->fragment;
+    watch->notifies = request->progress_notify;
+    if (watch->start_revision > stream->start_revision_max) stream->start_revision_max = watch->start_revision;
+    watch_stream_add(stream, watch);
+    *out = watch;
+    return NULL;
+}
+
+static void watch_on_create(struct watch_stream *stream, const Etcdserverpb__WatchCreateRequest *request)
+{
+    enum error rejected =
+        check_read(stream, &stream->stream.caller, proto_bytes(request->key), proto_bytes(request->range_end));
+    if (rejected == ERR_DENIED && !stream->is_current) { /* this member's users may be stale */
+        buffer_append(&stream->late, stream->stream.received.data, stream->stream.received.size);
+        etcd_stream_report_memory(&stream->stream, stream->late.capacity);
+        watch_stream_hold_or_release(stream);
+        etcd_stream_submit(&stream->stream, &(struct awaited_request){.wait = API_READ});
+        return;
+    }
+    audit_watch(stream->stream.caller.audit, proto_bytes(request->key), proto_bytes(request->range_end), rejected);
+    if (rejected != ERR_OK && request->start_revision >= 0) {
+        watch_stream_reject(stream, ID_NONE, true, rejected);
+        return;
+    }
+    struct stream_watch *watch = NULL;
+    const char *reason = watch_stream_create(stream, request, &watch);
+    if (watch != NULL && etcd_is_learner(stream->stream.api)) PROBE(LEARNER_WATCHED);
+    int64_t id = watch == NULL ? ID_NONE : watch->id;
+    watch_stream_respond(stream,
+                         &(struct watch_reply){.id = id, .created = true, .canceled = watch == NULL, .reason = reason});
+}
+
+static void watch_on_cancel(struct watch_stream *stream, int64_t id)
+{
+    struct stream_watch *watch = watch_stream_find(stream, id);
+    if (watch == NULL) return;
+    watch_stream_remove(stream, watch);
+    watch_stream_respond(stream, &(struct watch_reply){.id = id, .canceled = true});
+}
+
+/* Returns true if a progress notification would have a lower revision than an earlier response. That happens in the
+   middle of a batch, when only some watchers have received its events. */
+static bool is_amid_batch(const struct watch_stream *stream)
+{
+    return stream->sent_revision > watch_live_revision(watch_stream_hub_of(stream));
+}
+
+/* Returns true if the watcher has received all events, and doesn't start at a later revision. Progress is reported only
+   then. */
+static bool is_up_to_date(const struct watch_stream *stream, const struct stream_watch *watch)
+{
+    return watcher_is_synced(watch->watcher) && !is_amid_batch(stream) &&
+           watch->start_revision <= watch_live_revision(watch_stream_hub_of(stream));
+}
+
+/* Returns true if every watch of the stream is up to date. Iterates over the watches only if start_is_unsure is set. */
+static bool all_are_up_to_date(struct watch_stream *stream)
+{
+    if (!watch_owner_is_synced(&stream->owner.registry) || is_amid_batch(stream)) return false;
+    store_revision revision = watch_live_revision(watch_stream_hub_of(stream));
+    if (stream->start_revision_max <= revision) return true;
+    if (!stream->start_is_unsure) return false;
+    work_add_key_visits(stream->watches.count);
+    stream->start_is_unsure = false;
+    stream->start_revision_max = 0;
+    struct hash_cursor cursor = {0};
+    for (struct stream_watch *watch; (watch = next_watch(stream, &cursor)) != NULL;) {
+        if (watch->start_revision > stream->start_revision_max) stream->start_revision_max = watch->start_revision;
+    }
+    return stream->start_revision_max <= revision;
+}
+
+/* Sends a progress notification, which guarantees that all events up to its revision were sent. The store may be ahead
+   of that revision, because the pump runs at the end of the iteration. */
+static void respond_progress(struct watch_stream *stream, int64_t id)
+{
+    watch_stream_respond(stream,
+                         &(struct watch_reply){.id = id, .revision = watch_live_revision(watch_stream_hub_of(stream))});
+}
+
+/* As in etcd, a progress request is ignored while any watcher of the stream lags, so the client must retry. */
+static void watch_on_progress(struct watch_stream *stream)
+{
+    if (stream->watches.count > 0 && all_are_up_to_date(stream)) respond_progress(stream, ID_NONE);
+}
+
+static void watch_on_request(struct etcd_stream *base, const void *unpacked)
+{
+    struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
+    const Etcdserverpb__WatchRequest *request = unpacked;
+    switch (request->request_union_case) {
+    case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST:
+        watch_on_create(stream, request->create_request);
+        break;
+    case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CANCEL_REQUEST:
+        watch_on_cancel(stream, request->cancel_request->watch_id);
+        break;
+    case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST:
+        watch_on_progress(stream);
+        break;
+    default: /* ignore request types from later versions */
+        break;
+    }
+}
+
+static void watch_on_result(struct etcd_stream *base, uint64_t tag, const struct kv_result *result)
+{
+    (void)tag, (void)result; /* if the barrier failed, authorize against the local state */
+    struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
+    struct buffer message = stream->late;
+    stream->late = (struct buffer){0};
+    etcd_stream_report_memory(&stream->stream, 0);
+    stream->is_current = true;
+    etcd_stream_message(base, buffer_bytes(&message));
+    stream->is_current = false;
+    buffer_free(&message);
+    if (!base->finished) watch_stream_hold_or_release(stream);
+}
+
+/* ---- opening, ticks, closing ---- */
+
+static void watch_on_open(struct etcd_stream *base)
+{
+    struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
+    watch_owner_init(&stream->owner.registry);
+    base->api->host->watch_streams++;
+}
+
+static void notify_all(struct watch_stream *stream)
+{
+    struct hash_cursor cursor = {0};
+    for (struct stream_watch *watch; (watch = next_watch(stream, &cursor)) != NULL;) {
+        if (!watch->notifies) continue;
+        bool is_due = !watch->sent_since_tick && is_up_to_date(stream, watch);
+        watch->sent_since_tick = false;
+        if (is_due) respond_progress(stream, watch->id);
+    }
+}
+
+static void watch_on_tick(struct etcd_stream *base, time_ns now)
+{
+    struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
+    struct api_host *host = base->api->host;
+    reauthorize_watches(stream);
+    if (now < stream->notify_at || host->watch_progress_interval == 0) return;
+    if (stream->notify_at != 0 && stream->notifies_count > 0) notify_all(stream);
+    /* Adds up to 10% of jitter, so that streams opened together don't all notify in the same iteration. */
+    uint64_t spread = (uint64_t)host->watch_progress_interval / 10 + 1;
+    stream->notify_at = now + host->watch_progress_interval + (time_ns)(random_mix(host->watch_ticks++) % spread);
+}
+
+static void watch_on_close(struct etcd_stream *base)
+{
+    struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
+    struct hash_cursor cursor = {0};
+    for (struct stream_watch *watch; (watch = next_watch(stream, &cursor)) != NULL;) watch_stream_remove(stream, watch);
+    hash_table_free(&stream->watches);
+    buffer_free(&stream->late);
+    base->api->host->watch_streams--;
+}
+
+/* There is no half_closed handler, because a client that has half-closed the stream still wants events. */
+static const struct etcd_stream_kind etcd_watch = {.bytes = sizeof(struct watch_stream),
+                                                   .open = watch_on_open,
+                                                   .request = watch_on_request,
+                                                   .result = watch_on_result,
+                                                   .drained = watch_on_drained,
+                                                   .full = watch_on_full,
+                                                   .tick = watch_on_tick,
+                                                   .close = watch_on_close};
+
+/* ---- events ---- */
+
+/* Returns the size limit for the events of one message. A message above the global memory limit would get its
+   connection evicted on every retry. As text, events are up to three times as large. */
+static uint64_t events_bytes_max(const struct api_host *host)
+{
+    uint64_t memory = host->watch_memory_max / 4;
+    return memory > 0 && memory < PROTOBUF_BYTES_MAX ? memory : PROTOBUF_BYTES_MAX;
+}
+
+/* Adds the delivery's events to the message, unless they are there already. Returns true if the message is complete. */
+static bool encode_delivery(const struct api *api, const struct watch_registry *registry,
+                            const struct watch_delivery *delivery, struct etcd_watch_message *message)
+{
+    if (delivery->batch != message->batch || delivery->group != message->group) {
+        message->batch = delivery->batch;
+        message->group = delivery->group;
+        message->event_count = 0;
+        message->is_too_large = false;
+        buffer_clear(&message->events);
+        buffer_clear(&message->header);
+    }
+    if (message->event_count > delivery->events_before) return delivery->is_last;
+    CHECK(message->event_count == delivery->events_before);
+    for (uint32_t i = 0; i < delivery->event_count && !message->is_too_large; i++) {
+        const struct watch_event *event = watch_event(registry, delivery->events[i]);
+        bool wants_previous = watcher_classes(delivery->watcher) & WATCH_PREVIOUS;
+        etcd_append_event(&message->events, event->record, wants_previous ? event->previous : NULL);
+        message->is_too_large = message->events.size > events_bytes_max(api->host);
+    }
+    if (message->is_too_large) buffer_free(&message->events);
+    message->event_count += delivery->event_count;
+    work_add_key_visits(delivery->event_count);
+    if (!delivery->is_last) return false;
+    /* As in etcd, a live watcher gets the revision of its last event, and a watcher that is catching up gets the
+       current revision. */
+    const struct watch_event *last = watch_event(registry, delivery->events[delivery->event_count - 1]);
+    bool is_live = watcher_is_synced(delivery->watcher);
+    struct etcd_header header = is_live ? etcd_header_at(api, last->record->mod_revision) : etcd_header_now(api);
+    etcd_append_header(&message->header, &header);
+    message->revision = last->record->mod_revision;
+    message->sent_revision = header.revision;
+    return true;
+}
+
+static void send_event_message(struct watch_stream *stream, const struct stream_watch *watch,
+                               const struct etcd_watch_message *message, struct bytes events, bool is_fragment)
+{
+    struct buffer *out = etcd_stream_begin(&stream->stream);
+    etcd_append_watch_response(out, buffer_bytes(&message->header), watch->id, is_fragment, events);
+    work_add_bytes(events.size);
+    etcd_stream_sent(&stream->stream);
+}
+
+static void send_events(struct watch_stream *stream, struct stream_watch *watch,
+                        const struct etcd_watch_message *message)
+{
+    struct api_host *host = stream->stream.api->host;
+    struct bytes rest = buffer_bytes(&message->events);
+    while (rest.size > 0) {
+        size_t size = watch->fragments ? etcd_fragment_bytes(rest, host->value_bytes_max) : rest.size;
+        send_event_message(stream, watch, message, bytes_of(rest.data, size), size < rest.size);
+        rest = bytes_of(rest.data + size, rest.size - size);
+    }
+    watch->sent_since_tick = true;
+    track_sent_revision(stream, message->sent_revision);
+    stop_if_full(stream);
+}
+
+/* Cancels a watch whose next events were compacted, or are too large to send; `reason` is set in the second case.
+   Either way, the client must read the keys again. */
+static void cancel_compacted_watch(struct watch_stream *stream, struct stream_watch *watch,
+                                   store_revision compact_revision, const char *reason)
+{
+    struct watch_reply response = {
+        .id = watch->id, .canceled = true, .compact_revision = compact_revision, .reason = reason};
+    watch_stream_remove(stream, watch);
+    watch_stream_respond(stream, &response);
+}
+
+/* Returns the number of bytes that were sent. */
+static size_t watch_stream_deliver(struct api *api, const struct watch_registry *registry,
+                                   const struct watch_delivery *delivery)
+{
+    struct etcd_watch_owner *owner = CONTAINER_OF(watcher_owner(delivery->watcher), struct etcd_watch_owner, registry);
+    if (owner->deliver != NULL) {
+        owner->deliver(owner, registry, delivery);
+        return 0;
+    }
+    struct stream_watch *watch = watcher_user(delivery->watcher);
+    struct watch_stream *stream = CONTAINER_OF(owner, struct watch_stream, owner);
+    int64_t watch_id = watch->id;
+    reauthorize_watches(stream);
+    if (watch_stream_find(stream, watch_id) != watch) return 0;
+    if (stream->stream.finished) {
+        watch_owner_pause(&owner->registry); /* until the stream is closed */
+    } else if (delivery->compact_revision != 0) {
+        cancel_compacted_watch(stream, watch, delivery->compact_revision, NULL);
+    } else if (encode_delivery(api, registry, delivery, api->watch_message)) {
+        if (api->watch_message->is_too_large) {
+            cancel_compacted_watch(
+                stream, watch, api->watch_message->revision + 1,
+                "coracle: the changes of one revision take more than a quarter of --connection-memory-bytes");
+            return 0;
+        }
+        api->host->watch_events += api->watch_message->event_count;
+        send_events(stream, watch, api->watch_message);
+        return api->watch_message->events.size;
+    }
+    return 0;
+}
+
+void etcd_watch_pump_free(struct api *api)
+{
+    if (api->watch_message == NULL) return;
+    buffer_free(&api->watch_message->header);
+    buffer_free(&api->watch_message->events);
+    mem_free(api->watch_message);
+    api->watch_message = NULL;
+}
+
+bool etcd_watch_pump(struct api *api)
+{
+    struct watch_registry *registry = kv_watch_registry(api->kv);
+    struct watch_delivery delivery;
+    bool more = false;
+    size_t sent_bytes = 0;
+    uint64_t begun = work_done();
+    while (!more && watch_next(registry, &delivery)) {
+        if (api->watch_message == NULL) api->watch_message = mem_alloc_zero(sizeof *api->watch_message);
+        work_add(DELIVERY_WORK);
+        sent_bytes += watch_stream_deliver(api, registry, &delivery);
+        more = sent_bytes >= ETCD_WATCH_PUMP_BYTES_MAX || work_done() - begun >= WORK_STEP_MAX;
+    }
+    if (!more) etcd_watch_pump_free(api);
+    return more;
+}
+
+/* ---- the service ---- */
+
+static const struct etcd_method methods[] = {
+    {ETCD_METHOD(etcdserverpb, "Watch/Watch", "watch", watch), .stream = &etcd_watch},
+};
+const struct etcd_service etcd_watch_service = {methods, ARRAY_COUNT(methods)};

@@ -1,0 +1,161 @@
+/* json_body.c - parses JSON request bodies, and reads and writes keys and values as JSON fields. */
+#include "api/handlers.h"
+#include "api/rest/rest.h"
+#include "base/work.h"
+#include "codec/base64.h"
+
+enum error rest_body_parse(struct bytes text, struct arena *arena, json_t **out, struct buffer *why)
+{
+    struct buffer problem = {0};
+    *out = json_parse_request(text, NULL, arena, &problem);
+    if (text.size == 0) {
+        buffer_append_string(why, "the body is empty; a JSON object is expected");
+    } else if (*out == NULL) {
+        buffer_append_format(why, "the body is not valid JSON: %.*s", (int)problem.size, (const char *)problem.data);
+    } else if (!json_is_object(*out)) {
+        buffer_append_string(why, "the body must be a JSON object");
+    }
+    buffer_free(&problem);
+    return json_is_object(*out) ? ERR_OK : ERR_BAD_JSON;
+}
+
+enum error rest_body_check_names(json_t *object, const char *const *names, struct buffer *why)
+{
+    const char *name;
+    json_t *value;
+    json_object_foreach (object, name, value) {
+        size_t index = 0;
+        while (names[index] != NULL && strcmp(name, names[index]) != 0) index++;
+        if (names[index] == NULL) {
+            rest_explain_name("field", bytes_of_string(name), names, why);
+            return ERR_BAD_REQUEST;
+        }
+    }
+    return ERR_OK;
+}
+
+enum error rest_body_reject(const char *name, const char *what, struct buffer *why)
+{
+    buffer_append_format(why, "\"%s\" must be %s", name, what);
+    return ERR_BAD_REQUEST;
+}
+
+enum error rest_body_number(const json_t *value, const char *name, int64_t *out, struct buffer *why)
+{
+    *out = json_integer_value(value);
+    return json_is_integer(value) && *out >= 0 ? ERR_OK : rest_body_reject(name, "a number, at least 0", why);
+}
+
+enum error rest_body_item(json_t *object, const char *const *names, struct rest_item *out, struct buffer *why)
+{
+    *out = (struct rest_item){.has_revision = false};
+    enum error error = rest_body_check_names(object, names, why);
+    const char *name;
+    json_t *value;
+    json_object_foreach (object, name, value) {
+        if (error != ERR_OK) break;
+        if (strcmp(name, "revision") == 0) {
+            out->has_revision = true;
+            error = rest_body_number(value, name, &out->revision, why);
+        } else {
+            enum rest_field field = rest_field_of(bytes_of_string(name));
+            *(field != REST_FIELD_COUNT ? &out->fields.texts[field] : &out->op) = json_bytes(value);
+            if (json_text(value) == NULL) error = rest_body_reject(name, "a string", why);
+        }
+    }
+    return error;
+}
+
+const char *const rest_field_names[REST_FIELD_COUNT + 1] = {"k", "k_base64", "v", "v_base64", NULL};
+
+/* ---- reading ---- */
+
+enum rest_field rest_field_of(struct bytes name)
+{
+    size_t field = 0;
+    while (field < REST_FIELD_COUNT && !bytes_equal(name, bytes_of_string(rest_field_names[field]))) field++;
+    return (enum rest_field)field;
+}
+
+static enum error decoded_field_size(const struct rest_fields *fields, enum rest_field plain, size_t *size,
+                                     struct buffer *why)
+{
+    struct bytes text = fields->texts[plain], base64 = fields->texts[plain + 1];
+    if (text.data != NULL && base64.data != NULL) {
+        buffer_append_format(why, "\"%s\" and \"%s\" exclude each other", rest_field_names[plain],
+                             rest_field_names[plain + 1]);
+        return ERR_BAD_REQUEST;
+    }
+    *size = text.size;
+    if (text.data != NULL) return ERR_OK;
+    if (base64.data == NULL) return ERR_EMPTY_KEY;
+    *size = base64_decoded_bytes(base64);
+    if (*size != SIZE_MAX) return ERR_OK;
+    buffer_append_format(why, "\"%s\" is not base64: its length must be a multiple of 4", rest_field_names[plain + 1]);
+    return ERR_BAD_REQUEST;
+}
+
+enum error rest_key_bytes(const struct rest_fields *fields, size_t *size, struct buffer *why)
+{
+    enum error error = decoded_field_size(fields, REST_K, size, why);
+    if (error == ERR_EMPTY_KEY || (error == ERR_OK && *size == 0)) {
+        buffer_append_string(why, "the key is missing or empty: give it as \"k\", a string");
+        return ERR_EMPTY_KEY;
+    }
+    if (error != ERR_OK || *size <= STORE_KEY_BYTES_MAX) return error;
+    buffer_append_format(why, "the key has %zu bytes; the limit is %u", *size, STORE_KEY_BYTES_MAX);
+    return ERR_KEY_TOO_LARGE;
+}
+
+enum error rest_value_bytes(const struct api *api, const struct rest_fields *fields, size_t *size, struct buffer *why)
+{
+    enum error error = decoded_field_size(fields, REST_V, size, why);
+    if (error == ERR_EMPTY_KEY) {
+        buffer_append_string(why, "the value is missing: give it as \"v\", a string (it may be empty)");
+        return ERR_BAD_REQUEST;
+    }
+    return error == ERR_OK ? rest_check_value(api, *size, why) : error;
+}
+
+enum error rest_field_fill(const struct rest_fields *fields, enum rest_field plain, uint8_t *to, struct buffer *why)
+{
+    struct bytes text = fields->texts[plain];
+    if (text.data != NULL) {
+        memcpy(to, text.data, text.size);
+        return ERR_OK;
+    }
+    if (base64_decode(fields->texts[plain + 1], to)) return ERR_OK;
+    buffer_append_format(why, "\"%s\" is not base64 (RFC 4648, standard alphabet, padded)",
+                         rest_field_names[plain + 1]);
+    return ERR_BAD_REQUEST;
+}
+
+enum error rest_check_value(const struct api *api, size_t size, struct buffer *why)
+{
+    uint64_t max = ENTRY_PAYLOAD_BYTES_MAX - COMMAND_HEADER_BYTES - STORE_KEY_BYTES_MAX;
+    if (api->host->value_bytes_max < max) max = api->host->value_bytes_max;
+    if (size <= max) return ERR_OK;
+    buffer_append_format(why, "the value has %zu bytes; the limit is %llu (max-request-bytes)", size,
+                         (unsigned long long)max);
+    return ERR_TOO_LARGE;
+}
+
+/* ---- writing ---- */
+
+void rest_write_record(const struct store_record *record, bool without_value, struct buffer *out)
+{
+    work_add_key_visits(2);
+    struct api_field key = api_field("{\"k\":", "{\"k_base64\":", store_record_key(record));
+    api_write_field(&key, out);
+    if (!without_value) {
+        work_add(record->value_bytes * WORK_JSON_BYTE);
+        struct api_field value = api_field(",\"v\":", ",\"v_base64\":", store_record_value(record));
+        api_write_field(&value, out);
+    } else {
+        buffer_append_string(out, ",\"v_bytes\":");
+        buffer_append_decimal(out, record->value_bytes);
+    }
+    buffer_append_string(out, ",\"revision\":");
+    buffer_append_decimal(out, (uint64_t)record->mod_revision);
+    buffer_append_byte(out, '}');
+}

@@ -1,0 +1,301 @@
+/*
+ * rest_history.c - GET /v1/history: the versions of a key, or the changes below a prefix, newest first, in pages.
+ *
+ *      {"revision":12,"oldest_revision":5,"oldest_time":"2026-12-25T13:50:00Z","changes":[
+ *       {"k":"a/1","revision":12,"time":"2026-12-25T14:02:17Z","op":"delete"},
+ *       {"k":"a/1","revision":7,"time":"2026-12-25T14:01:03Z","op":"create","size":4,"lease":"7587"}],"next":"…"}
+ *
+ * A page ends at the client's limit, at REST_PAGE_BYTES_MAX, or when the search exceeds REST_SEARCH_WORK_MAX. In the
+ * last case it may be short or empty. One revision may have many changes, so the next page starts at `revision`, after
+ * `skip` of its changes.
+ *
+ * This file also resolves the `at` parameter of all reads to a revision, and serves GET /v1/audit.
+ */
+#include "api/audit/audit.h"
+#include "api/etcd/etcd.h"
+#include "api/handlers.h"
+#include "api/rest/rest.h"
+#include "base/calendar.h"
+#include "base/work.h"
+#include "codec/json.h"
+#include "kv/retention.h"
+
+#define LIMIT_DEFAULT 100
+
+/* ---- resolving a time to a revision ---- */
+
+static int64_t now_s_of(const struct api *api)
+{
+    api->refresh_member(api->user);
+    return api->host->wall_clock / TIME_NS_PER_S;
+}
+
+bool rest_parse_read_point(const struct api_call *call, struct bytes query, struct api_read_point *out,
+                           struct buffer *why)
+{
+    *out = (struct api_read_point){.revision = 0};
+    if (!rest_read_number(query, "revision", INT64_MAX, &out->revision, why)) return false;
+    out->has_time = http1_query_parameter(query, "at").data != NULL;
+    if (!out->has_time) return true;
+    struct buffer text = {0};
+    if (out->revision != 0) {
+        buffer_append_string(why, "give only one of the parameters \"at\" and \"revision\"");
+    } else if (rest_read_text(query, "at", &text, why) &&
+               !calendar_read(buffer_bytes(&text), now_s_of(call->api), &out->second)) {
+        buffer_append_string(why, "the parameter \"at\" must be a time like 2026-12-25T14:02:00Z, or like -10m");
+    }
+    buffer_free(&text);
+    return why->size == 0;
+}
+
+static void read_timeline(const struct api *api, struct timeline *out)
+{
+    api->refresh_member(api->user);
+    kv_timeline(api->kv, api->host->wall_clock, out);
+}
+
+#define BY_REVISION "Give a revision instead (--rev=N, or ?revision=N); `coracle history` lists them"
+
+static enum error find_second(const struct api *api, int64_t second, store_revision *out, struct buffer *why)
+{
+    char text[CALENDAR_TEXT_BYTES];
+    struct timeline timeline;
+    read_timeline(api, &timeline);
+    int64_t reach = timeline_oldest_second(&timeline), now = api->host->wall_clock / TIME_NS_PER_S;
+    /* A clock that was set back may still be behind. A slightly later time may then really be in the past, so allow
+       less slack. */
+    if (second > now + (timeline.went_back ? 1 : REVISION_TIMES_SLACK_S)) {
+        buffer_append_format(why, "this time is in the future; the node's clock says %s. Is that wrong? " BY_REVISION,
+                             calendar_format(now, text));
+        return ERR_FUTURE_REVISION;
+    }
+
+    struct revision_range range = timeline_revisions_at(&timeline, second);
+    if (range.first != range.last && range.last >= timeline.compacted) {
+        buffer_append_format(why,
+                             "this time is ambiguous, because a leader's clock was behind or ahead of this node's: it "
+                             "may mean any revision from %lld to %lld. " BY_REVISION,
+                             (long long)(range.first > timeline.compacted ? range.first : timeline.compacted),
+                             (long long)range.last);
+        return ERR_FUTURE_REVISION;
+    }
+    if (reach == REVISION_TIMES_UNKNOWN) {
+        buffer_append_string(why, "the cluster has no times of its changes yet: they begin with the first change after "
+                                  "a restore, an upgrade, or a correction of the clock. " BY_REVISION);
+        return ERR_COMPACTED;
+    }
+    if (second < reach) {
+        buffer_append_format(why, "the history reaches back only to %s. " RETENTION_ADVICE,
+                             calendar_format(reach, text));
+        return ERR_COMPACTED;
+    }
+
+    /* Release 0.4 didn't record clock steps. After its clock had jumped forward, all later changes got that
+       timestamp. */
+    *out = range.first;
+    int64_t next = *out < timeline.current ? timeline_second_of(&timeline, *out + 1) : now;
+    if (next <= now + REVISION_TIMES_SLACK_S || next == REVISION_TIMES_UNKNOWN) return ERR_OK;
+    buffer_append_format(why,
+                         "the times after revision %lld are unknown, because a leader's clock said %s. " BY_REVISION,
+                         (long long)*out, calendar_format(next, text));
+    return ERR_FUTURE_REVISION;
+}
+
+enum error rest_resolve_read_point(const struct api *api, const struct api_read_point *past, store_revision *out,
+                                   struct buffer *why)
+{
+    const struct store *store = kv_store(api->kv);
+    if (past->has_time) return find_second(api, past->second, out, why);
+    *out = past->revision != 0 ? past->revision : store_current_revision(store);
+    if (*out > store_current_revision(store)) return ERR_FUTURE_REVISION;
+    return *out < store_compacted_revision(store) ? ERR_COMPACTED : ERR_OK;
+}
+
+/* ---- changes ---- */
+
+struct history_query {
+    struct buffer key; /* or the prefix */
+    bool is_prefix;
+    int64_t limit, skip;
+    struct api_read_point past;
+
+    const struct kv *kv;
+    const struct timeline *timeline;
+    struct buffer body;
+    int64_t count;
+};
+
+static bool read_listing(const struct api_call *call, struct bytes query, struct history_query *out, struct buffer *why)
+{
+    *out = (struct history_query){.limit = LIMIT_DEFAULT, .kv = call->api->kv};
+    out->is_prefix = http1_query_parameter(query, "key").data == NULL;
+    if (!rest_read_text(query, out->is_prefix ? "prefix" : "key", &out->key, why)) return false;
+    if (!out->is_prefix && (out->key.size == 0 || http1_query_parameter(query, "prefix").data != NULL)) {
+        buffer_append_string(why, "the parameter \"key\" may neither be empty nor stand beside \"prefix\"");
+        return false;
+    }
+    return rest_read_number(query, "limit", REST_LIMIT_MAX, &out->limit, why) &&
+           rest_read_number(query, "skip", INT64_MAX, &out->skip, why) &&
+           rest_parse_read_point(call, query, &out->past, why);
+}
+
+static void history_append_time(struct buffer *body, const char *name, int64_t second)
+{
+    char text[CALENDAR_TEXT_BYTES];
+    if (second != REVISION_TIMES_UNKNOWN) json_append_format(body, ",%s:%s", name, calendar_format(second, text));
+}
+
+static void history_append_change(struct history_query *listing, const struct store_record *record)
+{
+    struct buffer *body = &listing->body;
+    struct api_field key = api_key_field(store_record_key(record));
+    if (listing->count++ > 0) buffer_append_byte(body, ',');
+    api_write_field(&key, body);
+    json_append_format(body, ",'revision':%ld", record->mod_revision);
+    history_append_time(body, "time", timeline_second_of(listing->timeline, record->mod_revision));
+    int64_t version = store_record_version(record);
+    json_append_format(body, ",'op':%s", version == 0 ? "delete" : version == 1 ? "create" : "change");
+    if (version > 0) json_append_format(body, ",'size':%u", record->value_bytes);
+    if (store_record_lease(record) != 0)
+        json_append_format(body, ",'lease':'%ld'", (int64_t)store_record_lease(record));
+    buffer_append_byte(body, '}');
+    work_add(WORK_REQUEST / 4 + key.bytes.size * WORK_JSON_BYTE);
+}
+
+static bool is_full(const struct history_query *listing)
+{
+    return listing->count >= listing->limit || listing->body.size > REST_PAGE_BYTES_MAX;
+}
+
+/* Closes the list of changes, and appends the next page's URL. `revision` is 0 if there is no next page. */
+static void history_append_next(struct history_query *listing, store_revision revision, uint64_t skip)
+{
+    buffer_append_byte(&listing->body, ']');
+    if (revision == 0) return;
+    buffer_append_format(&listing->body, ",\"next\":\"/v1/history?revision=%lld&limit=%lld", (long long)revision,
+                         (long long)listing->limit);
+    if (skip > 0) buffer_append_format(&listing->body, "&skip=%llu", (unsigned long long)skip);
+    buffer_append_string(&listing->body, listing->is_prefix ? "&prefix=" : "&key=");
+    buffer_append_for_url(&listing->body, buffer_bytes(&listing->key));
+    buffer_append_byte(&listing->body, '"');
+}
+
+/* Stops at the version that is visible at the compacted revision, however old it is. Older versions may still be in
+   memory, but that differs between members. */
+static void history_append_versions(struct history_query *listing, store_revision revision)
+{
+    const struct store *store = kv_store(listing->kv);
+    store_revision compacted = store_compacted_revision(store), next = 0;
+    const struct store_record *record = store_last_change(store, buffer_bytes(&listing->key), revision);
+    while (record != NULL && next == 0) {
+        bool is_last = record->mod_revision <= compacted;
+        if (!is_last || !store_record_is_tombstone(record)) history_append_change(listing, record);
+        const struct store_record *older = is_last ? NULL : store_record_previous(record);
+        if (older != NULL && older->mod_revision < record->mod_revision && is_full(listing))
+            next = record->mod_revision - 1;
+        record = older;
+    }
+    history_append_next(listing, next, 0);
+}
+
+static void append_changes(struct history_query *listing, store_revision revision)
+{
+    const struct store *store = kv_store(listing->kv);
+    struct bytes prefix = buffer_bytes(&listing->key);
+    uint64_t begun = work_done(), end = store_history_end(store, revision);
+    uint64_t index = (uint64_t)listing->skip < end ? end - (uint64_t)listing->skip : 0;
+    const struct store_record *record;
+    while ((record = store_history_before(store, index)) != NULL) {
+        if (is_full(listing) || work_done() - begun > REST_SEARCH_WORK_MAX) break;
+        struct bytes key = store_record_key(record);
+        work_add(2 * WORK_KEY_VISIT + prefix.size / WORK_BYTES_PER_UNIT);
+        if (key.size >= prefix.size && bytes_equal(bytes_of(key.data, prefix.size), prefix))
+            history_append_change(listing, record);
+        index--;
+    }
+    store_revision next = record != NULL ? record->mod_revision : 0;
+    history_append_next(listing, next, next != 0 ? store_history_end(store, next) - index : 0);
+}
+
+static enum api_wait finish_history(struct api_call *call, const struct kv_result *result)
+{
+    struct history_query listing;
+    struct buffer why = {0};
+    store_revision revision = 0;
+    read_listing(call, buffer_bytes(&call->key), &listing, &why); /* can't fail: the query was already validated */
+    struct bytes key = buffer_bytes(&listing.key);
+    enum error error = result->error;
+    if (error == ERR_OK) {
+        error = listing.is_prefix
+                    ? rest_check_read_prefix(call, key)
+                    : users_check_read(kv_users(listing.kv), &call->awaited_request.caller, key, bytes_of(NULL, 0));
+    }
+    if (error == ERR_OK) error = rest_resolve_read_point(call->api, &listing.past, &revision, &why);
+    if (error == ERR_OK) {
+        struct timeline timeline;
+        read_timeline(call->api, &timeline);
+        listing.timeline = &timeline;
+        store_revision compacted = timeline.compacted;
+        int64_t reach = timeline_oldest_second(&timeline);
+        json_append_format(&listing.body, "{'revision':%ld,'oldest_revision':%ld", revision,
+                           compacted > 1 ? compacted : 1);
+        if (reach != 0) history_append_time(&listing.body, "oldest_time", reach);
+        buffer_append_string(&listing.body, ",\"changes\":[");
+        (listing.is_prefix ? append_changes : history_append_versions)(&listing, revision);
+        buffer_append_byte(&listing.body, '}');
+    }
+    buffer_free(&listing.key);
+    if (error != ERR_OK) return api_fail(call, error, &why);
+    buffer_free(&why);
+    return api_reply_json(call, &listing.body);
+}
+
+enum api_wait api_history(struct api_call *call, const struct http1_request *request)
+{
+    struct history_query listing;
+    struct buffer why = {0};
+    bool good = read_listing(call, request->query, &listing, &why);
+    buffer_free(&listing.key);
+    if (!good) return api_fail(call, ERR_BAD_REQUEST, &why);
+    buffer_clear(&call->key);
+    buffer_append(&call->key, request->query.data, request->query.size);
+    call->finish = finish_history;
+    return API_READ;
+}
+
+/* ---- GET /v1/audit: who wrote the latest revisions through this member; root only ---- */
+
+static enum api_wait finish_audit(struct api_call *call, const struct kv_result *result)
+{
+    const struct api *api = call->api;
+    enum error error = result->error;
+    if (error == ERR_OK) error = users_check_admin(kv_users(api->kv), &call->awaited_request.caller);
+    if (error != ERR_OK) return api_fail(call, error, NULL);
+    struct buffer body = {0};
+    json_append_format(&body, "{'node':%s,'enabled':%hhd", api->host->node_id, (bool)(api->audit != NULL));
+    buffer_append_format(&body, ",\"cluster_id\":\"%016llx\"", (unsigned long long)etcd_header_now(api).cluster_id);
+    if (api->audit != NULL) {
+        const uint8_t *range = call->key.data;
+        audit_append_writers(api->audit, (store_revision)get_u64(range), (store_revision)get_u64(range + 8), &body);
+        work_add(body.size);
+    } else {
+        buffer_append_string(&body, ",\"changes\":[]");
+    }
+    buffer_append_byte(&body, '}');
+    return api_reply_json(call, &body);
+}
+
+enum api_wait api_audit(struct api_call *call, const struct http1_request *request)
+{
+    struct buffer why = {0};
+    int64_t from = 1, to = INT64_MAX;
+    if (!rest_read_number(request->query, "from_revision", INT64_MAX, &from, &why) ||
+        !rest_read_number(request->query, "to_revision", INT64_MAX, &to, &why)) {
+        return api_fail(call, ERR_BAD_REQUEST, &why);
+    }
+    buffer_clear(&call->key);
+    buffer_append_u64(&call->key, (uint64_t)from); /* call->key doubles as scratch space */
+    buffer_append_u64(&call->key, (uint64_t)to);
+    call->finish = finish_audit;
+    return API_READ;
+}

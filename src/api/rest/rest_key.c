@@ -1,0 +1,338 @@
+/*
+ * rest_key.c - gets, puts or deletes one key: /v1/data/{key}, where the body of a put is the value, and POST /v1/data.
+ *
+ * The key's ETag is its modification revision, so If-Match and If-None-Match provide compare-and-swap.
+ */
+#include "api/handlers.h"
+#include "api/rest/rest.h"
+#include "base/check.h"
+#include "base/mem.h"
+#include "base/work.h"
+
+#define RAW "application/octet-stream"
+#define JSON_END "}\n"
+
+/* api_call.flags: respond to a get with the raw value. */
+#define IS_RAW 1u
+
+/* Decodes the key in the path into call->key. On failure, responds with an error and returns false. */
+static bool key_read_key(struct api_call *call, const struct http1_request *request)
+{
+    struct buffer why = {0};
+    enum error error = ERR_OK;
+    buffer_clear(&call->key);
+    if (!http1_percent_decode(api_path_below(request, "/v1/data/"), &call->key)) {
+        buffer_append_string(&why, "the key in the path has a '%' that two hexadecimal digits don't follow; "
+                                   "write a '%' itself as %25");
+        error = ERR_BAD_REQUEST;
+    } else if (call->key.size == 0) {
+        error = ERR_EMPTY_KEY;
+    } else if (call->key.size > STORE_KEY_BYTES_MAX) {
+        error = ERR_KEY_TOO_LARGE;
+    }
+    if (error != ERR_OK) api_fail(call, error, &why);
+    return error == ERR_OK;
+}
+
+/*
+ * Conditional writes, and puts with a TTL. A TTL is implemented by a lease that is revoked when the key is deleted or
+ * overwritten.
+ *
+ *      [grant a lease] ──▶ transaction with the condition ──▶ response
+ *                            └── rejected, or the condition is false ──▶ [revoke the lease] ──▶ error
+ */
+
+enum write_step { GRANT, CHANGE, REVOKE };
+
+struct rest_write {
+    enum write_step step;
+    bool deletes;
+    struct buffer value; /* kept while the lease is being granted */
+    uint64_t lease;      /* 0 if there is none */
+    enum error rejected; /* the error to return after the lease is revoked */
+    int64_t ttl_s;
+};
+
+size_t rest_write_memory_bytes(const struct rest_write *write)
+{
+    return write != NULL ? sizeof *write + write->value.capacity : 0;
+}
+
+void rest_write_free(struct rest_write *write)
+{
+    if (write == NULL) return;
+    buffer_free(&write->value);
+    mem_free(write);
+}
+
+static enum api_wait propose_write_step(struct api_call *call, enum write_step step, const struct command *command)
+{
+    call->write->step = step;
+    return api_propose(&call->awaited_request, command);
+}
+
+static struct txn_compare rest_write_compare_with(const struct api_etag *tag, bool match, struct bytes key)
+{
+    struct txn_compare compare = {.key = key, .target = COMPARE_MOD, .number = tag->revision};
+    compare.result = match ? COMPARE_EQUAL : COMPARE_NOT_EQUAL;
+    if (!tag->any) return compare;
+    compare.target = COMPARE_CREATE; /* 0 if there is no key */
+    compare.result = match ? COMPARE_NOT_EQUAL : COMPARE_EQUAL;
+    return compare;
+}
+
+static enum api_wait rest_write_propose_change(struct api_call *call, struct bytes value)
+{
+    const struct rest_write *write = call->write;
+    struct bytes key = buffer_bytes(&call->key);
+    struct txn_compare compares[2];
+    uint32_t count = 0;
+    if (call->condition.match.given) compares[count++] = rest_write_compare_with(&call->condition.match, true, key);
+    if (call->condition.none_match.given)
+        compares[count++] = rest_write_compare_with(&call->condition.none_match, false, key);
+    struct txn_op op = {.kind = TXN_DELETE, .delete = {.key = key}};
+    if (!write->deletes) {
+        op = (struct txn_op){.kind = TXN_PUT, .put = {.key = key, .value = value, .lease = write->lease}};
+    }
+    struct txn txn = {.compares = compares, .compare_count = count, .success = &op, .success_count = 1};
+    struct command command = {COMMAND_TXN, .txn = txn};
+    if (command_bytes(&command) > ENTRY_PAYLOAD_BYTES_MAX) return api_fail(call, ERR_TOO_LARGE, NULL);
+    return propose_write_step(call, CHANGE, &command);
+}
+
+static enum api_wait reply_changed(const struct api_call *call, const struct kv_result *result)
+{
+    const struct txn_response *change = &result->outcome->response.responses[0];
+    if (change->kind == TXN_DELETE) return rest_reply_deleted(call, change->count > 0, result->revision);
+    struct buffer body = {0};
+    buffer_append_format(&body, "{\"revision\":%lld", (long long)result->revision);
+    if (call->write->lease != 0) {
+        buffer_append_format(&body, ",\"ttl\":%lld,\"lease\":\"%llu\"", (long long)call->write->ttl_s,
+                             (unsigned long long)call->write->lease);
+    }
+    buffer_append_byte(&body, '}');
+    return api_reply_json(call, &body);
+}
+
+/* Returns true if the error guarantees that the write wasn't and won't be applied. Other errors leave that unknown. */
+static bool is_definite_failure(enum error error)
+{
+    return error == ERR_PRECONDITION || error == ERR_DENIED || error == ERR_QUOTA || error == ERR_TOO_LARGE;
+}
+
+static enum api_wait continue_write(struct api_call *call, const struct kv_result *result)
+{
+    struct rest_write *write = call->write;
+    /* Ignore a failed revoke: the lease will expire anyway. */
+    if (write->step == REVOKE) return api_fail(call, write->rejected, NULL);
+    if (write->step == GRANT && result->error == ERR_OK)
+        return rest_write_propose_change(call, buffer_bytes(&write->value));
+    enum error error = result->error;
+    if (error == ERR_OK && !result->outcome->response.succeeded) error = ERR_PRECONDITION;
+    if (error == ERR_OK) return reply_changed(call, result);
+    if (write->step == GRANT || write->lease == 0 || !is_definite_failure(error)) return api_fail(call, error, NULL);
+    write->rejected = error;
+    return propose_write_step(call, REVOKE, &(struct command){COMMAND_LEASE_REVOKE, .revoke = write->lease});
+}
+
+static struct rest_write *new_rest_write(struct api_call *call)
+{
+    call->finish = continue_write;
+    rest_write_free(call->write);
+    return call->write = mem_alloc_zero(sizeof *call->write);
+}
+
+enum api_wait rest_delete_begin(struct api_call *call)
+{
+    new_rest_write(call)->deletes = true;
+    return rest_write_propose_change(call, bytes_of(NULL, 0));
+}
+
+enum api_wait rest_put_begin(struct api_call *call, struct bytes value, int64_t ttl_s)
+{
+    const struct api *api = call->api;
+    struct rest_write *write = new_rest_write(call);
+    if (ttl_s == 0) return rest_write_propose_change(call, value);
+    if (value.size > 0) buffer_append(&write->value, value.data, value.size);
+    write->ttl_s = ttl_s < api->host->lease_ttl_min_s ? api->host->lease_ttl_min_s : ttl_s;
+    write->lease = kv_new_lease_id(api->kv, ++api->host->lease_ids);
+    struct command grant = {COMMAND_LEASE_GRANT, .grant = {write->lease, write->ttl_s, .key_bound = true}};
+    return propose_write_step(call, GRANT, &grant);
+}
+
+/* ---- changes ---- */
+
+static enum api_wait key_finish_delete(struct api_call *call, const struct kv_result *result)
+{
+    if (result->error != ERR_OK) return api_fail(call, result->error, NULL);
+    return rest_reply_deleted(call, result->count > 0, result->revision);
+}
+
+enum api_wait api_delete_key(struct api_call *call, const struct http1_request *request)
+{
+    struct buffer why = {0};
+    if (!key_read_key(call, request)) return API_DONE;
+    if (!rest_read_condition(request, &call->condition, &why)) return api_fail(call, ERR_BAD_REQUEST, &why);
+    if (rest_has_condition(&call->condition)) return rest_delete_begin(call);
+    call->finish = key_finish_delete;
+    return api_propose(&call->awaited_request,
+                       &(struct command){COMMAND_DELETE, .delete = {.key = buffer_bytes(&call->key)}});
+}
+
+enum api_wait api_put_key(struct api_call *call, const struct http1_request *request)
+{
+    struct buffer why = {0};
+    int64_t ttl_s;
+    if (!key_read_key(call, request)) return API_DONE;
+    if (!rest_read_put_options(request, &call->condition, &ttl_s, &why)) {
+        return api_fail(call, ERR_BAD_REQUEST, &why);
+    }
+    enum error error = rest_check_value(call->api, request->body.size, &why);
+    if (error != ERR_OK) return api_fail(call, error, &why);
+    if (ttl_s > 0 || rest_has_condition(&call->condition)) {
+        return rest_put_begin(call, request->body, ttl_s);
+    }
+    call->finish = rest_finish_put;
+    struct put_request put = {.key = buffer_bytes(&call->key), .value = request->body};
+    return api_propose(&call->awaited_request, &(struct command){COMMAND_PUT, .put = put});
+}
+
+/* ---- gets ---- */
+
+static bool etag_matches(const struct api_etag *tag, const struct store_record *record)
+{
+    return tag->given && (tag->any || tag->revision == record->mod_revision);
+}
+
+/*
+ * Writes the value directly into the output buffer, since its size is known in advance. The response is not cacheable:
+ * a cached read isn't linearizable, and the raw and JSON forms have the same ETag, so a cache could confuse them even
+ * with Vary.
+ */
+static void reply_value(const struct api_call *call, const struct store_record *record)
+{
+    struct buffer *out = call->out;
+    struct bytes value = store_record_value(record);
+    struct http_response response = {.status = etag_matches(&call->condition.none_match, record) ? 304 : 200,
+                                     .content_type = RAW,
+                                     .body_bytes = value.size,
+                                     .etag = (uint64_t)record->mod_revision,
+                                     .no_store = true};
+    bool is_head_only = call->head || response.status == 304;
+    if (call->flags & IS_RAW) {
+        api_reply_head(call, &response);
+        if (!is_head_only) buffer_append(out, value.data, value.size);
+        return;
+    }
+    struct api_field fields[2] = {
+        api_field("{\"k\":", "{\"k_base64\":", buffer_bytes(&call->key)),
+        api_field(",\"v\":", ",\"v_base64\":", value),
+    };
+    size_t body_bytes = api_field_bytes(&fields[0]) + api_field_bytes(&fields[1]) + strlen(JSON_END);
+    response.content_type = API_JSON;
+    response.body_bytes = body_bytes;
+    api_reply_head(call, &response);
+    if (is_head_only) return;
+    work_add(value.size * WORK_JSON_BYTE);
+    buffer_reserve(out, body_bytes);
+    size_t begin = out->size;
+    api_write_field(&fields[0], out);
+    api_write_field(&fields[1], out);
+    buffer_append_string(out, JSON_END);
+    CHECK(out->size - begin == body_bytes);
+}
+
+static enum api_wait finish_get(struct api_call *call, const struct kv_result *result)
+{
+    const struct store_record *record;
+    struct bytes key = buffer_bytes(&call->key);
+    struct buffer why = {0};
+    store_revision revision = 0;
+    enum error error = result->error;
+    if (error == ERR_OK) {
+        error = users_check_read(kv_users(call->api->kv), &call->awaited_request.caller, key, bytes_of(NULL, 0));
+    }
+    bool is_past = call->past.has_time || call->past.revision != 0;
+    if (error == ERR_OK && is_past) error = rest_resolve_read_point(call->api, &call->past, &revision, &why);
+    if (error == ERR_OK) error = store_get(kv_store(call->api->kv), key, revision, &record);
+    if (error == ERR_OK && call->condition.match.given && !etag_matches(&call->condition.match, record)) {
+        error = ERR_PRECONDITION;
+    }
+    if (error != ERR_OK) return api_fail(call, error, &why);
+    reply_value(call, record);
+    return API_DONE;
+}
+
+enum api_wait api_get_key(struct api_call *call, const struct http1_request *request)
+{
+    struct buffer why = {0};
+    if (!key_read_key(call, request)) return API_DONE;
+    if (!rest_read_condition(request, &call->condition, &why) ||
+        !rest_parse_read_point(call, request->query, &call->past, &why)) {
+        return api_fail(call, ERR_BAD_REQUEST, &why);
+    }
+    call->flags = bytes_equal(http1_request_header(request, "accept"), bytes_of_string(RAW)) ? IS_RAW : 0;
+    call->finish = finish_get;
+    return rest_begin_read(call, request->query);
+}
+
+/* ---- POST /v1/data: a put with the key and value in a JSON body ---- */
+
+/* An encoded put command, with views of its key and value. */
+struct parsed_put {
+    struct entry *command;
+    struct bytes key, value;
+};
+
+static enum error build_put_command(const struct api *api, const struct rest_fields *fields, struct parsed_put *out,
+                                    struct buffer *why)
+{
+    size_t key_bytes, value_bytes;
+    enum error error = rest_key_bytes(fields, &key_bytes, why);
+    if (error == ERR_OK) error = rest_value_bytes(api, fields, &value_bytes, why);
+    if (error != ERR_OK) return error;
+    uint8_t *key_at, *value_at;
+    struct entry *entry = command_new_put(key_bytes, value_bytes, &key_at, &value_at);
+    error = rest_field_fill(fields, REST_K, key_at, why);
+    if (error == ERR_OK) error = rest_field_fill(fields, REST_V, value_at, why);
+    if (error != ERR_OK) {
+        entry_unref(entry);
+        return error;
+    }
+    *out = (struct parsed_put){entry, bytes_of(key_at, key_bytes), bytes_of(value_at, value_bytes)};
+    return ERR_OK;
+}
+
+static enum error rest_read_put(const struct api *api, struct bytes text, struct parsed_put *out, struct buffer *why)
+{
+    struct arena arena = {0};
+    json_t *body;
+    struct rest_item item;
+    enum error error = rest_body_parse(text, &arena, &body, why);
+    if (error == ERR_OK) error = rest_body_item(body, rest_field_names, &item, why);
+    if (error == ERR_OK) error = build_put_command(api, &item.fields, out, why);
+    arena_free(&arena);
+    return error;
+}
+
+enum api_wait api_put(struct api_call *call, const struct http1_request *request)
+{
+    struct buffer why = {0};
+    struct parsed_put put = {.command = NULL};
+    int64_t ttl_s = 0;
+    if (!rest_read_put_options(request, &call->condition, &ttl_s, &why)) {
+        return api_fail(call, ERR_BAD_REQUEST, &why);
+    }
+    enum error error = rest_read_put(call->api, request->body, &put, &why);
+    if (error != ERR_OK) return api_fail(call, error, &why);
+    if (ttl_s == 0 && !rest_has_condition(&call->condition)) {
+        call->awaited_request.command = put.command;
+        call->finish = rest_finish_put;
+        return API_PROPOSE;
+    }
+    buffer_clear(&call->key);
+    buffer_append(&call->key, put.key.data, put.key.size);
+    enum api_wait wait = rest_put_begin(call, put.value, ttl_s);
+    entry_unref(put.command);
+    return wait;
+}

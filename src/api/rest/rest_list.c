@@ -1,0 +1,252 @@
+/*
+ * rest_list.c - /v1/data: lists the keys with a prefix in pages, or deletes them atomically.
+ *
+ *      {"revision":12,"data":[{"k":"a/1","v":"x","revision":7},…],"next":"/v1/data?revision=12&prefix=a/&after=a/1"}
+ *
+ * `next` is the URL of the next page, and is missing on the last page. All pages are read at the first page's revision,
+ * so together they are a consistent view. A page ends at the client's limit, at REST_PAGE_BYTES_MAX, or when the search
+ * exceeds REST_SEARCH_WORK_MAX. In the last case it may be short or empty.
+ *
+ * With a separator, the list shows one level of the hierarchy, like S3's common prefixes. Keys that contain the
+ * separator after the prefix are grouped into one item, {"k":"a/b/","folder":true}. Only the first key of such a folder
+ * is read.
+ */
+#include "api/handlers.h"
+#include "api/rest/rest.h"
+#include "base/work.h"
+#include "codec/json.h"
+#include "store/prefix_usage.h"
+#include "store/store_request.h"
+
+#define LIMIT_DEFAULT 1000
+#define BATCH_RECORDS 64u
+
+struct list_query {
+    struct buffer prefix, after, separator;
+    int64_t limit;
+    bool keys_only, serializable;
+};
+
+static void list_free(struct list_query *list)
+{
+    buffer_free(&list->prefix);
+    buffer_free(&list->after);
+    buffer_free(&list->separator);
+}
+
+static bool list_read_list(struct bytes query, struct list_query *list, struct buffer *why)
+{
+    *list = (struct list_query){.limit = LIMIT_DEFAULT};
+    return rest_read_flag(query, "keys_only", &list->keys_only, why) &&
+           rest_read_flag(query, "serializable", &list->serializable, why) &&
+           rest_read_text(query, "prefix", &list->prefix, why) && rest_read_text(query, "after", &list->after, why) &&
+           rest_read_text(query, "separator", &list->separator, why) &&
+           rest_read_number(query, "limit", REST_LIMIT_MAX, &list->limit, why);
+}
+
+/* ---- the response ---- */
+
+static void list_append_encoded(struct buffer *out, const char *name, struct bytes text)
+{
+    buffer_append_string(out, name);
+    buffer_append_for_url(out, text);
+}
+
+static void list_append_next(struct buffer *body, const struct list_query *list, store_revision revision,
+                             struct bytes last)
+{
+    struct buffer next = {0};
+    buffer_append_format(&next, "/v1/data?revision=%lld", (long long)revision);
+    if (list->limit != LIMIT_DEFAULT) buffer_append_format(&next, "&limit=%lld", (long long)list->limit);
+    if (list->keys_only) buffer_append_string(&next, "&keys_only=true");
+    if (list->serializable) buffer_append_string(&next, "&serializable=true");
+    if (list->prefix.size > 0) list_append_encoded(&next, "&prefix=", buffer_bytes(&list->prefix));
+    if (list->separator.size > 0) list_append_encoded(&next, "&separator=", buffer_bytes(&list->separator));
+    list_append_encoded(&next, "&after=", last);
+    buffer_append_string(body, ",\"next\":");
+    json_write_string(body, buffer_bytes(&next));
+    buffer_free(&next);
+}
+
+/* A page that is being written. */
+struct list_page {
+    struct buffer *body;
+    size_t begin; /* the page's offset in `body` */
+    int64_t count;
+    bool is_full;
+    struct bytes last; /* the last key or folder that was written; a view into the store */
+    uint64_t search_work;
+    struct buffer stop; /* the next page's `after`, if the search ran out of work */
+};
+
+static struct bytes folder_of(const struct list_query *list, struct bytes key)
+{
+    return usage_child_prefix(key, list->prefix.size, buffer_bytes(&list->separator));
+}
+
+/* Writes the first possible key after `last` to `first`. If `last` is in a folder, all keys of the folder are skipped.
+   Returns false if there is no possible key. */
+static bool first_key_after(const struct list_query *list, struct bytes last, struct buffer *first)
+{
+    struct bytes folder = folder_of(list, last);
+    buffer_clear(first);
+    if (folder.size == 0) {
+        buffer_append(first, last.data, last.size);
+        buffer_append_byte(first, 0);
+        return true;
+    }
+    range_append_prefix_end(folder, first);
+    return !range_is_endless(buffer_bytes(first));
+}
+
+static void append_folder(struct bytes folder, struct buffer *body)
+{
+    struct api_field name = api_field("{\"k\":", "{\"k_base64\":", folder);
+    api_write_field(&name, body);
+    buffer_append_string(body, ",\"folder\":true}");
+}
+
+/* Makes the next page start at `key`, or at its folder. No key is skipped, because all earlier keys were read. */
+static void stop_before(struct list_page *page, const struct list_query *list, struct bytes key)
+{
+    struct bytes folder = folder_of(list, key), next = folder.size > 0 ? folder : key;
+    struct buffer *stop = &page->stop;
+    buffer_append(stop, next.data, next.size);
+    /* Decrement the last byte to get an earlier string. If that byte was 0, dropping it gives the key's direct
+       predecessor. */
+    if (--stop->data[stop->size - 1] == UINT8_MAX) stop->size--;
+    if (bytes_compare(page->last, buffer_bytes(stop)) <= 0) return;
+    buffer_clear(stop);
+    buffer_append(stop, page->last.data, page->last.size);
+}
+
+/* Appends items from [first, end) up to and including the first folder. Then advances `first` past the folder and
+   returns true. Returns false at the end of the range or of the page. */
+static bool append_items(const struct store *store, const struct list_query *list, store_revision revision,
+                         struct buffer *first, struct bytes end, struct list_page *page)
+{
+    struct range_span span = range_span_of(buffer_bytes(first), end);
+    struct store_cursor cursor;
+    store_cursor_open(&cursor, span.first, span.end, revision);
+    /* After the first key of a folder, the next keys are probably in the same folder. */
+    size_t batch = list->separator.size > 0 ? 1 : BATCH_RECORDS;
+    bool meets_folder = false;
+    while (!cursor.done && !page->is_full && !meets_folder && page->search_work < REST_SEARCH_WORK_MAX) {
+        const struct store_record *records[BATCH_RECORDS];
+        uint64_t begun = work_done();
+        size_t found = store_cursor_next(store, &cursor, records, batch);
+        page->search_work += work_done() - begun;
+        for (size_t i = 0; i < found && !meets_folder; i++) {
+            page->is_full = page->count == list->limit || page->body->size - page->begin > REST_PAGE_BYTES_MAX;
+            if (page->is_full) break;
+            if (page->count++ > 0) buffer_append_byte(page->body, ',');
+            struct bytes folder = folder_of(list, store_record_key(records[i]));
+            meets_folder = folder.size > 0;
+            page->last = meets_folder ? folder : store_record_key(records[i]);
+            if (meets_folder) {
+                append_folder(folder, page->body);
+            } else {
+                rest_write_record(records[i], list->keys_only, page->body);
+            }
+        }
+    }
+    if (!cursor.done && !page->is_full && !meets_folder) stop_before(page, list, buffer_bytes(&cursor.next));
+    store_cursor_close(&cursor);
+    return meets_folder && first_key_after(list, page->last, first);
+}
+
+static void list_append_page(const struct store *store, const struct list_query *list, store_revision revision,
+                             struct buffer *body)
+{
+    struct buffer first = {0}, end = {0};
+    struct bytes prefix = buffer_bytes(&list->prefix), after = buffer_bytes(&list->after);
+    bool more = true;
+    range_append_prefix_end(prefix, &end);
+    if (after.size > 0 && bytes_compare(after, prefix) >= 0) {
+        more = first_key_after(list, after, &first);
+    } else if (prefix.size > 0) {
+        buffer_append(&first, prefix.data, prefix.size);
+    }
+    struct list_page page = {.body = body, .begin = body->size};
+    while (more) more = append_items(store, list, revision, &first, buffer_bytes(&end), &page);
+    buffer_append_byte(body, ']');
+    if (page.is_full || page.stop.size > 0) {
+        list_append_next(body, list, revision, page.is_full ? page.last : buffer_bytes(&page.stop));
+    }
+    buffer_free(&page.stop);
+    buffer_free(&first);
+    buffer_free(&end);
+}
+
+static enum api_wait finish_list(struct api_call *call, const struct kv_result *result)
+{
+    if (result->error != ERR_OK) return api_fail(call, result->error, NULL);
+    struct list_query list;
+    struct buffer why = {0}, body = {0};
+    const struct store *store = kv_store(call->api->kv);
+    store_revision revision = 0;
+    list_read_list(buffer_bytes(&call->key), &list, &why); /* can't fail: the query was already validated */
+    enum error error = rest_check_read_prefix(call, buffer_bytes(&list.prefix));
+    if (error == ERR_OK) error = rest_resolve_read_point(call->api, &call->past, &revision, &why);
+    if (error == ERR_OK) {
+        buffer_append_format(&body, "{\"revision\":%lld,\"data\":[", (long long)revision);
+        list_append_page(store, &list, revision, &body);
+        buffer_append_byte(&body, '}');
+    }
+    list_free(&list);
+    return error == ERR_OK ? api_reply_json(call, &body) : api_fail(call, error, &why);
+}
+
+enum api_wait api_list(struct api_call *call, const struct http1_request *request)
+{
+    struct buffer why = {0};
+    struct list_query list;
+    bool good =
+        list_read_list(request->query, &list, &why) && rest_parse_read_point(call, request->query, &call->past, &why);
+    list_free(&list);
+    if (!good) return api_fail(call, ERR_BAD_REQUEST, &why);
+    buffer_clear(&call->key);
+    if (request->query.size > 0) buffer_append(&call->key, request->query.data, request->query.size);
+    call->finish = finish_list;
+    return rest_begin_read(call, request->query);
+}
+
+/* ---- deleting ---- */
+
+static enum api_wait list_finish_delete(struct api_call *call, const struct kv_result *result)
+{
+    if (result->error != ERR_OK) return api_fail(call, result->error, NULL);
+    struct buffer body = {0};
+    buffer_append_format(&body, "{\"deleted\":%s,\"count\":%llu,\"revision\":%lld}",
+                         result->count > 0 ? "true" : "false", (unsigned long long)result->count,
+                         (long long)result->revision);
+    return api_reply_json(call, &body);
+}
+
+enum api_wait api_delete_prefix(struct api_call *call, const struct http1_request *request)
+{
+    enum error error = ERR_OK;
+    struct buffer why = {0}, prefix = {0}, end = {0};
+    if (!rest_read_condition(request, &call->condition, &why) ||
+        !rest_read_text(request->query, "prefix", &prefix, &why)) {
+        error = ERR_BAD_REQUEST;
+    } else if (rest_has_condition(&call->condition)) {
+        buffer_append_string(&why, "If-Match and If-None-Match are for one key, and a prefix may stand for many");
+        error = ERR_BAD_REQUEST;
+    } else if (prefix.size == 0) {
+        /* Otherwise, a script with an empty variable would delete everything. */
+        buffer_append_string(&why, "\"prefix\" is missing or empty; `coracle del \"\" --prefix` deletes all keys");
+        error = ERR_BAD_REQUEST;
+    } else if (prefix.size > STORE_KEY_BYTES_MAX) {
+        error = ERR_KEY_TOO_LARGE;
+    } else {
+        range_append_prefix_end(buffer_bytes(&prefix), &end);
+        struct delete_request delete = {.key = buffer_bytes(&prefix), .range_end = buffer_bytes(&end)};
+        api_propose(&call->awaited_request, &(struct command){COMMAND_DELETE, .delete = delete});
+        call->finish = list_finish_delete;
+    }
+    buffer_free(&prefix);
+    buffer_free(&end);
+    if (error != ERR_OK) return api_fail(call, error, &why);
+    return API_PROPOSE;
+}

@@ -1,0 +1,257 @@
+/*
+ * rest_watch.c - GET /v1/watch: streams changes as server-sent events (WHATWG HTML, 'Server-sent events').
+ *
+ * This is an etcd watch (etcd/watch_service.h) with a different output format. A client resumes by sending the last ID that it
+ * received as Last-Event-ID, as a browser's EventSource does. An ID follows the last event of each revision. An ID is
+ * also sent without an event at the start, and after IDLE_INTERVAL without events. If the missed events were compacted,
+ * the stream closes with the event `compacted`, which has an ID to resume from.
+ *
+ * An EventSource reconnects when a stream closes, but never after a status other than 200. So transient errors also
+ * have status 200.
+ */
+#include <inttypes.h>
+
+#include "api/etcd/json_gateway.h"
+#include "api/etcd/watch_service.h"
+#include "api/handlers.h"
+#include "api/rest/rest.h"
+#include "base/check.h"
+#include "codec/protobuf_message.h"
+#include "proto/binary.h"
+#include "proto/etcd/rpc.pb-c.h"
+#include "store/store_request.h"
+
+#define EVENT_STREAM "text/event-stream"
+/* Shorter than the usual idle timeouts of proxies. */
+#define IDLE_INTERVAL (15 * TIME_NS_PER_S)
+
+/* ---- responses ---- */
+
+static void write_id(int64_t revision, struct buffer *out)
+{
+    buffer_append_format(out, "id: %" PRId64 "\n", revision);
+}
+
+static void sse_write_event(const Mvccpb__Event *event, struct buffer *out)
+{
+    const Mvccpb__KeyValue *kv = event->kv;
+    bool is_put = event->type == MVCCPB__EVENT__EVENT_TYPE__PUT;
+    buffer_append_string(out, is_put ? "event: put\ndata: " : "event: delete\ndata: ");
+    struct api_field key = api_field("{\"k\":", "{\"k_base64\":", proto_bytes(kv->key));
+    struct api_field value = api_field(",\"v\":", ",\"v_base64\":", proto_bytes(kv->value));
+    api_write_field(&key, out);
+    if (is_put) api_write_field(&value, out);
+    buffer_append_format(out, ",\"revision\":%" PRId64 "}\n", kv->mod_revision);
+}
+
+static void write_response(const Etcdserverpb__WatchResponse *response, struct buffer *out)
+{
+    for (size_t i = 0; i < response->n_events; i++) {
+        const Mvccpb__Event *event = response->events[i];
+        sse_write_event(event, out);
+        /* A client resumes with the revision after its ID, so the ID must follow the revision's last event. */
+        bool ends = i + 1 == response->n_events || response->events[i + 1]->kv->mod_revision > event->kv->mod_revision;
+        if (ends) write_id(event->kv->mod_revision, out);
+        buffer_append_byte(out, '\n');
+    }
+    if (response->n_events > 0) return;
+    if (response->compact_revision != 0) {
+        buffer_append_format(out, "event: compacted\ndata: {\"revision\":%" PRId64 "}\n", response->compact_revision);
+        write_id(response->header->revision, out); /* resume after this revision, skipping the lost events */
+        buffer_append_byte(out, '\n');
+    } else if (response->cancel_reason[0] != 0) { /* the user has lost read permission */
+        buffer_append_format(out, ": %s\n\n", response->cancel_reason);
+    } else if (response->created) {
+        buffer_append_string(out, ": watching\n\n");
+    } else {
+        write_id(response->header->revision, out);
+        buffer_append_byte(out, '\n');
+    }
+}
+
+static bool sse_write_message(const struct etcd_method *method, struct bytes message, struct buffer *out, bool *is_last,
+                              struct buffer *problem)
+{
+    struct arena arena = {.chunks = NULL};
+    ProtobufCMessage *response;
+    bool good = protobuf_unpack(method->response, message, SIZE_MAX, &arena, &response, problem) == PROTOBUF_GOOD;
+    if (good) {
+        write_response((const Etcdserverpb__WatchResponse *)response, out);
+        *is_last = ((const Etcdserverpb__WatchResponse *)response)->canceled;
+    }
+    arena_free(&arena);
+    return good;
+}
+
+/* Called only at shutdown. The client then reconnects, possibly to another node. */
+static void write_error(enum grpc_status status, struct bytes text, struct buffer *out)
+{
+    (void)status;
+    buffer_append_string(out, ": ");
+    buffer_append(out, text.data, text.size);
+    buffer_append_string(out, "\n\n");
+}
+
+static void sse_send_request(struct api_call *call, const Etcdserverpb__WatchRequest *message)
+{
+    struct buffer packed = {0};
+    protobuf_pack(&message->base, &packed);
+    etcd_text_stream_request(call, buffer_bytes(&packed));
+    buffer_free(&packed);
+}
+
+/* Requests a progress notification, which becomes an ID. It lets the client resume later even if the watched keys
+   haven't changed for a long time. A lagging watcher gets no notification. */
+static void sse_request_progress(struct api_call *call)
+{
+    Etcdserverpb__WatchProgressRequest progress = ETCDSERVERPB__WATCH_PROGRESS_REQUEST__INIT;
+    Etcdserverpb__WatchRequest message = ETCDSERVERPB__WATCH_REQUEST__INIT;
+    message.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST;
+    message.progress_request = &progress;
+    sse_send_request(call, &message);
+}
+
+static const struct etcd_text_format server_sent_events = {.content_type = EVENT_STREAM,
+                                                           .write = sse_write_message,
+                                                           .write_error = write_error,
+                                                           .idle = sse_request_progress,
+                                                           .idle_text = ":\n\n",
+                                                           .idle_interval = IDLE_INTERVAL};
+
+/* ---- the request ---- */
+
+/* api_call.flags */
+enum { IS_PREFIX = 1, RESUMES = 2 };
+
+struct watch_request {
+    struct buffer key;
+    struct buffer range_end;
+    store_revision from; /* 0: only new changes */
+    bool is_prefix;
+    bool resumes; /* resumes after Last-Event-ID */
+};
+
+/* Returns false, with a message in `why`, if the request is invalid. */
+static bool sse_read_request(const struct http1_request *http, struct watch_request *out, struct buffer *why)
+{
+    struct bytes key = http1_query_parameter(http->query, "key");
+    struct bytes prefix = http1_query_parameter(http->query, "prefix");
+    struct bytes from = http1_query_parameter(http->query, "from_revision");
+    struct bytes last = http1_request_header(http, "last-event-id");
+    if (key.data != NULL && prefix.data != NULL) {
+        buffer_append_string(why, "\"key\" and \"prefix\" exclude each other");
+    } else if (last.size > 0 && !rest_parse_decimal(last, INT64_MAX - 1, &out->from)) {
+        buffer_append_string(why, "Last-Event-ID must be the id of an event from this interface");
+    } else if (last.size == 0 && from.data != NULL && !rest_parse_decimal(from, INT64_MAX - 1, &out->from)) {
+        buffer_append_string(why, "\"from_revision\" must be a number");
+    } else {
+        rest_read_text(http->query, key.data != NULL ? "key" : "prefix", &out->key, why);
+    }
+    if (why->size > 0) return false;
+    out->resumes = last.size > 0;
+    if (out->resumes) out->from++;
+    out->is_prefix = key.data == NULL;
+    if (out->is_prefix) range_append_prefix_end(buffer_bytes(&out->key), &out->range_end);
+    return true;
+}
+
+static void sse_create_watch(struct api_call *call, const struct watch_request *request)
+{
+    Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+    create.key = proto_binary(buffer_bytes(&request->key));
+    create.range_end = proto_binary(buffer_bytes(&request->range_end));
+    create.start_revision = request->from;
+    create.progress_notify = true;
+
+    Etcdserverpb__WatchRequest message = ETCDSERVERPB__WATCH_REQUEST__INIT;
+    message.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
+    message.create_request = &create;
+    sse_send_request(call, &message);
+    sse_request_progress(call);
+}
+
+static enum error sse_validate_watch(const struct api_call *call, const struct watch_request *request)
+{
+    const struct api *api = call->api;
+    if (request->key.size == 0 && !request->is_prefix) return ERR_EMPTY_KEY;
+    if (api->host->shutting_down) return ERR_SHUTTING_DOWN;
+    if (request->key.size == 0 && request->range_end.size == 0) return ERR_EMPTY_KEY;
+    if (request->key.size > STORE_KEY_BYTES_MAX) return ERR_KEY_TOO_LARGE;
+    if (request->from > 0 && !request->resumes && request->from < store_compacted_revision(kv_store(api->kv))) {
+        return ERR_COMPACTED;
+    }
+    size_t key_bytes = request->key.size + request->range_end.size;
+    if (!etcd_watch_is_allowed(api, &call->awaited_request.caller, key_bytes)) return ERR_OVERLOADED;
+    struct bytes key = buffer_bytes(&request->key);
+    if (request->is_prefix) return rest_check_read_prefix(call, key);
+    return users_check_read(kv_users(api->kv), &call->awaited_request.caller, key, bytes_of(NULL, 0));
+}
+
+bool api_watch_ask_to_reconnect(const struct api_call *call, const struct http1_request *request, enum error error)
+{
+    bool comes_back = bytes_equal(http1_request_header(request, "accept"), bytes_of_string(EVENT_STREAM));
+    if (!comes_back || !error_may_retry(error)) return false;
+
+    struct buffer text = {0};
+    buffer_append_format(&text, ": %s\n\n", error_text(error));
+    struct http_response response = {.status = 200, .content_type = EVENT_STREAM, .no_store = true};
+    api_reply(call, &response, buffer_bytes(&text));
+    buffer_free(&text);
+    return true;
+}
+
+static enum api_wait begin_watching(struct api_call *call, const struct watch_request *request)
+{
+    if (call->head) {
+        return api_reply(call, &(struct http_response){.status = 200, .content_type = EVENT_STREAM}, bytes_of(NULL, 0));
+    }
+    const struct etcd_method *method = etcd_method_of(bytes_of_string("/etcdserverpb.Watch/Watch"));
+    etcd_text_stream_open(call, method, &server_sent_events);
+    sse_create_watch(call, request);
+    return API_STREAM;
+}
+
+static enum api_wait sse_begin_after_barrier(struct api_call *call, const struct kv_result *result)
+{
+    (void)result; /* if the barrier failed, authorize against the local state */
+    struct watch_request request = {.key = call->key,
+                                    .from = call->past.revision,
+                                    .is_prefix = call->flags & IS_PREFIX,
+                                    .resumes = call->flags & RESUMES};
+    if (request.is_prefix) range_append_prefix_end(buffer_bytes(&request.key), &request.range_end);
+    enum error error = sse_validate_watch(call, &request);
+    enum api_wait wait = error == ERR_OK ? begin_watching(call, &request) : api_fail(call, error, NULL);
+    buffer_free(&request.range_end);
+    return wait;
+}
+
+/* Saves the request, to authorize it again after a read barrier. */
+static enum api_wait sse_await_barrier(struct api_call *call, const struct watch_request *request)
+{
+    call->finish = sse_begin_after_barrier;
+    call->flags = (request->is_prefix ? IS_PREFIX : 0) | (request->resumes ? RESUMES : 0);
+    call->past.revision = request->from;
+    buffer_clear(&call->key);
+    if (request->key.size > 0) buffer_append(&call->key, request->key.data, request->key.size);
+    return API_READ;
+}
+
+enum api_wait api_watch(struct api_call *call, const struct http1_request *http)
+{
+    struct watch_request request = {.from = 0};
+    struct buffer why = {0};
+    enum error error = sse_read_request(http, &request, &why) ? sse_validate_watch(call, &request) : ERR_BAD_REQUEST;
+    enum api_wait wait;
+    if (api_watch_ask_to_reconnect(call, http, error)) {
+        wait = API_DONE;
+    } else if (error == ERR_DENIED) {
+        wait = sse_await_barrier(call, &request);
+    } else if (error != ERR_OK) {
+        wait = api_fail(call, error, &why);
+    } else {
+        wait = begin_watching(call, &request);
+    }
+    buffer_free(&request.key);
+    buffer_free(&request.range_end);
+    return wait;
+}

@@ -1,0 +1,425 @@
+#include "server/authenticator.h"
+
+#include <inttypes.h>
+
+#include "api/etcd/etcd.h"
+#include "api/routes.h"
+#include "api/usage_report.h"
+#include "base/digest.h"
+#include "base/hex.h"
+#include "base/mem.h"
+#include "base/work.h"
+#include "server/jwt.h"
+
+/* An auth token's signature is truncated to this many bytes, and written in hexadecimal. */
+#define SIGNATURE_BYTES 16u
+#define TOKEN_BYTES_MAX 128u
+/* The credential cache is set-associative, with CACHE_WAYS slots per set. CACHE_ENTRIES is a power of two. */
+#define CACHE_ENTRIES 8192u
+#define CACHE_WAYS 4u
+
+/* Recently verified credentials. All zero if the slot is free. */
+struct cached_credential {
+    uint64_t cache_key; /* part of a keyed hash, so clients can't choose it */
+    uint64_t user;
+    time_ns used;
+    uint64_t revision; /* JWT only: the revision claim; below, the validity period */
+    uint64_t not_before_s, expires_s;
+};
+
+struct authenticator {
+    const struct api *api;
+    struct loop *loop;
+    struct signer *signer; /* NULL if there is none */
+    struct hmac *hmac;
+    time_ns token_ttl;
+    struct cached_credential *seen; /* the cache, indexed by cache_key */
+    struct buffer decoded;          /* the name and password */
+};
+
+struct authenticator *authenticator_new(const struct api *api, struct loop *loop, struct signer *signer,
+                                        time_ns token_ttl)
+{
+    struct authenticator *authenticator = mem_alloc_zero(sizeof *authenticator);
+    authenticator->api = api;
+    authenticator->loop = loop;
+    authenticator->signer = signer;
+    authenticator->hmac = hmac_new();
+    authenticator->token_ttl = token_ttl;
+    return authenticator;
+}
+
+void authenticator_free(struct authenticator *authenticator)
+{
+    if (authenticator == NULL) return;
+    hmac_free(authenticator->hmac);
+    mem_free(authenticator->seen);
+    buffer_free(&authenticator->decoded);
+    mem_free(authenticator);
+}
+
+/* ---- signatures ---- */
+
+/* Computes the HMAC of a text with the replicated secret. The cluster ID is included, because a cluster restored from a
+   member's files has the same secret. If there is no secret yet, the result is used only as a cache key. */
+static void sign_with_cluster_secret(const struct authenticator *authenticator, const char *what, struct bytes text,
+                                     uint8_t out[SIGNATURE_BYTES])
+{
+    const struct users *users = kv_users(authenticator->api->kv);
+    uint64_t cluster;
+    member_id self;
+    raft_term term;
+    replog_identity(authenticator->api->replog, &cluster, &self, &term);
+
+    struct bytes parts[] = {bytes_of(&cluster, sizeof cluster), bytes_of_string(what), text};
+    uint8_t mac[SHA256_BYTES];
+    hmac_compute(authenticator->hmac, buffer_bytes(&users->secret), parts, ARRAY_COUNT(parts), mac);
+    memcpy(out, mac, SIGNATURE_BYTES);
+}
+
+static uint64_t cache_key_of(const uint8_t signature[SIGNATURE_BYTES])
+{
+    return get_u64(signature) | 1; /* 0 denotes a free slot */
+}
+
+/* ---- credential cache ---- */
+
+/* Returns the CACHE_WAYS slots in which this key may be stored. */
+static struct cached_credential *cache_set_of(struct authenticator *authenticator, uint64_t cache_key)
+{
+    if (authenticator->seen == NULL)
+        authenticator->seen = mem_alloc_zero(CACHE_ENTRIES * sizeof authenticator->seen[0]);
+    return &authenticator->seen[(cache_key >> 1) % (CACHE_ENTRIES / CACHE_WAYS) * CACHE_WAYS];
+}
+
+/* Returns NULL if the credentials aren't cached, or weren't used within the TTL. */
+static struct cached_credential *auth_cache_find(struct authenticator *authenticator, uint64_t cache_key)
+{
+    struct cached_credential *set = cache_set_of(authenticator, cache_key);
+    for (size_t i = 0; i < CACHE_WAYS; i++) {
+        bool is_old = loop_now(authenticator->loop) - set[i].used >= authenticator->token_ttl;
+        if (set[i].cache_key == cache_key) return is_old ? NULL : &set[i];
+    }
+    return NULL;
+}
+
+/* Returns how many slots of the set belong to this user. */
+static unsigned count_user_slots(const struct cached_credential *set, uint64_t user)
+{
+    unsigned count = 0;
+    for (size_t i = 0; i < CACHE_WAYS; i++) count += set[i].user == user;
+    return count;
+}
+
+/* Caches the credentials in their existing slot, or else in a free or expired one. Otherwise evicts the least recently
+   used entry of the user with the most slots in the set, counting the new entry. */
+static void auth_cache_insert(struct authenticator *authenticator, const struct cached_credential *new)
+{
+    struct cached_credential *set = cache_set_of(authenticator, new->cache_key), *victim = NULL;
+    unsigned most = 0;
+    for (size_t i = 0; i < CACHE_WAYS; i++) {
+        bool is_free = set[i].cache_key == 0 || new->used - set[i].used >= authenticator->token_ttl;
+        unsigned count = is_free ? CACHE_WAYS + 1 : count_user_slots(set, set[i].user) + (set[i].user == new->user);
+        if (set[i].cache_key == new->cache_key) count = CACHE_WAYS + 2;
+        if (count < most || (count == most && set[i].used >= victim->used)) continue;
+        most = count;
+        victim = &set[i];
+    }
+    *victim = *new;
+}
+
+static void auth_cache_insert_user(struct authenticator *authenticator, uint64_t cache_key, uint64_t user)
+{
+    auth_cache_insert(authenticator, &(struct cached_credential){
+                                         .cache_key = cache_key, .user = user, .used = loop_now(authenticator->loop)});
+}
+
+/* Returns the user of the cached credentials, or 0 if they aren't cached or have expired. */
+static uint64_t auth_cache_find_user(struct authenticator *authenticator, uint64_t cache_key)
+{
+    const struct cached_credential *seen = auth_cache_find(authenticator, cache_key);
+    return seen != NULL ? seen->user : 0;
+}
+
+/* ---- built-in auth tokens ---- */
+
+static time_ns wall_clock_s(const struct authenticator *authenticator)
+{
+    return loop_wall_clock(authenticator->loop) / TIME_NS_PER_S;
+}
+
+static bool issue_jwt(struct authenticator *authenticator, uint64_t number, struct buffer *out)
+{
+    const struct users *users = kv_users(authenticator->api->kv);
+    const struct user *user = users_find_id(users, number);
+    uint64_t now_s = (uint64_t)wall_clock_s(authenticator);
+    return jwt_issue(authenticator->signer, buffer_bytes(&user->name), users->revision, now_s, out);
+}
+
+/* A built-in token looks like "5.66a1b2c3.0123456789abcdef0123456789abcdef": the user's number, the Unix time in
+   seconds, and the signature of both. */
+bool authenticator_issue_token(struct authenticator *authenticator, uint64_t number, struct buffer *out)
+{
+    if (authenticator->signer != NULL) return issue_jwt(authenticator, number, out);
+    size_t begin = out->size;
+    buffer_append_format(out, "%" PRIx64 ".%" PRIx64, number, (uint64_t)wall_clock_s(authenticator));
+    uint8_t signature[SIGNATURE_BYTES];
+    sign_with_cluster_secret(authenticator, "token ", bytes_of(out->data + begin, out->size - begin), signature);
+    char hex[HEX_TEXT_BYTES(SIGNATURE_BYTES)];
+    hex_encode(bytes_of(signature, sizeof signature), hex);
+    buffer_append_format(out, ".%s", hex);
+    return true;
+}
+
+/* Reads hexadecimal digits up to a dot. Returns false if there is no such number. */
+static bool parse_token_number(struct reader *reader, uint64_t *out)
+{
+    const uint8_t *dot = reader_left(reader) > 0 ? memchr(reader->at, '.', reader_left(reader)) : NULL;
+    if (dot == NULL) return false;
+    struct bytes digits = bytes_of(reader->at, (size_t)(dot - reader->at));
+    reader->at = dot + 1;
+    return hex_decode_number(digits, out);
+}
+
+/* Returns true if the rest of the token is the signature of the part before it. */
+static bool verify_token_signature(const struct authenticator *authenticator, struct bytes token,
+                                   const struct reader *rest, uint64_t *cache_key)
+{
+    uint8_t signature[SIGNATURE_BYTES], given[SIGNATURE_BYTES];
+    size_t left = reader_left(rest);
+    if (!hex_decode(bytes_of(rest->at, left), given, sizeof given)) return false;
+    sign_with_cluster_secret(authenticator, "token ", bytes_of(token.data, token.size - left - 1), signature);
+    *cache_key = cache_key_of(signature);
+    return hmac_equal(signature, given, SIGNATURE_BYTES);
+}
+
+static bool authenticate_token(struct authenticator *authenticator, struct bytes token, const struct kv_result *result,
+                               struct caller *out, struct awaited_request *awaited_request)
+{
+    const struct users *users = kv_users(authenticator->api->kv);
+    struct reader reader = reader_of(token);
+    uint64_t number, made_s, cache_key;
+    out->problem = ERR_BAD_TOKEN;
+    if (token.size > TOKEN_BYTES_MAX || !parse_token_number(&reader, &number) || !parse_token_number(&reader, &made_s))
+        return true;
+    /* The member that issued the token may have applied a user, password or secret that this member hasn't applied
+       yet. */
+    if ((number > users->revision || users->secret.size == 0) && result == NULL) {
+        awaited_request->wait = API_READ;
+        return false;
+    }
+    bool is_good = users->secret.size > 0 && verify_token_signature(authenticator, token, &reader, &cache_key);
+    if (!is_good || users_find_id(users, number) == NULL) return true;
+    bool is_new = wall_clock_s(authenticator) <= (time_ns)made_s + authenticator->token_ttl / TIME_NS_PER_S;
+    if (!is_new && auth_cache_find_user(authenticator, cache_key) != number) return true;
+    auth_cache_insert_user(authenticator, cache_key, number);
+    *out = (struct caller){.user = number};
+    return true;
+}
+
+/* ---- JSON Web Tokens ---- */
+
+/* Gets a JWT's claims from the cache, or else from jwt_verify. Returns false if the token is invalid, expired or not
+   valid yet. */
+static bool verify_jwt_cached(struct authenticator *authenticator, struct bytes token, struct cached_credential *out)
+{
+    const struct users *users = kv_users(authenticator->api->kv);
+    uint8_t signature[SIGNATURE_BYTES];
+    work_add(token.size * WORK_JSON_BYTE); /* hashing costs about as much as parsing */
+    sign_with_cluster_secret(authenticator, "jwt ", token, signature);
+    uint64_t cache_key = cache_key_of(signature);
+    struct cached_credential *seen = auth_cache_find(authenticator, cache_key);
+    /* A password change gives the user a new number, which invalidates the cache entry. */
+    if (seen == NULL || users_find_id(users, seen->user) == NULL) {
+        struct jwt jwt;
+        bool good = jwt_verify(authenticator->signer, token, &jwt);
+        const struct user *user = good ? users_find(users, buffer_bytes(&jwt.user)) : NULL;
+        *out = (struct cached_credential){.cache_key = cache_key,
+                                          .revision = jwt.revision,
+                                          .not_before_s = jwt.not_before_s,
+                                          .expires_s = jwt.expires_s};
+        out->used = loop_now(authenticator->loop);
+        if (user != NULL) out->user = user->id;
+        jwt_free(&jwt);
+        if (!good) return false;
+        /* An unknown user may be applied later, so don't cache that. */
+        if (out->user != 0) auth_cache_insert(authenticator, out);
+    } else {
+        seen->used = loop_now(authenticator->loop);
+        *out = *seen;
+    }
+    return jwt_is_valid_at(out->not_before_s, out->expires_s, (uint64_t)wall_clock_s(authenticator));
+}
+
+static bool authenticate_jwt(struct authenticator *authenticator, struct bytes token, const struct kv_result *result,
+                             struct caller *out, struct awaited_request *awaited_request)
+{
+    const struct users *users = kv_users(authenticator->api->kv);
+    struct cached_credential claims;
+    out->problem = ERR_BAD_TOKEN;
+    if (token.size > JWT_BYTES_MAX || !verify_jwt_cached(authenticator, token, &claims)) return true;
+    if (claims.revision > users->revision && result == NULL) {
+        awaited_request->wait = API_READ;
+        return false;
+    }
+    *out = claims.user != 0 ? (struct caller){.user = claims.user} : (struct caller){.problem = ERR_DENIED};
+    out->token_revision = claims.revision > 0 ? claims.revision : 1; /* 1 is the revision before any change of users */
+    return true;
+}
+
+/* ---- passwords ---- */
+
+/* Prepares a request to verify the password against the named user's hash, and sets out->user. Returns false if the
+   credentials are malformed. */
+static bool begin_password_check(struct authenticator *authenticator, struct bytes text, struct caller *out,
+                                 struct awaited_request *awaited_request)
+{
+    struct bytes name, password;
+    buffer_clear(&authenticator->decoded);
+    if (!credentials_decode(text, &authenticator->decoded, &name, &password)) return false;
+    const struct user *user = users_find(kv_users(authenticator->api->kv), name);
+    out->user = user != NULL ? user->id : 0;
+    awaited_request->wait = API_CHECK_PASSWORD;
+    awaited_request->password = password;
+    awaited_request->hash = user_password_hash(user);
+    return true;
+}
+
+/* Authenticates in two steps: a read barrier brings the users up to date, and then the password is hashed. Between
+   calls, out->problem records the step: ERR_NOT_READY for the barrier, ERR_BAD_PASSWORD for the hash. */
+static bool authenticate_password(struct authenticator *authenticator, struct bytes text,
+                                  const struct kv_result *result, struct caller *out,
+                                  struct awaited_request *awaited_request)
+{
+    const struct users *users = kv_users(authenticator->api->kv);
+    uint8_t signature[SIGNATURE_BYTES];
+    sign_with_cluster_secret(authenticator, "password ", text, signature);
+    uint64_t cache_key = cache_key_of(signature);
+    bool was_compared = result != NULL && out->problem == ERR_BAD_PASSWORD;
+    uint64_t number = was_compared ? out->user : auth_cache_find_user(authenticator, cache_key);
+    if (number != 0 && users_find_id(users, number) != NULL) {
+        auth_cache_insert_user(authenticator, cache_key, number);
+        *out = (struct caller){.user = number};
+        return true;
+    }
+    if (result == NULL) {
+        out->problem = ERR_NOT_READY;
+        awaited_request->wait = API_READ;
+        return false;
+    }
+    *out = (struct caller){.problem = ERR_BAD_PASSWORD};
+    return was_compared || !begin_password_check(authenticator, text, out, awaited_request);
+}
+
+/* Authenticates a status request against this member's possibly stale passwords, when no read barrier is possible. So a
+   match isn't cached, and a mismatch is reported as ERR_NO_LEADER. Between calls, out->problem is ERR_NO_LEADER. */
+static bool authenticate_password_locally(struct authenticator *authenticator, struct bytes text,
+                                          const struct kv_result *result, struct caller *out,
+                                          struct awaited_request *awaited_request)
+{
+    if (result != NULL) {
+        bool matches = result->error == ERR_OK && out->user != 0;
+        *out = matches ? (struct caller){.user = out->user} : (struct caller){.problem = ERR_NO_LEADER};
+        return true;
+    }
+    if (authenticate_password(authenticator, text, NULL, out, awaited_request)) return true; /* a cache hit */
+    *out = (struct caller){.problem = ERR_NO_LEADER};
+    return !begin_password_check(authenticator, text, out, awaited_request);
+}
+
+/* ---- all credentials ---- */
+
+static bool authenticate_common_name(const struct users *users, const char *name, const struct kv_result *result,
+                                     struct caller *out, struct awaited_request *awaited_request)
+{
+    const struct user *user = users_find(users, bytes_of_string(name));
+    if (user == NULL && result == NULL) { /* this member may not have applied the user yet */
+        awaited_request->wait = API_READ;
+        return false;
+    }
+    *out = user != NULL ? (struct caller){.user = user->id} : (struct caller){.problem = ERR_DENIED};
+    return true;
+}
+
+const struct kv_result *authenticator_check_deadline(const struct kv_result *result, time_ns took, time_ns limit)
+{
+    static const struct kv_result too_late = {.error = ERR_OVERLOADED};
+    return took < limit ? result : &too_late;
+}
+
+bool authenticator_identify(struct authenticator *authenticator, const struct credentials *credentials,
+                            const char *common_name, const struct kv_result *result, struct caller *out,
+                            struct awaited_request *awaited_request)
+{
+    if (result == NULL) *out = (struct caller){.user = 0};
+    const struct kv *kv = authenticator->api->kv;
+    if (kv == NULL || !kv_users(kv)->enabled) {
+        *out = (struct caller){.unchecked = credentials->kind != CREDENTIALS_NONE || common_name != NULL};
+        /* Tokens are issued only while authentication is on, so this member may have missed the command that enabled
+           it. */
+        bool is_behind = kv != NULL && result == NULL && credentials->kind == CREDENTIALS_TOKEN;
+        if (is_behind) awaited_request->wait = API_READ;
+        return !is_behind;
+    }
+    if (result != NULL && result->error != ERR_OK) {
+        *out = (struct caller){.problem = result->error};
+        return true;
+    }
+    switch (credentials->kind) {
+    case CREDENTIALS_TOKEN:
+        if (authenticator->signer != NULL)
+            return authenticate_jwt(authenticator, credentials->text, result, out, awaited_request);
+        return authenticate_token(authenticator, credentials->text, result, out, awaited_request);
+    case CREDENTIALS_PASSWORD:
+        return authenticate_password(authenticator, credentials->text, result, out, awaited_request);
+    case CREDENTIALS_NONE:
+        break;
+    }
+    return common_name == NULL || authenticate_common_name(kv_users(kv), common_name, result, out, awaited_request);
+}
+
+static bool is_status_without_quorum(const struct api *api, const struct http1_request *request)
+{
+    if (api->kv == NULL || !kv_users(api->kv)->enabled) return false;
+    return replog_current(api->replog)->leader == 0 && api_is_status(request);
+}
+
+bool authenticator_identify_http(struct authenticator *authenticator, const struct http1_request *request,
+                                 const char *common_name, const struct kv_result *result, struct caller *out,
+                                 struct awaited_request *awaited_request)
+{
+    if (api_is_check(request->path) && !api_wants_prefix_metrics(request)) return true;
+    const struct api *api = authenticator->api;
+    enum error rejection = api->caught_up ? ERR_OK : api_check_state(api, api_needs_of(request));
+    if (rejection != ERR_OK) { /* api_begin will reject the request for any user */
+        *out = (struct caller){.problem = rejection};
+        return true;
+    }
+
+    struct credentials credentials = credentials_of(http1_request_header(request, "authorization"));
+    if (credentials.kind == CREDENTIALS_PASSWORD &&
+        (result == NULL ? is_status_without_quorum(api, request) : out->problem == ERR_NO_LEADER)) {
+        return authenticate_password_locally(authenticator, credentials.text, result, out, awaited_request);
+    }
+    /* The JSON gateway ignores client certificates. So does etcd, whose gateway connects with its own certificate. */
+    if (etcd_is_json_path(request->path)) common_name = NULL;
+    return authenticator_identify(authenticator, &credentials, common_name, result, out, awaited_request);
+}
+
+void authenticator_set_owner(const struct authenticator *authenticator, const struct caller *caller, struct flow *flow)
+{
+    const struct kv *kv = authenticator->api->kv;
+    uint64_t owner = caller->user != 0 ? caller->user : flow->origin;
+    if (flow->owner == owner || kv == NULL) return;
+    if (users_identify(kv_users(kv), caller) == ERR_OK) flow->owner = owner;
+}
+
+void authenticator_set_owner_early(struct authenticator *authenticator, const struct http1_request *head,
+                                   const char *common_name, struct flow *flow)
+{
+    struct caller caller;
+    struct awaited_request awaited_request;
+    if (flow->owner != 0 || api_is_check(head->path)) return;
+    if (!authenticator_identify_http(authenticator, head, common_name, NULL, &caller, &awaited_request)) return;
+    authenticator_set_owner(authenticator, &caller, flow);
+}

@@ -1,0 +1,64 @@
+/*
+ * authenticator.h - authentication: maps an auth token, a password or a client certificate to a user.
+ *
+ * A built-in auth token contains the user's number and the time of issue, signed with a replicated secret (kv/users.h).
+ * So any member can verify it locally, and no list of issued tokens exists. A token becomes invalid when the user's
+ * password changes or authentication is disabled. A member also rejects a token that is older than the TTL and that it
+ * hasn't seen within the TTL, like etcd's simple tokens. JSON Web Tokens are verified by jwt.h instead.
+ *
+ * Verified tokens and passwords are cached for one TTL after their last use. So a token stays valid while it is in use,
+ * and a password that comes with every request (HTTP Basic) is hashed only once. Hashing runs off the core thread. When
+ * the cache is full, the user with the most entries loses one, so that one user's logins can't evict the sessions of
+ * others.
+ */
+#ifndef CORACLE_SERVER_AUTHENTICATOR_H
+#define CORACLE_SERVER_AUTHENTICATOR_H
+
+#include "api/api.h"
+#include "api/credentials.h"
+#include "port/crypto.h"
+#include "port/loop.h"
+#include "server/scheduler.h"
+
+#define AUTH_TOKEN_TTL_DEFAULT (300 * TIME_NS_PER_S)
+
+struct authenticator;
+
+/* All arguments are borrowed. If `signer` isn't NULL, auth tokens are JSON Web Tokens (jwt.h) with their own expiration
+   time. As in etcd, a JWT issued before the last change of users or roles is rejected for key requests. */
+struct authenticator *authenticator_new(const struct api *api, struct loop *loop, struct signer *signer,
+                                        time_ns token_ttl);
+void authenticator_free(struct authenticator *authenticator);
+
+/*
+ * Authenticates a request. `common_name` is that of the client's certificate, or NULL, and is used only if there are no
+ * credentials. `result` is NULL in the first call.
+ *
+ * Returns true when done: *out then has the user, or the error in out->problem. Returns false if *awaited_request must
+ * be submitted first; then call again with its `result` and the same *out. The views in *awaited_request are valid as
+ * long as `credentials`, but only until the next call into this module.
+ */
+bool authenticator_identify(struct authenticator *authenticator, const struct credentials *credentials,
+                            const char *common_name, const struct kv_result *result, struct caller *out,
+                            struct awaited_request *awaited_request);
+
+/* Like authenticator_identify, for an HTTP request. Health checks (api_is_check) aren't authenticated. If there is no
+   leader, the password of a status request (api_is_status) is verified without a read barrier. */
+bool authenticator_identify_http(struct authenticator *authenticator, const struct http1_request *request,
+                                 const char *common_name, const struct kv_result *result, struct caller *out,
+                                 struct awaited_request *awaited_request);
+/* Sets flow->owner to the caller, unless authentication is on and the caller has no valid credentials. */
+void authenticator_set_owner(const struct authenticator *authenticator, const struct caller *caller, struct flow *flow);
+/* Sets flow->owner from the headers of a request whose body is still arriving, if that needs no waiting. */
+void authenticator_set_owner_early(struct authenticator *authenticator, const struct http1_request *head,
+                                   const char *common_name, struct flow *flow);
+
+/* Returns the result to pass to authenticator_identify: `result`, or ERR_OVERLOADED if `took` has reached `limit`.
+   Password hashing may outlast the client's timeout, and the request must then have no effect. */
+const struct kv_result *authenticator_check_deadline(const struct kv_result *result, time_ns took, time_ns limit);
+
+/* Appends a new auth token for the user with this number. The replicated secret must exist. Returns false if the signer
+   has only a verification key. */
+bool authenticator_issue_token(struct authenticator *authenticator, uint64_t number, struct buffer *out);
+
+#endif

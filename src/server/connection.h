@@ -1,0 +1,284 @@
+/*
+ * connection.h - one accepted client connection, and the state that all of them share. Private to these files:
+ *
+ *     connections.c        listeners, network events, flushing, timeouts
+ *     connection_http1.c   HTTP/1.1: one call at a time
+ *     connection_http2.c   HTTP/2: concurrent gRPC calls and plain requests
+ *     http_call.c          a plain (non-gRPC) request and its response, over either protocol
+ *     host_header_check.c  the Host header check against DNS rebinding
+ *     connection_limits.c  limits on the number, memory and CPU time of connections
+ */
+#ifndef CORACLE_SERVER_CONNECTION_H
+#define CORACLE_SERVER_CONNECTION_H
+
+#include <sys/queue.h>
+
+#include "api/audit/audit.h"
+#include "base/shares.h"
+#include "http/grpc.h"
+#include "server/authenticator.h"
+#include "server/awaited_requests.h"
+#include "server/server_config.h"
+
+/* Reading from a connection pauses while more than this many bytes are queued for it. */
+#define CLIENT_QUEUE_BYTES_MAX (256u * 1024)
+_Static_assert(CLIENT_QUEUE_BYTES_MAX > NET_DRAINED_BYTES_MIN, "a paused connection hears when its queue is empty");
+
+struct client_connection;
+struct http_call;
+
+/* The protocol-specific parts of a plain request, implemented for HTTP/1.1 and HTTP/2. */
+struct http_call_functions {
+    /* Returns the buffer for a non-streamed response. */
+    struct buffer *(*out)(struct http_call *call);
+    /* Sends the complete response in `out`. */
+    void (*response)(struct http_call *call, struct buffer *out);
+    /* Starts a streamed response, which is sent through call->api.carrier. */
+    void (*open_stream)(struct http_call *call);
+    void (*submit)(struct http_call *call, const struct awaited_request *request);
+    /* Saves the request in call->held. Returns false if the connection's limit for waiting requests is reached. */
+    bool (*hold)(struct http_call *call, const struct http1_request *request);
+};
+
+/* A plain (non-gRPC) HTTP request and its response: REST, the JSON gateway, or a health check. */
+struct http_call {
+    const struct http_call_functions *functions;
+    struct client_connection *client;
+    struct api_call api;
+    struct http1_request *held; /* deferred until the node can serve it, or until it is authenticated */
+    bool waits_for_node;
+    time_ns began;
+};
+
+/* The state of a connection that speaks HTTP/1.1. */
+struct client_http1 {
+    struct pending pending;        /* for the call in flight */
+    struct request_group requests; /* for a streamed response */
+    struct http1_parser *parser;
+    struct http_call call;
+    bool takes_chunks; /* the last request allows a chunked response */
+    struct {
+        bool in_progress; /* a response is being streamed; the other fields describe it */
+        bool begun;
+        bool finished;
+        struct buffer piece;
+        bool wants_drain;
+        size_t low_water_bytes;
+        size_t kept_bytes; /* memory that the streaming method uses */
+    } body;
+};
+
+/* The state of a connection that speaks HTTP/2. */
+struct client_http2 {
+    struct http2 *grpc;
+    LIST_HEAD(, client_call) listed; /* long-running calls, which the periodic sweep visits */
+    bool had_request;
+    bool preface_sent; /* output, starting with our preface, may be sent (connections_serve) */
+    bool shutting_down;
+    uint64_t stopped_at;  /* http2_full_count when all streams were last paused */
+    size_t waiting_bytes; /* memory of requests that await a result */
+    size_t kept_bytes;    /* memory that streaming methods use */
+    size_t calls_bytes;   /* memory of the calls themselves */
+};
+
+struct client_connection {
+    struct flow flow;
+    struct pending resume; /* resumes processing input once the work budget allows it */
+    struct buffer held;    /* HTTP/2 input that waits for `resume` */
+    struct connections *clients;
+    LIST_ENTRY(client_connection) in_all;
+    TAILQ_ENTRY(client_connection) in_queue; /* in clients->guests or clients->owned, until it is dead */
+    uint64_t owner;                          /* the value of flow.owner that clients->owners has counted */
+    struct net_stream *stream;
+    const struct client_listener *listener;
+    bool is_on_loopback;
+    char *address;                      /* remote address, for the audit log; NULL if auditing is off */
+    uint8_t first[HTTP2_PREFACE_BYTES]; /* the first bytes received, while they match the HTTP/2 preface */
+    uint8_t first_bytes;
+    struct client_http1 *http1; /* exactly one of these two is set once the protocol is known */
+    struct client_http2 *http2;
+    struct buffer out;
+    bool only_checks; /* see api_call */
+    bool dead;        /* the socket is closed; the next flush frees this struct */
+    bool closing;     /* close the connection once its responses are sent */
+    bool dirty;       /* in clients->dirty, because there is something to send or to free */
+    bool paused;
+    bool ended;                          /* the client has half-closed the connection, but may still read */
+    size_t memory_bytes;                 /* this connection's part of clients->memory_bytes */
+    uint64_t written_bytes, taken_bytes; /* passed to net_write; accepted by the kernel as of taken_at */
+    time_ns taken_at;
+    uint64_t quantum_end;   /* yield to other connections when scheduler_work() reaches this */
+    uint64_t iteration;     /* the last loop iteration that sent data to the client */
+    size_t iteration_bytes; /* bytes sent in that iteration */
+    time_ns active;         /* when the last request started or finished */
+    bool receiving;         /* a request is partially received */
+};
+
+TAILQ_HEAD(client_queue, client_connection);
+
+/* A listening socket for clients. */
+struct client_listener {
+    struct connections *clients;
+    struct net *net;
+    struct net_listener *net_listener; /* NULL if it is closed */
+    const struct member_url *url;
+    bool only_checks; /* see api_call */
+};
+
+struct connections {
+    const struct server_config *config;
+    const struct server_ports *ports;
+    struct api *api;
+    struct authenticator *authenticator;
+    struct awaited_requests awaited_requests;
+    struct client_listener listeners[2 * MEMBER_URLS_MAX]; /* the addresses in config->listen come first */
+    LIST_HEAD(, client_connection) all;                    /* the newest first */
+    /* LRU queues, ordered by the time of the last request, or of the accept if there was no request. */
+    struct client_queue guests, owned;
+    struct shares owners; /* the number of connections of each owner */
+    struct client_connection **dirty;
+    uint32_t dirty_count, dirty_capacity;
+    uint32_t open_count;
+    size_t memory_bytes;
+    size_t flushed_bytes; /* memory_bytes after the last flush */
+    uint64_t iteration;
+    uint64_t flush_left; /* what is left of FLUSH_WORK_MAX in this iteration */
+    time_ns leader_seen;
+    bool leader_is_away; /* no leader for one election timeout: new calls that require a leader are rejected */
+    bool leader_is_lost; /* no leader for three election timeouts: open streams that require a leader are aborted */
+    time_ns next_sweep;
+    time_ns idle_until; /* during shutdown: when idle connections are closed */
+    bool stopped;
+    bool full_logged;
+    uint64_t bytes_sent, bytes_received, requests_total, failed;
+    /* For connection_http2.c: */
+    struct buffer scratch;
+    LIST_HEAD(, client_call) spares;       /* free list of call structs */
+    uint32_t spare_count, spare_low_water; /* its length, and the minimum length since the last trim */
+    time_ns slow_logged;                   /* when a slow call was last logged */
+    uint64_t slow_unlogged;
+};
+
+static inline time_ns connection_now(const struct client_connection *client)
+{
+    return loop_now(client->clients->ports->loop);
+}
+
+/* Returns the common name of the client's certificate, or NULL if there is none or certificates don't identify
+   users. */
+static inline const char *connection_common_name(const struct client_connection *client)
+{
+    const struct connections *clients = client->clients;
+    bool has_name = clients->config->certificates_name_users && !client->dead;
+    return has_name ? net_common_name(clients->ports->net, client->stream) : NULL;
+}
+
+/* Describes the client for the audit log. The result is borrowed from the client and from `authorization`. */
+static inline struct audit_client connection_for_audit(const struct client_connection *client,
+                                                       struct bytes authorization)
+{
+    const char *name = client->dead ? NULL : net_common_name(client->clients->ports->net, client->stream);
+    return (struct audit_client){client->address, name, credentials_of(authorization)};
+}
+
+/* Writes an audit line for a request that was rejected before it could be parsed. */
+static inline void connection_audit_unreadable(const struct client_connection *client, enum error error)
+{
+    struct audit *audit = client->clients->api->audit;
+    if (audit == NULL || client->only_checks) return;
+    struct audit_client from = connection_for_audit(client, bytes_of(NULL, 0));
+    audit_unreadable(audit, &from, client->flow.origin, error);
+}
+
+/* Returns true if an HTTP/1.1 request is in progress, so that its response isn't complete yet. */
+static inline bool connection_http1_is_waiting(const struct client_connection *client)
+{
+    const struct client_http1 *http1 = client->http1;
+    return http1->pending.number != 0 || http1->body.in_progress || http1->call.held != NULL;
+}
+
+/* ---- connection_limits.c ---- */
+/* Schedules the connection for the next flush. */
+void connection_mark_dirty(struct client_connection *client);
+/* Moves the connection to the most recently used end of its LRU queue. */
+void connection_touch(struct client_connection *client);
+/* Call this when client->flow.owner may have changed. If owned connections now exceed their limit, evicts one, possibly
+   this one. */
+void connection_update_owner(struct client_connection *client);
+/* Marks the connection as dead after its socket was closed. Freeing is left to the next flush, since callbacks may be
+   on the stack. */
+void connection_mark_dead(struct client_connection *client);
+/* Resets the connection, and marks the client as dead. */
+void connection_drop(struct client_connection *client);
+/* Recomputes the connection's memory usage in O(1), and enforces the global limit. Any connection may be dead
+   afterwards. */
+void connection_count_memory(struct client_connection *client);
+/* Call this when there may be new output. Large output is counted toward the memory limit now, small output at the
+   flush. */
+void connection_notify_output(struct client_connection *client);
+/* Evicts a connection in favor of a new one from `origin`. Returns false if the new one must be rejected instead. */
+bool connections_evict_one(struct connections *clients, uint64_t origin);
+
+/* Stops or resumes reading from the client. */
+void connection_pause(struct client_connection *client, bool paused);
+/* Returns how much work (base/work.h) may be spent on the connection's input now. If there is no budget, calls
+   connection_yield and returns 0. */
+uint64_t connection_budget(struct client_connection *client);
+/* Returns true if the connection has buffered a large request, which may be incomplete. */
+bool connection_has_large_input(const struct client_connection *client);
+/* Yields to other connections. The scheduler calls client->resume.on_result later. */
+void connection_yield(struct client_connection *client);
+
+/* ---- host_header_check.c ---- */
+/* Returns true if the connection from `peer_address` came in through a listener on a loopback address. */
+bool host_check_is_loopback_listener(const struct client_listener *listener, const char *peer_address);
+/* Returns false if the Host header suggests a DNS rebinding attack. docs/OPERATIONS.md, "Browsers", has the rules. */
+bool host_check_allows(const struct client_connection *client, const struct http1_request *request);
+
+/* ---- http_call.c ---- */
+/* Begins a call. `request` is borrowed until the function returns. */
+void http_call_begin(struct http_call *call, const struct http1_request *request);
+/* Continues a call with the result of its awaited request. */
+void http_call_continue(struct http_call *call, const struct kv_result *result);
+/* Returns true if the call was deferred until the node is ready (connections_serve), and its wait is now over. */
+bool http_call_wait_is_over(const struct http_call *call, time_ns now);
+/* Starts the call if it was deferred until the node is ready. */
+void http_call_resume_held(struct http_call *call);
+void http_call_free(struct http_call *call);
+
+/* ---- connection_http1.c ---- */
+void connection_http1_open(struct client_connection *client);
+void connection_http1_free(struct client_connection *client);
+/* Executes buffered requests until one has to wait. */
+void connection_http1_process(struct client_connection *client);
+/* Returns true if the response in progress is an unbounded stream, such as a watch. */
+bool connection_http1_is_endless(const struct client_connection *client);
+/* Called at each flush. Continues a streamed response. */
+void connection_http1_flush(struct client_connection *client);
+/* Returns true if a streamed response waits for its output to drain, and the output has drained. */
+bool connection_http1_is_drained(const struct client_connection *client);
+/* Called about once a second. Enforces timeouts. */
+void connection_http1_sweep(struct client_connection *client, time_ns now);
+/* Starts shutdown: disables keep-alive, and aborts an unbounded streamed response. */
+void connection_http1_stop(struct client_connection *client);
+/* Responds with an error, and then closes the connection. */
+void connection_http1_reject(struct client_connection *client, enum error error);
+
+/* ---- connection_http2.c ---- */
+void connection_http2_open(struct client_connection *client);
+void connection_http2_free(struct client_connection *client);
+/* Processes input until work_done() reaches `work_end`. Returns the number of bytes consumed. */
+size_t connection_http2_receive(struct client_connection *client, struct bytes bytes, uint64_t work_end);
+/* Called at each flush. Appends pending frames to client->out. */
+void connection_http2_flush(struct client_connection *client);
+/* Called about once a second. Enforces the deadlines of calls. */
+void connection_http2_sweep(struct client_connection *client, time_ns now);
+/* Starts the calls that were deferred until the node is ready, if their wait is over. */
+void connection_http2_resume_held(struct client_connection *client);
+/* Starts shutdown: rejects new calls and aborts unbounded streams. Other calls run to completion. */
+void connection_http2_stop(struct client_connection *client);
+/* Called about once a second. Frees the pooled call structs that weren't needed since the last call. */
+void connection_http2_trim(struct connections *clients);
+void connection_http2_free_spares(struct connections *clients);
+
+#endif

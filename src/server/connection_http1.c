@@ -1,0 +1,299 @@
+/* connection_http1.c - an HTTP/1.1 client connection. It runs one call at a time. Pipelined requests wait in the parser's
+   bounded buffer, and are executed in order. */
+#include "api/routes.h"
+#include "base/mem.h"
+#include "server/connection.h"
+
+/* Larger buffers are freed after use, because a connection may stay idle for a long time. */
+#define SPARE_BYTES_MAX 4096u
+
+bool connection_http1_is_endless(const struct client_connection *client)
+{
+    const struct client_http1 *http1 = client->http1;
+    return http1->body.in_progress && !http1->body.finished && !api_stream_ends(&http1->call.api);
+}
+
+/* ---- streamed responses ---- */
+
+static struct client_connection *http1_connection_of(void *user)
+{
+    return ((struct client_http1 *)user)->call.client;
+}
+
+static struct buffer *http1_on_begin_piece(void *user)
+{
+    return &((struct client_http1 *)user)->body.piece;
+}
+
+static void http1_on_piece_sent(void *user)
+{
+    struct client_http1 *http1 = user;
+    struct client_connection *client = http1_connection_of(user);
+    const struct api_call *call = &http1->call.api;
+    struct buffer *piece = &http1->body.piece;
+    if (client->dead) {
+        buffer_free(piece);
+        return;
+    }
+    if (!http1->body.begun) {
+        http1_response_head_open(&client->out, call->status, call->content_type, http1->takes_chunks, call->keep_alive);
+        http1->body.begun = true;
+    }
+    if (http1->takes_chunks) {
+        http1_chunk(&client->out, buffer_bytes(piece));
+    } else {
+        buffer_append(&client->out, piece->data, piece->size);
+    }
+    buffer_clear(piece);
+    if (piece->capacity > SPARE_BYTES_MAX) buffer_free(piece);
+    connection_notify_output(client);
+}
+
+/* The method is still on the stack, so the response is closed at the next flush. */
+static void http1_on_finish(void *user, int status, struct bytes text)
+{
+    (void)text;
+    struct client_http1 *http1 = user;
+    struct client_connection *client = http1_connection_of(user);
+    if (status != GRPC_OK) client->clients->failed++;
+    if (http1->takes_chunks) http1_last_chunk(&client->out);
+    http1->body.in_progress = true;
+    http1->body.finished = true;
+    connection_mark_dirty(client);
+}
+
+static void http1_on_submit(void *user, const struct awaited_request *request)
+{
+    request_group_submit(&((struct client_http1 *)user)->requests, request);
+}
+
+static void http1_on_stream_result(void *user, uint64_t tag, const struct kv_result *result)
+{
+    if (!http1_connection_of(user)->dead) api_stream_result(&((struct client_http1 *)user)->call.api, tag, result);
+}
+
+static size_t http1_on_waiting_bytes(const void *user)
+{
+    const struct client_connection *client = ((const struct client_http1 *)user)->call.client;
+    return client->dead ? 0 : client->out.size + net_queued_bytes(client->clients->ports->net, client->stream);
+}
+
+static void http1_on_await_drain(void *user, size_t bytes)
+{
+    struct client_http1 *http1 = user;
+    struct client_connection *client = http1_connection_of(user);
+    /* Starts the timeout for a client that doesn't read. */
+    if (!http1->body.wants_drain) client->active = connection_now(client);
+    http1->body.wants_drain = true;
+    http1->body.low_water_bytes = bytes;
+    connection_mark_dirty(client);
+}
+
+static void http1_on_report_memory(void *user, size_t bytes)
+{
+    ((struct client_http1 *)user)->body.kept_bytes = bytes;
+    connection_count_memory(http1_connection_of(user));
+}
+
+static const struct api_carrier carrier = {.begin = http1_on_begin_piece,
+                                           .sent = http1_on_piece_sent,
+                                           .finish = http1_on_finish,
+                                           .submit = http1_on_submit,
+                                           .waiting_bytes = http1_on_waiting_bytes,
+                                           .await_drain = http1_on_await_drain,
+                                           .report_memory = http1_on_report_memory};
+
+bool connection_http1_is_drained(const struct client_connection *client)
+{
+    const struct client_http1 *http1 = client->http1;
+    return http1->body.wants_drain && http1_on_waiting_bytes(http1) <= http1->body.low_water_bytes;
+}
+
+/* Closes the streamed response, if there is one. */
+static void http1_close_streamed_body(struct client_http1 *http1)
+{
+    api_stream_close(&http1->call.api);
+    request_group_cancel(&http1->requests); /* including those submitted while the stream was closing */
+    buffer_free(&http1->body.piece);
+    memset(&http1->body, 0, sizeof http1->body);
+}
+
+/* ---- the call ---- */
+
+static struct buffer *http1_on_out(struct http_call *call)
+{
+    return &call->client->out;
+}
+
+static void http1_on_response(struct http_call *call, struct buffer *out)
+{
+    (void)out;
+    struct client_connection *client = call->client;
+    client->active = connection_now(client);
+    client->receiving = false;
+    if (!client->dead) connection_touch(client);
+    if (!call->api.keep_alive) client->closing = true;
+    connection_notify_output(client);
+}
+
+static void http1_on_open_stream(struct http_call *call)
+{
+    call->client->http1->body.in_progress = true; /* even if the method hasn't sent anything yet */
+}
+
+static void http1_on_wait(struct http_call *call, const struct awaited_request *request)
+{
+    awaited_requests_submit(&call->client->clients->awaited_requests, &call->client->http1->pending, request);
+}
+
+/* The request points into the parser's buffer, which stays valid until the next request is parsed. */
+static bool http1_on_hold(struct http_call *call, const struct http1_request *request)
+{
+    call->held = mem_alloc(sizeof *call->held);
+    *call->held = *request;
+    connection_touch(call->client);
+    return true;
+}
+
+static const struct http_call_functions functions = {.out = http1_on_out,
+                                                     .response = http1_on_response,
+                                                     .open_stream = http1_on_open_stream,
+                                                     .submit = http1_on_wait,
+                                                     .hold = http1_on_hold};
+
+static void http1_on_result(struct pending *pending, const struct kv_result *result)
+{
+    struct client_http1 *http1 = CONTAINER_OF(pending, struct client_http1, pending);
+    struct client_connection *client = http1->call.client;
+    if (client->dead) return;
+    http_call_continue(&http1->call, result);
+    connection_http1_process(client);
+}
+
+/* ---- requests ---- */
+
+void connection_http1_reject(struct client_connection *client, enum error error)
+{
+    connection_audit_unreadable(client, error);
+    api_reject(&client->http1->call.api, error, &client->out);
+    client->closing = true;
+    connection_mark_dirty(client);
+}
+
+/* Handles a partially received request. */
+static void http1_on_partial_request(struct client_connection *client)
+{
+    struct client_http1 *http1 = client->http1;
+    struct http1_request head;
+    if (client->flow.owner == 0 && http1_parser_head(http1->parser, &head)) {
+        authenticator_set_owner_early(client->clients->authenticator, &head, connection_common_name(client),
+                                      &client->flow);
+        /* So that the flush calls connection_update_owner. */
+        if (client->flow.owner != 0) connection_mark_dirty(client);
+    }
+    if (!client->receiving) client->active = connection_now(client);
+    client->receiving = true;
+    if (http1_parser_wants_continue(http1->parser)) {
+        buffer_append_string(&client->out, "HTTP/1.1 100 Continue\r\n\r\n");
+        connection_mark_dirty(client);
+    }
+}
+
+/* Closes the connection if the client has half-closed it and all of its requests are done. */
+static void close_if_input_ended(struct client_connection *client)
+{
+    if (!client->ended || client->dead || client->closing || client->paused) return;
+    if (connection_http1_is_waiting(client) || client->resume.number != 0) return;
+    if (client->out.size > CLIENT_QUEUE_BYTES_MAX) return; /* buffered requests continue after the flush */
+    client->closing = true;
+    connection_mark_dirty(client);
+}
+
+void connection_http1_process(struct client_connection *client)
+{
+    struct client_http1 *http1 = client->http1;
+    while (!client->dead && !client->closing && !connection_http1_is_waiting(client) && !client->paused) {
+        if (client->out.size > CLIENT_QUEUE_BYTES_MAX) break; /* continue after the flush */
+        if (!http1_parser_idle(http1->parser) && connection_budget(client) == 0) break;
+        struct http1_request request;
+        enum error error = http1_parser_next(http1->parser, &request);
+        if (error == ERR_NOT_READY) break;
+        if (error != ERR_OK) {
+            client->clients->failed++;
+            connection_http1_reject(client, error);
+            return;
+        }
+        work_add(WORK_REQUEST);
+        connection_touch(client);
+        client->active = connection_now(client);
+        http1->takes_chunks = request.takes_chunks;
+        http_call_begin(&http1->call, &request);
+    }
+    if (client->dead || client->closing) return;
+    if (!connection_http1_is_waiting(client) && !http1_parser_idle(http1->parser)) http1_on_partial_request(client);
+    close_if_input_ended(client);
+}
+
+/* ---- the connection ---- */
+
+void connection_http1_open(struct client_connection *client)
+{
+    struct connections *clients = client->clients;
+    struct client_http1 *http1 = client->http1 = mem_alloc_zero(sizeof *http1);
+    http1->pending = (struct pending){.flow = &client->flow, .on_result = http1_on_result};
+    http1->requests = (struct request_group){.requests = &clients->awaited_requests,
+                                             .flow = &client->flow,
+                                             .on_result = http1_on_stream_result,
+                                             .user = http1};
+    http1->call = (struct http_call){
+        .functions = &functions,
+        .client = client,
+        .api = {.only_checks = client->only_checks, .carrier = &carrier, .carrier_user = http1},
+    };
+    http1->parser = http1_parser_new(api_body_bytes_max(clients->config->value_bytes_max));
+}
+
+void connection_http1_free(struct client_connection *client)
+{
+    struct client_http1 *http1 = client->http1;
+    if (http1 == NULL) return;
+    awaited_requests_cancel(&client->clients->awaited_requests, &http1->pending);
+    http1_close_streamed_body(http1);
+    http_call_free(&http1->call);
+    http1_parser_free(http1->parser);
+    mem_free(http1);
+}
+
+void connection_http1_flush(struct client_connection *client)
+{
+    struct client_http1 *http1 = client->http1;
+    if (!http1->body.in_progress) return;
+    if (!http1->body.finished && connection_http1_is_drained(client)) {
+        http1->body.wants_drain = false;
+        client->active = connection_now(client);
+        api_stream_drained(&http1->call.api);
+    }
+    if (!http1->body.finished) return;
+    http1_close_streamed_body(http1);
+    http1_on_response(&http1->call, &client->out);
+}
+
+void connection_http1_sweep(struct client_connection *client, time_ns now)
+{
+    const struct connections *clients = client->clients;
+    struct client_http1 *http1 = client->http1;
+    if (http1->body.in_progress && !http1->body.finished) {
+        api_stream_tick(&http1->call.api, now);
+        /* The client has stopped reading the response. */
+        if (http1->body.wants_drain && now >= client->active + clients->config->idle_timeout) connection_drop(client);
+    }
+    if (http_call_wait_is_over(&http1->call, now)) http_call_resume_held(&http1->call);
+}
+
+void connection_http1_stop(struct client_connection *client)
+{
+    struct http_call *call = &client->http1->call;
+    http_call_resume_held(call);
+    call->api.keep_alive = false; /* close the connection after the current response */
+    if (!client->dead && connection_http1_is_endless(client)) api_stream_stop(&call->api);
+}

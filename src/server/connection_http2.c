@@ -1,0 +1,850 @@
+/*
+ * connection_http2.c - an HTTP/2 client connection, with concurrent gRPC calls and plain requests.
+ *
+ * This file connects the gRPC framing (http/grpc.h) to the methods (api/etcd/etcd.h, api/etcd/stream.h), and to the
+ * replog through awaited_requests.h.
+ *
+ * A connection has the limits of http2_limits_default. Request messages that are retained while their calls await a
+ * result are limited to WAITING_BYTES_MAX. While more than response_bytes_max (2 MiB) are queued for a client, it gets
+ * only small responses: streams pause, ranges are sent incrementally, and other large reads are rejected. Responses to
+ * writes can't be deferred, so only the global memory limit (connections.h) bounds them.
+ */
+#include "api/etcd/stream.h"
+#include "api/routes.h"
+#include "base/check.h"
+#include "base/mem.h"
+#include "server/connection.h"
+
+/* A longer grpc-timeout (146 years) counts as none, so that arithmetic on a deadline can't overflow. */
+#define TIMEOUT_MAX (TIME_NS_NEVER / 2)
+
+/* A request that would exceed this limit fails with "too many requests", unless no other request is waiting. So a
+   request of the maximum size can always run. */
+#define WAITING_BYTES_MAX (4u * 1024 * 1024)
+/* The shortest time between two log lines about slow calls. An overloaded node may have very many of them. */
+#define SLOW_INTERVAL (1 * TIME_NS_PER_S)
+/* The scratch buffer is freed if a large response has grown it beyond this size. */
+#define SCRATCH_BYTES_KEPT (256u * 1024)
+/* A pooled call struct keeps its message buffer up to this size. */
+#define SPARE_MESSAGE_BYTES_MAX 256u
+
+struct plain_request {
+    struct http_call call;
+    struct client_call *owner;
+    struct http_response response;
+};
+
+/* A gRPC call or plain request in flight. */
+struct client_call {
+    struct pending pending;        /* for a unary call or a plain request */
+    struct request_group requests; /* for a streamed response */
+    struct client_connection *client;
+    LIST_ENTRY(client_call) in_list; /* in client->http2->listed, or in clients->spares */
+    bool is_listed;
+    struct http2_stream *http;
+    struct plain_request *plain; /* NULL for a gRPC call; most fields below are only for gRPC */
+    const struct etcd_method *method;
+    struct etcd_stream *stream; /* NULL for a unary call */
+    struct etcd_call etcd;
+    time_ns began, deadline;
+    struct api_method_calls *calls; /* the metrics of its method */
+    bool is_counted;                /* counted as started, but not yet as handled */
+    struct buffer token;            /* the auth token, kept until the call is authenticated */
+    bool waits_for_node;
+    bool identifying;
+    struct caller caller;
+    bool needs_leader;
+    bool proposed; /* the call has proposed a command, so it is a write */
+    size_t waiting_bytes, kept_bytes;
+};
+
+static struct http2 *http2_of(const struct client_connection *client)
+{
+    return client->http2->grpc;
+}
+
+static void notify_output(struct client_connection *client)
+{
+    if (!client->dead) connection_notify_output(client);
+}
+
+static struct buffer *scratch_buffer(struct connections *clients)
+{
+    if (clients->scratch.capacity > SCRATCH_BYTES_KEPT) buffer_free(&clients->scratch);
+    buffer_clear(&clients->scratch);
+    return &clients->scratch;
+}
+
+/* ---- waiting for the replog ---- */
+
+static bool exceeds_waiting_limit(const struct client_connection *client, size_t more_bytes)
+{
+    size_t waiting_bytes = client->http2->waiting_bytes;
+    return waiting_bytes > 0 && waiting_bytes + more_bytes > WAITING_BYTES_MAX;
+}
+
+/* Records the memory that the call retains while it waits. */
+static void count_waiting(struct client_call *call, size_t bytes)
+{
+    call->client->http2->waiting_bytes += bytes - call->waiting_bytes;
+    call->waiting_bytes = bytes;
+}
+
+static void call_submit_request(struct client_call *call, const struct awaited_request *request, size_t waiting_bytes)
+{
+    struct awaited_request own = *request;
+    own.deadline = call->deadline;
+    if (own.wait == API_PROPOSE) call->proposed = true;
+    count_waiting(call, waiting_bytes);
+    awaited_requests_submit(&call->client->clients->awaited_requests, &call->pending, &own);
+}
+
+static void forget_request(struct client_call *call)
+{
+    awaited_requests_cancel(&call->client->clients->awaited_requests, &call->pending);
+    count_waiting(call, 0);
+}
+
+/* ---- metrics ---- */
+
+static void count_call_start(struct client_call *call)
+{
+    call->is_counted = true;
+    call->calls = &call->client->clients->api->host->calls[etcd_method_number(call->method)];
+    call->calls->started++;
+}
+
+/* Logs a slow unary call. Streams and lock calls aren't logged, because their duration depends on other clients. */
+static void log_if_slow(const struct client_call *call, time_ns now, enum grpc_status status)
+{
+    struct connections *clients = call->client->clients;
+    time_ns duration = now - call->began, slow = clients->config->slow_call;
+    if (slow == 0 || call->method->stream != NULL) return;
+    if (duration <= slow - TIME_NS_PER_MS) return; /* compares in milliseconds, rounded up */
+    if (now - clients->slow_logged < SLOW_INTERVAL && clients->slow_logged != 0) {
+        clients->slow_unlogged++;
+        return;
+    }
+    logger_warn(clients->ports->logger, "request stats", "method=%s time_spent_ms=%.3f status=%s others=%llu",
+                call->method->path, (double)duration / (double)TIME_NS_PER_MS, grpc_status_name(status),
+                (unsigned long long)clients->slow_unlogged);
+    clients->slow_logged = now;
+    clients->slow_unlogged = 0;
+}
+
+/* Counts the call as handled. Only the first status counts. */
+static void count_call_end(struct client_call *call, enum grpc_status status)
+{
+    if (!call->is_counted) return;
+    time_ns now = connection_now(call->client);
+    call->is_counted = false;
+    call->calls->handled[status]++;
+    duration_histogram_add(&call->calls->durations, now - call->began);
+    log_if_slow(call, now, status);
+}
+
+/* ---- call lifecycle ---- */
+
+/* Adds a long-running call to the list that the periodic sweep visits. */
+static void list_call(struct client_call *call)
+{
+    struct client_http2 *http2 = call->client->http2;
+    if (call->is_listed) return;
+    call->is_listed = true;
+    LIST_INSERT_HEAD(&http2->listed, call, in_list);
+}
+
+static void unlist_call(struct client_call *call)
+{
+    if (!call->is_listed) return;
+    call->is_listed = false;
+    LIST_REMOVE(call, in_list);
+}
+
+static void http2_on_result(struct pending *pending, const struct kv_result *result);
+static void http2_on_stream_result(void *user, uint64_t tag, const struct kv_result *result);
+
+static struct client_call *http2_call_new(struct client_connection *client)
+{
+    struct connections *clients = client->clients;
+    client->http2->had_request = true;
+    client->http2->calls_bytes += sizeof(struct client_call);
+    struct client_call *call = LIST_FIRST(&clients->spares);
+    if (call == NULL) {
+        call = mem_alloc_zero(sizeof *call);
+    } else {
+        LIST_REMOVE(call, in_list);
+        if (--clients->spare_count < clients->spare_low_water) clients->spare_low_water = clients->spare_count;
+    }
+    call->client = client;
+    call->began = connection_now(client);
+    call->pending.on_result = http2_on_result;
+    call->pending.flow = &client->flow;
+    call->requests = (struct request_group){.requests = &clients->awaited_requests,
+                                            .flow = &client->flow,
+                                            .on_result = http2_on_stream_result,
+                                            .user = call};
+    work_add(WORK_REQUEST);
+    return call;
+}
+
+/* Returns the call struct to the pool that all connections share. `message` is its request buffer. */
+static void recycle_call(struct client_call *call, struct buffer message)
+{
+    struct connections *clients = call->client->clients;
+    if (message.capacity > SPARE_MESSAGE_BYTES_MAX) buffer_free(&message);
+    buffer_clear(&message);
+    memset(call, 0, sizeof *call);
+    call->etcd.message = message;
+    LIST_INSERT_HEAD(&clients->spares, call, in_list);
+    clients->spare_count++;
+}
+
+static void free_spares(struct connections *clients, uint32_t count)
+{
+    for (; count > 0; count--) {
+        struct client_call *call = LIST_FIRST(&clients->spares);
+        LIST_REMOVE(call, in_list);
+        clients->spare_count--;
+        buffer_free(&call->etcd.message);
+        mem_free(call);
+    }
+}
+
+void connection_http2_trim(struct connections *clients)
+{
+    free_spares(clients, clients->spare_low_water);
+    clients->spare_low_water = clients->spare_count;
+}
+
+void connection_http2_free_spares(struct connections *clients)
+{
+    free_spares(clients, clients->spare_count);
+    buffer_free(&clients->scratch);
+}
+
+static void http2_call_free(struct client_call *call)
+{
+    struct client_http2 *http2 = call->client->http2;
+    /* If the call has no status yet, the client canceled it or its deadline expired. */
+    count_call_end(call, connection_now(call->client) >= call->deadline ? GRPC_DEADLINE_EXCEEDED : GRPC_CANCELLED);
+    unlist_call(call);
+    forget_request(call);
+    call->deadline = TIME_NS_NEVER; /* a lock's cleanup command must not time out with the call */
+    http2->kept_bytes -= call->kept_bytes;
+    http2->calls_bytes -= sizeof *call;
+    etcd_stream_free(call->stream);
+    if (call->plain != NULL) http_call_free(&call->plain->call);
+    mem_free(call->plain);
+    request_group_cancel(&call->requests);      /* including those submitted while the stream was closing */
+    struct buffer message = call->etcd.message; /* kept for the next call */
+    call->etcd.message = (struct buffer){0};
+    etcd_call_free(&call->etcd);
+    audit_call_free(call->caller.audit);
+    buffer_free(&call->token);
+    recycle_call(call, message);
+}
+
+/* ---- streamed responses ---- */
+
+static bool is_streaming_call(const struct client_call *call)
+{
+    return call->stream != NULL || (call->plain != NULL && call->plain->call.api.stream != NULL);
+}
+
+static void pause_call_stream(struct client_call *call)
+{
+    if (call->stream != NULL) {
+        etcd_stream_full(call->stream);
+    } else if (is_streaming_call(call)) {
+        api_stream_full(&call->plain->call.api);
+    }
+}
+
+/*
+ * Called after a call has sent data. If the connection is now full, pauses all of its streams, because one event may be
+ * about to go to each of them. Streams opened later pause after their first send. The streams resume one at a time as
+ * the client reads (http2_on_drained).
+ */
+static void call_apply_backpressure(struct client_call *call)
+{
+    struct client_connection *client = call->client;
+    notify_output(client);
+    if (!http2_is_full(http2_of(client))) return;
+    pause_call_stream(call);
+    uint64_t full_count = http2_full_count(http2_of(client));
+    if (client->http2->stopped_at == full_count) return;
+    client->http2->stopped_at = full_count;
+    struct client_call *other;
+    LIST_FOREACH (other, &client->http2->listed, in_list) pause_call_stream(other);
+}
+
+static void http2_on_submit(void *user, const struct awaited_request *request)
+{
+    struct client_call *call = user;
+    struct awaited_request own = *request;
+    own.deadline = call->deadline;
+    request_group_submit(&call->requests, &own);
+}
+
+static void http2_on_stream_result(void *user, uint64_t tag, const struct kv_result *result)
+{
+    struct client_call *call = user;
+    if (call->stream != NULL) {
+        etcd_stream_result(call->stream, tag, result);
+    } else {
+        api_stream_result(&call->plain->call.api, tag, result);
+    }
+}
+
+static void http2_on_report_memory(void *user, size_t bytes)
+{
+    struct client_call *call = user;
+    call->client->http2->kept_bytes += bytes - call->kept_bytes;
+    call->kept_bytes = bytes;
+    notify_output(call->client);
+}
+
+static struct buffer *http2_on_begin_message(void *user)
+{
+    return grpc_message_begin(((struct client_call *)user)->http);
+}
+
+static void http2_on_message_sent(void *user)
+{
+    struct client_call *call = user;
+    call->calls->messages_sent++;
+    grpc_message_end(call->http);
+    call_apply_backpressure(call);
+}
+
+static void http2_on_announce(void *user, uint64_t size_bytes)
+{
+    CHECK(size_bytes <= UINT32_MAX);
+    grpc_begin_large_message(((struct client_call *)user)->http, (uint32_t)size_bytes);
+}
+
+static void finish_grpc_call(struct client_call *call, enum grpc_status status, struct bytes text)
+{
+    if (status != GRPC_OK) call->client->clients->failed++;
+    if (status != GRPC_OK) audit_rejected_grpc(call->caller.audit, status, text);
+    count_call_end(call, status);
+    grpc_finish(call->http, status, text);
+    notify_output(call->client);
+}
+
+static void http2_on_finish(void *user, int status, struct bytes text)
+{
+    finish_grpc_call(user, (enum grpc_status)status, text);
+}
+
+static size_t http2_on_waiting_bytes(const void *user)
+{
+    return http2_stream_waiting_bytes(((const struct client_call *)user)->http);
+}
+
+static void http2_on_await_drain(void *user, size_t bytes)
+{
+    struct client_call *call = user;
+    http2_stream_set_low_water_mark(call->http, bytes);
+    notify_output(call->client);
+}
+
+static void http2_on_hold(void *user, bool held)
+{
+    struct http2_stream *http = ((struct client_call *)user)->http;
+    if (held) {
+        grpc_hold(http);
+    } else {
+        grpc_release(http);
+    }
+}
+
+static const struct api_carrier grpc_carrier = {.begin = http2_on_begin_message,
+                                                .sent = http2_on_message_sent,
+                                                .announce = http2_on_announce,
+                                                .report_memory = http2_on_report_memory,
+                                                .finish = http2_on_finish,
+                                                .submit = http2_on_submit,
+                                                .waiting_bytes = http2_on_waiting_bytes,
+                                                .await_drain = http2_on_await_drain,
+                                                .hold = http2_on_hold};
+
+static struct buffer *http2_on_begin_piece(void *user)
+{
+    const struct client_call *call = user;
+    const struct api_call *api = &call->plain->call.api;
+    if (!http2_stream_begun(call->http)) {
+        struct http2_field type = {bytes_of_string("content-type"), bytes_of_string(api->content_type), true};
+        http2_begin(call->http, api->status, &type, 1);
+    }
+    return http2_send_buffer(call->http);
+}
+
+static void http2_on_piece_sent(void *user)
+{
+    struct client_call *call = user;
+    http2_send_commit(call->http);
+    call_apply_backpressure(call);
+}
+
+static void http2_on_pieces_finished(void *user, int status, struct bytes text)
+{
+    (void)text;
+    struct client_call *call = user;
+    if (status != GRPC_OK) call->client->clients->failed++;
+    http2_finish(call->http, NULL, 0);
+    notify_output(call->client);
+}
+
+static const struct api_carrier body_carrier = {.begin = http2_on_begin_piece,
+                                                .sent = http2_on_piece_sent,
+                                                .report_memory = http2_on_report_memory,
+                                                .finish = http2_on_pieces_finished,
+                                                .submit = http2_on_submit,
+                                                .waiting_bytes = http2_on_waiting_bytes,
+                                                .await_drain = http2_on_await_drain};
+
+/* ---- gRPC calls ---- */
+
+static void fail_grpc_call(struct client_call *call, enum etcd_error error)
+{
+    finish_grpc_call(call, etcd_error_status(error), bytes_of_string(etcd_error_text(error)));
+}
+
+/* Sends the response to a unary call. */
+static void send_unary_response(struct client_call *call, struct buffer *out)
+{
+    if (call->etcd.status != GRPC_OK) {
+        finish_grpc_call(call, call->etcd.status, bytes_of_string(call->etcd.text));
+        return;
+    }
+    audit_responded(call->caller.audit);
+    call->calls->messages_sent++;
+    count_call_end(call, GRPC_OK);
+    grpc_send(call->http, buffer_bytes(out));
+    grpc_finish(call->http, GRPC_OK, (struct bytes){0});
+    notify_output(call->client);
+}
+
+static void open_grpc_stream(struct client_call *call)
+{
+    etcd_stream_open(call->client->clients->api, call->method, &call->caller, &grpc_carrier, call, &call->stream);
+    list_call(call);
+}
+
+/* Returns true if calls that require a leader must be rejected. They are accepted early in an election, because the
+   clients of a failed leader reconnect to another member immediately. A member that can't reach a quorum can't expect
+   an election to succeed, so it rejects them without delay. */
+static bool lacks_a_leader(const struct connections *clients)
+{
+    const struct api *api = clients->api;
+    if (api->replog == NULL) return true;
+    if (replog_current(api->replog)->leader != 0) return false;
+    return clients->leader_is_away || (api->reaches_quorum != NULL && !api->reaches_quorum(api->user));
+}
+
+static void update_call_owner(const struct client_call *call)
+{
+    if (etcd_is_check(call->method)) return;
+    authenticator_set_owner(call->client->clients->authenticator, &call->caller, &call->client->flow);
+}
+
+/* Starts the call's audit record. Call it once, after authentication has finished or was skipped. */
+static void begin_audit(struct client_call *call, struct bytes token)
+{
+    struct audit *audit = call->client->clients->api->audit;
+    call->caller.origin = call->client->flow.origin;
+    if (audit == NULL || etcd_is_check(call->method)) return;
+    struct audit_client from = connection_for_audit(call->client, token);
+    audit_begin_grpc(audit, &from, call->method->path, &call->caller);
+}
+
+/* Authenticates the call, and opens its stream if the method has one. `result` is for authenticator_identify. Returns
+   false if the call's messages must wait until authentication has finished. */
+static bool authenticate_grpc_call(struct client_call *call, struct bytes token, const struct kv_result *result)
+{
+    struct client_connection *client = call->client;
+    struct credentials credentials = credentials_of(token);
+    struct awaited_request request = {.wait = API_DONE};
+    call->identifying = !authenticator_identify(client->clients->authenticator, &credentials,
+                                                connection_common_name(client), result, &call->caller, &request);
+    if (call->identifying) {
+        call_submit_request(call, &request, token.size);
+        return false;
+    }
+    begin_audit(call, token);
+    enum error problem = call->caller.problem;
+    if (problem == ERR_TIMEOUT || error_may_retry(problem)) { /* a transient error prevented authentication */
+        fail_grpc_call(call, etcd_error_of(problem));
+        return true;
+    }
+    call->etcd.awaited_request.caller = call->caller;
+    if (call->method->stream != NULL) {
+        open_grpc_stream(call);
+    } else {
+        update_call_owner(call);
+    }
+    return true;
+}
+
+/* Starts a call, or rejects it if the node can't serve it. Returns the same values as authenticate_grpc_call. */
+static bool begin_grpc_call(struct client_call *call, struct bytes token)
+{
+    const struct connections *clients = call->client->clients;
+    if (call->needs_leader && lacks_a_leader(clients)) {
+        begin_audit(call, token);
+        fail_grpc_call(call, ETCD_ERROR_NO_LEADER);
+        return true;
+    }
+    enum etcd_error rejection;
+    if (etcd_rejects_for_state(clients->api, call->method, &rejection)) {
+        begin_audit(call, token);
+        fail_grpc_call(call, rejection);
+        return true;
+    }
+    if (call->method->stream != NULL && !call->method->one_response) grpc_begin(call->http);
+    return authenticate_grpc_call(call, token, NULL);
+}
+
+/* Returns true if the call must be deferred until the node can serve it (connections_serve). */
+static bool should_hold_call(const struct client_call *call, time_ns now)
+{
+    const struct connections *clients = call->client->clients;
+    if (clients->stopped || !api_is_worth_waiting(clients->api, call->method->needs)) return false;
+    if (clients->api->kv == NULL) return true; /* no server preface was sent, so the client can use another node */
+    if (call->needs_leader && lacks_a_leader(clients)) return false;
+
+    bool has_deadline = call->deadline != TIME_NS_NEVER;
+    if (has_deadline && now >= call->deadline) return false;
+    return (has_deadline && !clients->config->api_timeout_is_limit) || now < call->began + clients->config->api_timeout;
+}
+
+/* A witness rejects etcd's clients with the learner error, which makes them try another member. Only Coracle's own
+   client gets the witness error. */
+static bool is_own_client(const struct http2_request *http)
+{
+    static const char prefix[] = "coracle/";
+    for (uint32_t i = 0; i < http->header_count; i++) {
+        struct bytes value = http->headers[i].value;
+        if (bytes_equal(http->headers[i].name, bytes_of_string("user-agent")))
+            return value.size >= strlen(prefix) && memcmp(value.data, prefix, strlen(prefix)) == 0;
+    }
+    return false;
+}
+
+static void http2_on_call(void *user, struct http2_stream *http, const struct grpc_request *request)
+{
+    struct client_connection *client = user;
+    struct connections *clients = client->clients;
+    struct client_call *call = http2_call_new(client);
+    clients->requests_total++;
+    call->http = http;
+    call->deadline = request->timeout > TIMEOUT_MAX ? TIME_NS_NEVER : call->began + request->timeout;
+    call->needs_leader = request->has_leader;
+    call->method = etcd_method_of(request->path);
+    http2_stream_set_user(http, call);
+    if (call->method == NULL) {
+        connection_audit_unreadable(client, ERR_NO_ROUTE);
+        struct buffer text = {0};
+        etcd_describe_unknown(request->path, &text);
+        finish_grpc_call(call, GRPC_UNIMPLEMENTED, buffer_bytes(&text));
+        buffer_free(&text);
+        return;
+    }
+    count_call_start(call);
+    if (clients->api->host->is_witness && !call->method->for_witnesses) {
+        begin_audit(call, request->token);
+        fail_grpc_call(call, is_own_client(request->http) ? ETCD_ERROR_WITNESS : ETCD_ERROR_LEARNER);
+        return;
+    }
+    call->waits_for_node = should_hold_call(call, call->began);
+    if (!call->waits_for_node && begin_grpc_call(call, request->token)) return;
+    if (call->waits_for_node) {
+        count_waiting(call, request->token.size);
+        list_call(call);
+    }
+    buffer_append(&call->token, request->token.data, request->token.size);
+    grpc_hold(http);
+}
+
+/* Continues a call after etcd_begin or etcd_finish returned `wait`. `message` is the call's request. */
+static void continue_unary_call(struct client_call *call, enum api_wait wait, struct bytes message, struct buffer *out)
+{
+    if (wait == API_DONE) {
+        send_unary_response(call, out);
+    } else if (wait == API_STREAM) { /* the response is too large to build in one step */
+        open_grpc_stream(call);
+        etcd_stream_message(call->stream, message);
+    } else if (exceeds_waiting_limit(call->client, call->etcd.message.size)) {
+        fail_grpc_call(call, ETCD_ERROR_TOO_MANY_REQUESTS); /* etcd_call_free frees the call's command */
+    } else {
+        struct awaited_request request = api_take_awaited_request(&call->etcd.awaited_request, wait);
+        call_submit_request(call, &request, call->etcd.message.capacity);
+    }
+}
+
+static void http2_on_message(void *user, struct http2_stream *http, struct bytes message)
+{
+    struct client_connection *client = user;
+    struct connections *clients = client->clients;
+    struct client_call *call = http2_stream_user(http);
+    if (http2_stream_finished(http) || call->pending.number != 0) return; /* a unary call has only one message */
+    call->calls->messages_received++;
+    if (call->stream != NULL) {
+        update_call_owner(call); /* only now: opening a stream costs a client nothing */
+        etcd_stream_message(call->stream, message);
+        return;
+    }
+    struct buffer *out = scratch_buffer(clients);
+    call->etcd.small_only = http2_is_full(http2_of(client));
+    continue_unary_call(call, etcd_begin(clients->api, &call->etcd, call->method, message, out), message, out);
+}
+
+static void http2_on_half_closed(void *user, struct http2_stream *http)
+{
+    (void)user;
+    struct client_call *call = http2_stream_user(http);
+    if (call->stream != NULL) {
+        etcd_stream_half_closed(call->stream);
+        return;
+    }
+    /* The client half-closed a unary call without sending a request. */
+    if (call->pending.number == 0 && !http2_stream_finished(http))
+        finish_grpc_call(call, GRPC_INTERNAL, bytes_of_string("EOF"));
+}
+
+static void http2_on_drained(void *user, struct http2_stream *http)
+{
+    (void)user;
+    struct client_call *call = http2_stream_user(http);
+    if (call->stream != NULL) {
+        etcd_stream_drained(call->stream);
+    } else {
+        api_stream_drained(&call->plain->call.api);
+    }
+}
+
+static void http2_on_closed(void *user, struct http2_stream *http, uint32_t error)
+{
+    (void)user;
+    (void)error;
+    struct client_call *call = http2_stream_user(http);
+    if (grpc_rejection(http) != ERR_OK) audit_rejected(call->caller.audit, grpc_rejection(http));
+    http2_call_free(call);
+}
+
+static void http2_on_result(struct pending *pending, const struct kv_result *result)
+{
+    struct client_call *call = CONTAINER_OF(pending, struct client_call, pending);
+    struct connections *clients = call->client->clients;
+    forget_request(call);
+    if (call->plain != NULL) {
+        http_call_continue(&call->plain->call, result);
+        return;
+    }
+    if (call->identifying) {
+        if (authenticate_grpc_call(call, buffer_bytes(&call->token), result)) grpc_release(call->http);
+        return;
+    }
+    struct buffer *out = scratch_buffer(clients);
+    call->etcd.small_only = http2_is_full(http2_of(call->client));
+    enum api_wait wait = etcd_finish(&call->etcd, result, out);
+    continue_unary_call(call, wait, buffer_bytes(&call->etcd.message), out);
+}
+
+/* ---- plain requests ---- */
+
+static struct client_call *call_of(struct http_call *http_call)
+{
+    return CONTAINER_OF(http_call, struct plain_request, call)->owner;
+}
+
+static struct buffer *http2_on_out(struct http_call *http_call)
+{
+    return scratch_buffer(http_call->client->clients);
+}
+
+static void http2_on_response(struct http_call *http_call, struct buffer *body)
+{
+    struct plain_request *plain = CONTAINER_OF(http_call, struct plain_request, call);
+    struct client_connection *client = http_call->client;
+    if (http2_is_full(http2_of(client)) && body->size > ETCD_SMALL_BYTES_MAX && !plain->owner->proposed) {
+        buffer_clear(body);
+        api_reject(&http_call->api, ERR_OVERLOADED, body);
+    }
+    http2_respond(plain->owner->http, &plain->response, buffer_bytes(body));
+    client->http2->preface_sent = true;
+    notify_output(client);
+}
+
+static void http2_on_open_stream(struct http_call *http_call)
+{
+    struct client_call *call = call_of(http_call);
+    call->deadline = TIME_NS_NEVER;
+    list_call(call);
+}
+
+static void http2_on_wait(struct http_call *http_call, const struct awaited_request *request)
+{
+    struct client_call *call = call_of(http_call);
+    size_t held_bytes = http_call->held != NULL ? call->waiting_bytes : 0;
+    call_submit_request(call, request, held_bytes + api_call_memory_bytes(&http_call->api));
+}
+
+static bool http2_on_hold_request(struct http_call *http_call, const struct http1_request *request)
+{
+    if (exceeds_waiting_limit(http_call->client, request->body.size)) return false;
+    http_call->held = http1_request_copy(request);
+    count_waiting(call_of(http_call), sizeof *request + request->body.size);
+    list_call(call_of(http_call));
+    return true;
+}
+
+static const struct http_call_functions plain_functions = {.out = http2_on_out,
+                                                           .response = http2_on_response,
+                                                           .open_stream = http2_on_open_stream,
+                                                           .submit = http2_on_wait,
+                                                           .hold = http2_on_hold_request};
+
+static void http2_on_http_head(void *user, const struct http1_request *head)
+{
+    struct client_connection *client = user;
+    authenticator_set_owner_early(client->clients->authenticator, head, connection_common_name(client), &client->flow);
+}
+
+static void http2_on_http_request(void *user, struct http2_stream *stream, const struct http1_request *request)
+{
+    struct client_connection *client = user;
+    struct client_call *call = http2_call_new(client);
+    struct plain_request *plain = call->plain = mem_alloc_zero(sizeof *plain);
+    plain->owner = call;
+    call->http = stream;
+    plain->call = (struct http_call){
+        .functions = &plain_functions,
+        .client = client,
+        .api = {.carrier = &body_carrier, .carrier_user = call, .response = &plain->response},
+    };
+    http2_stream_set_user(stream, call);
+    http_call_begin(&plain->call, request);
+}
+
+/* ---- the connection ---- */
+
+static void http2_on_rejected(void *user, enum error error)
+{
+    connection_audit_unreadable(user, error);
+}
+
+static const struct grpc_handler handler = {.call = http2_on_call,
+                                            .message = http2_on_message,
+                                            .half_closed = http2_on_half_closed,
+                                            .drained = http2_on_drained,
+                                            .closed = http2_on_closed,
+                                            .http_head = http2_on_http_head,
+                                            .http_request = http2_on_http_request,
+                                            .rejected = http2_on_rejected};
+
+void connection_http2_open(struct client_connection *client)
+{
+    const struct server_config *config = client->clients->config;
+    struct http2_limits limits = http2_limits_default();
+    limits.streams_max = config->streams_max;
+    limits.message_bytes_max = config->value_bytes_max + GRPC_MESSAGE_BYTES_AROUND;
+    limits.http_body_bytes_max = api_body_bytes_max(config->value_bytes_max); /* base64 adds a third */
+    if (limits.granted_bytes_max < limits.http_body_bytes_max) {
+        limits.granted_bytes_max = limits.http_body_bytes_max;
+    }
+    if (limits.buffered_bytes_max < 2 * limits.granted_bytes_max) {
+        limits.buffered_bytes_max = 2 * limits.granted_bytes_max;
+    }
+    client->http2 = mem_alloc_zero(sizeof *client->http2);
+    client->http2->grpc = grpc_new(&limits, &handler, client, connection_now(client));
+}
+
+void connection_http2_free(struct client_connection *client)
+{
+    if (client->http2 == NULL) return;
+    http2_free(client->http2->grpc); /* closes all calls */
+    mem_free(client->http2);
+}
+
+size_t connection_http2_receive(struct client_connection *client, struct bytes bytes, uint64_t work_end)
+{
+    size_t taken = http2_feed(http2_of(client), bytes, work_end, connection_now(client));
+    notify_output(client); /* there are at least window updates to send */
+    if (!client->dead && client->http2->had_request) connection_touch(client);
+    return taken;
+}
+
+void connection_http2_flush(struct client_connection *client)
+{
+    struct client_http2 *http2 = client->http2;
+    bool is_over = !http2_wants_in(http2_of(client));
+    if (!http2->preface_sent && !is_over && client->clients->api->kv == NULL) return;
+    http2->preface_sent = true;
+    bool more = http2_out(http2_of(client), &client->out, CLIENT_QUEUE_BYTES_MAX, connection_now(client));
+    if (client->dead) return;
+    if (more) connection_mark_dirty(client);
+    if (http2_done(http2_of(client))) client->closing = true;
+}
+
+/* Starts a call that was deferred until the node is ready, if its wait is over. */
+static void resume_held_call(struct client_call *call, time_ns now)
+{
+    if (call->plain != NULL && http_call_wait_is_over(&call->plain->call, now)) {
+        count_waiting(call, 0);
+        http_call_resume_held(&call->plain->call);
+    } else if (call->waits_for_node && !should_hold_call(call, now)) {
+        call->waits_for_node = false;
+        count_waiting(call, 0);
+        if (begin_grpc_call(call, buffer_bytes(&call->token))) grpc_release(call->http);
+    }
+}
+
+static void sweep_call(struct client_call *call, time_ns now)
+{
+    const struct connections *clients = call->client->clients;
+    resume_held_call(call, now);
+    if (call->plain != NULL) {
+        if (is_streaming_call(call)) api_stream_tick(&call->plain->call.api, now);
+    } else if (call->stream == NULL) {
+        return; /* still deferred, or a unary call */
+    } else if (now >= call->deadline) {
+        etcd_stream_finish(call->stream, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded");
+    } else if (call->needs_leader && clients->leader_is_lost) {
+        etcd_stream_fail(call->stream, ETCD_ERROR_NO_LEADER);
+    } else {
+        etcd_stream_tick(call->stream, now);
+    }
+}
+
+void connection_http2_sweep(struct client_connection *client, time_ns now)
+{
+    struct client_call *call;
+    LIST_FOREACH (call, &client->http2->listed, in_list) sweep_call(call, now);
+    http2_sweep(http2_of(client), now);
+    notify_output(client);
+}
+
+void connection_http2_resume_held(struct client_connection *client)
+{
+    struct client_call *call;
+    LIST_FOREACH (call, &client->http2->listed, in_list) resume_held_call(call, connection_now(client));
+    notify_output(client);
+}
+
+void connection_http2_stop(struct client_connection *client)
+{
+    struct client_http2 *http2 = client->http2;
+    if (http2->shutting_down) return;
+    http2->shutting_down = true;
+    connection_http2_resume_held(client);
+    struct client_call *call;
+    LIST_FOREACH (call, &http2->listed, in_list) {
+        if (call->plain != NULL && is_streaming_call(call)) api_stream_stop(&call->plain->call.api);
+        if (call->stream != NULL && !etcd_stream_ends(call->stream)) etcd_stream_fail(call->stream, ETCD_ERROR_STOPPED);
+    }
+    http2_shutdown(http2_of(client));
+    notify_output(client);
+}

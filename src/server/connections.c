@@ -1,0 +1,581 @@
+#include "server/connections.h"
+
+#include "base/mem.h"
+#include "server/connection.h"
+
+/* Larger buffers are freed after use, because a connection may stay idle for a long time. */
+#define SPARE_BYTES_MAX 4096u
+/* Once a connection was sent this much in a loop iteration, further output waits for the next iteration. */
+#define ITERATION_BYTES_MAX (1024u * 1024)
+/* The work budget for flushing in one loop iteration (base/work.h). Light flows are flushed even when it is
+   exhausted. */
+#define FLUSH_WORK_MAX (4u * WORK_STEP_MAX)
+/* The work that a resumed connection may do before it yields again (scheduler.h). */
+#define QUANTUM_WORK (WORK_STEP_MAX / 2)
+/* Buffered responses are flushed before the end of the iteration once they exceed this size. */
+#define GATHERED_BYTES_MAX (4u * 1024 * 1024)
+/* A connection is reset if its nonempty send queue makes no progress for this long. */
+#define STALL_TIME_MAX (60 * TIME_NS_PER_S)
+/* The time limit for receiving a request, from its first byte. Every HTTP_BYTES_PER_SECOND_MIN bytes received add a
+   second. */
+#define REQUEST_TIME_MAX (10 * TIME_NS_PER_S)
+#define SWEEP_INTERVAL (1 * TIME_NS_PER_S)
+
+struct connections *connections_new(const struct server_config *config, const struct server_ports *ports,
+                                    struct api *api, struct authenticator *authenticator,
+                                    awaited_requests_handler submit, void *user)
+{
+    struct connections *clients = mem_alloc_zero(sizeof *clients);
+    clients->config = config;
+    clients->ports = ports;
+    clients->api = api;
+    clients->authenticator = authenticator;
+    awaited_requests_init(&clients->awaited_requests, api, submit, user);
+    TAILQ_INIT(&clients->guests);
+    TAILQ_INIT(&clients->owned);
+    clients->next_sweep = TIME_NS_NEVER;
+    clients->flush_left = FLUSH_WORK_MAX;
+    return clients;
+}
+
+/* Frees a connection whose socket is closed. */
+static void free_connection(struct client_connection *client)
+{
+    struct connections *clients = client->clients;
+    LIST_REMOVE(client, in_all);
+    awaited_requests_cancel(&clients->awaited_requests, &client->resume);
+    connection_http1_free(client);
+    connection_http2_free(client);
+    scheduler_remove(&clients->awaited_requests.scheduler, &client->flow);
+    buffer_free(&client->held);
+    buffer_free(&client->out);
+    mem_free(client->address);
+    mem_free(client);
+}
+
+/* Flushes if GATHERED_BYTES_MAX have accumulated. A flush frees dead connections, so the caller must not hold a pointer
+   to any. */
+static void flush_if_over_threshold(struct connections *clients)
+{
+    if (clients->memory_bytes < clients->flushed_bytes) clients->flushed_bytes = clients->memory_bytes;
+    if (clients->memory_bytes - clients->flushed_bytes > GATHERED_BYTES_MAX) connections_flush(clients);
+}
+
+/* ---- received bytes ---- */
+
+/* Detects HTTP/1.1 or HTTP/2 from the first bytes, which it collects in client->first. Returns false if it needs more
+   bytes. */
+static bool detect_protocol(struct client_connection *client, struct bytes *bytes)
+{
+    while (bytes->size > 0 && client->first_bytes < HTTP2_PREFACE_BYTES) {
+        client->first[client->first_bytes++] = bytes->data[0];
+        *bytes = bytes_of(bytes->data + 1, bytes->size - 1);
+        if (client->only_checks || memcmp(client->first, HTTP2_PREFACE, client->first_bytes) != 0) {
+            connection_http1_open(client);
+            http1_parser_feed(client->http1->parser, bytes_of(client->first, client->first_bytes));
+            return true;
+        }
+    }
+    if (client->first_bytes < HTTP2_PREFACE_BYTES) return false;
+    connection_http2_open(client);
+    connection_http2_receive(client, bytes_of(client->first, client->first_bytes), UINT64_MAX);
+    return true;
+}
+
+/* Processes HTTP/2 input as far as the work budget allows, then buffers the rest and pauses reading. Bytes that the
+   network layer has already read still arrive during the pause. */
+static void receive_http2(struct client_connection *client, struct bytes bytes)
+{
+    uint64_t budget = connection_budget(client);
+    size_t taken = budget > 0 ? connection_http2_receive(client, bytes, work_done() + budget) : 0;
+    if (client->dead || taken == bytes.size) return;
+    buffer_append(&client->held, bytes.data + taken, bytes.size - taken);
+    connection_yield(client);
+    connection_pause(client, true);
+}
+
+/* Returns true if reading must pause. A request that waits for the scheduler isn't authenticated yet. If its body kept
+   arriving, it could be evicted as the largest guest. */
+static bool has_enough_http1_input(const struct client_connection *client)
+{
+    bool is_unidentified = client->resume.number != 0 && client->flow.owner == 0;
+    return http1_parser_full(client->http1->parser) || (is_unidentified && connection_has_large_input(client));
+}
+
+static void process_received_bytes(struct client_connection *client, struct bytes bytes)
+{
+    client->clients->bytes_received += bytes.size;
+    if (client->closing) return; /* further requests are ignored */
+    if (client->http1 == NULL && client->http2 == NULL && !detect_protocol(client, &bytes)) {
+        if (!client->receiving) client->active = connection_now(client);
+        client->receiving = true;
+        return;
+    }
+    if (client->http2 != NULL) {
+        if (bytes.size > 0) receive_http2(client, bytes);
+    } else {
+        if (bytes.size > 0) http1_parser_feed(client->http1->parser, bytes);
+        connection_http1_process(client);
+        if (client->dead) return;
+        if (has_enough_http1_input(client)) connection_pause(client, true);
+    }
+    connection_count_memory(client);
+}
+
+static void connections_on_received(void *user, struct bytes bytes)
+{
+    struct client_connection *client = user;
+    struct connections *clients = client->clients;
+    uint64_t begun = scheduler_work(&clients->awaited_requests.scheduler);
+    process_received_bytes(client, bytes);
+    scheduler_charge(&clients->awaited_requests.scheduler, &client->flow, begun);
+    flush_if_over_threshold(clients);
+}
+
+static void resume_if_possible(struct client_connection *client)
+{
+    const struct client_http1 *http1 = client->http1;
+    if (!client->paused || client->dead || client->held.size > 0 || client->resume.number != 0) return;
+    if (net_queued_bytes(client->clients->ports->net, client->stream) > CLIENT_QUEUE_BYTES_MAX) return;
+    if (http1 != NULL && connection_http1_is_waiting(client) && http1_parser_full(http1->parser)) return;
+    connection_pause(client, false);
+    if (client->http2 != NULL) connection_mark_dirty(client);
+    if (http1 == NULL) return;
+    connection_http1_process(client);
+    if (!client->dead && has_enough_http1_input(client)) connection_pause(client, true);
+}
+
+/* Resumes processing input after connection_yield. */
+static void connections_on_resume(struct pending *pending, const struct kv_result *result)
+{
+    (void)result;
+    struct client_connection *client = CONTAINER_OF(pending, struct client_connection, resume);
+    if (client->dead || client->closing) return;
+    client->quantum_end = scheduler_work(&client->clients->awaited_requests.scheduler) + QUANTUM_WORK;
+    if (client->held.size > 0) {
+        struct buffer held = client->held;
+        client->held = (struct buffer){0};
+        receive_http2(client, buffer_bytes(&held));
+        buffer_free(&held);
+        if (client->ended && client->held.size == 0) client->closing = true;
+    }
+    resume_if_possible(client); /* a paused connection wouldn't parse its buffered requests */
+    if (client->http1 != NULL) connection_http1_process(client);
+    client->quantum_end = 0;
+    connection_count_memory(client);
+}
+
+static void connections_on_drained(void *user)
+{
+    struct client_connection *client = user;
+    bool has_more = client->http2 != NULL || (client->http1 != NULL && client->http1->body.in_progress);
+    if ((has_more || client->closing) && !client->dead) connection_mark_dirty(client);
+    resume_if_possible(client);
+}
+
+/* The client has half-closed the connection, but may still wait for responses. */
+static void connections_on_ended(void *user)
+{
+    struct client_connection *client = user;
+    client->ended = true;
+    if (client->http1 != NULL && connection_http1_is_endless(client)) {
+        connection_drop(client); /* no other event would show that the client is gone */
+        return;
+    }
+    /* Close the connection if no request has started. An HTTP/2 client won't read further responses either, but the
+       requests that it has sent are still executed. */
+    if (client->http1 == NULL && client->held.size == 0) client->closing = true;
+    if (client->closing) connection_mark_dirty(client);
+    connection_pause(client, false); /* no further input will arrive to resume the connection */
+    if (client->http1 != NULL) connection_http1_process(client);
+}
+
+static void connections_on_closed(void *user, enum net_close_reason reason)
+{
+    (void)reason;
+    struct client_connection *client = user;
+    connection_mark_dead(client);
+}
+
+static void connections_on_never_connected(void *user)
+{
+    (void)user; /* all of these streams are incoming */
+}
+
+static const struct net_stream_handler stream_handler = {.connected = connections_on_never_connected,
+                                                         .received = connections_on_received,
+                                                         .drained = connections_on_drained,
+                                                         .ended = connections_on_ended,
+                                                         .closed = connections_on_closed};
+
+/* Returns the time between two sweeps. Progress notifications of watches may be due more often than other checks. */
+static time_ns sweep_interval(const struct connections *clients)
+{
+    time_ns interval = clients->stopped ? CLIENTS_STOP_INTERVAL : SWEEP_INTERVAL;
+    time_ns progress = clients->config->watch_progress_interval;
+    return progress > 0 && progress < interval ? progress : interval;
+}
+
+static void connections_on_accepted(void *user, struct net_stream *stream, const char *address)
+{
+    const struct client_listener *listener = user;
+    struct connections *clients = listener->clients;
+    uint64_t origin = address_origin(address) | CALLER_ORIGIN_BIT;
+    if (clients->open_count >= clients->config->connections_max && !connections_evict_one(clients, origin)) {
+        if (!clients->full_logged) {
+            logger_warn(clients->ports->logger, "more busy clients than connections_max, refusing new ones", "max=%u",
+                        clients->config->connections_max);
+        }
+        clients->full_logged = true;
+        clients->api->host->over_budget[API_BUDGET_CONNECTIONS]++;
+        net_abort(clients->ports->net, stream);
+        return;
+    }
+    struct client_connection *client = mem_alloc_zero(sizeof *client);
+    client->clients = clients;
+    client->stream = stream;
+    flow_init(&client->flow);
+    client->flow.origin = origin;
+    if (clients->api->audit != NULL) client->address = mem_copy_string(address);
+    client->resume = (struct pending){.flow = &client->flow, .on_result = connections_on_resume};
+    client->listener = listener;
+    client->is_on_loopback = host_check_is_loopback_listener(listener, address);
+    client->only_checks = listener->only_checks;
+    TAILQ_INSERT_TAIL(&clients->guests, client, in_queue);
+    LIST_INSERT_HEAD(&clients->all, client, in_all);
+    client->active = client->taken_at = loop_now(clients->ports->loop);
+    clients->open_count++;
+    if (clients->next_sweep == TIME_NS_NEVER) {
+        clients->next_sweep = client->active + sweep_interval(clients);
+        clients->leader_seen = client->active;
+    }
+    net_attach(clients->ports->net, stream, &stream_handler, client);
+}
+
+/* ---- listeners ---- */
+
+static const struct net_listener_handler listener_handler = {
+    .accepted = connections_on_accepted, .reserved_fds = OTHER_FILES_COUNT, .drains_backlog = true};
+
+enum error connections_start(struct connections *clients)
+{
+    const struct server_ports *ports = clients->ports;
+    const struct member_urls *all[] = {&clients->config->listen, &clients->config->listen_checks};
+    struct client_listener *listener = clients->listeners;
+    for (size_t i = 0; i < ARRAY_COUNT(all); i++) {
+        for (uint32_t j = 0; j < all[i]->count; j++) {
+            const struct member_url *url = &all[i]->items[j];
+            if (server_config_is_shared(all[i], url)) continue;
+            struct net *net = url->https ? ports->secured_client_net : ports->net;
+            *listener = (struct client_listener){.clients = clients, .net = net, .url = url, .only_checks = i == 1};
+            enum error error =
+                net_listen(net, url->host, url->port, &listener_handler, listener, &listener->net_listener);
+            if (error != ERR_OK) {
+                memmove(ports->net->error_text, net->error_text, sizeof net->error_text);
+                return error;
+            }
+            listener++;
+        }
+    }
+    return ERR_OK;
+}
+
+void connections_log_addresses(const struct connections *clients)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(clients->listeners); i++) {
+        const struct client_listener *listener = &clients->listeners[i];
+        if (listener->net_listener == NULL || listener->only_checks) continue;
+        char address[ADDRESS_TEXT_BYTES];
+        uint16_t port = net_listener_port(listener->net, listener->net_listener);
+        address_format(address, sizeof address, listener->url->host, port);
+        logger_info(clients->ports->logger,
+                    listener->url->https ? "serving client traffic securely" : "serving client traffic insecurely",
+                    "address=%s", address);
+    }
+}
+
+static void connection_listeners_close(struct connections *clients)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(clients->listeners); i++) {
+        struct client_listener *listener = &clients->listeners[i];
+        if (listener->net_listener != NULL) net_stop_listening(listener->net, listener->net_listener);
+        listener->net_listener = NULL;
+    }
+}
+
+/* ---- sending ---- */
+
+/* Closes the connection once its send queue is short; the network layer sends the remainder. During shutdown, waits for
+   an empty queue, because the process is about to exit. */
+static void close_when_sent(struct client_connection *client)
+{
+    struct connections *clients = client->clients;
+    size_t may_wait = clients->stopped ? 0 : NET_DRAINED_BYTES_MIN;
+    if (net_queued_bytes(clients->ports->net, client->stream) > may_wait) {
+        connection_pause(client, true);
+        connection_count_memory(client);
+        return;
+    }
+    net_close(clients->ports->net, client->stream);
+    connection_mark_dead(client);
+}
+
+static void send_responses(struct client_connection *client)
+{
+    struct connections *clients = client->clients;
+    if (client->out.size == 0) return;
+    struct bytes part = buffer_bytes(&client->out);
+    clients->bytes_sent += part.size;
+    if (client->iteration != clients->iteration) client->iteration_bytes = 0;
+    client->iteration = clients->iteration;
+    client->iteration_bytes += part.size;
+    client->written_bytes += part.size;
+    net_write(clients->ports->net, client->stream, &part, 1);
+    work_add(WORK_REQUEST);
+    work_add_bytes(part.size);
+    buffer_clear(&client->out);
+    if (client->out.capacity > SPARE_BYTES_MAX) buffer_free(&client->out);
+}
+
+static void flush_client(struct client_connection *client)
+{
+    struct connections *clients = client->clients;
+    const struct client_http1 *http1 = client->http1;
+    if (http1 != NULL) connection_http1_flush(client);
+    if (client->dead) return;
+    size_t queued = net_queued_bytes(clients->ports->net, client->stream);
+    if (client->http2 != NULL && queued <= CLIENT_QUEUE_BYTES_MAX) connection_http2_flush(client);
+    if (client->dead) return;
+    send_responses(client);
+    connection_update_owner(client);
+    if (client->dead) return;
+    if (client->closing && (http1 == NULL || !connection_http1_is_waiting(client))) {
+        close_when_sent(client);
+        return;
+    }
+    /* If the kernel accepts all bytes immediately, there is no `drained` event. So resume a waiting method in this
+       flush. */
+    if (http1 != NULL && connection_http1_is_drained(client)) connection_mark_dirty(client);
+    if (net_queued_bytes(clients->ports->net, client->stream) > CLIENT_QUEUE_BYTES_MAX) connection_pause(client, true);
+    resume_if_possible(client);
+    connection_count_memory(client);
+    /* Requests may have been blocked by the size of the output buffer. */
+    if (http1 != NULL && !client->dead && !client->paused) connection_http1_process(client);
+}
+
+/* Returns true if flushing the connection must wait for the next iteration: it has exceeded ITERATION_BYTES_MAX, or it
+   is busy and the flush budget is exhausted. */
+static bool must_defer_flush(const struct client_connection *client)
+{
+    if (client->clients->flush_left == 0 && flow_is_busy(&client->flow)) return true;
+    return client->iteration == client->clients->iteration && client->iteration_bytes > ITERATION_BYTES_MAX;
+}
+
+void connections_flush(struct connections *clients)
+{
+    /* The list may grow during the loop, because a resumed connection may produce its next response immediately. */
+    for (uint32_t i = 0; i < clients->dirty_count; i++) {
+        struct client_connection *client = clients->dirty[i];
+        if (client->dead || must_defer_flush(client)) continue;
+        client->dirty = false;
+        clients->dirty[i] = NULL;
+        uint64_t begun = scheduler_work(&clients->awaited_requests.scheduler);
+        flush_client(client);
+        uint64_t work = scheduler_charge(&clients->awaited_requests.scheduler, &client->flow, begun);
+        clients->flush_left -= work < clients->flush_left ? work : clients->flush_left;
+    }
+    uint32_t count = clients->dirty_count;
+    clients->dirty_count = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        struct client_connection *client = clients->dirty[i];
+        if (client == NULL) continue;
+        if (client->dead) {
+            free_connection(client);
+        } else {
+            clients->dirty[clients->dirty_count++] = client;
+        }
+    }
+    clients->flushed_bytes = clients->memory_bytes;
+}
+
+/* ---- functions for the server ---- */
+
+void connections_deliver_results(struct connections *clients, const struct kv_results *results)
+{
+    for (uint32_t i = 0; i < results->count; i++) {
+        struct kv_result *result = &results->items[i];
+        uint32_t left = results->count - i;
+        if (i % STORE_PREFETCH_MAX == 0) {
+            awaited_requests_prefetch(&clients->awaited_requests, result,
+                                      left < STORE_PREFETCH_MAX ? left : STORE_PREFETCH_MAX);
+        }
+        awaited_requests_complete(&clients->awaited_requests, result);
+        flush_if_over_threshold(clients);
+    }
+}
+
+void connections_resume_postponed(struct connections *clients)
+{
+    scheduler_begin_drain(&clients->awaited_requests.scheduler);
+    while (awaited_requests_complete_postponed(&clients->awaited_requests)) flush_if_over_threshold(clients);
+}
+
+void connections_charge_work(struct connections *clients, uint64_t work)
+{
+    scheduler_charge_common(&clients->awaited_requests.scheduler, work);
+}
+
+bool connections_iteration_end(struct connections *clients)
+{
+    clients->iteration++;
+    clients->flush_left = FLUSH_WORK_MAX;
+    bool more = scheduler_next_iteration(&clients->awaited_requests.scheduler);
+    return more || clients->dirty_count > 0;
+}
+
+void connections_stop(struct connections *clients)
+{
+    clients->stopped = true;
+    connection_listeners_close(clients);
+    time_ns now = loop_now(clients->ports->loop);
+    clients->idle_until = now + CLIENTS_STOP_IDLE_TIME;
+    if (clients->open_count > 0) clients->next_sweep = now + CLIENTS_STOP_INTERVAL;
+    struct client_connection *client;
+    LIST_FOREACH (client, &clients->all, in_all) {
+        if (client->dead) continue;
+        if (client->http2 != NULL && !client->http2->preface_sent) connection_drop(client);
+        if (client->http2 != NULL && !client->dead) connection_http2_stop(client);
+        if (client->http1 != NULL) connection_http1_stop(client);
+    }
+}
+
+void connections_serve(struct connections *clients)
+{
+    struct client_connection *client;
+    LIST_FOREACH (client, &clients->all, in_all) {
+        if (client->dead) continue;
+        if (client->http1 != NULL && http_call_wait_is_over(&client->http1->call, connection_now(client)))
+            http_call_resume_held(&client->http1->call);
+        if (client->http2 != NULL) connection_http2_resume_held(client);
+    }
+}
+
+bool connections_idle(const struct connections *clients)
+{
+    return clients->open_count == 0 && clients->dirty_count == 0;
+}
+
+void connections_free(struct connections *clients)
+{
+    if (clients == NULL) return;
+    connection_listeners_close(clients);
+    while (!LIST_EMPTY(&clients->all)) {
+        struct client_connection *client = LIST_FIRST(&clients->all);
+        if (!client->dead) net_abort(clients->ports->net, client->stream);
+        free_connection(client);
+    }
+    awaited_requests_free(&clients->awaited_requests);
+    connection_http2_free_spares(clients);
+    shares_free(&clients->owners);
+    mem_free(clients->dirty);
+    mem_free(clients);
+}
+
+/* ---- timeouts ---- */
+
+/* As in etcd, calls that require a leader are rejected after one election timeout without one, and streams are aborted
+   after three. */
+static void update_leader_absence(struct connections *clients, time_ns now)
+{
+    const struct replog *replog = clients->api->replog;
+    if (replog == NULL || replog_current(replog)->leader != 0) clients->leader_seen = now;
+    time_ns without = now - clients->leader_seen;
+    clients->leader_is_away = without >= clients->config->member.election_timeout;
+    clients->leader_is_lost = without >= 3 * clients->config->member.election_timeout;
+}
+
+static bool is_idle_too_long(const struct client_connection *client, time_ns now)
+{
+    const struct connections *clients = client->clients;
+    if (clients->stopped && !client->receiving && now >= clients->idle_until) return true;
+    return now >= client->active + clients->config->idle_timeout;
+}
+
+/* Returns true if the send queue is nonempty and has made no progress for STALL_TIME_MAX. */
+static bool is_stalled(struct client_connection *client, time_ns now)
+{
+    size_t queued = net_queued_bytes(client->clients->ports->net, client->stream);
+    uint64_t taken = client->written_bytes - queued;
+    if (queued > 0 && taken == client->taken_bytes) return now >= client->taken_at + STALL_TIME_MAX;
+    client->taken_bytes = taken;
+    client->taken_at = now;
+    return false;
+}
+
+static time_ns request_time_max(const struct client_connection *client)
+{
+    size_t bytes = client->http1 != NULL ? http1_parser_memory_bytes(client->http1->parser) : 0;
+    return REQUEST_TIME_MAX + (time_ns)(bytes / HTTP_BYTES_PER_SECOND_MIN) * TIME_NS_PER_S;
+}
+
+/* Enforces the timeouts of a connection and its requests. */
+static void sweep_client(struct client_connection *client, time_ns now)
+{
+    const struct connections *clients = client->clients;
+    if (client->dead) return;
+    client->flow.recent_work = 0;
+    /* If authentication was enabled after the last request, the client's host no longer counts as an owner. */
+    bool has_lost_owner = client->flow.owner & CALLER_ORIGIN_BIT && kv_users(clients->api->kv)->enabled;
+    if (has_lost_owner) client->flow.owner = 0;
+    connection_update_owner(client);
+    if (client->dead) return;
+    if (is_stalled(client, now)) {
+        connection_drop(client);
+        return;
+    }
+    if (client->paused) connection_count_memory(client); /* the network layer may have buffered more bytes */
+    if (client->dead) return;
+    if (client->http1 != NULL) {
+        connection_http1_sweep(client, now);
+        if (client->dead || connection_http1_is_waiting(client)) return;
+    }
+    if (client->http2 != NULL && !client->closing) {
+        connection_http2_sweep(client, now);
+    } else if (client->closing || client->paused) {
+        connection_mark_dirty(client); /* the last bytes may have been sent */
+        /* The client has stopped reading its responses. */
+        if (now >= client->active + clients->config->idle_timeout) connection_drop(client);
+    } else if (client->receiving && now >= client->active + request_time_max(client)) {
+        if (client->http1 == NULL)
+            connection_http1_open(client); /* the client sent the first bytes of HTTP/2's preface */
+        connection_http1_reject(client, ERR_SLOW_CLIENT);
+    } else if (is_idle_too_long(client, now)) {
+        client->closing = true;
+        connection_mark_dirty(client);
+    }
+}
+
+void connections_tick(struct connections *clients, time_ns now)
+{
+    if (now < clients->next_sweep) return;
+    update_leader_absence(clients, now);
+    struct client_connection *client;
+    LIST_FOREACH (client, &clients->all, in_all) sweep_client(client, now);
+    clients->full_logged = false;
+    connection_http2_trim(clients);
+    clients->next_sweep = clients->open_count > 0 ? now + sweep_interval(clients) : TIME_NS_NEVER;
+}
+
+time_ns connections_deadline(const struct connections *clients)
+{
+    return clients->next_sweep;
+}
+
+void connections_report(const struct connections *clients, struct api_host *host)
+{
+    host->open_connections = clients->open_count;
+    host->client_bytes_sent = clients->bytes_sent;
+    host->client_bytes_received = clients->bytes_received;
+    host->requests_total = clients->requests_total;
+    host->requests_failed = clients->failed;
+}

@@ -1,0 +1,81 @@
+/*
+ * connections.h - the server side of all client connections: accepts them, runs their requests, and enforces limits.
+ *
+ * Output. Responses are buffered until connections_flush, which writes once per connection and loop iteration, or
+ * earlier if GATHERED_BYTES_MAX have accumulated.
+ *
+ * Timeouts. Reading from a client pauses while it is slow to read its responses. A request that arrives too slowly gets
+ * status 408. An idle connection is closed. A connection is reset if its send queue makes no progress.
+ *
+ * Memory. A connection's memory is recomputed at each flush, and whenever it may have grown significantly. It is
+ * bounded by the protocol's limits and by CLIENT_QUEUE_BYTES_MAX, which a single response may exceed.
+ *
+ * Fairness. All connections together are limited by connections_max and connection_memory_max. At either limit one
+ * connection is evicted, chosen so that a greedy client can't harm others. For this, each connection has an owner: the
+ * authenticated user, or the client's host if authentication is off. A connection has no owner, and is called a guest,
+ * until the headers of its first request with valid credentials arrive. Health checks don't count.
+ *
+ *      count    A new connection evicts the least recently used guest. Owned connections may use 15/16 of
+ *               the limit. Above that, the owner with the most connections loses one, preferably an idle one.
+ *               If the new connection belongs to that owner and all others are busy, the new one is reset.
+ *      memory   If guests use more than 1/16 of the limit, the largest guest is reset. Otherwise the largest
+ *               connection of the owner with the highest usage is reset.
+ */
+#ifndef CORACLE_SERVER_CONNECTIONS_H
+#define CORACLE_SERVER_CONNECTIONS_H
+
+#include "server/authenticator.h"
+#include "server/awaited_requests.h"
+#include "server/server_config.h"
+
+/* During shutdown, an idle HTTP/1.1 connection stays open this long, and a response on it has "Connection: close".
+   Closing it immediately would lose a request that is already in transit. HTTP/2 has GOAWAY for this. */
+#define CLIENTS_STOP_IDLE_TIME (1 * TIME_NS_PER_S)
+/* During shutdown, how often the server polls for empty send queues. The network has no event for that. */
+#define CLIENTS_STOP_INTERVAL (10 * TIME_NS_PER_MS)
+
+struct connections;
+
+/* `api` and `identities` are borrowed. */
+struct connections *connections_new(const struct server_config *config, const struct server_ports *ports,
+                                    struct api *api, struct authenticator *authenticator,
+                                    awaited_requests_handler submit, void *user);
+void connections_free(struct connections *clients);
+
+enum error connections_start(struct connections *clients);
+/* Logs a line for each address, in etcd's form. */
+void connections_log_addresses(const struct connections *clients);
+
+/*
+ * Starts the deferred requests that the node can now serve. Called when the API gets its replog, and again when the
+ * node has caught up.
+ *
+ * Until then, requests wait as long as they would for a leader, and are then rejected (api_check_state). Catching up
+ * usually takes one round trip, and etcd's clients don't retry a rejected write. While there is no replog, HTTP/2
+ * connections don't even get the server preface, as in etcd, so their clients try other members or wait.
+ */
+void connections_serve(struct connections *clients);
+
+/* Delivers the results of awaited requests, and may take ownership of their outcomes. Results of canceled calls are
+   dropped. */
+void connections_deliver_results(struct connections *clients, const struct kv_results *results);
+void connections_flush(struct connections *clients);
+/* Resumes postponed work as far as the budget allows. Call it at the end of a loop iteration, before executing the
+   replog's effects. */
+void connections_resume_postponed(struct connections *clients);
+/* Charges the replog's work (base/work.h) to the budget of this loop iteration. */
+void connections_charge_work(struct connections *clients, uint64_t work);
+/* Call it last in a loop iteration. Returns true if work is left, so that the next iteration must start immediately. */
+bool connections_iteration_end(struct connections *clients);
+
+/* Starts shutdown: closes the listeners and aborts unbounded streams. Connections close after their next response, or
+   after a short idle time. */
+void connections_stop(struct connections *clients);
+/* Returns true if all connections are closed and freed. */
+bool connections_idle(const struct connections *clients);
+
+void connections_tick(struct connections *clients, time_ns now);
+time_ns connections_deadline(const struct connections *clients);
+void connections_report(const struct connections *clients, struct api_host *host);
+
+#endif

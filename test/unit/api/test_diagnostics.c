@@ -1,0 +1,233 @@
+/*
+ * The findings of clusters with one problem each: the sentence, the level and the first finding.
+ */
+#include "api/diagnostics.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#define NOW_MS INT64_C(1800000000000)
+
+struct scene {
+    struct cluster_state cluster;
+    struct configured_member members[MEMBERS_MAX];
+    struct member_report reports[MEMBERS_MAX];
+    struct backup_registry backups;
+    struct diagnostics diagnostics;
+};
+
+/* A cluster without any problem. The last backup was made a minute ago. */
+static struct scene *scene_new(uint32_t count)
+{
+    static struct scene scene;
+    scene = (struct scene){.cluster = {.member_count = count, .has_leader = true, .now_ms = NOW_MS}};
+    scene.backups.backup_s = NOW_MS / 1000 - 60;
+    backup_status_compute(&scene.backups, NULL, 0, NOW_MS * TIME_NS_PER_MS, &scene.cluster.backups);
+    for (uint32_t i = 0; i < count; i++) {
+        snprintf(scene.members[i].node_id, sizeof scene.members[i].node_id, "node-%u", i + 1);
+        scene.reports[i] = (struct member_report){.clock_ms = NOW_MS, .machine = i + 1};
+        scene.cluster.members[i] = (struct member_state){
+            .member = &scene.members[i], .is_reachable = true, .version = "0.4.0", .report = &scene.reports[i]};
+    }
+    return &scene;
+}
+
+static void lose(struct scene *scene, uint32_t member)
+{
+    scene->cluster.members[member].is_reachable = false;
+    scene->cluster.members[member].report = NULL;
+    scene->cluster.members[member].entries_behind = UINT64_MAX;
+}
+
+static void assert_finds(struct scene *scene, const char *sentence, enum diagnostic_level level, const char *first)
+{
+    diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
+    assert_string_equal(scene->diagnostics.sentence, sentence);
+    assert_int_equal(scene->diagnostics.level, level);
+    assert_string_equal(scene->diagnostics.count > 0 ? scene->diagnostics.items[0].what : "", first);
+}
+
+/* The port of a witness gives no keys away, however open it is. */
+static void test_a_witness(void **state)
+{
+    (void)state;
+    struct scene *scene = scene_new(3);
+    scene->members[2].witness = true;
+    scene->reports[2].exposed_ports = scene->reports[2].unguarded_ports = 1;
+    assert_finds(scene, "Both data members serve, and the witness votes.", DIAGNOSTIC_NOTE, "");
+    lose(scene, 1);
+    scene->reports[0].is_recovering = 1;
+    assert_finds(scene, "Nothing is written. The cluster waits for node-2.", DIAGNOSTIC_BAD, "The quorum is lost");
+    assert_string_equal(scene->diagnostics.items[1].what, "node-1 is recovering, and doesn't vote");
+    lose(scene, 0);
+    assert_finds(scene, "Nothing is written. The cluster waits for 1 of these: node-1, node-2.", DIAGNOSTIC_BAD,
+                 "The quorum is lost");
+    assert_string_equal(scene->diagnostics.items[1].what, "node-1 can't be reached");
+}
+
+static void test_admission_by_address_is_a_warning_only_if_other_machines_can_use_it(void **state)
+{
+    (void)state;
+    static const char what[] = "The cluster admits new nodes by their address";
+    struct scene *scene = scene_new(3);
+    scene->cluster.trusts_addresses = true;
+    assert_finds(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, what);
+    scene->reports[1].unguarded_ports = 2;
+    assert_finds(scene, "All 3 members serve.", DIAGNOSTIC_WARNING, what);
+}
+
+static void test_sentences(void **state)
+{
+    (void)state;
+    struct scene *scene = scene_new(3);
+    assert_finds(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, "");
+    lose(scene, 2);
+    assert_finds(scene, "2 of 3 members serve. The cluster can't lose another one.", DIAGNOSTIC_WARNING,
+                 "node-3 can't be reached");
+    lose(scene, 1);
+    assert_finds(scene, "Only 1 of 3 members is up. The cluster serves again once 1 more is back.", DIAGNOSTIC_BAD,
+                 "The quorum is lost");
+    assert_string_equal(scene->diagnostics.items[0].command, "coracle recover");
+    assert_string_equal(scene->diagnostics.items[1].what, "node-2 can't be reached");
+    scene = scene_new(5);
+    lose(scene, 0);
+    assert_finds(scene, "4 of 5 members serve. The cluster can lose 1 more.", DIAGNOSTIC_WARNING,
+                 "node-1 can't be reached");
+    scene = scene_new(1);
+    assert_finds(scene, "The only member serves.", DIAGNOSTIC_NOTE, "The cluster can't lose any member");
+    scene->cluster.has_leader = false;
+    assert_finds(scene, "The members are electing a leader. Until then, nothing is written.", DIAGNOSTIC_BAD,
+                 "The cluster can't lose any member");
+}
+
+static void test_one_problem_each(void **state)
+{
+    (void)state;
+    static const struct {
+        size_t field;
+        uint64_t value;
+        enum diagnostic_level level;
+        const char *what;
+    } cases[] = {
+#define CASE(field, value, level, what) {offsetof(struct member_report, field), value, DIAGNOSTIC_##level, what}
+        CASE(clock_ms, NOW_MS + 7000, WARNING, "The clock of node-2 is 7 s ahead of the one here"),
+        CASE(clock_ms, NOW_MS - 7000, WARNING, "The clock of node-2 is 7 s behind the one here"),
+        CASE(clock_ms, UINT64_C(1) << 63, WARNING, "The clock of node-2 is 9223370236854775 s ahead of the one here"),
+        CASE(machine, 1, NOTE, "node-1 and node-2 run on one machine"),
+        CASE(log_sync_us, 150000, WARNING, "The disk of node-2 is slow: a sync takes 150 ms"),
+        CASE(certificate_days, 10, WARNING, "A certificate of node-2 ends in 9 days"),
+        CASE(certificate_days, 1, BAD, "A certificate of node-2 ends within a day, or has ended"),
+        CASE(certificate_days, 200, NOTE, ""),
+        CASE(exposed_ports, 1, WARNING, "Everybody who reaches node-2 may read and change all keys"),
+        CASE(unguarded_ports, 1, WARNING, "Everybody who reaches node-2 may read and change all keys"),
+        CASE(unguarded_ports, 2, NOTE, ""),
+        CASE(has_other_secret, 1, WARNING, "The cluster secret of node-2 isn't the one in effect"),
+        CASE(thread_headroom, 1, WARNING, "node-2 may start only 0 more threads"),
+        CASE(thread_headroom, 8, WARNING, "node-2 may start only 7 more threads"),
+        CASE(thread_headroom, 9, NOTE, ""),
+        CASE(early_compactions, 2, NOTE, "node-2 has shortened the history 2 times"),
+        CASE(is_recovering, 1, WARNING, "node-2 is recovering, and doesn't vote"),
+        CASE(is_disk_full, 1, BAD, "The disk of node-2 is full"),
+#undef CASE
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct scene *scene = scene_new(3);
+        memcpy((char *)&scene->reports[1] + cases[i].field, &cases[i].value, sizeof cases[i].value);
+        diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
+        assert_int_equal(scene->diagnostics.level, cases[i].level);
+        assert_string_equal(scene->diagnostics.count > 0 ? scene->diagnostics.items[0].what : "", cases[i].what);
+    }
+}
+
+static void test_limits(void **state)
+{
+    (void)state;
+    struct scene *scene = scene_new(1);
+    scene->reports[0].quota_bytes = 1000;
+    scene->reports[0].quota_used_bytes = 900;
+    assert_finds(scene, "The only member serves.", DIAGNOSTIC_WARNING, "node-1 has used 90 % of its quota");
+    scene->cluster.is_over_quota = true;
+    assert_finds(scene, "The only member serves. Writes are refused.", DIAGNOSTIC_BAD,
+                 "The quota was used up, so puts are refused");
+    scene = scene_new(3);
+    scene->reports[1].disk_free_bytes = scene->reports[1].disk_needed_bytes = 300500000;
+    assert_finds(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, "");
+    scene->reports[1].disk_free_bytes = 0;
+    assert_finds(scene, "All 3 members serve.", DIAGNOSTIC_WARNING,
+                 "The disk of node-2 has 0 MB free, and the member needs 301 MB");
+    scene = scene_new(1);
+    scene->reports[0].open_files_max = 1024;
+    scene->reports[0].open_files = 1000;
+    assert_finds(scene, "The only member serves.", DIAGNOSTIC_WARNING, "node-1 has 1000 open files, and may have 1024");
+    scene = scene_new(3);
+    scene->cluster.report_interval_ms = 15000;
+    scene->reports[1].clock_ms = NOW_MS - 14000;
+    assert_finds(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, "");
+    scene = scene_new(2);
+    scene->cluster.members[1].version = "0.5.0";
+    assert_finds(scene, "All 2 members serve.", DIAGNOSTIC_NOTE, "The members run 0.4.0 and 0.5.0");
+}
+
+/* The worst come first. If there are too many, the least bad ones are left out. */
+static void test_order(void **state)
+{
+    (void)state;
+    struct scene *scene = scene_new(MEMBERS_MAX);
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        scene->reports[i] = (struct member_report){
+            .machine = 1, .is_disk_full = 1, .log_sync_us = 1000000, .exposed_ports = 1, .early_compactions = 1};
+        scene->cluster.members[i].entries_behind = 20000;
+    }
+    diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
+    assert_true(scene->diagnostics.count > MEMBERS_MAX && scene->diagnostics.count <= DIAGNOSTICS_MAX);
+    for (uint32_t i = 1; i < scene->diagnostics.count; i++) {
+        assert_true(scene->diagnostics.items[i - 1].level >= scene->diagnostics.items[i].level);
+    }
+}
+
+static void test_an_invalid_name_is_in_no_command(void **state)
+{
+    (void)state;
+    struct scene *scene = scene_new(4);
+    scene->members[3] = (struct configured_member){.id = 0xabc, .node_id = "x;reboot", .role = MEMBER_LEARNER};
+    scene->reports[3].certificate_days = 1;
+    diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
+    assert_int_equal(scene->diagnostics.count, 2);
+    assert_string_equal(scene->diagnostics.items[0].command, "");
+    assert_string_equal(scene->diagnostics.items[1].command, "coracle member promote 0000000000000abc");
+}
+
+static void test_reports(void **state)
+{
+    (void)state;
+    struct member_report report, read;
+    memset(&report, 0xff, sizeof report); /* the longest one */
+    struct buffer out = {0};
+    member_report_encode(&report, &out);
+    assert_true(out.size <= PEER_REPORT_BYTES_MAX);
+    assert_true(member_report_decode(buffer_bytes(&out), &read));
+    assert_memory_equal(&report, &read, sizeof report);
+    for (size_t size = 0; size < out.size; size++) member_report_decode(bytes_of(out.data, size), &read);
+    assert_false(member_report_decode(bytes_of(out.data, out.size - 1), &read));
+    buffer_free(&out);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_sentences),
+        cmocka_unit_test(test_admission_by_address_is_a_warning_only_if_other_machines_can_use_it),
+        cmocka_unit_test(test_one_problem_each),
+        cmocka_unit_test(test_limits),
+        cmocka_unit_test(test_order),
+        cmocka_unit_test(test_reports),
+        cmocka_unit_test(test_a_witness),
+        cmocka_unit_test(test_an_invalid_name_is_in_no_command),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

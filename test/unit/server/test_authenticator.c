@@ -1,0 +1,374 @@
+/* Identifying the caller by tokens, passwords and certificates, and the end of their validity. */
+#include "server/authenticator.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "../api/fixture.h"
+#include "codec/base64.h"
+#include "server/jwt.h"
+
+#define TTL (300 * TIME_NS_PER_S)
+
+static struct fixture fixture;
+static struct authenticator *authenticator;
+static time_ns now;
+static struct buffer token;
+/* The last awaited request that authenticator_identify returned. */
+static struct awaited_request awaited_request;
+
+static time_ns on_now(struct loop *loop)
+{
+    (void)loop;
+    return now;
+}
+
+static const struct loop_operations loop_operations = {.now = on_now, .wall_clock = on_now};
+static struct loop loop = {.operations = &loop_operations};
+
+static struct bytes text(const char *string)
+{
+    return bytes_of_string(string);
+}
+
+static struct users *users(void)
+{
+    return kv_users(fixture.kv);
+}
+
+static void change(enum users_change_kind kind, const char *name, const char *role, const char *secret)
+{
+    struct users_change change = {.kind = kind, .name = text(name), .role = text(role), .secret = text(secret)};
+    assert_int_equal(users_change(users(), &change), ERR_OK);
+}
+
+static uint64_t number_of(const char *name)
+{
+    return users_find(users(), text(name))->id;
+}
+
+static int begin_with(struct signer *signer)
+{
+    fixture_open(&fixture);
+    now = 1000 * TIME_NS_PER_S;
+    change(USER_ADD, "root", "", "hash of root's");
+    change(USER_ADD, "ann", "", "hash of ann's");
+    change(ROLE_ADD, "root", "", "");
+    change(USER_GRANT, "root", "root", "");
+    change(USERS_ENABLE, "", "", "");
+    change(USERS_SECRET, "", "", "the cluster's secret");
+    authenticator = authenticator_new(&fixture.api, &loop, signer, TTL);
+    return 0;
+}
+
+static int begin(void **state)
+{
+    (void)state;
+    return begin_with(NULL);
+}
+
+static int finish(void **state)
+{
+    (void)state;
+    authenticator_free(authenticator);
+    fixture_close(&fixture);
+    buffer_free(&token);
+    return 0;
+}
+
+static struct caller ask_with_token(void)
+{
+    struct credentials credentials = {.kind = CREDENTIALS_TOKEN, .text = buffer_bytes(&token)};
+    struct caller caller;
+    awaited_request = (struct awaited_request){0};
+    if (!authenticator_identify(authenticator, &credentials, NULL, NULL, &caller, &awaited_request)) {
+        assert_int_equal(awaited_request.wait, API_READ);
+        struct kv_result result = {.error = ERR_OK};
+        assert_true(authenticator_identify(authenticator, &credentials, NULL, &result, &caller, &awaited_request));
+    }
+    return caller;
+}
+
+static void make_token(const char *name)
+{
+    buffer_clear(&token);
+    assert_true(authenticator_issue_token(authenticator, number_of(name), &token));
+}
+
+static void a_token_stands_for_its_user(void **state)
+{
+    (void)state;
+    make_token("ann");
+    assert_int_equal(ask_with_token().user, number_of("ann"));
+    assert_int_equal(awaited_request.wait, 0); /* answered without an awaited request */
+    for (size_t i = 0; i < token.size; i++) {
+        uint8_t was = token.data[i];
+        token.data[i] = was == '1' ? '2' : '1';
+        assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+        token.data[i] = was;
+    }
+    token.size--;
+    assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+}
+
+static void a_token_ends_when_nobody_uses_it(void **state)
+{
+    (void)state;
+    make_token("ann");
+    for (unsigned i = 0; i < 10; i++) {
+        now += TTL - TIME_NS_PER_S;
+        assert_int_equal(ask_with_token().user, number_of("ann"));
+    }
+    now += TTL + TIME_NS_PER_S;
+    assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+}
+
+/* One user has more tokens than are remembered. */
+static void many_tokens_end_nobody_elses(void **state)
+{
+    (void)state;
+    make_token("ann");
+    struct buffer anns = token;
+    token = (struct buffer){0};
+    now += TTL / 2;
+    for (unsigned i = 0; i < 30000; i++) {
+        /* There is a new token each second. These come from a member whose clock is ahead. */
+        now += i * TIME_NS_PER_S;
+        make_token("root");
+        now -= i * TIME_NS_PER_S;
+        assert_int_equal(ask_with_token().user, number_of("root"));
+        if (i > 0) continue;
+        buffer_free(&token);
+        token = anns;
+        assert_int_equal(ask_with_token().user, number_of("ann"));
+        token = (struct buffer){0};
+    }
+    buffer_free(&token);
+    token = anns;
+    now += TTL / 2 + TIME_NS_PER_S;
+    assert_int_equal(ask_with_token().user, number_of("ann"));
+}
+
+static void a_token_ends_with_what_it_was_made_for(void **state)
+{
+    (void)state;
+    make_token("ann");
+    change(USER_PASSWORD, "ann", "", "another hash");
+    assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+    make_token("ann");
+    assert_int_equal(ask_with_token().user, number_of("ann"));
+    change(USERS_DISABLE, "", "", "");
+    assert_int_equal(ask_with_token().problem, ERR_OK); /* without authentication, any caller is accepted */
+    assert_int_equal(awaited_request.wait, API_READ);   /* after checking that it is off everywhere */
+    change(USERS_ENABLE, "", "", "");
+    assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+    assert_int_equal(awaited_request.wait, API_READ); /* this member may have missed the secret */
+    make_token("ann");                                /* without a secret, everybody could sign this */
+    assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+    change(USERS_SECRET, "", "", "another secret");
+    assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+    make_token("ann");
+    change(USER_DELETE, "ann", "", "");
+    assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+}
+
+static void a_token_from_the_future_is_asked_about(void **state)
+{
+    (void)state;
+    buffer_clear(&token);
+    buffer_append_string(&token, "ffff.3e8.00000000000000000000000000000000");
+    assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+    assert_int_equal(awaited_request.wait, API_READ);
+}
+
+/* Returns false if a hash must be computed. Also answers the read barrier that comes before. */
+static bool ask_with_password(const char *both, const struct kv_result *asked, struct caller *caller)
+{
+    struct buffer encoded = {0};
+    base64_encode(text(both), &encoded);
+    struct credentials credentials = {.kind = CREDENTIALS_PASSWORD, .text = buffer_bytes(&encoded)};
+    bool known = authenticator_identify(authenticator, &credentials, NULL, asked, caller, &awaited_request);
+    if (!known && asked == NULL) {
+        const struct kv_result confirmed = {.error = ERR_OK};
+        assert_int_equal(awaited_request.wait, API_READ);
+        known = authenticator_identify(authenticator, &credentials, NULL, &confirmed, caller, &awaited_request);
+    }
+    buffer_free(&encoded);
+    return known;
+}
+
+static void a_password_is_checked_once_in_a_while(void **state)
+{
+    (void)state;
+    const struct kv_result good = {.error = ERR_OK}, bad = {.error = ERR_BAD_PASSWORD};
+    struct caller caller;
+    assert_false(ask_with_password("ann:ann's", NULL, &caller));
+    assert_int_equal(awaited_request.wait, API_CHECK_PASSWORD);
+    assert_true(bytes_equal(awaited_request.password, text("ann's")));
+    assert_true(bytes_equal(awaited_request.hash, text("hash of ann's")));
+    assert_true(ask_with_password("ann:ann's", &good, &caller));
+    assert_int_equal(caller.user, number_of("ann"));
+    assert_true(ask_with_password("ann:ann's", NULL, &caller)); /* the password is remembered */
+    assert_int_equal(caller.user, number_of("ann"));
+
+    assert_false(ask_with_password("ann:wrong", NULL, &caller));
+    assert_true(ask_with_password("ann:wrong", &bad, &caller));
+    assert_int_equal(caller.problem, ERR_BAD_PASSWORD);
+    assert_false(ask_with_password("ann:wrong", NULL, &caller));
+
+    now += TTL;
+    assert_false(ask_with_password("ann:ann's", NULL, &caller));
+    assert_true(ask_with_password("ann:ann's", &good, &caller));
+    change(USER_PASSWORD, "ann", "", "another hash");
+    assert_false(ask_with_password("ann:ann's", NULL, &caller));
+}
+
+static void an_unknown_name_takes_as_long(void **state)
+{
+    (void)state;
+    const struct kv_result bad = {.error = ERR_BAD_PASSWORD}, good = {.error = ERR_OK};
+    struct caller caller;
+    assert_false(ask_with_password("bob:bob's", NULL, &caller));
+    assert_int_equal(awaited_request.wait, API_CHECK_PASSWORD);
+    assert_true(awaited_request.hash.size > 0);
+    assert_true(ask_with_password("bob:bob's", &bad, &caller));
+    assert_int_equal(caller.problem, ERR_BAD_PASSWORD);
+    /* The user has no password, so even a matching hash must not help. */
+    assert_false(ask_with_password("bob:bob's", NULL, &caller));
+    assert_true(ask_with_password("bob:bob's", &good, &caller));
+    assert_int_equal(caller.problem, ERR_BAD_PASSWORD);
+}
+
+static void a_certificate_counts_without_credentials(void **state)
+{
+    (void)state;
+    struct credentials none = {.kind = CREDENTIALS_NONE};
+    struct caller caller;
+    assert_true(authenticator_identify(authenticator, &none, "ann", NULL, &caller, &awaited_request));
+    assert_int_equal(caller.user, number_of("ann"));
+    assert_false(
+        authenticator_identify(authenticator, &none, "bob", NULL, &caller, &awaited_request)); /* the user may be new */
+    assert_int_equal(awaited_request.wait, API_READ);
+    assert_true(authenticator_identify(authenticator, &none, "bob", &(struct kv_result){.error = ERR_OK}, &caller,
+                                       &awaited_request));
+    assert_int_equal(caller.problem, ERR_DENIED);
+    assert_true(authenticator_identify(authenticator, &none, NULL, NULL, &caller, &awaited_request));
+    assert_true(caller.user == 0 && caller.problem == ERR_OK);
+    make_token("root");
+    struct credentials credentials = {.kind = CREDENTIALS_TOKEN, .text = buffer_bytes(&token)};
+    assert_true(authenticator_identify(authenticator, &credentials, "ann", NULL, &caller, &awaited_request));
+    assert_int_equal(caller.user, number_of("root"));
+}
+
+/* A member that has just started knows no users until it has applied its log. */
+static void who_said_something_is_asked_again_if_authentication_is_on_after_all(void **state)
+{
+    (void)state;
+    struct credentials credentials = {.kind = CREDENTIALS_PASSWORD, .text = text("YW5uOmFubidz")};
+    struct credentials none = {.kind = CREDENTIALS_NONE};
+    struct caller with_password, with_certificate, nobody;
+    change(USERS_DISABLE, "", "", "");
+    assert_true(authenticator_identify(authenticator, &credentials, NULL, NULL, &with_password, &awaited_request));
+    assert_true(authenticator_identify(authenticator, &none, "ann", NULL, &with_certificate, &awaited_request));
+    assert_true(authenticator_identify(authenticator, &none, NULL, NULL, &nobody, &awaited_request));
+    assert_int_equal(users_identify(users(), &with_password), ERR_OK);
+    change(USERS_ENABLE, "", "", "");
+    assert_int_equal(users_identify(users(), &with_password), ERR_NOT_READY);
+    assert_int_equal(users_identify(users(), &with_certificate), ERR_NOT_READY);
+    assert_int_equal(users_identify(users(), &nobody), ERR_ANONYMOUS);
+}
+
+/* ---- tokens signed with a key ---- */
+
+/* The fake signature is the length of the text. If `forged` is true, no signature is valid. */
+static bool forged;
+
+static bool on_sign(struct signer *signer, struct bytes signed_text, struct buffer *signature)
+{
+    (void)signer;
+    buffer_append_u64(signature, signed_text.size);
+    return true;
+}
+
+static bool on_verify(struct signer *signer, struct bytes signed_text, struct bytes signature)
+{
+    (void)signer;
+    return !forged && signature.size == 8 && get_u64(signature.data) == signed_text.size;
+}
+
+static const struct signer_operations signer_operations = {.sign = on_sign, .verify = on_verify};
+static struct signer signer = {.operations = &signer_operations, .algorithm = "HS256", .token_ttl = TTL};
+
+static int begin_with_signer(void **state)
+{
+    (void)state;
+    forged = false;
+    return begin_with(&signer);
+}
+
+static void a_signed_token_ends_at_its_time(void **state)
+{
+    (void)state;
+    make_token("ann");
+    assert_int_equal(ask_with_token().user, number_of("ann"));
+    now += TTL - TIME_NS_PER_S;
+    assert_int_equal(ask_with_token().user, number_of("ann"));
+    now += TIME_NS_PER_S; /* even if the token was used */
+    assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+    make_token("ann");
+    forged = true;
+    assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+}
+
+static void a_signed_token_ends_for_keys_with_any_change(void **state)
+{
+    (void)state;
+    make_token("ann");
+    assert_int_equal(ask_with_token().user, number_of("ann"));
+    struct caller caller = ask_with_token();
+    assert_int_equal(users_check_read(users(), &caller, text("a"), text("")), ERR_DENIED);
+    change(ROLE_ADD, "staff", "", "");
+    assert_int_equal(ask_with_token().problem, ERR_OK);
+    assert_int_equal(users_identify(users(), &caller), ERR_OK);
+    assert_int_equal(users_check_read(users(), &caller, text("a"), text("")), ERR_OLD_TOKEN);
+}
+
+static void a_signed_token_names_somebody(void **state)
+{
+    (void)state;
+    buffer_clear(&token);
+    struct buffer signature = {0};
+    jwt_write("HS256", text("bob"), users()->revision, 5000, &token);
+    on_sign(&signer, buffer_bytes(&token), &signature);
+    jwt_write_signature(buffer_bytes(&signature), &token);
+    buffer_free(&signature);
+    assert_int_equal(ask_with_token().problem, ERR_DENIED);
+    change(USER_ADD, "bob", "", "hash");
+    struct caller caller = ask_with_token();
+    assert_int_equal(users_check_read(users(), &caller, text("a"), text("")), ERR_OLD_TOKEN);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, begin, finish)
+#define TEST_SIGNED(name) cmocka_unit_test_setup_teardown(name, begin_with_signer, finish)
+    const struct CMUnitTest tests[] = {
+        TEST(a_token_stands_for_its_user),
+        TEST(a_token_ends_when_nobody_uses_it),
+        TEST(many_tokens_end_nobody_elses),
+        TEST(a_token_ends_with_what_it_was_made_for),
+        TEST(a_token_from_the_future_is_asked_about),
+        TEST(a_password_is_checked_once_in_a_while),
+        TEST(an_unknown_name_takes_as_long),
+        TEST(a_certificate_counts_without_credentials),
+        TEST(who_said_something_is_asked_again_if_authentication_is_on_after_all),
+        TEST_SIGNED(a_signed_token_ends_at_its_time),
+        TEST_SIGNED(a_signed_token_ends_for_keys_with_any_change),
+        TEST_SIGNED(a_signed_token_names_somebody),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,197 @@
+/* Clients download the current snapshot. */
+#include "server/snapshot_download.h"
+
+#include "../replog/snapshot_bench.h"
+#include "base/digest.h"
+
+static struct node node;
+static struct snapshot_downloads *copies;
+
+static void begin(uint64_t seed)
+{
+    start(&node, LEADER, seed);
+    copies = snapshot_downloads_new(node.handler, &node.rig.queue, &node.rig.logger);
+}
+
+static void end(void)
+{
+    snapshot_downloads_free(copies);
+    node_free(&node);
+}
+
+/* A client's copy so far. */
+struct reading {
+    struct snapshot_download *copy;
+    uint64_t size_bytes;
+    struct buffer got;
+    size_t last_bytes;
+    enum error error;
+};
+
+static void on_read(void *user, enum error error, struct bytes data, uint64_t left_bytes)
+{
+    struct reading *reading = user;
+    if (reading->size_bytes == 0) reading->size_bytes = data.size + left_bytes;
+    if (error == ERR_OK && reading->got.size < reading->size_bytes) {
+        assert_int_equal(reading->got.size + data.size + left_bytes, reading->size_bytes);
+    }
+    assert_int_equal(reading->error, ERR_OK);
+    reading->error = error;
+    reading->last_bytes = data.size;
+    assert_true(data.size <= node.machine.chunk_bytes + SNAPSHOT_DOWNLOAD_READ_BYTES + KIB);
+    if (data.size > 0) buffer_append(&reading->got, data.data, data.size);
+}
+
+static enum error open_copy(struct reading *reading)
+{
+    *reading = (struct reading){.copy = NULL};
+    struct api_snapshot_kind kind = {.own_format = true, .has_users = true};
+    return snapshot_downloads_functions.open(copies, kind, on_read, reading, &reading->copy);
+}
+
+static void read_next(struct reading *reading)
+{
+    snapshot_downloads_functions.next(reading->copy);
+    assert_true(STAILQ_EMPTY(&node.rig.urgent)); /* log writes have priority */
+    rig_run(&node.rig);
+}
+
+static void read_all(struct reading *reading)
+{
+    do {
+        read_next(reading);
+    } while (reading->error == ERR_OK && reading->got.size < reading->size_bytes);
+}
+
+static void close_copy(struct reading *reading)
+{
+    snapshot_downloads_functions.close(reading->copy);
+    rig_run(&node.rig);
+    buffer_free(&reading->got);
+}
+
+/* The copy is the file, padded with zeros to a multiple of 512 bytes, and then the SHA-256 of all that. */
+static void test_whole_copies(void **state)
+{
+    (void)state;
+    begin(1);
+    make(&node, 1, 1000);
+    size_t overhead = (size_t)snapshot_handler_current(node.handler)->size_bytes - 1000;
+    node.machine.chunk_bytes = 2 * MIB;
+    static const size_t sizes[] = {4096, 4097, 4096 + 511, 128 * KIB - 1, 128 * KIB, 128 * KIB + 1, MIB + 3};
+    for (size_t i = 0; i < ARRAY_COUNT(sizes); i++) {
+        make(&node, 10 + i, sizes[i] - overhead);
+        assert_int_equal(rig_size(&node.rig, current_path(&node)), sizes[i]);
+        struct reading reading;
+        assert_int_equal(open_copy(&reading), ERR_OK);
+        read_all(&reading);
+        assert_int_equal(reading.size_bytes, (sizes[i] + 511) / 512 * 512);
+        assert_int_equal(reading.got.size, reading.size_bytes);
+        read_next(&reading);
+        assert_int_equal(reading.last_bytes, SHA256_BYTES);
+
+        uint8_t *expected = mem_alloc_zero(reading.size_bytes);
+        rig_read(&node.rig, current_path(&node), 0, expected, sizes[i]);
+        assert_memory_equal(reading.got.data, expected, reading.size_bytes);
+        uint8_t digest[SHA256_BYTES];
+        digest_sha256(bytes_of(expected, reading.size_bytes), digest);
+        assert_memory_equal(reading.got.data + reading.size_bytes, digest, SHA256_BYTES);
+        mem_free(expected);
+        close_copy(&reading);
+    }
+    end();
+}
+
+/* Newer snapshots are made meanwhile. An old one is deleted when its last reader closes it. */
+static void test_stays_until_the_last_reader_closes(void **state)
+{
+    (void)state;
+    begin(1);
+    make(&node, 5, MIB);
+    char old[64];
+    strcpy(old, current_path(&node));
+    struct reading first, second;
+    assert_int_equal(open_copy(&first), ERR_OK);
+    assert_int_equal(open_copy(&second), ERR_OK);
+    read_next(&first);
+    make(&node, 6, 1000);
+    make(&node, 7, 1000);
+    assert_int_equal(rig_count(&node.rig, DIRECTORY, ".snap"), 2);
+    read_all(&first);
+    assert_int_equal(first.error, ERR_OK);
+    assert_int_equal(first.got.size, first.size_bytes);
+    close_copy(&first);
+    assert_true(rig_exists(&node.rig, old));
+    /* Closes the copy during a read. */
+    snapshot_downloads_functions.next(second.copy);
+    assert_false(snapshot_downloads_idle(copies));
+    snapshot_downloads_functions.close(second.copy);
+    assert_true(rig_exists(&node.rig, old));
+    rig_run(&node.rig);
+    assert_int_equal(second.got.size, 0);
+    assert_false(rig_exists(&node.rig, old));
+    assert_true(snapshot_handler_idle(node.handler));
+    end();
+}
+
+/* For any damaged byte, the copy ends with an error before the SHA-256, so nobody mistakes it for a good copy. */
+static void test_corruption_is_found(void **state)
+{
+    (void)state;
+    static const struct {
+        uint64_t at;
+        bool from_end;
+    } places[] = {{0, false}, {100, false}, {200 * KIB, false}, {1, true}, {30, true}};
+    for (size_t i = 0; i < ARRAY_COUNT(places); i++) {
+        begin(i);
+        make(&node, 5, 300 * KIB);
+        uint64_t size = snapshot_handler_current(node.handler)->size_bytes;
+        rig_flip(&node.rig, current_path(&node), places[i].from_end ? size - places[i].at : places[i].at, 4);
+        struct reading reading;
+        assert_int_equal(open_copy(&reading), ERR_OK);
+        read_all(&reading);
+        assert_int_equal(reading.error, ERR_CORRUPT_FILE);
+        assert_int_equal(node.suspect_count, 1);
+        assert_true(rig_said(&node.rig, "snapshot can't be read for a client"));
+        close_copy(&reading);
+        /* A snapshot that is known to be damaged isn't offered. */
+        snapshot_handler_mark_bad(node.handler, snapshot_handler_current(node.handler)->epoch, true);
+        assert_int_equal(open_copy(&reading), ERR_NOT_READY);
+        end();
+    }
+}
+
+static void test_limits(void **state)
+{
+    (void)state;
+    begin(1);
+    struct reading readings[SNAPSHOT_DOWNLOADS_MAX + 1];
+    assert_int_equal(open_copy(&readings[0]), ERR_NOT_READY); /* there is no snapshot */
+    make(&node, 5, 1000);
+    for (size_t i = 0; i < SNAPSHOT_DOWNLOADS_MAX; i++) assert_int_equal(open_copy(&readings[i]), ERR_OK);
+    assert_int_equal(open_copy(&readings[SNAPSHOT_DOWNLOADS_MAX]), ERR_OVERLOADED);
+    close_copy(&readings[3]);
+    assert_int_equal(open_copy(&readings[3]), ERR_OK);
+    /* The node stops while clients read, and one read is in progress. */
+    snapshot_downloads_functions.next(readings[0].copy);
+    make(&node, 6, 1000);
+    snapshot_handler_stop(node.handler);
+    snapshot_downloads_functions.next(readings[1].copy);
+    for (size_t i = 0; i < SNAPSHOT_DOWNLOADS_MAX; i++) {
+        snapshot_downloads_functions.close(readings[i].copy);
+        buffer_free(&readings[i].got);
+    }
+    assert_int_equal(rig_waiting(&node.rig), 1); /* only the read; nothing was started for the old snapshot */
+    end();
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_whole_copies),
+        cmocka_unit_test(test_stays_until_the_last_reader_closes),
+        cmocka_unit_test(test_corruption_is_found),
+        cmocka_unit_test(test_limits),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

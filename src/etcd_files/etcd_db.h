@@ -21,7 +21,7 @@
 #define CORACLE_ETCD_FILES_ETCD_DB_H
 
 #include "port/disk.h"
-#include "replog/snapshot/snapshot.h"
+#include "replog/snapshot/snapshot_format.h"
 
 /*
  * Reads a backup, or the file `db` of a stopped member, which is in memory as a whole. Passes its content to `take` as
@@ -30,7 +30,8 @@
  * Returns ERR_CORRUPT_FILE, ERR_BAD_VERSION or ERR_TOO_LARGE, with `text` saying what and where, or ERR_IO if `take`
  * returned false.
  */
-enum error etcd_db_read(struct bytes file, snapshot_taker *consume, void *user, char text[static ERROR_TEXT_BYTES]);
+enum error etcd_db_read(struct bytes file, snapshot_chunk_consumer *consume, void *user,
+                        char text[static ERROR_TEXT_BYTES]);
 
 /* A backup ends with the SHA-256 of the rest, and a member's own file doesn't. Removes the SHA-256 from `file` if there
    is one, and stores that of the rest in `digest` (32 bytes). Returns ERR_CORRUPT_FILE, with `text`. */

@@ -39,7 +39,7 @@ struct imported_version {
 
 struct etcd_db_importer {
     struct bolt bolt;
-    snapshot_taker *consume;
+    snapshot_chunk_consumer *consume;
     void *user;
     char *text; /* of an error */
     struct snapshot_header *header;
@@ -518,7 +518,8 @@ static enum error import_database(struct etcd_db_importer *importer, struct byte
     return error == ERR_OK ? import_emit_chunk(importer, SNAPSHOT_CHUNK_END, bytes_of(NULL, 0)) : error;
 }
 
-enum error etcd_db_read(struct bytes file, snapshot_taker *consume, void *user, char text[static ERROR_TEXT_BYTES])
+enum error etcd_db_read(struct bytes file, snapshot_chunk_consumer *consume, void *user,
+                        char text[static ERROR_TEXT_BYTES])
 {
     struct etcd_db_importer importer = {.consume = consume, .user = user, .text = text};
     importer.header = mem_alloc_zero(sizeof *importer.header);

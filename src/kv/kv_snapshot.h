@@ -1,5 +1,5 @@
 /*
- * kv_snapshot.h - the types of the store's chunks in a snapshot (replog/snapshot/snapshot.h). A type may occur several
+ * kv_snapshot.h - the types of the store's chunks in a snapshot (replog/snapshot/snapshot_format.h). A type may occur several
  * times, unless its comment says otherwise. The chunks are in the order of their numbers; a reader refuses any other
  * order.
  *

@@ -40,7 +40,7 @@ struct member_config {
     uint64_t cache_bytes_max;
     uint64_t log_tail_bytes;                       /* log that is kept for peers that are behind the snapshot */
     uint64_t witness_log_bytes_max;                /* a witness with more log asks for a snapshot (witness_files.h) */
-    size_t log_fill_bytes;                         /* see log_manager.h */
+    size_t log_fill_bytes;                         /* see wal.h */
     uint64_t append_bytes_max, inflight_bytes_max; /* limits for log records sent to a peer, see raft.h */
     uint64_t unapplied_bytes_max;                  /* see raft.h */
     uint64_t apply_work_max;                       /* see replog.h, also for the next field */

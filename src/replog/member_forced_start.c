@@ -1,6 +1,6 @@
 /* member_forced_start.c - applies or voids the one-time settings of a running member (recovery/forced_start.h). */
 #include "replog/recovery/forced_start.h"
-#include "replog/recovery/old_disk.h"
+#include "replog/recovery/stale_disk.h"
 #include "replog/running_member_internal.h"
 
 /* Saves the state synchronously. No other save may be in flight, so the log must not have been stepped yet. */
@@ -13,7 +13,7 @@ static void forced_start_save_now(struct member *member)
 /* Saves the state with the log's next effects. The log's metadata get it too, in case the raft state is lost. */
 static void forced_start_save(struct member *member)
 {
-    log_manager_save_identity(member->wal);
+    wal_save_identity(member->wal);
     member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
 }
 
@@ -67,7 +67,7 @@ void member_forced_start_begin(struct member *member)
         member->state.spent_settings |= SPENT_FORCE_START;
         forced_start_save_now(member);
         if (member->failed) return;
-        log_manager_save_identity(member->wal);
+        wal_save_identity(member->wal);
     }
 
     if (!member->config->force_new_cluster) return;
@@ -86,7 +86,7 @@ void member_forced_start_check_peer(struct member *member, uint64_t known_incarn
 {
     unsigned settings = forced_start_settings(member->config);
     if (settings == 0 || !incarnation_is_forced(known_incarnation) ||
-        lives_remembers(&member->state, known_incarnation))
+        stale_disk_knows_incarnation(&member->state, known_incarnation))
         return;
 
     forced_start_ignore(
@@ -97,7 +97,7 @@ void member_forced_start_check_peer(struct member *member, uint64_t known_incarn
         return;
     }
     /* This member will catch up like any wiped one. The same report must not void the operator's next attempt. */
-    lives_account_for(&member->state, known_incarnation);
+    stale_disk_mark_handled(&member->state, known_incarnation);
     forced_start_save_now(member);
 }
 

@@ -271,7 +271,7 @@ void member_sync_membership(struct member *member)
                 "release=%s", release);
         }
         member->state.members = *status.members;
-        log_manager_save_identity(member->wal);
+        wal_save_identity(member->wal);
         member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
     }
     peers_refresh(member->peers);
@@ -372,7 +372,7 @@ static void member_on_peer_connected(void *user, const struct peer_identity *pee
     if (member->replog == NULL) {
         member_try_bootstrap(member);
     } else if (state == HANDSHAKE_ESTABLISHED) {
-        snapshot_handler_peer_lost(member->snapshots, peer->hello.member);
+        snapshot_store_peer_lost(member->snapshots, peer->hello.member);
         struct replog_event event = {REPLOG_RAFT,
                                      .raft = {RAFT_PEER_CONNECTED, .connected = {.peer = peer->hello.member,
                                                                                  .incarnation = peer->hello.incarnation,
@@ -390,7 +390,7 @@ static void member_on_peer_lost(void *user, member_id peer, bool crashed)
     struct member *member = user;
     membership_lost(&member->membership, peer);
     if (member->replog == NULL || member->failed) return;
-    snapshot_handler_peer_lost(member->snapshots, peer);
+    snapshot_store_peer_lost(member->snapshots, peer);
     struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_PEER_LOST, .lost = {.peer = peer, .crashed = crashed}}};
     member_step(member, &event);
 }
@@ -403,9 +403,9 @@ static void member_on_peer_message(void *user, const struct peer_message *messag
     member->effects.snapshot_chunk = false;
     member_step(member, &event);
     if (message->type == PEER_SNAPSHOT && member->effects.snapshot_chunk) {
-        snapshot_handler_chunk(member->snapshots, member->replog, message);
+        snapshot_store_receive(member->snapshots, member->replog, message);
     } else if (message->type == PEER_SNAPSHOT_REPLY) {
-        snapshot_handler_peer_replied(member->snapshots, message);
+        snapshot_store_handle_reply(member->snapshots, message);
     }
 }
 

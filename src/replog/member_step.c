@@ -16,7 +16,7 @@ void member_fail(struct member *member, const char *text)
     if (member->failed) return;
     member->failed = true;
     snprintf(member->failed_text, sizeof member->failed_text, "%s", text);
-    snapshot_handler_stop(member->snapshots); /* its disk jobs would delay the end of the process */
+    snapshot_store_stop(member->snapshots); /* its disk jobs would delay the end of the process */
     if (!member->started) return;
     logger_error(member->ports.logger, "stopping: this node can't go on", "cause=\"%s\"", text);
 }

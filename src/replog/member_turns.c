@@ -1,7 +1,7 @@
 /*
  * member_turns.c - steps the log with events from the ports, and carries out the log's effects at the end of a turn.
  *
- * The way of a command: member_step -> replog_step -> member_flush: log_manager_write and peers_send ->
+ * The way of a command: member_step -> replog_step -> member_flush: wal_append and peers_send ->
  * member_on_log_written, member_on_peer_message -> replog_step -> the machine applies the command and has the answer.
  */
 #include "replog/running_member.h"
@@ -65,10 +65,10 @@ static void member_on_segment_corrupt(void *user)
     repair_segment_corrupt(&member->repair);
 }
 
-static const struct log_manager_handler log_handler = {.written = member_on_log_written,
-                                                       .full = member_on_log_full,
-                                                       .failed = member_on_failed,
-                                                       .corrupt = member_on_segment_corrupt};
+static const struct wal_callbacks log_handler = {.written = member_on_log_written,
+                                                 .full = member_on_log_full,
+                                                 .failed = member_on_failed,
+                                                 .corrupt = member_on_segment_corrupt};
 
 static void member_on_state_saved(void *user, uint64_t number)
 {
@@ -115,7 +115,7 @@ static uint64_t member_log_tail_bytes(const struct member *member, raft_index in
     uint32_t count = replog_peers(member->replog, peers);
     for (uint32_t i = 0; i < count; i++) {
         if (!peers[i].recently_active || peers[i].match >= index) continue;
-        return tail + LOG_FOR_LOADING * snapshot_handler_current(member->snapshots)->size_bytes;
+        return tail + LOG_FOR_LOADING * snapshot_store_current(member->snapshots)->size_bytes;
     }
     return tail;
 }
@@ -128,7 +128,7 @@ static raft_index member_compact_log(struct member *member)
     struct raft_status status;
     replog_consensus(member->replog, &status);
     if (index > status.applied) index = status.applied; /* a leader's snapshot that wasn't needed */
-    raft_index first = log_manager_remove_before(member->wal, index, member_log_tail_bytes(member, index));
+    raft_index first = wal_remove_before(member->wal, index, member_log_tail_bytes(member, index));
     struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_LOG_REMOVED, .index = first}};
     if (first > status.first_index) member_step(member, &event);
     return first;
@@ -149,7 +149,7 @@ static void member_on_snapshot_aborted(void *user, const char *text)
 {
     struct member *member = user;
     PROBE(SNAPSHOT_GIVEN_UP);
-    log_manager_give_room(member->wal); /* a full disk may be the reason */
+    wal_release_space(member->wal); /* a full disk may be the reason */
     logger_warn(member->ports.logger, "a snapshot was given up", "cause=\"%s\"", text);
     repair_snapshot_failed(&member->repair, member_now(member));
     if (member->failed || member->replog == NULL) return;
@@ -191,7 +191,7 @@ static void member_on_log_reset(void *user)
     member->stepped = true;
     member->stats.snapshots_installed++;
     PROBE(SNAPSHOT_INSTALLED);
-    snapshot_handler_installed(member->snapshots, member_current_term(member));
+    snapshot_store_installed(member->snapshots, member_current_term(member));
     struct replog_status status;
     replog_status(member->replog, &status);
     logger_info(member->ports.logger, "installed a leader's snapshot", "index=%llu",
@@ -203,9 +203,9 @@ static void member_continue_install(struct member *member)
 {
     if (member->write_number != 0) return;
     member->install_waits = false;
-    const struct snapshot_metadata *snapshot = snapshot_handler_current(member->snapshots);
-    log_manager_reset(member->wal, snapshot->index, snapshot->term, replog_loaded_chain(member->replog),
-                      member_on_log_reset, member);
+    const struct snapshot_metadata *snapshot = snapshot_store_current(member->snapshots);
+    wal_reset(member->wal, snapshot->index, snapshot->term, replog_loaded_chain(member->replog), member_on_log_reset,
+              member);
 }
 
 static void member_on_snapshot_received(void *user, raft_index index, raft_term term, uint32_t chain)
@@ -218,7 +218,7 @@ static void member_on_snapshot_received(void *user, raft_index index, raft_term 
     if (!replog_install_prepare(member->replog)) {
         if (member->is_witness) PROBE(WITNESS_FETCHED_SNAPSHOT);
         replog_load_abort(member->replog);
-        snapshot_handler_installed(member->snapshots, member_current_term(member));
+        snapshot_store_installed(member->snapshots, member_current_term(member));
         return;
     }
     member->install_waits = true;
@@ -239,16 +239,16 @@ static void member_on_snapshot_suspect(void *user)
     scrub_suspect_snapshot(member->scrub, member_now(member));
 }
 
-static const struct snapshot_handler_callbacks snapshot_handler_callbacks = {.made = member_on_snapshot_made,
-                                                                             .not_made = member_on_snapshot_aborted,
-                                                                             .send = member_on_snapshot_send,
-                                                                             .sent = member_on_snapshot_sent,
-                                                                             .received = member_on_snapshot_received,
-                                                                             .failed = member_on_failed,
-                                                                             .entropy = member_on_snapshot_entropy,
-                                                                             .suspect = member_on_snapshot_suspect};
+static const struct snapshot_store_callbacks snapshot_store_callbacks = {.made = member_on_snapshot_made,
+                                                                         .not_made = member_on_snapshot_aborted,
+                                                                         .send = member_on_snapshot_send,
+                                                                         .sent = member_on_snapshot_sent,
+                                                                         .received = member_on_snapshot_received,
+                                                                         .failed = member_on_failed,
+                                                                         .entropy = member_on_snapshot_entropy,
+                                                                         .suspect = member_on_snapshot_suspect};
 
-struct snapshot_handler *member_snapshots(const struct member *member)
+struct snapshot_store *member_snapshots(const struct member *member)
 {
     return member->snapshots;
 }
@@ -264,7 +264,7 @@ static void member_on_bad_slot(void *user, enum corrupt_file file, unsigned slot
 static void member_on_bad_segment(void *user, uint64_t number, uint64_t offset, const char *text)
 {
     struct member *member = user;
-    log_manager_mark_corrupt(member->wal, number, offset, text);
+    wal_mark_corrupt(member->wal, number, offset, text);
 }
 
 static void member_on_bad_snapshot(void *user, uint64_t epoch, const char *text)
@@ -298,7 +298,7 @@ static void member_repair(struct member *member)
     case REPAIR_NOTHING:
         break;
     case REPAIR_MAKE_SNAPSHOT:
-        snapshot_handler_make(member->snapshots, member->replog);
+        snapshot_store_create(member->snapshots, member->replog);
         break;
     case REPAIR_REMOVE_LOG:
         member_compact_log(member);
@@ -341,8 +341,8 @@ static void member_save_state(struct member *member, const struct raft_save *sav
     if (state->recovering && !save->recovering) repair_member_recovered(&member->repair);
     state->recovering = save->recovering;
     uint64_t incarnation = replog_incarnation(member->replog);
-    if (incarnation > state->incarnation) lives_continue(state, incarnation);
-    if (!save->recovering) log_manager_note_recovered(member->wal);
+    if (incarnation > state->incarnation) stale_disk_switch_incarnation(state, incarnation);
+    if (!save->recovering) wal_clear_uncertainty(member->wal);
     membership_record_incarnations(&member->membership, member->replog);
     member_record_addresses(member);
     member->save_began = member_now(member);
@@ -362,7 +362,7 @@ static void member_execute_effects(struct member *member)
     if (effects->role_changed) {
         struct raft_status status;
         replog_consensus(member->replog, &status);
-        if (status.role != RAFT_LEADER) snapshot_handler_stop_sending(member->snapshots);
+        if (status.role != RAFT_LEADER) snapshot_store_stop_sending(member->snapshots);
     }
     if (effects->save.number != 0 && !member->closing) member_save_state(member, &effects->save);
     bool awaited = false;
@@ -376,20 +376,20 @@ static void member_execute_effects(struct member *member)
     if (effects->write.entry_count != 0) {
         member->write_number = effects->write.number;
         member->write_began = member_now(member);
-        log_manager_write(member->wal, &effects->write);
+        wal_append(member->wal, &effects->write);
     }
     for (uint32_t i = 0; i < effects->log_read_count; i++) {
         const struct raft_read_log *read = &effects->log_reads[i];
-        log_manager_read(member->wal, read->first_index, read->last_index, read->bytes_max, member_on_log_read, member,
-                         read->peer);
+        wal_read(member->wal, read->first_index, read->last_index, read->bytes_max, member_on_log_read, member,
+                 read->peer);
     }
     for (uint32_t i = 0; i < effects->snapshot_peer_count; i++) {
         /* Without the log after it, the snapshot wouldn't help. The peer gets one from the next leader. */
         if (member->is_witness && !witness_files_are_complete(&member->witness, member->replog)) break;
         if (member->is_witness) PROBE(WITNESS_SENT_SNAPSHOT);
-        snapshot_handler_send(member->snapshots, effects->snapshot_peers[i], member_current_term(member));
+        snapshot_store_send(member->snapshots, effects->snapshot_peers[i], member_current_term(member));
     }
-    if (member->executing.snapshot_due && !member->failed) snapshot_handler_make(member->snapshots, member->replog);
+    if (member->executing.snapshot_due && !member->failed) snapshot_store_create(member->snapshots, member->replog);
 }
 
 bool member_flush(struct member *member)
@@ -455,8 +455,8 @@ void member_tick(struct member *member)
         member_try_bootstrap(member);
         return;
     }
-    log_manager_tick(member->wal);
-    snapshot_handler_tick(member->snapshots);
+    wal_tick(member->wal);
+    snapshot_store_tick(member->snapshots);
     membership_log_recovery_status(&member->membership, member->replog, now);
     scrub_tick(member->scrub, now);
     member_correct_own_entry(member);
@@ -478,7 +478,7 @@ time_ns member_deadline(const struct member *member)
         deadlines[count++] = replog_deadline(member->replog);
         deadlines[count++] = scrub_deadline(member->scrub);
         deadlines[count++] = repair_deadline(&member->repair, member_now(member));
-        if (replog_current(member->replog)->disk_full) deadlines[count++] = member_now(member) + LOG_SPACE_RETRY;
+        if (replog_current(member->replog)->disk_full) deadlines[count++] = member_now(member) + WAL_SPACE_RETRY;
         if (member_is_forcing(member)) deadlines[count++] = member->forced_probe_until;
         if (!member->corrected && replog_current(member->replog)->leader != 0)
             deadlines[count++] = member->correct_after;
@@ -505,31 +505,31 @@ struct member *member_new(struct member_config *config, const struct member_port
         state_file_new(config->raft_state_file, ports->disk, ports->disk_queue, ports->logger, &state_handler, member);
     member->membership = (struct membership){
         .config = config, .ports = &member->ports, .state = &member->state, .state_file = state_file};
-    struct log_manager_config wal = {.directory = config->log_directory,
-                                     .fill_bytes = config->log_fill_bytes,
-                                     .metadata_file = config->log_metadata_file,
-                                     .identity = &member->state,
-                                     .segment_bytes = config->segment_bytes,
-                                     .disk = ports->disk,
-                                     .queue = ports->disk_queue,
-                                     .logger = ports->logger};
-    member->wal = log_manager_new(&wal, &log_handler, member);
-    struct snapshot_handler_config snapshots = {.directory = config->snapshot_directory,
-                                                .disk = ports->disk,
-                                                .queue = ports->disk_queue,
-                                                .logger = ports->logger,
-                                                .self = &member->state.member};
-    member->snapshots = snapshot_handler_new(&snapshots, &snapshot_handler_callbacks, member);
+    struct wal_config wal = {.directory = config->log_directory,
+                             .fill_bytes = config->log_fill_bytes,
+                             .metadata_file = config->log_metadata_file,
+                             .identity = &member->state,
+                             .segment_bytes = config->segment_bytes,
+                             .disk = ports->disk,
+                             .queue = ports->disk_queue,
+                             .logger = ports->logger};
+    member->wal = wal_new(&wal, &log_handler, member);
+    struct snapshot_store_config snapshots = {.directory = config->snapshot_directory,
+                                              .disk = ports->disk,
+                                              .queue = ports->disk_queue,
+                                              .logger = ports->logger,
+                                              .self = &member->state.member};
+    member->snapshots = snapshot_store_new(&snapshots, &snapshot_store_callbacks, member);
     struct scrub_config scrub = {.interval = config->scrub_interval,
                                  .bytes_per_second = config->scrub_bytes_per_second,
                                  .queue = ports->disk_queue,
                                  .logger = ports->logger,
                                  .state_file = state_file,
-                                 .log = member->wal,
+                                 .wal = member->wal,
                                  .snapshots = member->snapshots};
     member->scrub = scrub_new(&scrub, &scrub_handler, member);
     member->repair = (struct repair){.logger = ports->logger,
-                                     .log = member->wal,
+                                     .wal = member->wal,
                                      .snapshots = member->snapshots,
                                      .state_file = state_file,
                                      .counts = &member->stats.corruption};
@@ -543,7 +543,7 @@ struct member *member_new(struct member_config *config, const struct member_port
                                        .members = &member->membership.members,
                                        .ports = &member->ports,
                                        .state_file = state_file,
-                                       .log = member->wal,
+                                       .wal = member->wal,
                                        .snapshots = member->snapshots,
                                        .corruption = &member->stats.corruption,
                                        .functions = functions,
@@ -557,11 +557,11 @@ void member_free(struct member *member)
     peers_free(member->peers);
     buffer_free(&member->report);
     scrub_free(member->scrub);
-    snapshot_handler_free(member->snapshots);
+    snapshot_store_free(member->snapshots);
     replog_effects_free(&member->effects);
     replog_effects_free(&member->executing);
     replog_free(member->replog);
-    log_manager_free(member->wal);
+    wal_free(member->wal);
     state_file_free(member->startup.state_file);
     if (member->lock != NULL) disk_unlock(member->ports.disk, member->lock);
     mem_free(member);
@@ -623,14 +623,14 @@ void member_close(struct member *member)
 {
     member->closing = true;
     scrub_stop(member->scrub);
-    snapshot_handler_abandon(member->snapshots);
+    snapshot_store_abort_create(member->snapshots);
     peers_stop(member->peers);
 }
 
 bool member_is_closed(struct member *member)
 {
-    bool is_idle = log_manager_idle(member->wal) && state_file_idle(member->startup.state_file) &&
-                   snapshot_handler_idle(member->snapshots) && scrub_idle(member->scrub);
+    bool is_idle = wal_idle(member->wal) && state_file_idle(member->startup.state_file) &&
+                   snapshot_store_idle(member->snapshots) && scrub_idle(member->scrub);
     if (!is_idle) return false;
     if (member->state.stopped || member->replog == NULL) return true;
     member->state.stopped = true;
@@ -648,8 +648,8 @@ void member_get_stats(const struct member *member, struct member_stats *out)
     out->peer_count = peers_get_stats(member->peers, out->peers);
     out->key = member->membership.key;
     out->secret_key = member->membership.secret_key;
-    out->log_bytes = log_manager_bytes(member->wal);
-    out->snapshot_bytes = snapshot_handler_current(member->snapshots)->size_bytes;
+    out->log_bytes = wal_bytes(member->wal);
+    out->snapshot_bytes = snapshot_store_current(member->snapshots)->size_bytes;
     struct scrub_status scrub;
     scrub_status(member->scrub, &scrub);
     out->scrub_passes = scrub.passes;

@@ -27,7 +27,7 @@
 #define CORACLE_REPLOG_REPLOG_H
 
 #include "replog/raft/raft.h"
-#include "replog/snapshot/snapshot.h"
+#include "replog/snapshot/snapshot_format.h"
 
 /* The largest number of commands under way: half of the window in which repeats are recognised (command_sessions.h). */
 #define REPLOG_REQUESTS_LIMIT 8192u
@@ -350,7 +350,7 @@ void replog_snapshot_end(struct replog *replog);
 /* ---- for the host of a witness (witness.c) ---- */
 
 /* Lets the log begin after this committed entry, unless the snapshot reaches further. Call it before replog_boot. */
-void replog_skip_to(struct replog *replog, struct log_base base);
+void replog_skip_to(struct replog *replog, struct log_position base);
 /* These return what a leader said last: up to which index all data members have the committed log on their disks, and if
    nodes may join that no operator has added. */
 raft_index replog_held_by_data_members(const struct replog *replog);

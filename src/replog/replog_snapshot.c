@@ -1,5 +1,5 @@
 /* replog_snapshot.c - writes the state as a snapshot's chunks, and loads it from them. Format:
-   replog/snapshot/snapshot.h. */
+   replog/snapshot/snapshot_format.h. */
 #include "replog/replog_internal.h"
 
 #include "base/probe.h"

@@ -3,12 +3,12 @@
  * and the simulator run the same code.
  *
  *     member_config.h               settings, and the ports
- *     recovery/startup_recovery.h   recovery: raft state, snapshot, log; first start
+ *     recovery/recovery.h   recovery: raft state, snapshot, log; first start
  *     cluster/membership.h          who is in the cluster, and how a cluster is founded or joined (MembershipManager)
  *     cluster/membership_change.h   requests to change the members, which clients propose like commands
  *     peers/peer_connections.h      connections to the other members (RaftProtobufServer, RaftProtobufClient)
- *     log/log_manager.h             log segments and their metadata (WriteAheadLogManager, GarbageCollector)
- *     snapshot/snapshot_handler.h   makes, sends, receives and installs snapshots (SnapshotHandler)
+ *     log/wal.h             log segments and their metadata (WriteAheadLogManager, GarbageCollector)
+ *     snapshot/snapshot_store.h   makes, sends, receives and installs snapshots (SnapshotHandler)
  *     recovery/file_scrub.h,        damage_repair.h    finds damage while serving, and repairs it
  *
  * Everything runs on the core thread, except the `run` functions of disk jobs. During a turn of the loop, callbacks and
@@ -22,9 +22,9 @@
 #include "replog/cluster/membership_change.h"
 #include "replog/member_config.h"
 #include "replog/peers/peer_connections.h"
-#include "replog/recovery/damage.h"
+#include "replog/recovery/corruption.h"
 #include "replog/replog.h"
-#include "replog/snapshot/snapshot_handler.h"
+#include "replog/snapshot/snapshot_store.h"
 
 struct member;
 
@@ -96,7 +96,7 @@ void member_close(struct member *member);
 /* Returns true once the files durably say that the member stopped in order. Call it after member_close. */
 bool member_is_closed(struct member *member);
 
-struct snapshot_handler *member_snapshots(const struct member *member);
+struct snapshot_store *member_snapshots(const struct member *member);
 
 /* For metrics and status. */
 struct member_stats {

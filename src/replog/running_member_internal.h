@@ -13,7 +13,7 @@
 #include "replog/cluster/startup_verification.h"
 #include "replog/recovery/damage_repair.h"
 #include "replog/recovery/file_scrub.h"
-#include "replog/recovery/startup_recovery.h"
+#include "replog/recovery/recovery.h"
 #include "replog/running_member.h"
 #include "replog/witness_files.h"
 
@@ -33,8 +33,8 @@ struct member {
         struct admission_evidence sender;
     } removal_notice;
     struct buffer report; /* for the Status message that is being sent */
-    struct log_manager *wal;
-    struct snapshot_handler *snapshots;
+    struct wal *wal;
+    struct snapshot_store *snapshots;
     struct scrub *scrub;
     struct repair repair;
     bool is_witness;

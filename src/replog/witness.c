@@ -75,7 +75,7 @@ void witness_reject_request(struct replog *replog, const struct peer_message *re
 
 /* ---- for the witness's host ---- */
 
-void replog_skip_to(struct replog *replog, struct log_base base)
+void replog_skip_to(struct replog *replog, struct log_position base)
 {
     CHECK(replog->config.raft.witness && replog->raft == NULL);
     if (base.index <= replog->current.applied) return;

@@ -15,18 +15,18 @@
 #define CORACLE_REPLOG_WITNESS_FILES_H
 
 #include "replog/files/raft_state_file.h"
-#include "replog/log/log_manager.h"
-#include "replog/snapshot/snapshot_handler.h"
+#include "replog/log/wal.h"
+#include "replog/snapshot/snapshot_store.h"
 
 /* The caller sets the first group of fields, whose pointers are borrowed, and zeroes the rest. */
 struct witness_files {
-    struct log_manager *wal;
-    struct snapshot_handler *snapshots;
+    struct wal *wal;
+    struct snapshot_store *snapshots;
     struct state_file *state_file;
     struct raft_state *state; /* its base is changed here */
     uint64_t log_bytes_max;
 
-    struct log_base next; /* becomes the base once all data members have it */
+    struct log_position next; /* becomes the base once all data members have it */
 };
 
 enum witness_action { WITNESS_NOTHING, WITNESS_SAVE_STATE, WITNESS_REMOVE_LOG };

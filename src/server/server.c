@@ -610,7 +610,7 @@ void server_stop(struct server *server)
 void server_free(struct server *server)
 {
     if (server == NULL) return;
-    snapshot_handler_stop(member_snapshots(server->member)); /* closing downloads below may unpin an old snapshot */
+    snapshot_store_stop(member_snapshots(server->member)); /* closing downloads below may unpin an old snapshot */
     server->phase = SERVER_ENDED;
     connections_free(server->clients);
     authenticator_free(server->authenticator);

@@ -10,7 +10,7 @@
 #include <sys/queue.h>
 
 struct snapshot_downloads {
-    struct snapshot_handler *snapshots;
+    struct snapshot_store *snapshots;
     struct disk_queue *queue;
     struct logger *logger;
     LIST_HEAD(, snapshot_download) open;
@@ -42,7 +42,7 @@ struct snapshot_download {
 static void download_free(struct snapshot_download *download)
 {
     LIST_REMOVE(download, in_downloads);
-    snapshot_handler_unpin(download->downloads->snapshots, &download->pin);
+    snapshot_store_unpin(download->downloads->snapshots, &download->pin);
     snapshot_reader_free(download->reader);
     mem_free(download->path);
     buffer_free(&download->data);
@@ -75,7 +75,7 @@ static enum error download_read_file(struct snapshot_download *download, struct 
     size_t got = 0;
     buffer_reserve(&download->input, SNAPSHOT_DOWNLOAD_READ_BYTES);
     enum error error = disk_read_file(disk, download->path, download->file_offset, download->input.data, size, &got);
-    if (error != ERR_OK) return disk_outcome_take(&download->outcome, error, disk);
+    if (error != ERR_OK) return disk_outcome_set(&download->outcome, error, disk);
     if (got != size) return download_report_corruption(download, "it ends early");
     snapshot_reader_feed(download->reader, bytes_of(download->input.data, size));
     struct snapshot_chunk chunk;
@@ -136,7 +136,7 @@ static void snapshot_downloads_read_done(struct disk_job *job)
     if (error != ERR_OK) {
         logger_error(download->downloads->logger, "snapshot can't be read for a client", "cause=\"%s\"",
                      download->outcome.text);
-        snapshot_handler_suspect(download->downloads->snapshots, download->pin.snapshot.epoch);
+        snapshot_store_request_scrub(download->downloads->snapshots, download->pin.snapshot.epoch);
     }
     download->read(download->user, error, error == ERR_OK ? buffer_bytes(&download->data) : bytes_of(NULL, 0),
                    download->size_bytes - download->offset);
@@ -153,9 +153,9 @@ static enum error download_open(void *host, struct api_snapshot_kind kind, api_s
         if (download->etcd_db != NULL) etcd_count++;
     }
     download = mem_alloc_zero(sizeof *download);
-    enum error error = snapshot_handler_pin(downloads->snapshots, &download->pin);
+    enum error error = snapshot_store_pin(downloads->snapshots, &download->pin);
     if (error == ERR_OK && (count >= SNAPSHOT_DOWNLOADS_MAX || etcd_count > SNAPSHOT_ETCD_DOWNLOADS_MAX)) {
-        snapshot_handler_unpin(downloads->snapshots, &download->pin);
+        snapshot_store_unpin(downloads->snapshots, &download->pin);
         error = ERR_OVERLOADED;
     }
     if (error != ERR_OK) {
@@ -166,7 +166,7 @@ static enum error download_open(void *host, struct api_snapshot_kind kind, api_s
     download->downloads = downloads;
     download->read = read;
     download->user = user;
-    download->path = snapshot_handler_current_path(downloads->snapshots);
+    download->path = snapshot_store_current_path(downloads->snapshots);
     download->has_users = kind.has_users;
     if (kind.own_format) {
         download_set_size(download, download->pin.snapshot.size_bytes);
@@ -189,7 +189,7 @@ static void download_close(struct snapshot_download *download)
 const struct api_snapshots snapshot_downloads_functions = {
     .open = download_open, .next = download_read_next, .close = download_close};
 
-struct snapshot_downloads *snapshot_downloads_new(struct snapshot_handler *snapshots, struct disk_queue *queue,
+struct snapshot_downloads *snapshot_downloads_new(struct snapshot_store *snapshots, struct disk_queue *queue,
                                                   struct logger *logger)
 {
     struct snapshot_downloads *downloads = mem_alloc_zero(sizeof *downloads);

@@ -9,7 +9,7 @@
 #define CORACLE_SERVER_SNAPSHOT_DOWNLOAD_H
 
 #include "api/api.h"
-#include "replog/snapshot/snapshot_handler.h"
+#include "replog/snapshot/snapshot_store.h"
 
 #define SNAPSHOT_DOWNLOAD_READ_BYTES (128u * 1024)
 /* Limits on concurrent downloads. etcd's format has a lower limit, because it needs memory for each key version
@@ -20,7 +20,7 @@
 struct snapshot_downloads;
 
 /* All arguments are borrowed, and must outlive the result. */
-struct snapshot_downloads *snapshot_downloads_new(struct snapshot_handler *snapshots, struct disk_queue *queue,
+struct snapshot_downloads *snapshot_downloads_new(struct snapshot_store *snapshots, struct disk_queue *queue,
                                                   struct logger *logger);
 /* No disk job may be in flight (snapshot_downloads_idle), unless the disk queue's thread has exited. */
 void snapshot_downloads_free(struct snapshot_downloads *downloads);

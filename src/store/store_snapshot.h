@@ -1,7 +1,7 @@
 /*
  * store_snapshot.h - the store's part of a snapshot: all uncompacted versions at a pinned revision.
  *
- * The payload of KV_CHUNK_KEYS (replog/snapshot/snapshot.h) is a sequence of items. The keys are in order. Each key has
+ * The payload of KV_CHUNK_KEYS (replog/snapshot/snapshot_format.h) is a sequence of items. The keys are in order. Each key has
  * its versions from the newest one that isn't above the pinned revision to the oldest one. This is the order of the
  * chain in memory, so that writing can stop within a long chain, and loading needn't reverse it:
  *

@@ -12,7 +12,7 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "cli/backup/debug_print.h"
-#include "replog/log/log_scan.h"
+#include "replog/log/wal_scan.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -30,15 +30,15 @@ struct fuzz_log {
 
 static void begin_segment(struct fuzz_log *log, unsigned which)
 {
-    struct log_segment_header header = {.log_id = LOG_ID,
+    struct wal_segment_header header = {.log_id = LOG_ID,
                                         .file = {which + 1, which + 1},
                                         .size_bytes = SEGMENT_BYTES,
                                         .first_index = log->last_index + 1,
                                         .previous_term = log->last_index == 0 ? 0 : 1,
                                         .previous_chain = log->chain,
                                         .first_batch_number = log->batch_number};
-    log_segment_header_encode(&header, log->segments[which]);
-    log->offset = LOG_SEGMENT_HEADER_BYTES;
+    wal_segment_header_encode(&header, log->segments[which]);
+    log->offset = WAL_SEGMENT_HEADER_BYTES;
 }
 
 static void write_batch(struct fuzz_log *log, unsigned which, unsigned count, unsigned payload_bytes)
@@ -53,13 +53,13 @@ static void write_batch(struct fuzz_log *log, unsigned which, unsigned count, un
         log->chain = entry_chain(entries[i]);
         record_bytes += entries[i]->record_bytes;
     }
-    size_t file_bytes = log_batch_file_bytes(record_bytes);
+    size_t file_bytes = wal_batch_file_bytes(record_bytes);
     if (log->offset + file_bytes <= SEGMENT_BYTES) {
-        struct log_batch_place place = {.log_id = LOG_ID,
-                                        .file = {which + 1, which + 1},
-                                        .offset = log->offset,
-                                        .batch_number = log->batch_number++};
-        log_batch_encode(&place, log->last_index, entries, count, log->segments[which] + log->offset);
+        struct wal_batch_location place = {.log_id = LOG_ID,
+                                           .file = {which + 1, which + 1},
+                                           .offset = log->offset,
+                                           .batch_number = log->batch_number++};
+        wal_batch_encode(&place, log->last_index, entries, count, log->segments[which] + log->offset);
         log->offset += file_bytes;
     } else {
         log->last_index -= count;
@@ -70,13 +70,13 @@ static void write_batch(struct fuzz_log *log, unsigned which, unsigned count, un
 
 static void make_right(uint8_t *segment, unsigned which, uint32_t block_number)
 {
-    uint8_t *block = segment + (size_t)block_number * LOG_BLOCK_BYTES;
+    uint8_t *block = segment + (size_t)block_number * WAL_BLOCK_BYTES;
     uint8_t place[20];
     put_u64(place, LOG_ID);
     put_u64(place + 8, which + 1);
     put_u32(place + 16, block_number);
     uint32_t crc = block_number == 0 ? 0 : crc32c(0, place, sizeof place);
-    put_u32(block + 4, crc32c(crc32c(crc, block, 4), block + 8, LOG_BLOCK_BYTES - 8));
+    put_u32(block + 4, crc32c(crc32c(crc, block, 4), block + 8, WAL_BLOCK_BYTES - 8));
 }
 
 static void corruption(struct fuzz_log *log, const uint8_t *at)
@@ -84,8 +84,8 @@ static void corruption(struct fuzz_log *log, const uint8_t *at)
     unsigned which = at[3] & 1;
     uint32_t position = get_u16(at) % SEGMENT_BYTES;
     log->segments[which][position] ^= at[2];
-    if (at[3] & 2) make_right(log->segments[which], which, position / LOG_BLOCK_BYTES);
-    if (at[3] & 4) memset(log->segments[which] + position / LOG_BLOCK_BYTES * LOG_BLOCK_BYTES, 0, LOG_BLOCK_BYTES);
+    if (at[3] & 2) make_right(log->segments[which], which, position / WAL_BLOCK_BYTES);
+    if (at[3] & 4) memset(log->segments[which] + position / WAL_BLOCK_BYTES * WAL_BLOCK_BYTES, 0, WAL_BLOCK_BYTES);
 }
 
 static void print(const uint8_t *data, size_t size, enum debug_print_kind kind)
@@ -98,14 +98,14 @@ static void print(const uint8_t *data, size_t size, enum debug_print_kind kind)
 
 static void scan(uint8_t *const *segments, unsigned count)
 {
-    struct log_scan *log = log_scan_new(LOG_ID, 0, 0, 0);
+    struct wal_scan *log = wal_scan_new(LOG_ID, 0, 0, 0);
     raft_index last = 0;
     for (unsigned i = 0; i < count; i++) {
-        log_scan_segment(log, (struct log_file){i + 1, i + 1}, SEGMENT_BYTES);
-        for (size_t at = 0; at < SEGMENT_BYTES; at += LOG_BATCH_ALIGNMENT) {
-            log_scan_feed(log, segments[i] + at, LOG_BATCH_ALIGNMENT);
-            struct log_scan_batch batch;
-            while (log_scan_next_batch(log, &batch)) {
+        wal_scan_segment(log, (struct wal_file){i + 1, i + 1}, SEGMENT_BYTES);
+        for (size_t at = 0; at < SEGMENT_BYTES; at += WAL_BATCH_ALIGNMENT) {
+            wal_scan_feed(log, segments[i] + at, WAL_BATCH_ALIGNMENT);
+            struct wal_scan_batch batch;
+            while (wal_scan_next_batch(log, &batch)) {
                 CHECK(batch.entry_count >= 1 && batch.first_index <= last + 1);
                 for (uint32_t j = 0; j < batch.entry_count; j++) {
                     CHECK(entry_index(batch.entries[j]) == batch.first_index + j);
@@ -116,11 +116,11 @@ static void scan(uint8_t *const *segments, unsigned count)
             }
         }
     }
-    struct log_scan_result result;
-    log_scan_finish(log, 0, &result);
-    CHECK(result.outcome == LOG_UNCERTAIN || result.last_index == last);
+    struct wal_scan_result result;
+    wal_scan_finish(log, 0, &result);
+    CHECK(result.outcome == WAL_UNCERTAIN || result.last_index == last);
     CHECK(result.last_index <= last);
-    log_scan_free(log);
+    wal_scan_free(log);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -14,7 +14,7 @@
 #include "cli/backup/debug_print.h"
 #include "replog/files/raft_state.h"
 #include "replog/log/log_metadata.h"
-#include "replog/snapshot/snapshot.h"
+#include "replog/snapshot/snapshot_format.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -31,7 +31,7 @@ static void check_raft_state(const struct raft_state *state, uint64_t generation
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const uint32_t magics[] = {RAFT_STATE_MAGIC, LOG_METADATA_MAGIC, SNAPSHOT_METADATA_MAGIC};
+    static const uint32_t magics[] = {RAFT_STATE_MAGIC, WAL_METADATA_MAGIC, SNAPSHOT_METADATA_MAGIC};
     uint8_t file[SLOT_COUNT * SLOT_BYTES] = {0};
     struct reader reader = reader_of(bytes_of(data, size));
     uint8_t flags = reader_u8(&reader);
@@ -58,12 +58,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     uint64_t generation;
     struct raft_state raft_state;
-    struct log_metadata log_metadata;
+    struct wal_metadata log_metadata;
     struct snapshot_metadata snapshot_metadata;
     if (raft_state_decode(bytes, &raft_state, &generation, corruption) == ERR_OK) {
         check_raft_state(&raft_state, generation);
     }
-    log_metadata_decode(bytes, &log_metadata, &generation, corruption);
+    wal_metadata_decode(bytes, &log_metadata, &generation, corruption);
     snapshot_metadata_decode(bytes, &snapshot_metadata, &generation, corruption);
 
     struct buffer out = {0};

@@ -121,7 +121,7 @@ enum error base_backup_verify(struct archive *archive, const struct base_backup 
 
 struct backup_load {
     const struct observer *observer;
-    snapshot_taker *consume;
+    snapshot_chunk_consumer *consume;
     void *user;
     uint64_t done_bytes, total_bytes;
 };
@@ -134,7 +134,7 @@ static bool forward_backup_chunk(void *user, const struct snapshot_header *heade
     return load->consume == NULL || load->consume(load->user, header, chunk);
 }
 
-enum error base_backup_load(struct archive *archive, const struct base_backup *backup, snapshot_taker *consume,
+enum error base_backup_load(struct archive *archive, const struct base_backup *backup, snapshot_chunk_consumer *consume,
                             void *user)
 {
     struct scratch_file snapshot;

@@ -7,7 +7,7 @@
 #define CORACLE_BACKUP_ARCHIVE_BASE_BACKUP_H
 
 #include "backup/archive/archive.h"
-#include "replog/snapshot/snapshot.h"
+#include "replog/snapshot/snapshot_format.h"
 
 /* An unlinked temporary file in $TMPDIR or /var/tmp, which disappears even after a crash. The caller closes `fd`. */
 struct scratch_file {
@@ -28,7 +28,7 @@ enum error base_backup_verify(struct archive *archive, const struct base_backup 
 
 /* Downloads and verifies the object, validates the snapshot, and passes its chunks to `consume`, which may be NULL. If
    `consume` returns false, the backup is treated as corrupt. Reports progress. */
-enum error base_backup_load(struct archive *archive, const struct base_backup *backup, snapshot_taker *consume,
+enum error base_backup_load(struct archive *archive, const struct base_backup *backup, snapshot_chunk_consumer *consume,
                             void *user);
 
 #endif

@@ -583,7 +583,7 @@ const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *sta
 
 /* ---- writing the state as a snapshot ---- */
 
-enum error archive_state_write(struct archive_state *state, snapshot_taker *consume, void *user,
+enum error archive_state_write(struct archive_state *state, snapshot_chunk_consumer *consume, void *user,
                                struct snapshot_summary *out)
 {
     struct snapshot_header *header = &state->header;

@@ -46,7 +46,7 @@ void archive_state_warn(const struct archive_state *state, const struct observer
 const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *state,
                                                        const Etcdserverpb__RangeRequest *request);
 /* Passes the state to `consume` as snapshot chunks. Returns ERR_IO if `consume` returns false. */
-enum error archive_state_write(struct archive_state *state, snapshot_taker *consume, void *user,
+enum error archive_state_write(struct archive_state *state, snapshot_chunk_consumer *consume, void *user,
                                struct snapshot_summary *out);
 
 #endif

@@ -35,7 +35,7 @@
 #include "os/limits.h"
 #include "port/disk.h"
 #include "replog/files/disk_tools.h"
-#include "replog/snapshot/snapshot.h"
+#include "replog/snapshot/snapshot_format.h"
 #include "session/session.h"
 #include "store/store_leases.h"
 #include "store/store_snapshot.h"

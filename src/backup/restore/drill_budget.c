@@ -9,7 +9,7 @@
 #include <sys/vfs.h>
 
 #include "os/limits.h"
-#include "replog/snapshot/snapshot.h"
+#include "replog/snapshot/snapshot_format.h"
 
 /* The loaded keys use 1.0 to 1.3 times the size of the base backup, measured with values of 16 bytes to 1 MB
    (memory_peak_bytes of `coracle archive check --restore --json`). Leases and replayed changes use more. */

@@ -33,7 +33,7 @@ struct etcd_data_reader {
     struct arena arena;
     struct buffer text;  /* decoded data that the current command points to */
     uint64_t next_index; /* the first entry that the database doesn't have */
-    snapshot_taker *consume;
+    snapshot_chunk_consumer *consume;
     void *user;
     char *error_text;
 };
@@ -392,7 +392,7 @@ static enum error read_etcd_wal(const char *directory, struct mapped_file **file
     return error;
 }
 
-enum error etcd_data_read(const char *database, snapshot_taker *consume, void *user, uint64_t *size_bytes,
+enum error etcd_data_read(const char *database, snapshot_chunk_consumer *consume, void *user, uint64_t *size_bytes,
                           char text[static ERROR_TEXT_BYTES])
 {
     struct mapped_file file, *files = NULL;

@@ -14,7 +14,7 @@ char *etcd_data_find(const char *path);
 
 /* Reads the database at a path from etcd_data_find, like etcd_db_read. The message in `text` names the file. Returns
    ERR_LOCKED if a running etcd has the database open, and ERR_NO_FILE if a data directory has no WAL. */
-enum error etcd_data_read(const char *database, snapshot_taker *consume, void *user, uint64_t *size_bytes,
+enum error etcd_data_read(const char *database, snapshot_chunk_consumer *consume, void *user, uint64_t *size_bytes,
                           char text[static ERROR_TEXT_BYTES]);
 
 /* Returns true if this is a member's live database, copied without its WAL. The newest writes may then be missing. */

@@ -17,7 +17,7 @@
 #include "replog/files/disk_tools.h"
 #include "replog/files/raft_state.h"
 #include "replog/log/log_metadata.h"
-#include "replog/log/log_salvage.h"
+#include "replog/log/wal_salvage.h"
 #include "replog/replog.h"
 #include "store/store_snapshot.h"
 
@@ -84,8 +84,8 @@ static void fill_window(struct chunk_scanner *chunks)
     while (!chunks->at_end && chunks->window.size < WINDOW_BYTES) {
         struct disk_unreadable unreadable = {0};
         size_t got = 0;
-        enum error error = disk_read_around(chunks->disk, chunks->file, chunks->offset, chunks->block, READ_BLOCK_BYTES,
-                                            &got, &unreadable);
+        enum error error = disk_read_tolerant(chunks->disk, chunks->file, chunks->offset, chunks->block,
+                                              READ_BLOCK_BYTES, &got, &unreadable);
         chunks->at_end = error != ERR_OK || got < READ_BLOCK_BYTES;
         if (error == ERR_OK) buffer_append(&chunks->window, chunks->block, got);
         chunks->offset += got;
@@ -423,7 +423,7 @@ static const char placeholder_key[] = "\0coracle lost\0\x9d\xe1\x1f\x52\xc4\x07\
 #define PLACEHOLDERS_MAX 10000000u
 
 struct segment_file {
-    struct log_file name;
+    struct wal_file name;
     char *path;
 };
 
@@ -431,7 +431,7 @@ struct node_data_reader {
     struct disk *disk;
     const struct config *config;
     const struct observer *observer;
-    snapshot_taker *consume; /* may be NULL */
+    snapshot_chunk_consumer *consume; /* may be NULL */
     void *user;
     uint64_t emitted_key_count;
     struct node_data_report *report;
@@ -439,7 +439,7 @@ struct node_data_reader {
     uint64_t log_id; /* 0 if unknown */
     struct segment_file *segments;
     size_t segment_count, segment_capacity;
-    struct log_salvage *salvage;
+    struct wal_salvage *salvage;
     struct offline_log log; /* its entries are renumbered, skipping the lost ones */
     uint64_t placeholder_count;
 };
@@ -485,11 +485,11 @@ static void visit_segment(void *user, const char *name)
     struct node_data_reader *reading = user;
     const char *end = strstr(name, ".damaged-");
     size_t size = end == NULL ? strlen(name) : (size_t)(end - name);
-    char own_name[LOG_SEGMENT_NAME_BYTES] = "";
-    struct log_file file;
+    char own_name[WAL_SEGMENT_NAME_BYTES] = "";
+    struct wal_file file;
     if (size >= sizeof own_name) return;
     memcpy(own_name, name, size);
-    if (!log_segment_name_parse(own_name, &file)) return;
+    if (!wal_segment_name_parse(own_name, &file)) return;
     MEM_GROW(reading->segments, reading->segment_count, reading->segment_capacity);
     /* disk_list returns the names in the order of their segment numbers. */
     reading->segments[reading->segment_count++] =
@@ -511,14 +511,14 @@ static void report_missing_segments(uint64_t first, uint64_t end, struct buffer 
 static void find_segments(struct node_data_reader *reading)
 {
     struct buffer file = {0}, *missing = &reading->report->missing;
-    struct log_metadata metadata;
+    struct wal_metadata metadata;
     uint64_t generation;
     char corruption[SLOT_CORRUPTION_BYTES];
     disk_list(reading->disk, reading->config->log_directory, visit_segment, reading);
     slots_file_read(reading->disk, reading->config->log_metadata_file, &file);
-    if (log_metadata_decode(buffer_bytes(&file), &metadata, &generation, corruption) != ERR_OK) {
+    if (wal_metadata_decode(buffer_bytes(&file), &metadata, &generation, corruption) != ERR_OK) {
         buffer_append_string(missing, "log: its metadata, so newer segments may be missing, too\n");
-        metadata = (struct log_metadata){.last_segment = 0};
+        metadata = (struct wal_metadata){.last_segment = 0};
     } else if (reading->log_id == 0) {
         reading->identity = metadata.identity;
         reading->log_id = metadata.log_id;
@@ -544,7 +544,7 @@ static enum error read_segment(struct disk *disk, const char *path, struct buffe
     if (error == ERR_OK) {
         size_t aligned = (size_t)(size + DISK_ALIGNMENT - 1) / DISK_ALIGNMENT * DISK_ALIGNMENT;
         out->data = mem_alloc_aligned(DISK_ALIGNMENT, aligned + DISK_ALIGNMENT);
-        error = disk_read_around(disk, file, 0, out->data, aligned, &out->size, &unreadable);
+        error = disk_read_tolerant(disk, file, 0, out->data, aligned, &out->size, &unreadable);
     }
     disk_close(disk, file);
     return error;
@@ -553,7 +553,7 @@ static enum error read_segment(struct disk *disk, const char *path, struct buffe
 /* Salvages all entries after the snapshot's index. */
 static void salvage_log(struct node_data_reader *reading, raft_index base_index)
 {
-    log_salvage_free(reading->salvage);
+    wal_salvage_free(reading->salvage);
     reading->salvage = NULL;
     uint64_t read_bytes = 0;
     for (size_t i = 0; i < reading->segment_count; i++) {
@@ -561,21 +561,21 @@ static void salvage_log(struct node_data_reader *reading, raft_index base_index)
         observer_progress(reading->observer, "reading the log", PROGRESS_BYTES, read_bytes, estimated_bytes);
         const struct segment_file *segment = &reading->segments[i];
         struct buffer file = {0};
-        struct log_segment_header header;
+        struct wal_segment_header header;
         if (read_segment(reading->disk, segment->path, &file) != ERR_OK) {
             buffer_append_format(&reading->report->missing, "log: %s can't be read: %s\n", segment->path,
                                  reading->disk->error_text);
-        } else if (file.size >= LOG_BLOCK_BYTES) {
-            if (reading->log_id == 0 && log_segment_header_decode(file.data, &header) == ERR_OK) {
+        } else if (file.size >= WAL_BLOCK_BYTES) {
+            if (reading->log_id == 0 && wal_segment_header_decode(file.data, &header) == ERR_OK) {
                 reading->log_id = header.log_id;
             }
-            if (reading->salvage == NULL) reading->salvage = log_salvage_new(reading->log_id, base_index);
-            log_salvage_segment(reading->salvage, segment->name, buffer_bytes(&file));
+            if (reading->salvage == NULL) reading->salvage = wal_salvage_new(reading->log_id, base_index);
+            wal_salvage_segment(reading->salvage, segment->name, buffer_bytes(&file));
         }
         read_bytes += file.size;
         mem_free(file.data);
     }
-    if (reading->salvage == NULL) reading->salvage = log_salvage_new(reading->log_id, base_index);
+    if (reading->salvage == NULL) reading->salvage = wal_salvage_new(reading->log_id, base_index);
 }
 
 /* ---- the state ---- */
@@ -622,7 +622,7 @@ static void load_node_state(struct node_data_reader *reading)
     struct found_snapshot intact, corrupt, none = {.path = NULL};
     snapshots_find(reading->disk, reading->config->snapshot_directory, reading->observer, &intact, &corrupt);
     salvage_log(reading, intact.header.index);
-    bool is_contiguous = log_salvage_first_index(reading->salvage) == intact.header.index + 1;
+    bool is_contiguous = wal_salvage_first_index(reading->salvage) == intact.header.index + 1;
     bool loaded = false;
     if (corrupt.path != NULL && !is_contiguous) {
         loaded = load_found_snapshot(reading, &corrupt);
@@ -709,19 +709,19 @@ static void report_lost_entries(struct node_data_reader *reading, raft_index fir
 
 static void replay_salvaged_log(struct node_data_reader *reading)
 {
-    const struct log_salvage *salvage = reading->salvage;
+    const struct wal_salvage *salvage = reading->salvage;
     struct node_data_report *report = reading->report;
-    report->first_index = log_salvage_first_index(salvage);
-    report->last_index = log_salvage_last_index(salvage);
+    report->first_index = wal_salvage_first_index(salvage);
+    report->last_index = wal_salvage_last_index(salvage);
     /* A single member commits every entry in its log. In a larger cluster, only entries on a majority are committed. */
-    report->commit_index = reading->identity.members.count > 1 ? log_salvage_commit(salvage) : report->last_index;
+    report->commit_index = reading->identity.members.count > 1 ? wal_salvage_commit(salvage) : report->last_index;
     if (report->first_index > report->snapshot_index + 1 && report->first_index <= report->last_index) {
         report_lost_entries(reading, report->snapshot_index + 1, report->first_index - 1, NULL);
     }
     for (raft_index index = report->first_index; index <= report->last_index; index++) {
         observer_progress(reading->observer, "replaying", PROGRESS_ENTRIES, index - report->first_index,
                           report->last_index + 1 - report->first_index);
-        const struct log_salvaged *item = log_salvage_entry(salvage, index);
+        const struct wal_salvaged *item = wal_salvage_entry(salvage, index);
         if (item->whole) {
             struct bytes payload = entry_payload_bytes(item->entry);
             struct entry *copy = entry_new(entry_type_of(item->entry), payload.size);
@@ -731,14 +731,14 @@ static void replay_salvaged_log(struct node_data_reader *reading)
         }
         raft_index last = index;
         while (item->entry == NULL && last < report->last_index) {
-            const struct log_salvaged *next = log_salvage_entry(salvage, last + 1);
+            const struct wal_salvaged *next = wal_salvage_entry(salvage, last + 1);
             if (next->whole || next->entry != NULL) break;
             last++;
         }
         report_lost_entries(reading, index, last, item->entry);
         index = last;
     }
-    if (log_salvage_lost_tail_blocks(salvage) > 0) {
+    if (wal_salvage_lost_tail_blocks(salvage) > 0) {
         buffer_append_format(&report->missing, "log: entries after %" PRIu64 ", if there were any\n",
                              report->last_index);
     }
@@ -749,14 +749,14 @@ static void replay_salvaged_log(struct node_data_reader *reading)
 static bool lacks_state(const struct node_data_reader *reading)
 {
     struct node_data_report *report = reading->report;
-    const struct log_base *base = &reading->identity.base;
-    raft_index first = log_salvage_first_index(reading->salvage), last = log_salvage_last_index(reading->salvage);
+    const struct log_position *base = &reading->identity.base;
+    raft_index first = wal_salvage_first_index(reading->salvage), last = wal_salvage_last_index(reading->salvage);
     bool is_complete = first <= report->snapshot_index + 1 && MAX(last, report->snapshot_index) >= base->index;
     if (is_complete || !identity_is_witness(&reading->identity)) return false;
-    const struct log_salvaged *item = last >= first ? log_salvage_entry(reading->salvage, last) : NULL;
+    const struct wal_salvaged *item = last >= first ? wal_salvage_entry(reading->salvage, last) : NULL;
     report->last_index = last;
     report->last_term = item != NULL && item->whole ? entry_term(item->entry) : base->term;
-    report->commit_index = log_salvage_commit(reading->salvage);
+    report->commit_index = wal_salvage_commit(reading->salvage);
     return true;
 }
 
@@ -796,7 +796,7 @@ static enum error replay_and_write(struct node_data_reader *reading, char text[s
     return error;
 }
 
-enum error node_data_read(const struct config *config, snapshot_taker *consume, void *user,
+enum error node_data_read(const struct config *config, snapshot_chunk_consumer *consume, void *user,
                           const struct observer *observer, struct node_data_report *report,
                           char text[static ERROR_TEXT_BYTES])
 {
@@ -817,7 +817,7 @@ enum error node_data_read(const struct config *config, snapshot_taker *consume, 
         disk_text_copy(text, "these are the files of a witness that has dropped a part of its log, so they don't hold "
                              "the data. Use the files of a data member, a backup or an archive");
     }
-    log_salvage_free(reading.salvage);
+    wal_salvage_free(reading.salvage);
     offline_log_close(&reading.log);
     for (size_t i = 0; i < reading.segment_count; i++) mem_free(reading.segments[i].path);
     mem_free(reading.segments);

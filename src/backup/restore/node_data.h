@@ -16,7 +16,7 @@
 #include "backup/observer.h"
 #include "node/config.h"
 #include "replog/files/raft_state.h"
-#include "replog/snapshot/snapshot.h"
+#include "replog/snapshot/snapshot_format.h"
 
 struct node_data_report {
     raft_index snapshot_index; /* of the snapshot that was loaded; 0 if there was none */
@@ -38,7 +38,7 @@ struct node_data_report {
  * Returns ERR_NO_FILE if nothing can be read, ERR_WITNESS if report->lacks_state is set, or another error such as
  * ERR_NO_PERMISSION, with a message in `text`. If `consume` returns false, returns ERR_IO with an empty message.
  */
-enum error node_data_read(const struct config *config, snapshot_taker *consume, void *user,
+enum error node_data_read(const struct config *config, snapshot_chunk_consumer *consume, void *user,
                           const struct observer *observer, struct node_data_report *report,
                           char text[static ERROR_TEXT_BYTES]);
 

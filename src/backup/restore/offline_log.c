@@ -62,7 +62,8 @@ store_revision offline_log_revision(struct offline_log *log)
     return store_current_revision(kv_store(log->kv));
 }
 
-enum error offline_log_write(struct offline_log *log, uint64_t snapshot_id, snapshot_taker *consume, void *user)
+enum error offline_log_write(struct offline_log *log, uint64_t snapshot_id, snapshot_chunk_consumer *consume,
+                             void *user)
 {
     struct snapshot_header *header = mem_alloc(sizeof *header);
     apply_pending_entries(log);

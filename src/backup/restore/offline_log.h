@@ -33,7 +33,8 @@ void offline_log_apply_command(struct offline_log *log, const struct command *co
 /* Applies all entries, and returns the revision after them. */
 store_revision offline_log_revision(struct offline_log *log);
 /* Passes the state to `consume` as snapshot chunks. Returns ERR_IO if `consume` returns false. */
-enum error offline_log_write(struct offline_log *log, uint64_t snapshot_id, snapshot_taker *consume, void *user);
+enum error offline_log_write(struct offline_log *log, uint64_t snapshot_id, snapshot_chunk_consumer *consume,
+                             void *user);
 /* `log` may be all zero. */
 void offline_log_close(struct offline_log *log);
 

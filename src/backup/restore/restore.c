@@ -35,8 +35,8 @@
 #include "os/disk.h"
 #include "replog/files/disk_tools.h"
 #include "replog/files/raft_state.h"
-#include "replog/log/log_format.h"
 #include "replog/log/log_metadata.h"
+#include "replog/log/wal_format.h"
 
 #define EPOCH 1u
 
@@ -256,7 +256,7 @@ static enum error write_metadata_files(struct restore *restore, const struct sna
         .size_bytes = restore->size_bytes,
         .snapshot_id = restore->snapshot_id,
     };
-    struct log_metadata log = {.log_id = random_nonzero_u64(), .first_segment = 1};
+    struct wal_metadata log = {.log_id = random_nonzero_u64(), .first_segment = 1};
     struct raft_state state = {
         .cluster_id = restore->cluster_id,
         .member = name_hash(config_text(config, SETTING_NODE_ID)),
@@ -275,7 +275,7 @@ static enum error write_metadata_files(struct restore *restore, const struct sna
     snapshot_metadata_encode(&snapshot, 1, slot);
     enum error error = slots_file_create(restore->disk, path, slot);
     if (error == ERR_OK) {
-        log_metadata_encode(&log, 1, slot);
+        wal_metadata_encode(&log, 1, slot);
         error = slots_file_create(restore->disk, config->log_metadata_file, slot);
     }
     if (error == ERR_OK) {
@@ -302,9 +302,9 @@ static void remove_restored_files(const struct config *config, struct disk *disk
 static void detect_node_file(void *user, const char *name)
 {
     uint64_t number;
-    struct log_file file;
+    struct wal_file file;
     bool *used = user;
-    if (log_segment_name_parse(name, &file) || snapshot_name_parse(name, &number)) *used = true;
+    if (wal_segment_name_parse(name, &file) || snapshot_name_parse(name, &number)) *used = true;
 }
 
 static bool has_unfinished_restore(const struct config *config)

@@ -23,7 +23,7 @@ bool snapshot_count_keys(uint64_t *count, struct bytes payload)
 
 struct snapshot_file_reader {
     const char *path;
-    snapshot_taker *consume;
+    snapshot_chunk_consumer *consume;
     void *user;
     const struct observer *observer;
     const char *phase;
@@ -138,13 +138,13 @@ static bool consume_etcd_chunk(void *user, const struct snapshot_header *header,
     return reading->consume == NULL || reading->consume(reading->user, header, chunk);
 }
 
-enum error snapshot_file_read(const char *path, snapshot_taker *consume, void *user, struct snapshot_summary *out,
-                              char text[static ERROR_TEXT_BYTES])
+enum error snapshot_file_read(const char *path, snapshot_chunk_consumer *consume, void *user,
+                              struct snapshot_summary *out, char text[static ERROR_TEXT_BYTES])
 {
     return snapshot_file_read_observed(path, consume, user, NULL, NULL, out, text);
 }
 
-enum error snapshot_file_read_observed(const char *path, snapshot_taker *consume, void *user,
+enum error snapshot_file_read_observed(const char *path, snapshot_chunk_consumer *consume, void *user,
                                        const struct observer *observer, const char *phase, struct snapshot_summary *out,
                                        char text[static ERROR_TEXT_BYTES])
 {

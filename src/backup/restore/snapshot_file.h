@@ -1,5 +1,5 @@
 /*
- * snapshot_file.h - reads and fully verifies a saved state: a node's snapshot, a backup (replog/snapshot/snapshot.h),
+ * snapshot_file.h - reads and fully verifies a saved state: a node's snapshot, a backup (replog/snapshot/snapshot_format.h),
  * an etcd backup, or an etcd data directory.
  */
 #ifndef CORACLE_BACKUP_RESTORE_SNAPSHOT_FILE_H
@@ -7,7 +7,7 @@
 
 #include "backup/observer.h"
 #include "port/disk.h"
-#include "replog/snapshot/snapshot.h"
+#include "replog/snapshot/snapshot_format.h"
 #include "store/store_snapshot.h"
 
 struct snapshot_summary {
@@ -26,10 +26,10 @@ struct snapshot_summary {
  * ERR_NO_PERMISSION, ERR_CORRUPT_FILE or ERR_BAD_VERSION on failure; the message in `text` names the file and the
  * offset. If `consume` returns false, returns ERR_IO with an empty message.
  */
-enum error snapshot_file_read(const char *path, snapshot_taker *consume, void *user, struct snapshot_summary *out,
-                              char text[static ERROR_TEXT_BYTES]);
+enum error snapshot_file_read(const char *path, snapshot_chunk_consumer *consume, void *user,
+                              struct snapshot_summary *out, char text[static ERROR_TEXT_BYTES]);
 /* Like snapshot_file_read, but reports progress under the name `phase`. */
-enum error snapshot_file_read_observed(const char *path, snapshot_taker *consume, void *user,
+enum error snapshot_file_read_observed(const char *path, snapshot_chunk_consumer *consume, void *user,
                                        const struct observer *observer, const char *phase, struct snapshot_summary *out,
                                        char text[static ERROR_TEXT_BYTES]);
 

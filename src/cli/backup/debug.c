@@ -101,6 +101,6 @@ int debug_command(int argument_count, char **arguments)
             return cli_fail(CLI_USAGE, "--log-id: isn't a valid id (\"%s\"); `coracle debug state` prints it", log_id);
     }
     const char *name = strrchr(positional[1], '/');
-    log_segment_name_parse(name == NULL ? positional[1] : name + 1, &options.file);
+    wal_segment_name_parse(name == NULL ? positional[1] : name + 1, &options.file);
     return debug_print_file(&options, positional[1]);
 }

@@ -9,14 +9,14 @@
 #include "kv/kv_snapshot.h"
 #include "replog/files/raft_state.h"
 #include "replog/log/log_batch.h"
-#include "replog/log/log_format.h"
 #include "replog/log/log_metadata.h"
-#include "replog/snapshot/snapshot.h"
+#include "replog/log/wal_format.h"
+#include "replog/snapshot/snapshot_format.h"
 
 /* The most bytes of a key or a value that are printed. */
 #define BYTES_SHOWN_MAX 64u
 
-#define HEADER_BLOCKS (LOG_SEGMENT_HEADER_BYTES / LOG_BLOCK_BYTES)
+#define HEADER_BLOCKS (WAL_SEGMENT_HEADER_BYTES / WAL_BLOCK_BYTES)
 
 struct debug_print {
     struct debug_print_options options;
@@ -127,10 +127,10 @@ static const char *entry_type_name(enum entry_type type)
 
 static void print_segment_header(struct debug_print *print, const uint8_t *block)
 {
-    struct log_segment_header header = {0};
-    struct log_file file = print->options.file;
-    enum error error = log_segment_header_decode(block, &header);
-    if (error == ERR_OK && log_segment_header_is_old(&header, header.log_id, file)) error = ERR_NO_FILE;
+    struct wal_segment_header header = {0};
+    struct wal_file file = print->options.file;
+    enum error error = wal_segment_header_decode(block, &header);
+    if (error == ERR_OK && wal_segment_header_is_stale(&header, header.log_id, file)) error = ERR_NO_FILE;
     debug_line_begin(print, "segment");
     if (error == ERR_OK) {
         field_number(print, "number", header.file.number);
@@ -147,10 +147,10 @@ static void print_segment_header(struct debug_print *print, const uint8_t *block
         }
         if (file.number == 0) print->options.file = header.file;
     } else {
-        const char *state = error == ERR_NO_FILE                   ? "untouched"
-                            : error == ERR_BAD_VERSION             ? "another version"
-                            : log_block_is_cut(file.number, block) ? "cut"
-                                                                   : "damaged";
+        const char *state = error == ERR_NO_FILE                       ? "untouched"
+                            : error == ERR_BAD_VERSION                 ? "another version"
+                            : wal_block_is_partial(file.number, block) ? "cut"
+                                                                       : "damaged";
         field_text(print, "header", state);
         print->bad = print->bad || error != ERR_NO_FILE;
     }
@@ -158,7 +158,7 @@ static void print_segment_header(struct debug_print *print, const uint8_t *block
     if (print->options.log_id == 0 && error != ERR_BAD_VERSION) print->options.log_id = header.log_id;
 }
 
-static void print_incomplete(struct debug_print *print, uint64_t offset, const struct log_block_header *header,
+static void print_incomplete(struct debug_print *print, uint64_t offset, const struct wal_block_header *header,
                              const char *reason)
 {
     debug_line_begin(print, "bad_batch");
@@ -222,14 +222,14 @@ static void print_entry_command(struct debug_print *print, const struct entry *e
 }
 
 /* Prints the batch at `offset`, whose content was joined from its blocks. */
-static void print_batch(struct debug_print *print, uint64_t offset, const struct log_block_header *header,
+static void print_batch(struct debug_print *print, uint64_t offset, const struct wal_block_header *header,
                         struct bytes content)
 {
-    struct log_batch batch = {0};
+    struct wal_batch batch = {0};
     const char *reason;
-    if (log_batch_parse(&batch, content, header, &reason) != ERR_OK) {
+    if (wal_batch_parse(&batch, content, header, &reason) != ERR_OK) {
         print_incomplete(print, offset, header, reason);
-        log_batch_free(&batch);
+        wal_batch_free(&batch);
         return;
     }
     debug_line_begin(print, "batch");
@@ -240,7 +240,7 @@ static void print_batch(struct debug_print *print, uint64_t offset, const struct
     field_number(print, "last_index", batch.last_index);
     field_number(print, "last_term", batch.last_term);
     field_number(print, "commit", batch.commit);
-    field_number(print, "records", content.size - LOG_BATCH_HEADER_BYTES);
+    field_number(print, "records", content.size - WAL_BATCH_HEADER_BYTES);
     debug_line_end(print);
     for (uint32_t i = 0; print->options.entries && i < batch.entry_count; i++) {
         const struct entry *entry = batch.entries[i];
@@ -253,32 +253,32 @@ static void print_batch(struct debug_print *print, uint64_t offset, const struct
         field_chain(print, "chain", entry_chain(entry));
         debug_line_end(print);
     }
-    log_batch_free(&batch);
+    wal_batch_free(&batch);
 }
 
-static enum log_block_state read_block(const struct debug_print *print, struct bytes file, uint32_t number,
-                                       struct log_block_header *header)
+static enum wal_block_state read_block(const struct debug_print *print, struct bytes file, uint32_t number,
+                                       struct wal_block_header *header)
 {
-    return log_block_read(print->options.log_id, print->options.file, number,
-                          file.data + (size_t)number * LOG_BLOCK_BYTES, header);
+    return wal_block_verify(print->options.log_id, print->options.file, number,
+                            file.data + (size_t)number * WAL_BLOCK_BYTES, header);
 }
 
 /* Prints the batch to which the good block `first` belongs. Returns the block after the batch, or after the part of it
    that could be read. */
 static uint32_t print_batch_at(struct debug_print *print, struct bytes file, uint32_t first,
-                               const struct log_block_header *header)
+                               const struct wal_block_header *header)
 {
-    uint32_t count = (uint32_t)(file.size / LOG_BLOCK_BYTES), at = first;
-    uint64_t offset = ((uint64_t)first - header->number) * LOG_BLOCK_BYTES;
+    uint32_t count = (uint32_t)(file.size / WAL_BLOCK_BYTES), at = first;
+    uint64_t offset = ((uint64_t)first - header->number) * WAL_BLOCK_BYTES;
     struct buffer content = {0};
-    struct log_block_header next = *header;
+    struct wal_block_header next = *header;
     bool goes_on = true;
     while (goes_on) {
-        const uint8_t *block = file.data + (size_t)at * LOG_BLOCK_BYTES;
-        buffer_append(&content, block + LOG_BLOCK_CONTENT_OFFSET, next.used_bytes);
+        const uint8_t *block = file.data + (size_t)at * WAL_BLOCK_BYTES;
+        buffer_append(&content, block + WAL_BLOCK_CONTENT_OFFSET, next.used_bytes);
         at++;
         goes_on = next.number + 1 < header->count && at < count &&
-                  read_block(print, file, at, &next) == LOG_BLOCK_GOOD && next.number == at - first + header->number &&
+                  read_block(print, file, at, &next) == WAL_BLOCK_GOOD && next.number == at - first + header->number &&
                   next.batch_number == header->batch_number && next.count == header->count;
     }
     if (header->number > 0) {
@@ -294,43 +294,43 @@ static uint32_t print_batch_at(struct debug_print *print, struct bytes file, uin
 
 /* Prints how many blocks from `first` on are in the same state, none of them good. Returns the next block. */
 static uint32_t print_block_run(struct debug_print *print, struct bytes file, uint32_t first,
-                                enum log_block_state state)
+                                enum wal_block_state state)
 {
-    uint32_t count = (uint32_t)(file.size / LOG_BLOCK_BYTES), at = first + 1;
-    struct log_block_header header;
+    uint32_t count = (uint32_t)(file.size / WAL_BLOCK_BYTES), at = first + 1;
+    struct wal_block_header header;
     while (at < count && read_block(print, file, at, &header) == state) at++;
     debug_line_begin(print, "blocks");
-    field_number(print, "offset", (uint64_t)first * LOG_BLOCK_BYTES);
+    field_number(print, "offset", (uint64_t)first * WAL_BLOCK_BYTES);
     field_number(print, "count", at - first);
-    field_text(print, "state", log_block_state_name(state));
+    field_text(print, "state", wal_block_state_name(state));
     debug_line_end(print);
-    if (state != LOG_BLOCK_UNTOUCHED) print->bad = true;
+    if (state != WAL_BLOCK_UNWRITTEN) print->bad = true;
     return at;
 }
 
 static void print_log(struct debug_print *print, struct bytes file)
 {
-    uint32_t count = (uint32_t)(file.size / LOG_BLOCK_BYTES), written = 0, marked = 0;
+    uint32_t count = (uint32_t)(file.size / WAL_BLOCK_BYTES), written = 0, marked = 0;
     for (uint32_t i = 0; i < count; i++) {
-        written += !log_block_is_zero(file.data + (size_t)i * LOG_BLOCK_BYTES);
-        marked += log_block_is_marked(file.data + (size_t)i * LOG_BLOCK_BYTES);
+        written += !wal_block_is_zero(file.data + (size_t)i * WAL_BLOCK_BYTES);
+        marked += wal_block_has_end_marker(file.data + (size_t)i * WAL_BLOCK_BYTES);
     }
     if (count > 0) print_segment_header(print, file.data);
     for (uint32_t at = 1; at < count;) {
-        struct log_block_header header;
-        enum log_block_state state = read_block(print, file, at, &header);
-        if (state == LOG_BLOCK_GOOD) {
+        struct wal_block_header header;
+        enum wal_block_state state = read_block(print, file, at, &header);
+        if (state == WAL_BLOCK_GOOD) {
             at = print_batch_at(print, file, at, &header);
-        } else if (at < HEADER_BLOCKS && state == LOG_BLOCK_UNTOUCHED) {
+        } else if (at < HEADER_BLOCKS && state == WAL_BLOCK_UNWRITTEN) {
             at++; /* the header's padding */
         } else {
             at = print_block_run(print, file, at, state);
         }
     }
-    if (file.size % LOG_BLOCK_BYTES > 0) {
+    if (file.size % WAL_BLOCK_BYTES > 0) {
         debug_line_begin(print, "odd_bytes");
-        field_number(print, "offset", (uint64_t)count * LOG_BLOCK_BYTES);
-        field_number(print, "count", file.size % LOG_BLOCK_BYTES);
+        field_number(print, "offset", (uint64_t)count * WAL_BLOCK_BYTES);
+        field_number(print, "count", file.size % WAL_BLOCK_BYTES);
         debug_line_end(print);
         print->bad = true;
     }
@@ -470,7 +470,7 @@ static bool print_slot(struct debug_print *print, size_t offset, struct bytes sl
 {
     union {
         struct raft_state raft_state;
-        struct log_metadata log_metadata;
+        struct wal_metadata log_metadata;
         struct snapshot_metadata snapshot_metadata;
     } content;
     uint64_t generation = 0;
@@ -478,9 +478,9 @@ static bool print_slot(struct debug_print *print, size_t offset, struct bytes sl
     uint32_t magic = slot.size >= 8 ? get_u32(slot.data + 4) : 0;
     enum error error;
     const char *kind;
-    if (magic == LOG_METADATA_MAGIC) {
+    if (magic == WAL_METADATA_MAGIC) {
         kind = "log metadata";
-        error = log_metadata_decode(slot, &content.log_metadata, &generation, corruption);
+        error = wal_metadata_decode(slot, &content.log_metadata, &generation, corruption);
     } else if (magic == SNAPSHOT_METADATA_MAGIC) {
         kind = "snapshot metadata";
         error = snapshot_metadata_decode(slot, &content.snapshot_metadata, &generation, corruption);
@@ -497,12 +497,12 @@ static bool print_slot(struct debug_print *print, size_t offset, struct bytes sl
         field_text(print, "state", error == ERR_NO_FILE ? "empty" : error_code(error));
         print->bad = true;
         debug_line_end(print);
-        return magic == LOG_METADATA_MAGIC || magic == SNAPSHOT_METADATA_MAGIC || magic == RAFT_STATE_MAGIC;
+        return magic == WAL_METADATA_MAGIC || magic == SNAPSHOT_METADATA_MAGIC || magic == RAFT_STATE_MAGIC;
     }
     field_text(print, "kind", kind);
     field_text(print, "state", "good");
     field_number(print, "generation", generation);
-    if (magic == LOG_METADATA_MAGIC) {
+    if (magic == WAL_METADATA_MAGIC) {
         field_hex(print, "log_id", content.log_metadata.log_id);
         field_number(print, "first_segment", content.log_metadata.first_segment);
         field_number(print, "last_segment", content.log_metadata.last_segment);

@@ -12,7 +12,7 @@
 #define CORACLE_CLI_BACKUP_DEBUG_PRINT_H
 
 #include "base/bytes.h"
-#include "replog/log/log_format.h"
+#include "replog/log/wal_format.h"
 
 enum debug_print_kind {
     DEBUG_PRINT_LOG,      /* a log segment */
@@ -28,7 +28,7 @@ struct debug_print_options {
     /* For a log: values that replace those of its header if they aren't 0, for a header that is damaged or belongs to
        an earlier use of the file. */
     uint64_t log_id;
-    struct log_file file;
+    struct wal_file file;
 };
 
 /* Appends whole lines to `out`. Returns true if all of the file is good. A torn end isn't good. */

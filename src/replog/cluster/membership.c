@@ -90,7 +90,8 @@ void membership_init(struct membership *membership)
         return;
     }
 
-    membership->stale = state->life_count > 0 && !is_freshly_restored(&state->members) && !config->force_start;
+    membership->stale =
+        state->past_incarnation_count > 0 && !is_freshly_restored(&state->members) && !config->force_start;
     const struct public_key *replicated = &state->members.secret_key;
     if (config->secret != NULL && !public_key_is_none(replicated) &&
         !public_key_is(replicated, &membership->secret_key)) {
@@ -129,9 +130,9 @@ void membership_record_incarnations(struct membership *membership, const struct 
     /* Account for no life if the save was issued before this member heard that it has to begin anew. */
     struct replog_status status;
     replog_status(replog, &status);
-    if (status.raft.recovering == state->recovering) lives_account_for(state, membership->accounted_for);
+    if (status.raft.recovering == state->recovering) stale_disk_mark_handled(state, membership->accounted_for);
     for (uint32_t i = 0; i < state->other_count; i++) {
-        state->others[i].life = merge_peer_progress(state->others[i].life, state->others[i].member, replog);
+        state->others[i].record = merge_peer_progress(state->others[i].record, state->others[i].member, replog);
     }
 }
 
@@ -146,7 +147,7 @@ const struct configuration *membership_committed(const struct membership *member
 static struct incarnation_record recorded_incarnation(const struct raft_state *state, member_id member)
 {
     for (uint32_t i = 0; i < state->other_count; i++) {
-        if (state->others[i].member == member) return state->others[i].life;
+        if (state->others[i].member == member) return state->others[i].record;
     }
     return (struct incarnation_record){0};
 }
@@ -177,7 +178,7 @@ struct peer_hello membership_hello(const struct membership *membership, const st
     if (state->cluster_id != 0) {
         hello.cluster_state = PEER_IN_CLUSTER;
         hello.cluster.nonce = state->bootstrap_nonce;
-        hello.cluster.cluster_token = state->token;
+        hello.cluster.cluster_token = state->cluster_token;
         hello.cluster.id = state->cluster_id;
         hello.cluster.members_index = membership_committed(membership, replog)->index;
     } else if (membership->joins) {
@@ -351,7 +352,8 @@ enum handshake_state membership_evaluate_peer(const struct membership *membershi
         return reject_for(ERR_REMOVED, rejection);
     }
 
-    if (hello->cluster_state == PEER_BOOTSTRAPPING && hello->bootstrap.cluster_token != membership->state->token)
+    if (hello->cluster_state == PEER_BOOTSTRAPPING &&
+        hello->bootstrap.cluster_token != membership->state->cluster_token)
         return reject_settings(membership, hello, rejection);
     if (configuration_find(replog_members(replog), hello->member) != NULL) return HANDSHAKE_BOOTSTRAPPING;
     enum error error = hello->cluster_state == PEER_JOINING ? check_join_request(membership, peer, replog) : ERR_OK;
@@ -513,7 +515,7 @@ static void detect_stale_disk(struct membership *membership, const struct incarn
     /* A member that is the only voter can't catch up from another one. */
     bool votes_alone = configuration_is_sole_voter(replog_members(replog), state->member);
     if (!is_in_recovery && !votes_alone && !membership->config->force_start)
-        out->forgotten = lives_forgotten(state, &membership->files, known);
+        out->forgotten = stale_disk_detect(state, &membership->files, known);
     out->needs_new_incarnation = out->forgotten != NULL || known->incarnation > state->incarnation;
     out->known_incarnation = known->incarnation;
     if (!is_in_recovery && out->forgotten == NULL) return;
@@ -535,7 +537,7 @@ struct membership_comparison membership_compare_history(struct membership *membe
         if (comparison.needs_new_incarnation) return comparison;
         *compared_incarnation_slot(membership, hello->member) = history->known.incarnation;
     }
-    struct incarnation_record *recorded = raft_state_life(membership->state, hello->member);
+    struct incarnation_record *recorded = raft_state_peer_record(membership->state, hello->member);
     if (recorded == NULL) return comparison;
     bool may_record = recorded->incarnation == 0 || recorded->incarnation == history->compared;
     if (recorded->incarnation != hello->incarnation && may_record) {
@@ -648,7 +650,7 @@ static enum error try_to_join(struct membership *membership, char text[static ER
     if (self == NULL) return ERR_OK; /* the node has asked, and waits */
 
     state->cluster_id = member->cluster.id;
-    state->token = member->cluster.cluster_token;
+    state->cluster_token = member->cluster.cluster_token;
     state->member = self->id;
     state->members = membership->members;
     membership->joins = false;
@@ -702,7 +704,7 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
         pin_initial_member_keys(membership);
     }
     state->cluster_id = decision.cluster_id;
-    state->token = membership_cluster_token_hash(config);
+    state->cluster_token = membership_cluster_token_hash(config);
     membership_record_initial_members(&membership->members, state);
     state->recovering = decision.wiped;
     state->no_vote_before_term = decision.wiped ? 1 : 0;

@@ -22,7 +22,7 @@
 #include "replog/cluster/membership_change.h"
 #include "replog/files/raft_state_file.h"
 #include "replog/peers/peer_connections.h"
-#include "replog/recovery/old_disk.h"
+#include "replog/recovery/stale_disk.h"
 #include "replog/replog.h"
 
 /* Everything is borrowed. */
@@ -49,7 +49,7 @@ struct membership {
     struct incarnation_record
         files;               /* the first life of this process, with what the files had when it began to take part */
     struct bootstrap others; /* the others' Hello messages, and which of them are connected */
-    uint64_t accounted_for;  /* the newest life of this member after which it has begun anew (old_disk.h) */
+    uint64_t accounted_for;  /* the newest life of this member after which it has begun anew (stale_disk.h) */
     struct {
         member_id peer;
         uint64_t incarnation;
@@ -111,7 +111,7 @@ bool membership_build_join_request(const struct peer_identity *peer, const struc
 bool membership_build_self_update(const struct membership *membership, const struct replog *replog,
                                   struct member_change *out);
 
-/* The consequences of a member's History if both take part in the cluster (replog/recovery/old_disk.h). */
+/* The consequences of a member's History if both take part in the cluster (replog/recovery/stale_disk.h). */
 struct membership_comparison {
     bool is_complete; /* both have durably noted each other's life */
     bool save;        /* the state has changed */

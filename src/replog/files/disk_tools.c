@@ -6,10 +6,10 @@
 #include "base/mem.h"
 
 /* The most files with one name that are set aside before a person must look. */
-#define SET_ASIDE_MAX 1000u
+#define QUARANTINED_FILES_MAX 1000u
 
 /* Returns the buffer's bytes as a string and empties the buffer. */
-static char *take_string(struct buffer *buffer)
+static char *detach_string(struct buffer *buffer)
 {
     buffer_append_byte(buffer, 0);
     char *string = (char *)buffer->data;
@@ -25,7 +25,7 @@ char *path_join(const char *directory, const char *name)
     buffer_append(&path, directory, size);
     if (size > 0 && directory[size - 1] != '/') buffer_append_byte(&path, '/');
     buffer_append_string(&path, name);
-    return take_string(&path);
+    return detach_string(&path);
 }
 
 char *path_directory(const char *path)
@@ -39,7 +39,7 @@ char *path_directory(const char *path)
     } else {
         buffer_append(&directory, path, (size_t)(slash - path));
     }
-    return take_string(&directory);
+    return detach_string(&directory);
 }
 
 void disk_text_copy(char out[static ERROR_TEXT_BYTES], const char *text)
@@ -58,21 +58,21 @@ void disk_text_format(char out[static ERROR_TEXT_BYTES], const char *format, ...
     va_end(arguments);
 }
 
-enum error disk_outcome_take(struct disk_outcome *outcome, enum error error, const struct disk *disk)
+enum error disk_outcome_set(struct disk_outcome *outcome, enum error error, const struct disk *disk)
 {
     outcome->error = error;
     if (error != ERR_OK) disk_text_copy(outcome->text, disk->error_text);
     return error;
 }
 
-enum error disk_check_room(struct disk *disk, const char *directory, uint64_t bytes, const char *what_for)
+enum error disk_check_free_space(struct disk *disk, const char *directory, uint64_t bytes, const char *what_for)
 {
     if (bytes == 0) return ERR_OK;
-    uint64_t room;
-    enum error error = disk_free_space(disk, directory, &room);
-    if (error != ERR_OK || room >= bytes) return error;
+    uint64_t free_bytes;
+    enum error error = disk_free_space(disk, directory, &free_bytes);
+    if (error != ERR_OK || free_bytes >= bytes) return error;
     disk_text_format(disk->error_text, "%s: %llu bytes are needed for %s and %llu are free", directory,
-                     (unsigned long long)bytes, what_for, (unsigned long long)room);
+                     (unsigned long long)bytes, what_for, (unsigned long long)free_bytes);
     return ERR_NO_SPACE;
 }
 
@@ -89,8 +89,8 @@ enum error disk_read_file(struct disk *disk, const char *path, uint64_t offset, 
 /* Has no zero byte, so that no block looks untouched or cut. As a length, it exceeds every limit. */
 #define UNREADABLE_FILL 0xDB
 
-enum error disk_read_around(struct disk *disk, struct disk_file *file, uint64_t offset, uint8_t *data, size_t size,
-                            size_t *got, struct disk_unreadable *unreadable)
+enum error disk_read_tolerant(struct disk *disk, struct disk_file *file, uint64_t offset, uint8_t *data, size_t size,
+                              size_t *got, struct disk_unreadable *unreadable)
 {
     enum error error = disk_read(disk, file, offset, data, size, got);
     if (error != ERR_IO) return error;
@@ -135,13 +135,13 @@ static enum error disk_probe(struct disk *disk, const char *path)
 }
 
 /* Finds the first free name of path.<what>-1, path.<what>-2, … (owned by the caller). */
-static enum error free_name(struct disk *disk, const char *path, const char *what, char **out)
+static enum error find_quarantine_name(struct disk *disk, const char *path, const char *what, char **out)
 {
     *out = NULL;
-    for (unsigned number = 1; number <= SET_ASIDE_MAX; number++) {
+    for (unsigned number = 1; number <= QUARANTINED_FILES_MAX; number++) {
         struct buffer name = {0};
         buffer_append_format(&name, "%s.%s-%u", path, what, number);
-        char *candidate = take_string(&name);
+        char *candidate = detach_string(&name);
         enum error error = disk_probe(disk, candidate);
         if (error == ERR_NO_FILE) {
             *out = candidate;
@@ -150,47 +150,47 @@ static enum error free_name(struct disk *disk, const char *path, const char *wha
         mem_free(candidate);
         if (error != ERR_OK) return error;
     }
-    disk_text_format(disk->error_text, "rename %s: %u %s copies are there already; remove some", path, SET_ASIDE_MAX,
-                     what);
+    disk_text_format(disk->error_text, "rename %s: %u %s copies are there already; remove some", path,
+                     QUARANTINED_FILES_MAX, what);
     return ERR_EXISTS;
 }
 
-enum error disk_set_aside(struct disk *disk, const char *path, const char *what, char **aside)
+enum error disk_quarantine(struct disk *disk, const char *path, const char *what, char **new_path)
 {
-    enum error error = free_name(disk, path, what, aside);
-    if (error == ERR_OK) error = disk_rename(disk, path, *aside);
+    enum error error = find_quarantine_name(disk, path, what, new_path);
+    if (error == ERR_OK) error = disk_rename(disk, path, *new_path);
     if (error != ERR_OK) {
-        mem_free(*aside);
-        *aside = NULL;
+        mem_free(*new_path);
+        *new_path = NULL;
     }
     return error;
 }
 
-#define COPY_SLICE_BYTES (1024u * 1024)
+#define COPY_BUFFER_BYTES (1024u * 1024)
 
-/* Copies the bytes that can be read. The others are replaced as disk_read_around does. */
-static enum error copy_bytes(struct disk *disk, struct disk_file *from, struct disk_file *to)
+/* Copies the bytes that can be read. The others are replaced as disk_read_tolerant does. */
+static enum error copy_readable_bytes(struct disk *disk, struct disk_file *from, struct disk_file *to)
 {
-    uint8_t *slice = mem_alloc_aligned(DISK_ALIGNMENT, COPY_SLICE_BYTES);
+    uint8_t *block = mem_alloc_aligned(DISK_ALIGNMENT, COPY_BUFFER_BYTES);
     struct disk_unreadable unreadable = {0};
     enum error error = ERR_OK;
-    size_t got = COPY_SLICE_BYTES;
-    for (uint64_t offset = 0; error == ERR_OK && got == COPY_SLICE_BYTES; offset += got) {
-        error = disk_read_around(disk, from, offset, slice, COPY_SLICE_BYTES, &got, &unreadable);
-        if (error == ERR_OK) error = disk_write(disk, to, offset, slice, got);
+    size_t got = COPY_BUFFER_BYTES;
+    for (uint64_t offset = 0; error == ERR_OK && got == COPY_BUFFER_BYTES; offset += got) {
+        error = disk_read_tolerant(disk, from, offset, block, COPY_BUFFER_BYTES, &got, &unreadable);
+        if (error == ERR_OK) error = disk_write(disk, to, offset, block, got);
     }
-    mem_free(slice);
+    mem_free(block);
     return error == ERR_OK ? disk_sync(disk, to) : error;
 }
 
-static enum error copy_file(struct disk *disk, const char *path, const char *copy)
+static enum error copy_file_durably(struct disk *disk, const char *path, const char *copy)
 {
     struct disk_file *from, *to;
     enum error error = disk_open(disk, path, DISK_READ | DISK_UNCACHED, &from);
     if (error != ERR_OK) return error;
     error = disk_open(disk, copy, DISK_WRITE | DISK_CREATE, &to);
     if (error == ERR_OK) {
-        error = copy_bytes(disk, from, to);
+        error = copy_readable_bytes(disk, from, to);
         disk_close(disk, to);
     }
     disk_close(disk, from);
@@ -201,13 +201,13 @@ static enum error copy_file(struct disk *disk, const char *path, const char *cop
     return error;
 }
 
-enum error disk_copy_aside(struct disk *disk, const char *path, const char *what, char **aside)
+enum error disk_quarantine_copy(struct disk *disk, const char *path, const char *what, char **new_path)
 {
-    enum error error = free_name(disk, path, what, aside);
-    if (error == ERR_OK) error = copy_file(disk, path, *aside);
+    enum error error = find_quarantine_name(disk, path, what, new_path);
+    if (error == ERR_OK) error = copy_file_durably(disk, path, *new_path);
     if (error != ERR_OK) {
-        mem_free(*aside);
-        *aside = NULL;
+        mem_free(*new_path);
+        *new_path = NULL;
     }
     return error;
 }

@@ -6,33 +6,34 @@
 
 #define FIXED_BYTES 73u /* includes the node id's length */
 #define BASE_BYTES 20u
-#define KNOWN_LIFE_BYTES (5 * sizeof(uint64_t))
+#define PEER_RECORD_BYTES (5 * sizeof(uint64_t))
 #define MEMBER_BYTES_MAX                                                                                               \
     (8u + 1u + 8u + 1u + NODE_ID_BYTES_MAX + 2u + 1u + 2u + ADDRESS_BYTES_MAX + 2u + KEY_BYTES + 8u)
 #define MEMBERS_BYTES_MAX                                                                                              \
     (8u + 4u + 1u + MEMBERS_MAX * MEMBER_BYTES_MAX + 2u + KEY_BYTES + MEMBERS_REMOVED_MAX * (8u + KEY_ID_BYTES))
-#define LIVES_BYTES_MAX (8u + 8u + 1u + RAFT_STATE_OTHERS_MAX * KNOWN_LIFE_BYTES + 8u + 1u + RAFT_STATE_LIVES_MAX * 8u)
+#define INCARNATIONS_BYTES_MAX                                                                                         \
+    (8u + 8u + 1u + RAFT_STATE_OTHERS_MAX * PEER_RECORD_BYTES + 8u + 1u + RAFT_STATE_INCARNATIONS_MAX * 8u)
 
-_Static_assert(FIXED_BYTES + NODE_ID_BYTES_MAX + MEMBERS_BYTES_MAX + LIVES_BYTES_MAX + KEY_BYTES + BASE_BYTES +
-                       RAFT_STATE_ROOM_BYTES <=
+_Static_assert(FIXED_BYTES + NODE_ID_BYTES_MAX + MEMBERS_BYTES_MAX + INCARNATIONS_BYTES_MAX + KEY_BYTES + BASE_BYTES +
+                       RAFT_STATE_HEADROOM_BYTES <=
                    SLOT_PAYLOAD_BYTES_MAX,
                "the largest state fits a slot");
 
-struct incarnation_record *raft_state_life(struct raft_state *state, member_id member)
+struct incarnation_record *raft_state_peer_record(struct raft_state *state, member_id member)
 {
-    struct known_life *room = NULL;
+    struct peer_incarnation *slot_to_use = NULL;
     for (uint32_t i = 0; i < state->other_count; i++) {
-        struct known_life *known = &state->others[i];
-        if (known->member == member) return &known->life;
-        if (configuration_find(&state->members, known->member) == NULL) room = known;
+        struct peer_incarnation *known = &state->others[i];
+        if (known->member == member) return &known->record;
+        if (configuration_find(&state->members, known->member) == NULL) slot_to_use = known;
     }
-    if (state->other_count < RAFT_STATE_OTHERS_MAX) room = &state->others[state->other_count++];
-    if (room == NULL) return NULL;
-    *room = (struct known_life){.member = member};
-    return &room->life;
+    if (state->other_count < RAFT_STATE_OTHERS_MAX) slot_to_use = &state->others[state->other_count++];
+    if (slot_to_use == NULL) return NULL;
+    *slot_to_use = (struct peer_incarnation){.member = member};
+    return &slot_to_use->record;
 }
 
-static void append_members(const struct configuration *members, struct buffer *out)
+static void append_state_members(const struct configuration *members, struct buffer *out)
 {
     struct configuration *kept = mem_alloc(sizeof *kept);
     *kept = *members;
@@ -44,22 +45,22 @@ static void append_members(const struct configuration *members, struct buffer *o
     mem_free(kept);
 }
 
-static void append_lives(const struct raft_state *state, struct buffer *out)
+static void append_incarnations(const struct raft_state *state, struct buffer *out)
 {
-    buffer_append_u64(out, state->token);
+    buffer_append_u64(out, state->cluster_token);
     buffer_append_u64(out, state->file_identity);
     buffer_append_u8(out, (uint8_t)state->other_count);
     for (uint32_t i = 0; i < state->other_count; i++) {
-        const struct known_life *known = &state->others[i];
+        const struct peer_incarnation *known = &state->others[i];
         buffer_append_u64(out, known->member);
-        buffer_append_u64(out, known->life.incarnation);
-        buffer_append_u64(out, known->life.term);
-        buffer_append_u64(out, known->life.last_term);
-        buffer_append_u64(out, known->life.last_index);
+        buffer_append_u64(out, known->record.incarnation);
+        buffer_append_u64(out, known->record.term);
+        buffer_append_u64(out, known->record.last_term);
+        buffer_append_u64(out, known->record.last_index);
     }
-    buffer_append_u64(out, state->lives_from);
-    buffer_append_byte(out, (uint8_t)state->life_count);
-    for (uint32_t i = 0; i < state->life_count; i++) buffer_append_u64(out, state->lives[i]);
+    buffer_append_u64(out, state->incarnations_handled_below);
+    buffer_append_byte(out, (uint8_t)state->past_incarnation_count);
+    for (uint32_t i = 0; i < state->past_incarnation_count; i++) buffer_append_u64(out, state->past_incarnations[i]);
 }
 
 void raft_state_append_payload(const struct raft_state *state, struct buffer *out)
@@ -83,8 +84,8 @@ void raft_state_append_payload(const struct raft_state *state, struct buffer *ou
     payload[72] = (uint8_t)id_bytes;
     memcpy(payload + FIXED_BYTES, state->node_id, id_bytes);
     buffer_append(out, payload, FIXED_BYTES + id_bytes);
-    append_members(&state->members, out);
-    append_lives(state, out);
+    append_state_members(&state->members, out);
+    append_incarnations(state, out);
     buffer_append(out, state->key.bytes, KEY_BYTES);
     if (state->base.index == 0) return;
     buffer_append_u64(out, state->base.index);
@@ -101,31 +102,31 @@ void raft_state_encode(const struct raft_state *state, uint64_t generation, uint
 }
 
 /* `out` has bytes_max + 1 bytes. */
-static bool take_text(struct bytes text, size_t bytes_max, char *out)
+static bool copy_valid_string(struct bytes text, size_t bytes_max, char *out)
 {
     if (text.size == 0 || text.size > bytes_max || memchr(text.data, 0, text.size) != NULL) return false;
     memcpy(out, text.data, text.size);
     return true;
 }
 
-static bool read_lives(struct reader *reader, struct raft_state *out)
+static bool read_incarnations(struct reader *reader, struct raft_state *out)
 {
-    out->token = reader_u64(reader);
+    out->cluster_token = reader_u64(reader);
     out->file_identity = reader_u64(reader);
     out->other_count = reader_u8(reader);
     if (out->other_count > RAFT_STATE_OTHERS_MAX) return false;
     for (uint32_t i = 0; i < out->other_count; i++) {
-        struct known_life *known = &out->others[i];
+        struct peer_incarnation *known = &out->others[i];
         known->member = reader_u64(reader);
-        known->life.incarnation = reader_u64(reader);
-        known->life.term = reader_u64(reader);
-        known->life.last_term = reader_u64(reader);
-        known->life.last_index = reader_u64(reader);
+        known->record.incarnation = reader_u64(reader);
+        known->record.term = reader_u64(reader);
+        known->record.last_term = reader_u64(reader);
+        known->record.last_index = reader_u64(reader);
     }
-    out->lives_from = reader_u64(reader);
-    out->life_count = reader_u8(reader);
-    if (out->life_count > RAFT_STATE_LIVES_MAX) return false;
-    for (uint32_t i = 0; i < out->life_count; i++) out->lives[i] = reader_u64(reader);
+    out->incarnations_handled_below = reader_u64(reader);
+    out->past_incarnation_count = reader_u8(reader);
+    if (out->past_incarnation_count > RAFT_STATE_INCARNATIONS_MAX) return false;
+    for (uint32_t i = 0; i < out->past_incarnation_count; i++) out->past_incarnations[i] = reader_u64(reader);
     return !reader->failed;
 }
 
@@ -148,8 +149,8 @@ bool raft_state_decode_payload(struct bytes payload, struct raft_state *out)
     out->upgrade_release = upgrade / RAFT_STATE_UPGRADE_SECONDS;
     struct bytes id = reader_bytes(&reader, reader_u8(&reader));
     if (reader.failed || recovering > 1 || stopped > 1 || removed > 1 || out->member == 0) return false;
-    if (!take_text(id, NODE_ID_BYTES_MAX, out->node_id)) return false;
-    if (!configuration_read(&reader, &out->members) || !read_lives(&reader, out)) return false;
+    if (!copy_valid_string(id, NODE_ID_BYTES_MAX, out->node_id)) return false;
+    if (!configuration_read(&reader, &out->members) || !read_incarnations(&reader, out)) return false;
     out->recovering = recovering == 1;
     out->stopped = stopped == 1;
     out->removed = removed == 1;
@@ -174,8 +175,8 @@ bool raft_state_same_identity(const struct raft_state *a, const struct raft_stat
         return false;
     }
     struct buffer members[2] = {{0}};
-    append_members(&a->members, &members[0]);
-    append_members(&b->members, &members[1]);
+    append_state_members(&a->members, &members[0]);
+    append_state_members(&b->members, &members[1]);
     bool same = bytes_equal(buffer_bytes(&members[0]), buffer_bytes(&members[1]));
     same &= memcmp(&a->key, &b->key, sizeof a->key) == 0;
     buffer_free(&members[0]);

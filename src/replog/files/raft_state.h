@@ -26,7 +26,7 @@
  *
  * Then u64 token: the hash of the cluster's name, or 0 if the cluster was founded without one.
  *
- * Then what is known about lives (replog/recovery/old_disk.h): u64 identity of the file itself (port/disk.h), so that a
+ * Then what is known about lives (replog/recovery/stale_disk.h): u64 identity of the file itself (port/disk.h), so that a
  * copy of the file is recognised; u8 count of other members, and for each of them its newest known life, as u64 member
  * id, incarnation, term, last term, last index; u64 incarnation below which all of this member's own lives are
  * accounted for; u8 count of its own earlier lives from there on, and the u64 incarnation of each, the newest first.
@@ -47,10 +47,10 @@
 #define RAFT_STATE_VERSION 5u
 
 /* Bytes of a slot that stay free beside the largest payload. */
-#define RAFT_STATE_ROOM_BYTES 64u
+#define RAFT_STATE_HEADROOM_BYTES 64u
 
 /* The number of own lives that are remembered one by one. */
-#define RAFT_STATE_LIVES_MAX 32u
+#define RAFT_STATE_INCARNATIONS_MAX 32u
 /* The number of members whose newest life is remembered: those of the cluster, and some that may be about to join
    it. */
 #define RAFT_STATE_OTHERS_MAX (MEMBERS_MAX + 4u)
@@ -77,24 +77,24 @@ struct raft_state {
     uint32_t upgrade_release;  /* modulo RAFT_STATE_UPGRADE_RELEASES, so that the next upgrade starts its own wait */
     char node_id[NODE_ID_BYTES_MAX + 1];
     struct configuration members; /* empty before the founding; the file keeps the first peer URL of each */
-    struct known_life {
+    struct peer_incarnation {
         member_id member;
-        struct incarnation_record life; /* the newest one that this member knows of */
+        struct incarnation_record record; /* the newest one that this member knows of */
     } others[RAFT_STATE_OTHERS_MAX];
     uint32_t other_count;
-    uint64_t token;                       /* of the founding; 0 if there is none */
-    uint64_t lives_from;                  /* all own lives below this one are accounted for */
-    uint64_t file_identity;               /* 0 if unknown */
-    uint64_t lives[RAFT_STATE_LIVES_MAX]; /* the newest first */
-    uint32_t life_count;
+    uint64_t cluster_token;                                  /* of the founding; 0 if there is none */
+    uint64_t incarnations_handled_below;                     /* all own lives below this one are accounted for */
+    uint64_t file_identity;                                  /* 0 if unknown */
+    uint64_t past_incarnations[RAFT_STATE_INCARNATIONS_MAX]; /* the newest first */
+    uint32_t past_incarnation_count;
     struct private_key key;
-    struct log_base base;
+    struct log_position base;
 };
 
 /* Returns the note on the newest life of another member, for reading or changing. Makes the note if there is none yet.
    If there is no room, the new note replaces the note on somebody who isn't a member. Returns NULL if there is no such
    note. */
-struct incarnation_record *raft_state_life(struct raft_state *state, member_id member);
+struct incarnation_record *raft_state_peer_record(struct raft_state *state, member_id member);
 
 /* Encode and decode the payload alone, for its copy in the log's metadata (log_metadata.h). Decoding returns false if
    the payload makes no sense. */

@@ -89,15 +89,15 @@ enum error state_file_save_now(struct state_file *file, const struct raft_state 
     return ERR_OK;
 }
 
-static void begin_save(struct state_file *file, uint64_t number);
+static void submit_state_save(struct state_file *file, uint64_t number);
 
-static void save_run(struct disk_job *job, struct disk *disk)
+static void state_save_run(struct disk_job *job, struct disk *disk)
 {
     struct state_file *file = CONTAINER_OF(job, struct state_file, job);
-    disk_outcome_take(&file->outcome, slot_save_run(&file->save, disk), disk);
+    disk_outcome_set(&file->outcome, slot_save_run(&file->save, disk), disk);
 }
 
-static void save_done(struct disk_job *job)
+static void state_save_done(struct disk_job *job)
 {
     struct state_file *file = CONTAINER_OF(job, struct state_file, job);
     file->saving = false;
@@ -111,19 +111,19 @@ static void save_done(struct disk_job *job)
     bool repaired = file->repairing;
     file->repairing = false;
     uint64_t number = file->number;
-    if (file->waiting) begin_save(file, file->waiting_number);
+    if (file->waiting) submit_state_save(file, file->waiting_number);
     if (repaired) file->handler.repaired(file->user);
     if (number != 0) file->handler.saved(file->user, number);
 }
 
-static void begin_save(struct state_file *file, uint64_t number)
+static void submit_state_save(struct state_file *file, uint64_t number)
 {
     file->written = file->last;
     raft_state_encode(&file->written, slot_file_begin(&file->slots, &file->save), file->save.slot);
     file->number = number;
     file->waiting = false;
     file->saving = true;
-    file->job = (struct disk_job){.run = save_run, .done = save_done, .urgent = true};
+    file->job = (struct disk_job){.run = state_save_run, .done = state_save_done, .urgent = true};
     disk_submit(file->queue, &file->job);
 }
 
@@ -137,7 +137,7 @@ void state_file_save(struct state_file *file, const struct raft_state *state, ui
         file->waiting_number = number;
         return;
     }
-    begin_save(file, number);
+    submit_state_save(file, number);
 }
 
 void state_file_repair(struct state_file *file, unsigned bad_slot)
@@ -146,7 +146,7 @@ void state_file_repair(struct state_file *file, unsigned bad_slot)
     file->repairing = true;
     if (file->saving) return;
     file->slots.first_slot = bad_slot;
-    begin_save(file, 0);
+    submit_state_save(file, 0);
 }
 
 const struct raft_state *state_file_saved(const struct state_file *file)

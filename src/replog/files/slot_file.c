@@ -33,7 +33,7 @@ enum error slot_file_load(struct slot_file *file, struct disk *disk, uint8_t *da
     struct disk_unreadable unreadable = {0};
     size_t got = 0;
     if (error == ERR_OK) {
-        error = disk_read_around(disk, open, 0, data, SLOT_COUNT * SLOT_BYTES, &got, &unreadable);
+        error = disk_read_tolerant(disk, open, 0, data, SLOT_COUNT * SLOT_BYTES, &got, &unreadable);
         disk_close(disk, open);
     }
     if (error != ERR_OK) {

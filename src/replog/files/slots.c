@@ -16,7 +16,7 @@ void slot_encode(uint32_t magic, uint32_t version, uint64_t generation, struct b
     put_u32(slot, crc32c(0, slot + 4, SLOT_BYTES - 4));
 }
 
-static bool all_zero(struct bytes bytes)
+static bool slot_bytes_are_zero(struct bytes bytes)
 {
     for (size_t i = 0; i < bytes.size; i++) {
         if (bytes.data[i] != 0) return false;
@@ -29,7 +29,7 @@ static const char *slot_fault(uint32_t magic, struct bytes file, size_t offset)
 {
     if (file.size < offset + SLOT_BYTES) return "cut short";
     const uint8_t *slot = file.data + offset;
-    if (all_zero(bytes_of(slot, SLOT_BYTES))) return "empty";
+    if (slot_bytes_are_zero(bytes_of(slot, SLOT_BYTES))) return "empty";
     if (get_u32(slot) != crc32c(0, slot + 4, SLOT_BYTES - 4)) return "damaged";
     if (get_u32(slot + 4) != magic) return "of another kind";
     if (get_u32(slot + 8) == 0 || get_u32(slot + 12) > SLOT_PAYLOAD_BYTES_MAX) return "malformed";
@@ -40,7 +40,7 @@ enum error slot_choose(uint32_t magic, uint32_t version, struct bytes file, stru
 {
     *out = (struct slot_content){0};
     corruption[0] = '\0';
-    if (all_zero(file)) return ERR_NO_FILE;
+    if (slot_bytes_are_zero(file)) return ERR_NO_FILE;
 
     const uint8_t *chosen = NULL;
     struct buffer text = {0};

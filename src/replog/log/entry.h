@@ -92,7 +92,7 @@ struct entry_identity entry_identity(const struct entry *entry);
 void entry_set_identity(struct entry *entry, const struct entry_identity *identity);
 
 /* An entry after which a log begins. */
-struct log_base {
+struct log_position {
     raft_index index; /* 0 if there is none */
     raft_term term;
     uint32_t chain;

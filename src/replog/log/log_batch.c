@@ -2,20 +2,21 @@
 
 #include "base/mem.h"
 
-void log_batch_clear(struct log_batch *batch)
+void wal_batch_clear(struct wal_batch *batch)
 {
     for (uint32_t i = 0; i < batch->entry_count; i++) entry_unref(batch->entries[i]);
     batch->entry_count = 0;
 }
 
-void log_batch_free(struct log_batch *batch)
+void wal_batch_free(struct wal_batch *batch)
 {
-    log_batch_clear(batch);
+    wal_batch_clear(batch);
     mem_free(batch->entries);
-    *batch = (struct log_batch){0};
+    *batch = (struct wal_batch){0};
 }
 
-static const char *parse(struct log_batch *batch, struct bytes content, const struct log_block_header *header)
+static const char *parse_batch_content(struct wal_batch *batch, struct bytes content,
+                                       const struct wal_block_header *header)
 {
     struct reader reader = reader_of(content);
     batch->first_index = reader_u64(&reader);
@@ -49,55 +50,55 @@ static const char *parse(struct log_batch *batch, struct bytes content, const st
     return NULL;
 }
 
-enum error log_batch_parse(struct log_batch *batch, struct bytes content, const struct log_block_header *header,
+enum error wal_batch_parse(struct wal_batch *batch, struct bytes content, const struct wal_block_header *header,
                            const char **reason)
 {
     batch->entry_count = 0;
-    *reason = parse(batch, content, header);
+    *reason = parse_batch_content(batch, content, header);
     if (*reason == NULL) return ERR_OK;
-    log_batch_clear(batch);
+    wal_batch_clear(batch);
     return ERR_CORRUPT_FILE;
 }
 
-enum error log_batch_decode(const struct log_batch_place *place, const uint8_t *data, size_t size,
+enum error wal_batch_decode(const struct wal_batch_location *location, const uint8_t *data, size_t size,
                             struct entry ***entries, uint32_t *entry_count, uint64_t *bad_offset)
 {
     struct buffer content = {0};
-    struct log_block_header first = {.count = 1};
+    struct wal_block_header first = {.count = 1};
     enum error error = ERR_OK;
     for (uint32_t i = 0; i < first.count && error == ERR_OK; i++) {
-        *bad_offset = place->offset + (uint64_t)i * LOG_BLOCK_BYTES;
-        if (size < LOG_BLOCK_BYTES) {
+        *bad_offset = location->offset + (uint64_t)i * WAL_BLOCK_BYTES;
+        if (size < WAL_BLOCK_BYTES) {
             error = ERR_CORRUPT_FILE;
             break;
         }
-        struct log_block_header header;
-        uint32_t block_number = (uint32_t)(*bad_offset / LOG_BLOCK_BYTES);
-        if (log_block_read(place->log_id, place->file, block_number, data, &header) != LOG_BLOCK_GOOD) {
+        struct wal_block_header header;
+        uint32_t block_number = (uint32_t)(*bad_offset / WAL_BLOCK_BYTES);
+        if (wal_block_verify(location->log_id, location->file, block_number, data, &header) != WAL_BLOCK_GOOD) {
             error = ERR_CORRUPT_FILE;
             break;
         }
         if (i == 0) first = header;
         if (header.number != i || header.count != first.count || header.batch_number != first.batch_number ||
-            header.batch_number != (uint32_t)place->batch_number || header.last_index != first.last_index ||
+            header.batch_number != (uint32_t)location->batch_number || header.last_index != first.last_index ||
             header.last_term != first.last_term) {
             error = ERR_CORRUPT_FILE;
             break;
         }
-        buffer_append(&content, data + LOG_BLOCK_CONTENT_OFFSET, header.used_bytes);
-        data += LOG_BLOCK_BYTES;
-        size -= LOG_BLOCK_BYTES;
+        buffer_append(&content, data + WAL_BLOCK_CONTENT_OFFSET, header.used_bytes);
+        data += WAL_BLOCK_BYTES;
+        size -= WAL_BLOCK_BYTES;
     }
     if (error == ERR_OK) {
-        struct log_batch batch = {0};
+        struct wal_batch batch = {0};
         const char *reason;
-        *bad_offset = place->offset;
-        error = log_batch_parse(&batch, buffer_bytes(&content), &first, &reason);
+        *bad_offset = location->offset;
+        error = wal_batch_parse(&batch, buffer_bytes(&content), &first, &reason);
         if (error == ERR_OK) {
             *entries = batch.entries;
             *entry_count = batch.entry_count;
         } else {
-            log_batch_free(&batch);
+            wal_batch_free(&batch);
         }
     }
     buffer_free(&content);

@@ -2,9 +2,9 @@
 #ifndef CORACLE_REPLOG_LOG_LOG_BATCH_H
 #define CORACLE_REPLOG_LOG_LOG_BATCH_H
 
-#include "replog/log/log_format.h"
+#include "replog/log/wal_format.h"
 
-struct log_batch {
+struct wal_batch {
     raft_index first_index;
     raft_index last_index;
     raft_term last_term;
@@ -21,19 +21,19 @@ struct log_batch {
  * check what the first record follows. Returns ERR_CORRUPT_FILE, with *reason (static), if a check fails; `batch` then has no
  * entries.
  */
-enum error log_batch_parse(struct log_batch *batch, struct bytes content, const struct log_block_header *header,
+enum error wal_batch_parse(struct wal_batch *batch, struct bytes content, const struct wal_block_header *header,
                            const char **reason);
 
 /* Drops the entries; keeps the array. */
-void log_batch_clear(struct log_batch *batch);
-void log_batch_free(struct log_batch *batch);
+void wal_batch_clear(struct wal_batch *batch);
+void wal_batch_free(struct wal_batch *batch);
 
 /*
  * Decodes one batch at a known place, for reading entries back for a peer. `data` holds the `size` bytes that the batch
  * takes in the file. The entries (out) and their array (mem_free) are owned by the caller. Errors: ERR_CORRUPT_FILE, with the
  * offset in the file of the first bad block in *bad_offset.
  */
-enum error log_batch_decode(const struct log_batch_place *place, const uint8_t *data, size_t size,
+enum error wal_batch_decode(const struct wal_batch_location *location, const uint8_t *data, size_t size,
                             struct entry ***entries, uint32_t *entry_count, uint64_t *bad_offset);
 
 #endif

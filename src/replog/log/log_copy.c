@@ -3,17 +3,17 @@
 #include "base/mem.h"
 #include "replog/files/disk_tools.h"
 
-#define SLICE_BYTES (1024u * 1024)
+#define ZERO_FILL_BYTES (1024u * 1024)
 
 /* The file keeps its size, as its header names it. */
 static enum error fill_with_zeros(struct disk *disk, struct disk_file *file, uint64_t offset)
 {
     uint64_t end;
     enum error error = disk_size(disk, file, &end);
-    uint8_t *zeros = mem_alloc_aligned(DISK_ALIGNMENT, SLICE_BYTES);
-    memset(zeros, 0, SLICE_BYTES);
+    uint8_t *zeros = mem_alloc_aligned(DISK_ALIGNMENT, ZERO_FILL_BYTES);
+    memset(zeros, 0, ZERO_FILL_BYTES);
     while (error == ERR_OK && offset < end) {
-        size_t size = end - offset < SLICE_BYTES ? (size_t)(end - offset) : SLICE_BYTES;
+        size_t size = end - offset < ZERO_FILL_BYTES ? (size_t)(end - offset) : ZERO_FILL_BYTES;
         error = disk_write(disk, file, offset, zeros, size);
         offset += size;
     }
@@ -21,10 +21,10 @@ static enum error fill_with_zeros(struct disk *disk, struct disk_file *file, uin
     return error == ERR_OK ? disk_sync(disk, file) : error;
 }
 
-static enum error shorten(struct disk *disk, const char *path, uint64_t offset, char **aside)
+static enum error zero_segment_tail(struct disk *disk, const char *path, uint64_t offset, char **quarantined)
 {
     struct disk_file *file;
-    enum error error = disk_copy_aside(disk, path, "incomplete", aside);
+    enum error error = disk_quarantine_copy(disk, path, "incomplete", quarantined);
     if (error == ERR_OK) error = disk_open(disk, path, DISK_WRITE, &file);
     if (error != ERR_OK) return error;
     error = fill_with_zeros(disk, file, offset);
@@ -32,9 +32,9 @@ static enum error shorten(struct disk *disk, const char *path, uint64_t offset, 
     return error;
 }
 
-static enum error move(struct disk *disk, const char *path, char **aside)
+static enum error quarantine_segment(struct disk *disk, const char *path, char **quarantined)
 {
-    enum error error = disk_set_aside(disk, path, "incomplete", aside);
+    enum error error = disk_quarantine(disk, path, "incomplete", quarantined);
     if (error != ERR_OK) return error;
     char *directory = path_directory(path);
     error = disk_sync_directory(disk, directory);
@@ -42,12 +42,13 @@ static enum error move(struct disk *disk, const char *path, char **aside)
     return error;
 }
 
-enum error log_copy_cut(struct disk *disk, const char *path, uint64_t offset, struct logger *logger)
+enum error wal_truncate_copied_segment(struct disk *disk, const char *path, uint64_t offset, struct logger *logger)
 {
-    char *aside = NULL;
-    enum error error = offset == 0 ? move(disk, path, &aside) : shorten(disk, path, offset, &aside);
+    char *quarantined = NULL;
+    enum error error = offset == 0 ? quarantine_segment(disk, path, &quarantined)
+                                   : zero_segment_tail(disk, path, offset, &quarantined);
     if (error == ERR_OK)
-        logger_info(logger, "a part of the log that was copied too late is set aside", "file=%s", aside);
-    mem_free(aside);
+        logger_info(logger, "a part of the log that was copied too late is set aside", "file=%s", quarantined);
+    mem_free(quarantined);
     return error;
 }

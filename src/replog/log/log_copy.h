@@ -15,7 +15,7 @@
  *                          after their place was read, a segment without its header, and missing segments.
  *
  * A crash leaves no such gaps, since a batch is only written once the one before it is durable. So elsewhere a gap means
- * that acknowledged entries may be lost, and the log is uncertain (log_scan.h). This is also true for the copy of a
+ * that acknowledged entries may be lost, and the log is uncertain (wal_scan.h). This is also true for the copy of a
  * member with others: it takes what is missing from them, and votes only then (raft.h, 'Recovering').
  *
  * A member that votes alone has nobody to ask. Its log ends at the first gap, if all of this is true:
@@ -41,6 +41,6 @@
 
 /* Removes everything from `offset` on from the segment's file, after copying the file aside. If `offset` is 0, the file
    itself is moved aside. All of this is durable on return. */
-enum error log_copy_cut(struct disk *disk, const char *path, uint64_t offset, struct logger *logger);
+enum error wal_truncate_copied_segment(struct disk *disk, const char *path, uint64_t offset, struct logger *logger);
 
 #endif

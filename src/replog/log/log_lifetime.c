@@ -1,32 +1,31 @@
 /* log_lifetime.c - makes and frees the manager of the log. */
 #include "base/mem.h"
-#include "replog/log/log_manager_internal.h"
+#include "replog/log/wal_internal.h"
 
-struct log_manager *log_manager_new(const struct log_manager_config *config, const struct log_manager_handler *handler,
-                                    void *user)
+struct wal *wal_new(const struct wal_config *config, const struct wal_callbacks *callbacks, void *user)
 {
-    struct log_manager *manager = mem_alloc_zero(sizeof *manager);
-    manager->config = *config;
-    manager->handler = *handler;
-    manager->user = user;
-    manager->begin_batch = log_begin_batch;
-    slot_file_init(&manager->metadata_file, config->metadata_file, LOG_METADATA_MAGIC, LOG_METADATA_VERSION);
-    return manager;
+    struct wal *wal = mem_alloc_zero(sizeof *wal);
+    wal->config = *config;
+    wal->callbacks = *callbacks;
+    wal->user = user;
+    wal->begin_batch = wal_submit_batch;
+    slot_file_init(&wal->metadata_file, config->metadata_file, WAL_METADATA_MAGIC, WAL_METADATA_VERSION);
+    return wal;
 }
 
-void log_manager_free(struct log_manager *manager)
+void wal_free(struct wal *wal)
 {
-    if (manager == NULL) return;
-    log_write_free(manager);
-    log_chores_free(manager);
-    log_reads_free(manager);
-    for (uint32_t i = 0; i < manager->segment_count; i++) mem_free(manager->segments[i].batches);
-    mem_free(manager->segments);
-    slot_file_free(&manager->metadata_file);
-    mem_free(manager);
+    if (wal == NULL) return;
+    wal_write_free(wal);
+    wal_maintenance_free(wal);
+    wal_reads_free(wal);
+    for (uint32_t i = 0; i < wal->segment_count; i++) mem_free(wal->segments[i].batches);
+    mem_free(wal->segments);
+    slot_file_free(&wal->metadata_file);
+    mem_free(wal);
 }
 
-bool log_manager_idle(const struct log_manager *manager)
+bool wal_idle(const struct wal *wal)
 {
-    return !manager->write.submitted && !manager->chore.active && LIST_EMPTY(&manager->reads);
+    return !wal->write.submitted && !wal->task.active && LIST_EMPTY(&wal->reads);
 }

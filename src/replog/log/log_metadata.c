@@ -2,24 +2,24 @@
 
 #include "replog/files/text.h"
 
-void log_metadata_encode(const struct log_metadata *metadata, uint64_t generation, uint8_t *slot)
+void wal_metadata_encode(const struct wal_metadata *metadata, uint64_t generation, uint8_t *slot)
 {
     struct buffer payload = {0};
     buffer_append_u64(&payload, metadata->log_id);
     buffer_append_u64(&payload, metadata->first_segment);
     buffer_append_u64(&payload, metadata->last_segment);
     if (metadata->identity.member != 0) raft_state_append_payload(&metadata->identity, &payload);
-    slot_encode(LOG_METADATA_MAGIC, LOG_METADATA_VERSION, generation, buffer_bytes(&payload), slot);
+    slot_encode(WAL_METADATA_MAGIC, WAL_METADATA_VERSION, generation, buffer_bytes(&payload), slot);
     buffer_free(&payload);
 }
 
-enum error log_metadata_decode(struct bytes file, struct log_metadata *out, uint64_t *generation, char *corruption)
+enum error wal_metadata_decode(struct bytes file, struct wal_metadata *out, uint64_t *generation, char *corruption)
 {
     struct slot_content content;
-    enum error error = slot_choose(LOG_METADATA_MAGIC, LOG_METADATA_VERSION, file, &content, corruption);
+    enum error error = slot_choose(WAL_METADATA_MAGIC, WAL_METADATA_VERSION, file, &content, corruption);
     if (error != ERR_OK) return error;
     struct reader reader = reader_of(content.payload);
-    *out = (struct log_metadata){0};
+    *out = (struct wal_metadata){0};
     out->log_id = reader_u64(&reader);
     out->first_segment = reader_u64(&reader);
     out->last_segment = reader_u64(&reader);

@@ -15,17 +15,17 @@
 
 #include "replog/files/raft_state.h"
 
-#define LOG_METADATA_MAGIC 0x444d4c43u /* "CLMD" */
-#define LOG_METADATA_VERSION 5u
+#define WAL_METADATA_MAGIC 0x444d4c43u /* "CLMD" */
+#define WAL_METADATA_VERSION 5u
 
-struct log_metadata {
+struct wal_metadata {
     uint64_t log_id;
     uint64_t first_segment;
     uint64_t last_segment;
     struct raft_state identity; /* its member is 0 if there is no copy */
 };
 
-void log_metadata_encode(const struct log_metadata *metadata, uint64_t generation, uint8_t *slot);
-enum error log_metadata_decode(struct bytes file, struct log_metadata *out, uint64_t *generation, char *corruption);
+void wal_metadata_encode(const struct wal_metadata *metadata, uint64_t generation, uint8_t *slot);
+enum error wal_metadata_decode(struct bytes file, struct wal_metadata *out, uint64_t *generation, char *corruption);
 
 #endif

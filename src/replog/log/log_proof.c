@@ -3,150 +3,156 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-void log_proof_init(struct log_proof *proof, struct log_position base)
+void wal_chain_init(struct wal_chain *log_chain, struct log_position base)
 {
-    *proof = (struct log_proof){.base = base, .anchor = base, .last = base};
+    *log_chain = (struct wal_chain){.base = base, .anchor = base, .last = base};
 }
 
-void log_proof_free(struct log_proof *proof)
+void wal_chain_free(struct wal_chain *log_chain)
 {
-    mem_free(proof->links);
-    *proof = (struct log_proof){0};
+    mem_free(log_chain->links);
+    *log_chain = (struct wal_chain){0};
 }
 
 /* Returns the entry at an index in [anchor, last]. */
-static struct log_position position_at(const struct log_proof *proof, raft_index index)
+static struct log_position chain_position_at(const struct wal_chain *log_chain, raft_index index)
 {
-    CHECK(index >= proof->anchor.index && index <= proof->last.index);
-    if (index == proof->anchor.index) return proof->anchor;
-    const struct log_proof_link *link = &proof->links[proof->links_begin + (index - proof->anchor.index - 1)];
+    CHECK(index >= log_chain->anchor.index && index <= log_chain->last.index);
+    if (index == log_chain->anchor.index) return log_chain->anchor;
+    const struct wal_chain_link *link =
+        &log_chain->links[log_chain->links_begin + (index - log_chain->anchor.index - 1)];
     return (struct log_position){.index = index, .term = link->term, .chain = link->chain};
 }
 
 /* Cuts the log after an index in [anchor, last]. */
-static void cut_after(struct log_proof *proof, raft_index index)
+static void chain_truncate_after(struct wal_chain *log_chain, raft_index index)
 {
-    proof->last = position_at(proof, index);
-    proof->links_end = proof->links_begin + (index - proof->anchor.index);
+    log_chain->last = chain_position_at(log_chain, index);
+    log_chain->links_end = log_chain->links_begin + (index - log_chain->anchor.index);
 }
 
-static void append(struct log_proof *proof, const struct entry *entry)
+static void chain_append_entry(struct wal_chain *log_chain, const struct entry *entry)
 {
-    CHECK(entry_index(entry) == proof->last.index + 1);
-    size_t count = proof->links_end - proof->links_begin;
-    if (proof->links_end == proof->links_capacity && proof->links_begin > count) {
-        memcpy(proof->links, proof->links + proof->links_begin, count * sizeof *proof->links);
-        proof->links_begin = 0;
-        proof->links_end = count;
+    CHECK(entry_index(entry) == log_chain->last.index + 1);
+    size_t count = log_chain->links_end - log_chain->links_begin;
+    if (log_chain->links_end == log_chain->links_capacity && log_chain->links_begin > count) {
+        memcpy(log_chain->links, log_chain->links + log_chain->links_begin, count * sizeof *log_chain->links);
+        log_chain->links_begin = 0;
+        log_chain->links_end = count;
     }
-    MEM_GROW(proof->links, proof->links_end, proof->links_capacity);
-    proof->links[proof->links_end++] = (struct log_proof_link){.term = entry_term(entry), .chain = entry_chain(entry)};
-    proof->last = (struct log_position){entry_index(entry), entry_term(entry), entry_chain(entry)};
+    MEM_GROW(log_chain->links, log_chain->links_end, log_chain->links_capacity);
+    log_chain->links[log_chain->links_end++] =
+        (struct wal_chain_link){.term = entry_term(entry), .chain = entry_chain(entry)};
+    log_chain->last = (struct log_position){entry_index(entry), entry_term(entry), entry_chain(entry)};
 }
 
-static void raise_anchor(struct log_proof *proof, raft_index commit)
+static void raise_anchor(struct wal_chain *log_chain, raft_index commit)
 {
-    raft_index index = commit < proof->last.index ? commit : proof->last.index;
-    if (index <= proof->anchor.index) return;
-    struct log_position anchor = position_at(proof, index);
-    proof->links_begin += index - proof->anchor.index;
-    proof->anchor = anchor;
+    raft_index index = commit < log_chain->last.index ? commit : log_chain->last.index;
+    if (index <= log_chain->anchor.index) return;
+    struct log_position anchor = chain_position_at(log_chain, index);
+    log_chain->links_begin += index - log_chain->anchor.index;
+    log_chain->anchor = anchor;
 }
 
-static bool continues_beside(const struct log_proof *proof, raft_index previous)
+static bool continues_side_branch(const struct wal_chain *log_chain, raft_index previous)
 {
-    return proof->branch == LOG_BRANCH_REFUTED && proof->beside.index == previous;
+    return log_chain->branch == BRANCH_SUPERSEDED && log_chain->side.index == previous;
 }
 
-enum log_proof_verdict log_proof_header(struct log_proof *proof, const struct log_segment_header *header,
-                                        const char **reason)
+enum wal_chain_verdict wal_chain_check_header(struct wal_chain *log_chain, const struct wal_segment_header *header,
+                                              const char **reason)
 {
     struct log_position previous = {header->first_index - 1, header->previous_term, header->previous_chain};
-    if (previous.index < proof->anchor.index) {
-        proof->branch = LOG_BRANCH_BEFORE;
-        proof->beside = previous;
-        return LOG_PROOF_BESIDE;
+    if (previous.index < log_chain->anchor.index) {
+        log_chain->branch = BRANCH_BELOW_ANCHOR;
+        log_chain->side = previous;
+        return CHAIN_SIDE_BRANCH;
     }
-    if (previous.index <= proof->last.index) {
-        struct log_position ours = position_at(proof, previous.index);
+    if (previous.index <= log_chain->last.index) {
+        struct log_position ours = chain_position_at(log_chain, previous.index);
         if (ours.term == previous.term && ours.chain == previous.chain) {
-            if (previous.index != proof->last.index) return LOG_PROOF_CUTS;
-            proof->branch = LOG_BRANCH_PROVEN;
-            return LOG_PROOF_CONTINUES;
+            if (previous.index != log_chain->last.index) return CHAIN_TRUNCATES;
+            log_chain->branch = BRANCH_VERIFIED;
+            return CHAIN_APPENDS;
         }
     }
-    if (continues_beside(proof, previous.index) && proof->beside.term == previous.term &&
-        proof->beside.chain == previous.chain) {
-        return LOG_PROOF_BESIDE;
+    if (continues_side_branch(log_chain, previous.index) && log_chain->side.term == previous.term &&
+        log_chain->side.chain == previous.chain) {
+        return CHAIN_SIDE_BRANCH;
     }
-    *reason = previous.index > proof->last.index ? "entries before it are missing" : "it doesn't continue the chain";
-    return LOG_PROOF_REJECTED;
+    *reason =
+        previous.index > log_chain->last.index ? "entries before it are missing" : "it doesn't continue the chain";
+    return CHAIN_REJECTED;
 }
 
-static void move_beside(struct log_proof *proof, enum log_proof_branch branch, const struct log_batch *batch)
+static void advance_side_branch(struct wal_chain *log_chain, enum wal_chain_branch branch,
+                                const struct wal_batch *batch)
 {
     const struct entry *last = batch->entries[batch->entry_count - 1];
-    proof->branch = branch;
-    proof->beside = (struct log_position){entry_index(last), entry_term(last), entry_chain(last)};
+    log_chain->branch = branch;
+    log_chain->side = (struct log_position){entry_index(last), entry_term(last), entry_chain(last)};
 }
 
 /* Appends the batch's entries, without the first `skip`, to the log, which ends right before them. */
-static void take(struct log_proof *proof, const struct log_batch *batch, uint32_t skip)
+static void chain_append_batch(struct wal_chain *log_chain, const struct wal_batch *batch, uint32_t skip)
 {
-    for (uint32_t i = skip; i < batch->entry_count; i++) append(proof, batch->entries[i]);
-    proof->branch = LOG_BRANCH_PROVEN;
-    raise_anchor(proof, batch->commit);
+    for (uint32_t i = skip; i < batch->entry_count; i++) chain_append_entry(log_chain, batch->entries[i]);
+    log_chain->branch = BRANCH_VERIFIED;
+    raise_anchor(log_chain, batch->commit);
 }
 
-enum log_proof_verdict log_proof_batch(struct log_proof *proof, const struct log_batch *batch, const char **reason)
+enum wal_chain_verdict wal_chain_apply_batch(struct wal_chain *log_chain, const struct wal_batch *batch,
+                                             const char **reason)
 {
     const struct entry *first = batch->entries[0];
     raft_index previous = batch->first_index - 1;
-    struct log_position *anchor = &proof->anchor;
+    struct log_position *anchor = &log_chain->anchor;
 
     if (previous >= anchor->index) {
-        if (previous <= proof->last.index) {
-            struct log_position ours = position_at(proof, previous);
+        if (previous <= log_chain->last.index) {
+            struct log_position ours = chain_position_at(log_chain, previous);
             if (entry_follows(first, ours.chain) && entry_term(first) >= ours.term) {
-                bool cuts = previous < proof->last.index;
-                cut_after(proof, previous);
-                take(proof, batch, 0);
-                return cuts ? LOG_PROOF_CUTS : LOG_PROOF_CONTINUES;
+                bool truncates = previous < log_chain->last.index;
+                chain_truncate_after(log_chain, previous);
+                chain_append_batch(log_chain, batch, 0);
+                return truncates ? CHAIN_TRUNCATES : CHAIN_APPENDS;
             }
         }
-        if (continues_beside(proof, previous) && entry_follows(first, proof->beside.chain)) {
-            move_beside(proof, LOG_BRANCH_REFUTED, batch);
-            return LOG_PROOF_BESIDE;
+        if (continues_side_branch(log_chain, previous) && entry_follows(first, log_chain->side.chain)) {
+            advance_side_branch(log_chain, BRANCH_SUPERSEDED, batch);
+            return CHAIN_SIDE_BRANCH;
         }
-        *reason = previous > proof->last.index ? "entries before it are missing" : "it doesn't continue the chain";
-        return LOG_PROOF_REJECTED;
+        *reason = previous > log_chain->last.index ? "entries before it are missing" : "it doesn't continue the chain";
+        return CHAIN_REJECTED;
     }
 
-    if (proof->branch != LOG_BRANCH_PROVEN && proof->beside.index == previous &&
-        !entry_follows(first, proof->beside.chain)) {
+    if (log_chain->branch != BRANCH_VERIFIED && log_chain->side.index == previous &&
+        !entry_follows(first, log_chain->side.chain)) {
         *reason = "it doesn't continue the chain";
-        return LOG_PROOF_REJECTED;
+        return CHAIN_REJECTED;
     }
     if (batch->last_index < anchor->index) {
-        move_beside(proof, LOG_BRANCH_BEFORE, batch);
-        return LOG_PROOF_BESIDE;
+        advance_side_branch(log_chain, BRANCH_BELOW_ANCHOR, batch);
+        return CHAIN_SIDE_BRANCH;
     }
     const struct entry *ours = batch->entries[anchor->index - batch->first_index];
     if (entry_term(ours) == anchor->term && entry_chain(ours) == anchor->chain) {
-        bool cuts = anchor->index < proof->last.index;
-        if (cuts && batch->last_index == anchor->index) {
+        bool truncates = anchor->index < log_chain->last.index;
+        if (truncates && batch->last_index == anchor->index) {
             /* No entry of the batch is beyond the anchor, and the proven entries there stay proven. */
-            move_beside(proof, LOG_BRANCH_BEFORE, batch);
-            return LOG_PROOF_BESIDE;
+            advance_side_branch(log_chain, BRANCH_BELOW_ANCHOR, batch);
+            return CHAIN_SIDE_BRANCH;
         }
-        cut_after(proof, anchor->index);
-        take(proof, batch, (uint32_t)(anchor->index - batch->first_index) + 1);
-        return cuts ? LOG_PROOF_CUTS : LOG_PROOF_CONTINUES;
+        chain_truncate_after(log_chain, anchor->index);
+        chain_append_batch(log_chain, batch, (uint32_t)(anchor->index - batch->first_index) + 1);
+        return truncates ? CHAIN_TRUNCATES : CHAIN_APPENDS;
     }
-    if (proof->last.index == proof->base.index && entry_term(ours) != anchor->term) {
-        move_beside(proof, LOG_BRANCH_REFUTED, batch);
-        return LOG_PROOF_BESIDE;
+    if (log_chain->last.index == log_chain->base.index && entry_term(ours) != anchor->term) {
+        advance_side_branch(log_chain, BRANCH_SUPERSEDED, batch);
+        return CHAIN_SIDE_BRANCH;
     }
-    *reason = proof->last.index == proof->base.index ? "it differs from the snapshot" : "it changes committed entries";
-    return LOG_PROOF_REJECTED;
+    *reason = log_chain->last.index == log_chain->base.index ? "it differs from the snapshot"
+                                                             : "it changes committed entries";
+    return CHAIN_REJECTED;
 }

@@ -1,5 +1,5 @@
 /*
- * log_proof.h - determines which entries are proven to be in the log, while a scan reads it batch by batch. log_scan.h
+ * log_proof.h - determines which entries are proven to be in the log, while a scan reads it batch by batch. wal_scan.h
  * is about blocks, this header is about entries.
  *
  * The proven log begins after the base (the snapshot's last entry). A batch that continues the chain of an entry in the
@@ -20,48 +20,43 @@
 
 #include "replog/log/log_batch.h"
 
-struct log_position {
-    raft_index index;
-    raft_term term;
-    uint32_t chain;
-};
-
-struct log_proof_link {
+struct wal_chain_link {
     raft_term term;
     uint32_t chain;
 };
 
 /* Where the last batch or header ended: on the proven log, before the anchor, or on a branch that is refuted. */
-enum log_proof_branch { LOG_BRANCH_PROVEN, LOG_BRANCH_BEFORE, LOG_BRANCH_REFUTED };
+enum wal_chain_branch { BRANCH_VERIFIED, BRANCH_BELOW_ANCHOR, BRANCH_SUPERSEDED };
 
-struct log_proof {
+struct wal_chain {
     struct log_position base;
     struct log_position anchor;
     struct log_position last;
-    enum log_proof_branch branch;
-    struct log_position beside;   /* the end of the branch, unless it is the proven log */
-    struct log_proof_link *links; /* of the entries in (anchor, last], from links[links_begin] on */
+    enum wal_chain_branch branch;
+    struct log_position side;     /* the end of the branch, unless it is the proven log */
+    struct wal_chain_link *links; /* of the entries in (anchor, last], from links[links_begin] on */
     size_t links_begin;
     size_t links_end;
     size_t links_capacity;
 };
 
-enum log_proof_verdict {
-    LOG_PROOF_CONTINUES, /* continues after the last entry */
-    LOG_PROOF_CUTS,      /* continues after an earlier entry */
-    LOG_PROOF_BESIDE,    /* before the anchor, or on a refuted branch: proves nothing, and nothing is lost */
-    LOG_PROOF_REJECTED,
+enum wal_chain_verdict {
+    CHAIN_APPENDS,     /* continues after the last entry */
+    CHAIN_TRUNCATES,   /* continues after an earlier entry */
+    CHAIN_SIDE_BRANCH, /* before the anchor, or on a refuted branch: proves nothing, and nothing is lost */
+    CHAIN_REJECTED,
 };
 
-void log_proof_init(struct log_proof *proof, struct log_position base);
-void log_proof_free(struct log_proof *proof);
+void wal_chain_init(struct wal_chain *log_chain, struct log_position base);
+void wal_chain_free(struct wal_chain *log_chain);
 
 /* Takes in what a segment's header says about the log before the segment. Only a batch cuts the log. If the header is
    refused, *reason (static) says why. */
-enum log_proof_verdict log_proof_header(struct log_proof *proof, const struct log_segment_header *header,
-                                        const char **reason);
+enum wal_chain_verdict wal_chain_check_header(struct wal_chain *log_chain, const struct wal_segment_header *header,
+                                              const char **reason);
 
 /* Takes a batch into the log. If the verdict is CONTINUES or CUTS, the log now ends with the batch. */
-enum log_proof_verdict log_proof_batch(struct log_proof *proof, const struct log_batch *batch, const char **reason);
+enum wal_chain_verdict wal_chain_apply_batch(struct wal_chain *log_chain, const struct wal_batch *batch,
+                                             const char **reason);
 
 #endif

@@ -1,56 +1,51 @@
 /* log_segments.c - the list of the segments in use, and the index of their batches. */
 #include "base/mem.h"
-#include "replog/log/log_manager_internal.h"
+#include "replog/log/wal_internal.h"
 
-char *log_segment_path(const struct log_manager *manager, struct log_file file)
+char *wal_segment_path(const struct wal *wal, struct wal_file file)
 {
-    char name[LOG_SEGMENT_NAME_BYTES];
-    log_segment_name(file, name);
-    return path_join(manager->config.directory, name);
+    char name[WAL_SEGMENT_NAME_BYTES];
+    wal_segment_name(file, name);
+    return path_join(wal->config.directory, name);
 }
 
-char *log_manager_segment_path(const struct log_manager *manager, struct log_file file)
+struct wal_segment *wal_add_segment(struct wal *wal, struct wal_file file)
 {
-    return log_segment_path(manager, file);
-}
-
-struct log_segment *log_add_segment(struct log_manager *manager, struct log_file file)
-{
-    MEM_GROW(manager->segments, manager->segment_count, manager->segment_capacity);
-    struct log_segment *segment = &manager->segments[manager->segment_count++];
-    *segment = (struct log_segment){.file = file};
+    MEM_GROW(wal->segments, wal->segment_count, wal->segment_capacity);
+    struct wal_segment *segment = &wal->segments[wal->segment_count++];
+    *segment = (struct wal_segment){.file = file};
     return segment;
 }
 
-struct log_segment_header log_next_header(const struct log_manager *manager, struct log_file file, uint64_t size_bytes)
+struct wal_segment_header wal_next_header(const struct wal *wal, struct wal_file file, uint64_t size_bytes)
 {
-    return (struct log_segment_header){
-        .log_id = manager->log_id,
+    return (struct wal_segment_header){
+        .log_id = wal->log_id,
         .file = file,
         .size_bytes = size_bytes,
-        .first_batch_number = manager->next_batch_number,
-        .uncertain = manager->uncertain,
-        .extent_known = manager->uncertain && manager->extent_known,
-        .known_last_index = manager->uncertain ? manager->known_last_index : 0,
-        .known_last_term = manager->uncertain ? manager->known_last_term : 0,
+        .first_batch_number = wal->next_batch_number,
+        .uncertain = wal->uncertain,
+        .extent_known = wal->uncertain && wal->extent_known,
+        .known_last_index = wal->uncertain ? wal->known_last_index : 0,
+        .known_last_term = wal->uncertain ? wal->known_last_term : 0,
     };
 }
 
-void log_index_add(struct log_manager *manager, struct log_segment *segment, raft_index first_index, uint64_t offset,
+void wal_index_add(struct wal *wal, struct wal_segment *segment, raft_index first_index, uint64_t offset,
                    uint64_t file_bytes)
 {
-    (void)manager;
+    (void)wal;
     MEM_GROW(segment->batches, segment->batch_count, segment->batch_capacity);
     segment->batches[segment->batch_count++] =
-        (struct log_batch_ref){.first_index = first_index,
-                               .offset_units = (uint32_t)(offset / LOG_BATCH_ALIGNMENT),
-                               .size_units = (uint32_t)(file_bytes / LOG_BATCH_ALIGNMENT)};
+        (struct wal_batch_ref){.first_index = first_index,
+                               .offset_units = (uint32_t)(offset / WAL_BATCH_ALIGNMENT),
+                               .size_units = (uint32_t)(file_bytes / WAL_BATCH_ALIGNMENT)};
 }
 
-void log_index_cut(struct log_manager *manager, raft_index first_index)
+void wal_index_truncate(struct wal *wal, raft_index first_index)
 {
-    for (uint32_t i = manager->segment_count; i-- > 0;) {
-        struct log_segment *segment = &manager->segments[i];
+    for (uint32_t i = wal->segment_count; i-- > 0;) {
+        struct wal_segment *segment = &wal->segments[i];
         while (segment->batch_count > 0 && segment->batches[segment->batch_count - 1].first_index >= first_index) {
             segment->batch_count--;
         }
@@ -58,34 +53,34 @@ void log_index_cut(struct log_manager *manager, raft_index first_index)
     }
 }
 
-raft_index log_index_first(const struct log_manager *manager, uint32_t segment)
+raft_index wal_index_first(const struct wal *wal, uint32_t segment)
 {
-    for (uint32_t i = segment; i < manager->segment_count; i++) {
-        if (manager->segments[i].batch_count > 0) return manager->segments[i].batches[0].first_index;
+    for (uint32_t i = segment; i < wal->segment_count; i++) {
+        if (wal->segments[i].batch_count > 0) return wal->segments[i].batches[0].first_index;
     }
-    return manager->last_index + 1;
+    return wal->last_index + 1;
 }
 
-bool log_manager_next_segment(const struct log_manager *manager, uint64_t after, struct log_segment_view *out)
+bool wal_next_segment(const struct wal *wal, uint64_t after, struct wal_segment_view *out)
 {
-    for (uint32_t i = 0; i < manager->segment_count; i++) {
-        const struct log_segment *segment = &manager->segments[i];
+    for (uint32_t i = 0; i < wal->segment_count; i++) {
+        const struct wal_segment *segment = &wal->segments[i];
         if (segment->file.number <= after) continue;
-        *out = (struct log_segment_view){.log_id = manager->log_id,
+        *out = (struct wal_segment_view){.log_id = wal->log_id,
                                          .file = segment->file,
                                          .used_bytes = segment->used_bytes,
                                          .corrupt = segment->corrupt,
                                          .headless = segment->headless,
                                          .unread = segment->unread};
-        if (segment->unread) out->used_bytes = segment->size_bytes / LOG_BATCH_ALIGNMENT * LOG_BATCH_ALIGNMENT;
+        if (segment->unread) out->used_bytes = segment->size_bytes / WAL_BATCH_ALIGNMENT * WAL_BATCH_ALIGNMENT;
         return true;
     }
     return false;
 }
 
-uint64_t log_manager_bytes(const struct log_manager *manager)
+uint64_t wal_bytes(const struct wal *wal)
 {
     uint64_t bytes = 0;
-    for (uint32_t i = 0; i < manager->segment_count; i++) bytes += manager->segments[i].size_bytes;
+    for (uint32_t i = 0; i < wal->segment_count; i++) bytes += wal->segments[i].size_bytes;
     return bytes;
 }

@@ -38,7 +38,7 @@
  *     a Reject.
  *   - A node that has just started compares what its peers say before it uses any of it (cluster/startup_verification.h).
  *   - Raft's messages pass only when both ends have durably recorded each other's incarnation, and have compared their
- *     files with what the other end remembers (replog/recovery/old_disk.h).
+ *     files with what the other end remembers (replog/recovery/stale_disk.h).
  *
  * A node that rejects an unknown key dials the listed addresses that it has no connection with, since it may find that
  * key at one of them. The peer can't choose these addresses, and the attempts are rate limited.

@@ -95,7 +95,7 @@ struct peer_hello {
 uint64_t peer_hello_cluster_id(const struct peer_hello *hello);
 uint64_t peer_hello_nonce(const struct peer_hello *hello);
 
-/* Lets the receiver find out whether its disk was rolled back (replog/recovery/old_disk.h). All of it is durable. */
+/* Lets the receiver find out whether its disk was rolled back (replog/recovery/stale_disk.h). All of it is durable. */
 struct peer_history {
     raft_term term; /* the sender's */
     struct incarnation_record

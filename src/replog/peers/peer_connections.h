@@ -3,7 +3,7 @@
  *
  * There is one connection between two members, with the frames of replog/peers/peer_codec.h. The member with the
  * smaller id makes the connection. The other member tries too: at once when it restarts, so that its new incarnation is
- * known soon (replog/recovery/old_disk.h), and less often after that, since perhaps only its own configuration has the
+ * known soon (replog/recovery/stale_disk.h), and less often after that, since perhaps only its own configuration has the
  * right address.
  *
  * Each connection begins with a handshake (handshake.h). If that fails, or a frame is malformed, the connection is closed

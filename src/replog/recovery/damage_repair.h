@@ -19,9 +19,9 @@
 #define CORACLE_REPLOG_RECOVERY_DAMAGE_REPAIR_H
 
 #include "replog/files/raft_state_file.h"
-#include "replog/log/log_manager.h"
-#include "replog/recovery/damage.h"
-#include "replog/snapshot/snapshot_handler.h"
+#include "replog/log/wal.h"
+#include "replog/recovery/corruption.h"
+#include "replog/snapshot/snapshot_store.h"
 
 /* The wait before the next try if a snapshot couldn't be made. The wait doubles with each failure. */
 #define REPAIR_RETRY_MIN (1 * TIME_NS_PER_S)
@@ -30,8 +30,8 @@
 /* The caller sets the first group of fields, which are borrowed, and zeroes the rest. */
 struct repair {
     struct logger *logger;
-    struct log_manager *log;
-    struct snapshot_handler *snapshots;
+    struct wal *wal;
+    struct snapshot_store *snapshots;
     struct state_file *state_file;
     struct corruption_counts *counts;
 

@@ -4,8 +4,8 @@
 #include "base/mem.h"
 #include "replog/log/log_verify.h"
 
-_Static_assert(SCRUB_SLICE_BYTES % LOG_BATCH_ALIGNMENT == 0, "a slice ends where a batch may begin");
-_Static_assert(SCRUB_SLICE_BYTES >= SLOT_COUNT * SLOT_BYTES, "a file of slots is one slice");
+_Static_assert(SCRUB_READ_BYTES % WAL_BATCH_ALIGNMENT == 0, "a slice ends where a batch may begin");
+_Static_assert(SCRUB_READ_BYTES >= SLOT_COUNT * SLOT_BYTES, "a file of slots is one slice");
 
 /* One slice of one file. */
 struct scrub_job {
@@ -16,13 +16,13 @@ struct scrub_job {
     char *path;
     uint64_t offset;
     size_t bytes;
-    uint8_t *data; /* SCRUB_SLICE_BYTES, aligned */
+    uint8_t *data; /* SCRUB_READ_BYTES, aligned */
     size_t got;
     /* The expected values, if the file has slots. */
     uint32_t magic, version;
     uint64_t generation_min;
     /* If the file is a segment: */
-    struct log_verify verify;
+    struct wal_scrub verify;
     bool last; /* this is the last slice of the file */
     /* If the file is a snapshot: */
     struct snapshot_reader *reader;
@@ -47,13 +47,13 @@ struct scrub {
 
     enum corrupt_file file; /* the file that the pass is checking */
     uint64_t segment;       /* the segment's number; 0 if there is none yet */
-    struct log_segment_view view;
+    struct wal_segment_view view;
     uint64_t epoch; /* of the snapshot that is being read; 0 if there is none */
     uint64_t offset;
 
     bool suspected; /* the snapshot must be checked now */
     bool checking;  /* the snapshot is being checked out of turn */
-    time_ns suspicion_again;
+    time_ns next_on_demand;
 
     struct scrub_job job;
     uint64_t passes, bytes;
@@ -81,14 +81,14 @@ void scrub_free(struct scrub *scrub)
 
 /* ---- on the writer ---- */
 
-static enum error bad(struct scrub_job *job, uint64_t offset, const char *what)
+static enum error record_scrub_failure(struct scrub_job *job, uint64_t offset, const char *what)
 {
     job->bad_offset = offset;
     disk_text_copy(job->text, what);
     return ERR_CORRUPT_FILE;
 }
 
-static enum error check_slots(struct scrub_job *job)
+static enum error scrub_slots(struct scrub_job *job)
 {
     struct slot_content content;
     char corruption[SLOT_CORRUPTION_BYTES] = "";
@@ -98,27 +98,27 @@ static enum error check_slots(struct scrub_job *job)
     for (unsigned slot = 0; slot < SLOT_COUNT; slot++) {
         if (error == ERR_OK && content.slot_good[slot]) continue;
         job->bad_slot = slot;
-        return bad(job, slot * SLOT_BYTES, error == ERR_NO_FILE ? "both slots are empty" : corruption);
+        return record_scrub_failure(job, slot * SLOT_BYTES, error == ERR_NO_FILE ? "both slots are empty" : corruption);
     }
     if (content.generation < job->generation_min) {
         job->bad_slot = 0;
-        return bad(job, 0, "an older save than the last one");
+        return record_scrub_failure(job, 0, "an older save than the last one");
     }
     if (memcmp(job->data, job->data + SLOT_BYTES, SLOT_BYTES) == 0) return ERR_OK;
     job->bad_slot = (size_t)(content.payload.data - job->data) < SLOT_BYTES ? 1 : 0;
-    return bad(job, job->bad_slot * SLOT_BYTES, "the slot is older than the other one");
+    return record_scrub_failure(job, job->bad_slot * SLOT_BYTES, "the slot is older than the other one");
 }
 
-static enum error check_segment(struct scrub_job *job)
+static enum error scrub_segment(struct scrub_job *job)
 {
     uint64_t offset;
-    if (job->got < job->bytes) return bad(job, job->offset + job->got, "the file ends early");
-    enum error error = log_verify_feed(&job->verify, job->data, job->bytes, &offset);
-    if (error == ERR_OK && job->last) error = log_verify_end(&job->verify, &offset);
-    return error == ERR_OK ? ERR_OK : bad(job, offset, "the block isn't as it was written");
+    if (job->got < job->bytes) return record_scrub_failure(job, job->offset + job->got, "the file ends early");
+    enum error error = wal_scrub_feed(&job->verify, job->data, job->bytes, &offset);
+    if (error == ERR_OK && job->last) error = wal_scrub_end(&job->verify, &offset);
+    return error == ERR_OK ? ERR_OK : record_scrub_failure(job, offset, "the block isn't as it was written");
 }
 
-static enum error check_snapshot(struct scrub_job *job)
+static enum error scrub_snapshot(struct scrub_job *job)
 {
     struct snapshot_chunk chunk;
     snapshot_reader_feed(job->reader, bytes_of(job->data, job->got));
@@ -127,15 +127,16 @@ static enum error check_snapshot(struct scrub_job *job)
         error = snapshot_reader_next(job->reader, &chunk);
     } while (error == ERR_OK);
     if (error == ERR_CORRUPT_FILE) {
-        return bad(job, snapshot_reader_offset(job->reader), snapshot_reader_corruption(job->reader));
+        return record_scrub_failure(job, snapshot_reader_offset(job->reader), snapshot_reader_corruption(job->reader));
     }
     if (error != ERR_NOT_READY) return ERR_OK; /* another version wrote it */
-    if (job->got < job->bytes) return bad(job, job->offset + job->got, "the file ends early");
-    if (job->last && !snapshot_reader_complete(job->reader)) return bad(job, job->total, "the end is missing");
+    if (job->got < job->bytes) return record_scrub_failure(job, job->offset + job->got, "the file ends early");
+    if (job->last && !snapshot_reader_complete(job->reader))
+        return record_scrub_failure(job, job->total, "the end is missing");
     return ERR_OK;
 }
 
-static void run(struct disk_job *disk_job, struct disk *disk)
+static void scrub_job_run(struct disk_job *disk_job, struct disk *disk)
 {
     struct scrub_job *job = CONTAINER_OF(disk_job, struct scrub_job, job);
     struct disk_file *file;
@@ -147,7 +148,7 @@ static void run(struct disk_job *disk_job, struct disk *disk)
     }
     struct disk_unreadable unreadable = {0};
     size_t size = (job->bytes + DISK_ALIGNMENT - 1) / DISK_ALIGNMENT * DISK_ALIGNMENT;
-    job->error = disk_read_around(disk, file, job->offset, job->data, size, &job->got, &unreadable);
+    job->error = disk_read_tolerant(disk, file, job->offset, job->data, size, &job->got, &unreadable);
     disk_close(disk, file);
     if (job->error != ERR_OK) {
         disk_text_copy(job->text, disk->error_text);
@@ -156,13 +157,13 @@ static void run(struct disk_job *disk_job, struct disk *disk)
     if (job->got > job->bytes) job->got = job->bytes; /* the file may be longer than the part in use */
     switch (job->file) {
     case CORRUPT_LOG:
-        job->error = check_segment(job);
+        job->error = scrub_segment(job);
         break;
     case CORRUPT_SNAPSHOT:
-        job->error = check_snapshot(job);
+        job->error = scrub_snapshot(job);
         break;
     default:
-        job->error = check_slots(job);
+        job->error = scrub_slots(job);
         break;
     }
     if (job->error != ERR_OK && unreadable.bytes > 0) disk_text_copy(job->text, unreadable.text);
@@ -170,21 +171,21 @@ static void run(struct disk_job *disk_job, struct disk *disk)
 
 /* ---- where a pass is ---- */
 
-static void done(struct disk_job *disk_job);
+static void scrub_job_done(struct disk_job *disk_job);
 
-static void submit(struct scrub *scrub, enum corrupt_file file, char *path, uint64_t offset, uint64_t left)
+static void submit_scrub_job(struct scrub *scrub, enum corrupt_file file, char *path, uint64_t offset, uint64_t left)
 {
     struct scrub_job *job = &scrub->job;
-    if (job->data == NULL) job->data = mem_alloc_aligned(DISK_ALIGNMENT, SCRUB_SLICE_BYTES);
+    if (job->data == NULL) job->data = mem_alloc_aligned(DISK_ALIGNMENT, SCRUB_READ_BYTES);
     mem_free(job->path);
     job->path = path;
     job->file = file;
     job->offset = offset;
-    job->bytes = left < SCRUB_SLICE_BYTES ? (size_t)left : SCRUB_SLICE_BYTES;
+    job->bytes = left < SCRUB_READ_BYTES ? (size_t)left : SCRUB_READ_BYTES;
     job->last = job->bytes == left;
     job->text[0] = 0;
     job->active = true;
-    job->job = (struct disk_job){.run = run, .done = done};
+    job->job = (struct disk_job){.run = scrub_job_run, .done = scrub_job_done};
     disk_submit(scrub->config.queue, &job->job);
 }
 
@@ -194,24 +195,24 @@ static const struct slot_file *slots_of(const struct scrub *scrub, enum corrupt_
     case CORRUPT_RAFT_STATE:
         return state_file_slots(scrub->config.state_file);
     case CORRUPT_LOG_METADATA:
-        return log_manager_metadata_file(scrub->config.log);
+        return wal_metadata_file(scrub->config.wal);
     default:
-        return snapshot_handler_metadata_file(scrub->config.snapshots);
+        return snapshot_store_metadata_file(scrub->config.snapshots);
     }
 }
 
 /* Checks the slots of a file. Every save that has begun is complete before this job runs, because the job isn't urgent
    and jobs run in order. */
-static void look_at_slots(struct scrub *scrub, const struct slot_file *slots)
+static void submit_slots_scrub(struct scrub *scrub, const struct slot_file *slots)
 {
     struct scrub_job *job = &scrub->job;
     job->magic = slots->magic;
     job->version = slots->version;
     job->generation_min = slots->generation;
-    submit(scrub, scrub->file, mem_copy_string(slots->path), 0, SLOT_COUNT * SLOT_BYTES);
+    submit_scrub_job(scrub, scrub->file, mem_copy_string(slots->path), 0, SLOT_COUNT * SLOT_BYTES);
 }
 
-static void next_file(struct scrub *scrub)
+static void advance_to_next_file(struct scrub *scrub)
 {
     scrub->file++;
     scrub->segment = 0;
@@ -220,28 +221,28 @@ static void next_file(struct scrub *scrub)
 }
 
 /* Reads the next slice of the log. Returns false if the whole log was checked. */
-static bool look_at_log(struct scrub *scrub)
+static bool submit_wal_scrub(struct scrub *scrub)
 {
-    const struct log_manager *log = scrub->config.log;
-    struct log_segment_view *view = &scrub->view;
+    const struct wal *wal = scrub->config.wal;
+    struct wal_segment_view *view = &scrub->view;
     while (scrub->segment == 0 || scrub->offset >= view->used_bytes) {
-        if (!log_manager_next_segment(log, scrub->segment, view)) return false;
+        if (!wal_next_segment(wal, scrub->segment, view)) return false;
         scrub->segment = view->file.number;
         scrub->offset = view->corrupt ? view->used_bytes : 0; /* known damage isn't reported again */
-        log_verify_begin(&scrub->job.verify, view->log_id, view->file, view->headless);
-        scrub->job.verify.apart = view->unread;
+        wal_scrub_begin(&scrub->job.verify, view->log_id, view->file, view->headless);
+        scrub->job.verify.blockwise = view->unread;
     }
-    char *path = log_manager_segment_path(log, view->file);
-    submit(scrub, CORRUPT_LOG, path, scrub->offset, view->used_bytes - scrub->offset);
+    char *path = wal_segment_path(wal, view->file);
+    submit_scrub_job(scrub, CORRUPT_LOG, path, scrub->offset, view->used_bytes - scrub->offset);
     return true;
 }
 
 /* Reads the next slice of the snapshot. Returns false if all of it was checked, or if there is none. */
-static bool look_at_snapshot(struct scrub *scrub)
+static bool submit_snapshot_scrub(struct scrub *scrub)
 {
-    const struct snapshot_handler *snapshots = scrub->config.snapshots;
-    const struct snapshot_metadata *current = snapshot_handler_current(snapshots);
-    if (current->epoch == 0 || snapshot_handler_renewing(snapshots)) return false;
+    const struct snapshot_store *snapshots = scrub->config.snapshots;
+    const struct snapshot_metadata *current = snapshot_store_current(snapshots);
+    if (current->epoch == 0 || snapshot_store_needs_replacement(snapshots)) return false;
     if (scrub->epoch != current->epoch) { /* begins, also if another snapshot has replaced it */
         if (scrub->job.reader != NULL) snapshot_reader_free(scrub->job.reader);
         scrub->job.reader = snapshot_reader_new();
@@ -250,12 +251,12 @@ static bool look_at_snapshot(struct scrub *scrub)
         scrub->offset = 0;
     }
     if (scrub->offset >= current->size_bytes) return false;
-    char *path = snapshot_handler_current_path(snapshots);
-    submit(scrub, CORRUPT_SNAPSHOT, path, scrub->offset, current->size_bytes - scrub->offset);
+    char *path = snapshot_store_current_path(snapshots);
+    submit_scrub_job(scrub, CORRUPT_SNAPSHOT, path, scrub->offset, current->size_bytes - scrub->offset);
     return true;
 }
 
-static void end_snapshot(struct scrub *scrub)
+static void end_snapshot_scrub(struct scrub *scrub)
 {
     if (scrub->job.reader != NULL) snapshot_reader_free(scrub->job.reader);
     scrub->job.reader = NULL;
@@ -264,7 +265,7 @@ static void end_snapshot(struct scrub *scrub)
     scrub->checking = false;
 }
 
-static void end_pass(struct scrub *scrub)
+static void end_scrub_pass(struct scrub *scrub)
 {
     scrub->running = false;
     scrub->passes++;
@@ -277,56 +278,56 @@ static void end_pass(struct scrub *scrub)
 }
 
 /* Begins the next slice. */
-static void step(struct scrub *scrub)
+static void scrub_step(struct scrub *scrub)
 {
     if (scrub->job.active || scrub->stopped) return;
     if (scrub->suspected) {
         scrub->suspected = false;
-        end_snapshot(scrub);
+        end_snapshot_scrub(scrub);
         scrub->checking = true;
     }
     if (scrub->checking) {
-        if (look_at_snapshot(scrub)) return;
-        end_snapshot(scrub);
+        if (submit_snapshot_scrub(scrub)) return;
+        end_snapshot_scrub(scrub);
         scrub->segment = 0; /* a pass that was reading the log begins with the oldest segment again */
         if (!scrub->running) return;
     }
     while (scrub->file < CORRUPT_LOG) {
         const struct slot_file *slots = slots_of(scrub, scrub->file);
         if (slots->exists) {
-            look_at_slots(scrub, slots);
+            submit_slots_scrub(scrub, slots);
             return;
         }
-        next_file(scrub);
+        advance_to_next_file(scrub);
     }
     if (scrub->file == CORRUPT_LOG) {
-        if (look_at_log(scrub)) return;
-        next_file(scrub);
+        if (submit_wal_scrub(scrub)) return;
+        advance_to_next_file(scrub);
     }
-    if (scrub->file == CORRUPT_SNAPSHOT && look_at_snapshot(scrub)) return;
-    end_snapshot(scrub);
-    end_pass(scrub);
+    if (scrub->file == CORRUPT_SNAPSHOT && submit_snapshot_scrub(scrub)) return;
+    end_snapshot_scrub(scrub);
+    end_scrub_pass(scrub);
 }
 
 /* Returns true if the checked file is still in use. The file may have been removed or replaced meanwhile. */
-static bool still_in_use(const struct scrub *scrub)
+static bool scrubbed_file_is_in_use(const struct scrub *scrub)
 {
-    struct log_segment_view view;
+    struct wal_segment_view view;
     switch (scrub->job.file) {
     case CORRUPT_LOG:
-        return log_manager_next_segment(scrub->config.log, scrub->view.file.number - 1, &view) &&
+        return wal_next_segment(scrub->config.wal, scrub->view.file.number - 1, &view) &&
                view.file.number == scrub->view.file.number;
     case CORRUPT_SNAPSHOT:
-        return snapshot_handler_current(scrub->config.snapshots)->epoch == scrub->epoch;
+        return snapshot_store_current(scrub->config.snapshots)->epoch == scrub->epoch;
     default:
         return true;
     }
 }
 
-static void report(struct scrub *scrub)
+static void report_scrub_failure(struct scrub *scrub)
 {
     struct scrub_job *job = &scrub->job;
-    if (!still_in_use(scrub)) return;
+    if (!scrubbed_file_is_in_use(scrub)) return;
     char text[ERROR_TEXT_BYTES];
     disk_text_format(text, "%s: offset %llu: %.200s", job->path, (unsigned long long)job->bad_offset, job->text);
     switch (job->file) {
@@ -342,7 +343,7 @@ static void report(struct scrub *scrub)
     }
 }
 
-static void done(struct disk_job *disk_job)
+static void scrub_job_done(struct disk_job *disk_job)
 {
     struct scrub *scrub = CONTAINER_OF(disk_job, struct scrub, job.job);
     struct scrub_job *job = &scrub->job;
@@ -352,7 +353,7 @@ static void done(struct disk_job *disk_job)
     bool good = job->error == ERR_OK;
     if (job->error == ERR_NO_FILE) job->bad_offset = 0;
     if (job->error == ERR_CORRUPT_FILE || job->error == ERR_NO_FILE) {
-        report(scrub);
+        report_scrub_failure(scrub);
     } else if (!good) {
         logger_warn(scrub->config.logger, "a file can't be scrubbed", "%s", job->text);
     }
@@ -364,7 +365,7 @@ static void done(struct disk_job *disk_job)
         scrub->offset = good ? job->offset + job->bytes : job->total;
         break;
     default:
-        next_file(scrub);
+        advance_to_next_file(scrub);
         break;
     }
     time_ns pause = (time_ns)(job->bytes * (uint64_t)TIME_NS_PER_S / scrub->config.bytes_per_second);
@@ -391,9 +392,8 @@ void scrub_stop(struct scrub *scrub)
 
 void scrub_suspect_snapshot(struct scrub *scrub, time_ns now)
 {
-    if (!scrub->started || scrub->stopped || scrub->checking || scrub->suspected || now < scrub->suspicion_again)
-        return;
-    scrub->suspicion_again = now + SCRUB_SUSPICION_INTERVAL;
+    if (!scrub->started || scrub->stopped || scrub->checking || scrub->suspected || now < scrub->next_on_demand) return;
+    scrub->next_on_demand = now + SCRUB_ON_DEMAND_INTERVAL;
     scrub->suspected = true;
     scrub->due = now;
 }
@@ -415,7 +415,7 @@ void scrub_tick(struct scrub *scrub, time_ns now)
         scrub->segment = 0;
         scrub->offset = 0;
     }
-    step(scrub);
+    scrub_step(scrub);
 }
 
 bool scrub_idle(const struct scrub *scrub)

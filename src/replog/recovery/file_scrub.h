@@ -11,7 +11,7 @@
  *   - the current snapshot: every chunk and its end. A snapshot that is being written isn't checked.
  *
  * A pass begins every `interval`, the first one soon after the start. The scrub reads slices of
- * SCRUB_SLICE_BYTES, each in a disk job that isn't urgent, and pauses after each slice to keep to `bytes_per_second`.
+ * SCRUB_READ_BYTES, each in a disk job that isn't urgent, and pauses after each slice to keep to `bytes_per_second`.
  * Between passes nothing happens and no timer is set. With interval 0 there are no passes, but a suspected snapshot is
  * still checked.
  *
@@ -23,17 +23,17 @@
 #define CORACLE_REPLOG_RECOVERY_FILE_SCRUB_H
 
 #include "replog/files/raft_state_file.h"
-#include "replog/log/log_manager.h"
-#include "replog/recovery/damage.h"
-#include "replog/snapshot/snapshot_handler.h"
+#include "replog/log/wal.h"
+#include "replog/recovery/corruption.h"
+#include "replog/snapshot/snapshot_store.h"
 
-#define SCRUB_SLICE_BYTES (256u * 1024)
+#define SCRUB_READ_BYTES (256u * 1024)
 /* The first pass begins after `interval` divided by this, but no later than the limit. No file remembers the last pass,
    so a node that restarts often would otherwise never scrub. */
 #define SCRUB_FIRST_PASS_DIVISOR 24
 #define SCRUB_FIRST_PASS_DELAY_MAX (120 * TIME_NS_PER_S)
 /* The minimum time between two checks of a suspected snapshot. */
-#define SCRUB_SUSPICION_INTERVAL (30 * TIME_NS_PER_S)
+#define SCRUB_ON_DEMAND_INTERVAL (30 * TIME_NS_PER_S)
 
 struct scrub_config {
     time_ns interval; /* 0 switches the passes off */
@@ -41,8 +41,8 @@ struct scrub_config {
     struct disk_queue *queue; /* borrowed, like all pointers below, as long as the scrub lives */
     struct logger *logger;
     const struct state_file *state_file;
-    const struct log_manager *log;
-    const struct snapshot_handler *snapshots;
+    const struct wal *wal;
+    const struct snapshot_store *snapshots;
 };
 
 struct scrub_handler {

@@ -12,7 +12,7 @@
  * A wiped or rolled-back disk has lost that record. Therefore the other members are asked, too:
  *
  *   - The incarnation of a process that has either setting is marked (cluster/incarnation.h), and the other members
- *     persist it (old_disk.h). If one of them reports a marked incarnation that this disk doesn't know, the setting is
+ *     persist it (stale_disk.h). If one of them reports a marked incarnation that this disk doesn't know, the setting is
  *     left over from that incarnation, and is void.
  *   - force_new_cluster first runs the member with its old configuration for FORCED_START_PROBE_TIMEOUTS. It is void if
  *     a leader appears, or if another member shows that this disk is stale. A copy that runs at another address

@@ -1,4 +1,4 @@
-#include "replog/recovery/startup_recovery.h"
+#include "replog/recovery/recovery.h"
 
 #include "base/mem.h"
 #include "base/probe.h"
@@ -17,19 +17,19 @@ struct file_search {
     char *found; /* a name */
 };
 
-static bool is_segment(const char *name)
+static bool is_segment_name(const char *name)
 {
-    struct log_file file;
-    return log_segment_name_parse(name, &file);
+    struct wal_file file;
+    return wal_segment_name_parse(name, &file);
 }
 
-static bool is_snapshot(const char *name)
+static bool is_snapshot_name(const char *name)
 {
     uint64_t epoch;
     return snapshot_name_parse(name, &epoch);
 }
 
-static void look_at_name(void *user, const char *name)
+static void match_data_file(void *user, const char *name)
 {
     struct file_search *search = user;
     if (search->found == NULL && search->is_ours(name)) search->found = mem_copy_string(name);
@@ -37,13 +37,13 @@ static void look_at_name(void *user, const char *name)
 
 /* Finds a segment or snapshot, which shows that this member existed before. *out is its path, or NULL if there is
    none. */
-static enum error find_data(const struct startup *startup, char **out, char text[static ERROR_TEXT_BYTES])
+static enum error find_data_file(const struct startup *startup, char **out, char text[static ERROR_TEXT_BYTES])
 {
     const char *directories[] = {startup->config->log_directory, startup->config->snapshot_directory};
     *out = NULL;
     for (size_t i = 0; i < ARRAY_COUNT(directories) && *out == NULL; i++) {
-        struct file_search search = {.is_ours = i == 0 ? is_segment : is_snapshot};
-        enum error error = disk_list(startup->ports->disk, directories[i], look_at_name, &search);
+        struct file_search search = {.is_ours = i == 0 ? is_segment_name : is_snapshot_name};
+        enum error error = disk_list(startup->ports->disk, directories[i], match_data_file, &search);
         if (search.found != NULL) *out = path_join(directories[i], search.found);
         mem_free(search.found);
         if (error != ERR_OK && error != ERR_NO_FILE) {
@@ -54,7 +54,7 @@ static enum error find_data(const struct startup *startup, char **out, char text
     return ERR_OK;
 }
 
-static uint64_t random_number(const struct startup *startup)
+static uint64_t random_nonzero(const struct startup *startup)
 {
     uint64_t number = 0;
     while (number == 0) loop_entropy(startup->ports->loop, &number, sizeof number);
@@ -62,24 +62,24 @@ static uint64_t random_number(const struct startup *startup)
 }
 
 /* Returns true if no other member votes, so that nobody else has the entries that this member may lack. */
-static bool is_alone(const struct startup *startup, const struct raft_state *state)
+static bool is_sole_voter(const struct startup *startup, const struct raft_state *state)
 {
     if (startup->config->force_new_cluster && !(state->spent_settings & SPENT_FORCE_NEW_CLUSTER)) return true;
     if (state->members.count == 0) return startup->config->members.count == 1 && !startup->config->members.joins;
     return configuration_is_sole_voter(&state->members, state->member);
 }
 
-static void fresh_state(const struct startup *startup, struct raft_state *state)
+static void init_fresh_state(const struct startup *startup, struct raft_state *state)
 {
     const struct member_config *config = startup->config;
-    member_id id = config->members.joins ? random_number(startup) : name_hash(config->node_id);
-    *state =
-        (struct raft_state){.member = id, .bootstrap_nonce = random_number(startup), .log_id = random_number(startup)};
+    member_id id = config->members.joins ? random_nonzero(startup) : name_hash(config->node_id);
+    *state = (struct raft_state){
+        .member = id, .bootstrap_nonce = random_nonzero(startup), .log_id = random_nonzero(startup)};
     snprintf(state->node_id, sizeof state->node_id, "%s", config->node_id);
     if (config->members.count == 1 && !config->members.joins) {
         struct initial_member initial_member = {.member = state->member, .nonce = state->bootstrap_nonce};
         state->cluster_id = bootstrap_cluster_id(&initial_member, 1);
-        state->token = membership_cluster_token_hash(config);
+        state->cluster_token = membership_cluster_token_hash(config);
     }
 }
 
@@ -92,13 +92,13 @@ static void state_from_identity(const struct startup *startup, struct raft_state
     /* The knowledge about the lives of other members is old, too. A member that has begun anew since then doesn't
        remember those lives any more. */
     state->other_count = 0;
-    if (state->term == 0) state->term = 1; /* there was a log, so this isn't a first start */
-    if (is_alone(startup, state)) return;  /* no other member ever got its vote */
+    if (state->term == 0) state->term = 1;     /* there was a log, so this isn't a first start */
+    if (is_sole_voter(startup, state)) return; /* no other member ever got its vote */
     state->recovering = true;
     if (state->no_vote_before_term == 0) state->no_vote_before_term = 1;
 }
 
-static void count_found(const struct startup *startup, enum corrupt_file file)
+static void count_startup_corruption(const struct startup *startup, enum corrupt_file file)
 {
     startup->corruption->found[file]++;
     startup->corruption->open++;
@@ -108,7 +108,7 @@ static void count_found(const struct startup *startup, enum corrupt_file file)
    A founder keeps its old id, which may have voted. A member that joined later gets a new id. */
 static void state_without_identity(const struct startup *startup, struct raft_state *state)
 {
-    fresh_state(startup, state);
+    init_fresh_state(startup, state);
     state->bootstrap_nonce = 0; /* it founds no cluster */
     state->term = 1;
     state->recovering = !startup->config->members.joins;
@@ -116,28 +116,28 @@ static void state_without_identity(const struct startup *startup, struct raft_st
 }
 
 /* Adds advice to the error if this node is alone. Other nodes would take damaged data from each other. */
-static void advise_alone(const struct startup *startup, const struct raft_state *state, enum error error,
-                         char text[static ERROR_TEXT_BYTES])
+static void append_salvage_advice(const struct startup *startup, const struct raft_state *state, enum error error,
+                                  char text[static ERROR_TEXT_BYTES])
 {
     static const char advice[] =
         ". Save what can still be read with: coracle backup FILE --damaged --data-dir=DIR; or restore a backup";
-    if (error != ERR_CORRUPT_FILE || !is_alone(startup, state)) return;
-    size_t size = strlen(text), room = ERROR_TEXT_BYTES - sizeof advice;
-    memcpy(text + (size < room ? size : room), advice, sizeof advice);
+    if (error != ERR_CORRUPT_FILE || !is_sole_voter(startup, state)) return;
+    size_t size = strlen(text), limit = ERROR_TEXT_BYTES - sizeof advice;
+    memcpy(text + (size < limit ? size : limit), advice, sizeof advice);
 }
 
 /* Makes a raft state if there is no good one. `text` says why, and later what failed. Changes no file. */
-static enum error make_state(const struct startup *startup, enum error why, struct raft_state *state,
-                             char text[static ERROR_TEXT_BYTES])
+static enum error rebuild_raft_state(const struct startup *startup, enum error why, struct raft_state *state,
+                                     char text[static ERROR_TEXT_BYTES])
 {
     const struct member_config *config = startup->config;
     char identity_text[ERROR_TEXT_BYTES] = "";
     char *data = NULL;
-    enum error error = find_data(startup, &data, text);
+    enum error error = find_data_file(startup, &data, text);
     if (error != ERR_OK) return error;
-    enum error identity_error = log_manager_load_identity(startup->log, state, identity_text);
+    enum error identity_error = wal_load_identity(startup->wal, state, identity_text);
     if (identity_error == ERR_NO_FILE && why == ERR_NO_FILE && data == NULL) {
-        fresh_state(startup, state);
+        init_fresh_state(startup, state);
         return ERR_OK;
     }
     if (identity_error == ERR_OK) {
@@ -157,7 +157,7 @@ static enum error make_state(const struct startup *startup, enum error why, stru
                  lost, identity_text);
         error = ERR_CORRUPT_FILE;
         *state = (struct raft_state){0};
-        advise_alone(startup, state, error, text);
+        append_salvage_advice(startup, state, error, text);
     } else {
         PROBE(STATE_AND_IDENTITY_LOST);
         state_without_identity(startup, state);
@@ -169,31 +169,32 @@ static enum error make_state(const struct startup *startup, enum error why, stru
     return error;
 }
 
-static enum error copy_aside(const struct startup *startup, char text[static ERROR_TEXT_BYTES])
+static enum error quarantine_raft_state(const struct startup *startup, char text[static ERROR_TEXT_BYTES])
 {
-    char *aside;
-    enum error error = disk_copy_aside(startup->ports->disk, startup->config->raft_state_file, "damaged", &aside);
+    char *quarantined;
+    enum error error =
+        disk_quarantine_copy(startup->ports->disk, startup->config->raft_state_file, "damaged", &quarantined);
     if (error == ERR_OK) {
-        logger_error(startup->ports->logger, "a copy of the damaged raft state is set aside", "file=%s", aside);
+        logger_error(startup->ports->logger, "a copy of the damaged raft state is set aside", "file=%s", quarantined);
     } else {
         snprintf(text, ERROR_TEXT_BYTES, "%s", startup->ports->disk->error_text);
     }
-    mem_free(aside);
+    mem_free(quarantined);
     return error;
 }
 
 /* Checks if the files are a copy. A copy that was made while the member ran lacks what the member has said since. If
    the member had stopped in order, the copy is complete, and the other members know if the original continued after
-   that (old_disk.h). */
-static void look_for_copy(const struct startup *startup, struct raft_state *state)
+   that (stale_disk.h). */
+static void detect_live_copy(const struct startup *startup, struct raft_state *state)
 {
     const struct member_config *config = startup->config;
     uint64_t identity = disk_identity(startup->ports->disk, config->raft_state_file);
     bool other_file = identity != 0 && state->file_identity != 0 && identity != state->file_identity;
     bool copied = other_file && !state->stopped && state->cluster_id != 0;
-    if (copied && is_alone(startup, state)) {
+    if (copied && is_sole_voter(startup, state)) {
         /* The state doesn't name the new file before the log is recovered, so that a crash doesn't hide the copy. */
-        log_manager_expect_gap(startup->log);
+        wal_expect_gap(startup->wal);
         return;
     }
     state->file_identity = identity;
@@ -215,7 +216,7 @@ static bool is_renamed(const struct startup *startup, const struct raft_state *s
     if (state->cluster_id == 0 || (namesake != NULL && namesake->id != state->member)) return false;
     if (configuration_find_name(&config->members, state->node_id) != NULL) return false;
     /* Somebody may have copied the data of a cluster's only member to a node that is to join it. */
-    return !(config->members.joins && is_alone(startup, state));
+    return !(config->members.joins && is_sole_voter(startup, state));
 }
 
 /*
@@ -227,7 +228,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
 {
     const struct member_config *config = startup->config;
     enum error loaded = state_file_load(startup->state_file, state, text), error = loaded;
-    if (loaded == ERR_NO_FILE || loaded == ERR_CORRUPT_FILE) error = make_state(startup, loaded, state, text);
+    if (loaded == ERR_NO_FILE || loaded == ERR_CORRUPT_FILE) error = rebuild_raft_state(startup, loaded, state, text);
     if (error != ERR_OK) return error;
     if (state->removed) {
         snprintf(
@@ -265,8 +266,9 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
             config->raft_state_file);
         return ERR_CONFIG;
     }
-    bool founded_alone = state->cluster_id != 0 && state->members.count == 1 && state->members.index == 0;
-    if (founded_alone && config->names_initial_members && config->members.count > 1 && !config->force_new_cluster) {
+    bool bootstrapped_alone = state->cluster_id != 0 && state->members.count == 1 && state->members.index == 0;
+    if (bootstrapped_alone && config->names_initial_members && config->members.count > 1 &&
+        !config->force_new_cluster) {
         snprintf(
             text, ERROR_TEXT_BYTES,
             "%s says that this node is a cluster by itself, and the configuration names %u members. To add the others, "
@@ -277,10 +279,10 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     }
     /* Before anything is written, so that the release that the message names can still use the files. */
     if (!member_config_is_compatible(config, &state->members, state->member, text)) return ERR_BAD_VERSION;
-    if (loaded == ERR_CORRUPT_FILE) error = copy_aside(startup, text);
+    if (loaded == ERR_CORRUPT_FILE) error = quarantine_raft_state(startup, text);
     if (error != ERR_OK) return error;
     if (loaded == ERR_CORRUPT_FILE || (loaded == ERR_NO_FILE && state->recovering)) {
-        count_found(startup, CORRUPT_RAFT_STATE);
+        count_startup_corruption(startup, CORRUPT_RAFT_STATE);
     } else if (loaded == ERR_OK && state_file_slots(startup->state_file)->slot_corrupt) {
         startup->corruption->found[CORRUPT_RAFT_STATE]++;
         startup->corruption->repaired++; /* the save below repairs it */
@@ -304,26 +306,27 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
         membership_set_initial_policy(config, startup->ports->keys, &state->members);
         state->members.items[0].key = startup->ports->keys->public_of(&state->key);
     }
-    look_for_copy(startup, state);
+    detect_live_copy(startup, state);
     state->stopped = false;
-    lives_begin(state, (uint64_t)(loop_wall_clock(startup->ports->loop) / TIME_NS_PER_S), random_number(startup));
+    stale_disk_begin_incarnation(state, (uint64_t)(loop_wall_clock(startup->ports->loop) / TIME_NS_PER_S),
+                                 random_nonzero(startup));
     state->incarnation = incarnation_set_forced(state->incarnation, forced);
     return state_file_save_now(startup->state_file, state, text);
 }
 
 /* ---- snapshot and log ---- */
 
-static void take_entry(void *user, struct entry *entry)
+static void replay_entry(void *user, struct entry *entry)
 {
     replog_recover_entry(user, entry);
 }
 
-static void take_commit(void *user, raft_index commit, uint64_t file_bytes)
+static void replay_commit(void *user, raft_index commit, uint64_t file_bytes)
 {
     replog_recover_commit(user, commit, file_bytes);
 }
 
-static struct replog *new_log(const struct startup *startup, const struct raft_state *state)
+static struct replog *create_replog(const struct startup *startup, const struct raft_state *state)
 {
     const struct member_config *config = startup->config;
     struct replog_config *settings = mem_alloc_zero(sizeof *settings);
@@ -335,7 +338,7 @@ static struct replog *new_log(const struct startup *startup, const struct raft_s
     raft->heartbeat_interval = config->heartbeat_interval;
     raft->quick_start = true;
     raft->listen_time = config->election_timeout;
-    raft->seed = random_number(startup);
+    raft->seed = random_nonzero(startup);
     raft->append_bytes_max = config->append_bytes_max;
     raft->inflight_bytes_max = config->inflight_bytes_max;
     raft->cache_bytes_max = config->cache_bytes_max;
@@ -367,22 +370,23 @@ static struct replog *new_log(const struct startup *startup, const struct raft_s
 /* Returns true if a damaged snapshot held entries that the log doesn't have. A member that is alone never got a
    snapshot from a leader, so its log reaches at least as far as its snapshot. */
 static bool lost_with_snapshot(const struct startup *startup, const struct raft_state *state,
-                               const struct log_scan_result *scan)
+                               const struct wal_scan_result *scan)
 {
-    const struct snapshot_lost *lost = snapshot_handler_lost(startup->snapshots);
-    if (!lost->any || is_alone(startup, state)) return false;
+    const struct snapshot_lost *lost = snapshot_store_lost(startup->snapshots);
+    if (!lost->any || is_sole_voter(startup, state)) return false;
     return !lost->extent_known || incarnation_log_is_newer(lost->term, lost->index, scan->last_term, scan->last_index);
 }
 
 /* Notes that the log is uncertain, before anything may be written over the evidence. */
-static enum error note_uncertain(const struct startup *startup, struct raft_state *state, struct replog *replog,
-                                 const struct log_scan_result *scan, char text[static ERROR_TEXT_BYTES])
+static enum error enter_recovery_if_needed(const struct startup *startup, struct raft_state *state,
+                                           struct replog *replog, const struct wal_scan_result *scan,
+                                           char text[static ERROR_TEXT_BYTES])
 {
     struct logger *logger = startup->ports->logger;
-    const struct snapshot_lost *lost = snapshot_handler_lost(startup->snapshots);
-    bool corrupt = scan->outcome == LOG_UNCERTAIN, shorter = lost_with_snapshot(startup, state, scan);
+    const struct snapshot_lost *lost = snapshot_store_lost(startup->snapshots);
+    bool corrupt = scan->outcome == WAL_UNCERTAIN, shorter = lost_with_snapshot(startup, state, scan);
     if (!corrupt && !shorter && !state->recovering) return ERR_OK;
-    if (is_alone(startup, state) && !corrupt) {
+    if (is_sole_voter(startup, state) && !corrupt) {
         snprintf(
             text, ERROR_TEXT_BYTES,
             "%s says that this member must catch up, but no other member votes: to continue with the existing data, "
@@ -390,7 +394,7 @@ static enum error note_uncertain(const struct startup *startup, struct raft_stat
             startup->config->raft_state_file);
         return ERR_CORRUPT_FILE;
     }
-    if (is_alone(startup, state)) {
+    if (is_sole_voter(startup, state)) {
         snprintf(text, ERROR_TEXT_BYTES,
                  "the log is damaged (%s): entry %llu can't be read, and there is no other member to take it from",
                  scan->corruption, (unsigned long long)(scan->last_index + 1));
@@ -399,7 +403,7 @@ static enum error note_uncertain(const struct startup *startup, struct raft_stat
     if (startup->config->force_start) {
         logger_warn(logger, "voting without what was lost of the log, as the operator forced; writes may be lost",
                     "last_index=%llu damage=\"%s\"", (unsigned long long)scan->last_index, scan->corruption);
-        log_manager_note_recovered(startup->log);
+        wal_clear_uncertainty(startup->wal);
         return ERR_OK;
     }
     /* If the member was already recovering before the restart, the extent of its old log isn't known any more. */
@@ -416,7 +420,7 @@ static enum error note_uncertain(const struct startup *startup, struct raft_stat
     replog_set_recovering(replog, &uncertainty);
     if (corrupt) PROBE(LOG_UNCERTAIN);
     if (corrupt) {
-        count_found(startup, CORRUPT_LOG);
+        count_startup_corruption(startup, CORRUPT_LOG);
         logger_error(logger, "the log is damaged; taking what is missing from the other members",
                      "from_index=%llu known_last_index=%llu damage=\"%s\"", (unsigned long long)(scan->last_index + 1),
                      (unsigned long long)scan->known_last_index, scan->corruption);
@@ -438,18 +442,18 @@ enum error startup_recover_log(const struct startup *startup, struct raft_state 
                                char text[static ERROR_TEXT_BYTES])
 {
     struct logger *logger = startup->ports->logger;
-    struct replog *replog = new_log(startup, state);
+    struct replog *replog = create_replog(startup, state);
     struct snapshot_metadata snapshot;
-    enum error error = snapshot_handler_recover(startup->snapshots, replog, &snapshot, text);
-    if (error == ERR_CORRUPT_FILE && !is_alone(startup, state)) {
+    enum error error = snapshot_store_recover(startup->snapshots, replog, &snapshot, text);
+    if (error == ERR_CORRUPT_FILE && !is_sole_voter(startup, state)) {
         PROBE(SNAPSHOT_CORRUPT);
         /* The log then lacks its beginning. So it is uncertain from there on, and a peer sends its snapshot. */
         logger_error(logger, "the snapshot is damaged; taking the state from the other members", "damage=\"%s\"", text);
-        count_found(startup, CORRUPT_SNAPSHOT);
+        count_startup_corruption(startup, CORRUPT_SNAPSHOT);
         error = ERR_OK;
         snapshot = (struct snapshot_metadata){0};
     }
-    struct log_scan_result scan = {0};
+    struct wal_scan_result scan = {0};
     if (error == ERR_OK) {
         struct raft_boot boot = {
             .term = state->term, .vote = state->vote, .no_vote_before_term = state->no_vote_before_term};
@@ -457,21 +461,21 @@ enum error startup_recover_log(const struct startup *startup, struct raft_state 
         replog_boot(replog, &boot);
         struct replog_status status;
         replog_status(replog, &status);
-        struct log_manager_sink sink = {.entry = take_entry, .commit = take_commit};
-        error = log_manager_recover(startup->log, state->log_id, state->term == 0, status.raft.last_index,
-                                    status.raft.last_term, replog_applied_chain(replog), &sink, replog, &scan, text);
+        struct wal_replay_sink sink = {.entry = replay_entry, .commit = replay_commit};
+        error = wal_recover(startup->wal, state->log_id, state->term == 0, status.raft.last_index,
+                            status.raft.last_term, replog_applied_chain(replog), &sink, replog, &scan, text);
     }
-    if (error == ERR_OK && scan.outcome == LOG_TORN && scan.gap.segment_number != 0) {
+    if (error == ERR_OK && scan.outcome == WAL_TORN && scan.gap.segment_number != 0) {
         logger_warn(logger, "these files were copied while the node ran: it continues where the copy has a gap",
                     "last_index=%llu what=\"%s\"", (unsigned long long)scan.last_index, scan.corruption);
-    } else if (error == ERR_OK && scan.outcome == LOG_TORN) {
+    } else if (error == ERR_OK && scan.outcome == WAL_TORN) {
         PROBE(LOG_TORN);
         logger_info(logger, "cut the torn end of the log", "last_index=%llu what=\"%s\"",
                     (unsigned long long)scan.last_index, scan.corruption);
     }
-    if (error == ERR_OK) error = note_uncertain(startup, state, replog, &scan, text);
+    if (error == ERR_OK) error = enter_recovery_if_needed(startup, state, replog, &scan, text);
     if (error != ERR_OK) {
-        advise_alone(startup, state, error, text);
+        append_salvage_advice(startup, state, error, text);
         replog_free(replog);
         return error;
     }

@@ -1,21 +1,21 @@
 /* snapshot_damage.c - what follows if the snapshot that counts is found damaged while the member serves. */
-#include "replog/snapshot/snapshot_handler_internal.h"
+#include "replog/snapshot/snapshot_store_internal.h"
 
-void snapshot_handler_mark_bad(struct snapshot_handler *handler, uint64_t epoch, bool corrupt)
+void snapshot_store_mark_bad(struct snapshot_store *store, uint64_t epoch, bool corrupt)
 {
-    if (handler->failed || epoch != handler->current.epoch || epoch == 0) return;
-    handler->renewing = true;
+    if (store->failed || epoch != store->current.epoch || epoch == 0) return;
+    store->needs_replacement = true;
     if (!corrupt) return;
-    handler->corrupt = true;
-    snapshot_senders_reject(handler);
+    store->corrupt = true;
+    snapshot_senders_reject(store);
 }
 
-bool snapshot_handler_renewing(const struct snapshot_handler *handler)
+bool snapshot_store_needs_replacement(const struct snapshot_store *store)
 {
-    return handler->renewing;
+    return store->needs_replacement;
 }
 
-void snapshot_handler_suspect(struct snapshot_handler *handler, uint64_t epoch)
+void snapshot_store_request_scrub(struct snapshot_store *store, uint64_t epoch)
 {
-    if (epoch == handler->current.epoch) handler->handler.suspect(handler->user);
+    if (epoch == store->current.epoch) store->callbacks.suspect(store->user);
 }

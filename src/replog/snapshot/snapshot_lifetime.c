@@ -1,41 +1,41 @@
 /* snapshot_lifetime.c - makes, stops and frees the handler of snapshots. */
 #include "base/mem.h"
-#include "replog/snapshot/snapshot_handler_internal.h"
+#include "replog/snapshot/snapshot_store_internal.h"
 
-struct snapshot_handler *snapshot_handler_new(const struct snapshot_handler_config *config,
-                                              const struct snapshot_handler_callbacks *handler, void *user)
+struct snapshot_store *snapshot_store_new(const struct snapshot_store_config *config,
+                                          const struct snapshot_store_callbacks *callbacks, void *user)
 {
-    struct snapshot_handler *made = mem_alloc_zero(sizeof *made);
-    made->config = *config;
-    made->handler = *handler;
-    made->user = user;
-    made->next_epoch = 1;
-    made->make_ended = snapshot_receive_proceed;
+    struct snapshot_store *store = mem_alloc_zero(sizeof *store);
+    store->config = *config;
+    store->callbacks = *callbacks;
+    store->user = user;
+    store->next_epoch = 1;
+    store->create_finished = snapshot_receive_proceed;
     char *path = path_join(config->directory, "metadata");
-    slot_file_init(&made->metadata_file, path, SNAPSHOT_METADATA_MAGIC, SNAPSHOT_METADATA_VERSION);
+    slot_file_init(&store->metadata_file, path, SNAPSHOT_METADATA_MAGIC, SNAPSHOT_METADATA_VERSION);
     mem_free(path);
-    return made;
+    return store;
 }
 
-void snapshot_handler_stop(struct snapshot_handler *handler)
+void snapshot_store_stop(struct snapshot_store *store)
 {
-    handler->failed = true;
+    store->failed = true;
 }
 
-void snapshot_handler_free(struct snapshot_handler *handler)
+void snapshot_store_free(struct snapshot_store *store)
 {
-    if (handler == NULL) return;
-    snapshot_make_free(handler);
-    snapshot_receive_free(handler);
-    snapshot_senders_free(handler);
-    mem_free(handler->removal.path);
-    mem_free(handler->olds);
-    slot_file_free(&handler->metadata_file);
-    mem_free(handler);
+    if (store == NULL) return;
+    snapshot_create_free(store);
+    snapshot_receive_free(store);
+    snapshot_senders_free(store);
+    mem_free(store->removal.path);
+    mem_free(store->olds);
+    slot_file_free(&store->metadata_file);
+    mem_free(store);
 }
 
-bool snapshot_handler_idle(const struct snapshot_handler *handler)
+bool snapshot_store_idle(const struct snapshot_store *store)
 {
-    return !handler->make.task.active && !handler->receive.task.active && !handler->removal.active &&
-           snapshot_senders_idle(handler);
+    return !store->create.task.active && !store->receive.task.active && !store->removal.active &&
+           snapshot_senders_idle(store);
 }

@@ -1,20 +1,20 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/probe.h"
-#include "replog/snapshot/snapshot_handler_internal.h"
+#include "replog/snapshot/snapshot_store_internal.h"
 
-static struct snapshot_sender *find_sender(struct snapshot_handler *handler, member_id peer)
+static struct snapshot_sender *find_sender(struct snapshot_store *store, member_id peer)
 {
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        if (handler->senders[i].peer == peer) return &handler->senders[i];
+        if (store->senders[i].peer == peer) return &store->senders[i];
     }
     return NULL;
 }
 
-static struct snapshot_sender *find_free_sender(struct snapshot_handler *handler)
+static struct snapshot_sender *find_free_sender(struct snapshot_store *store)
 {
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        if (!handler->senders[i].active && !handler->senders[i].reading) return &handler->senders[i];
+        if (!store->senders[i].active && !store->senders[i].reading) return &store->senders[i];
     }
     return NULL;
 }
@@ -27,17 +27,17 @@ static void sender_stop(struct snapshot_sender *sender)
         mem_free(sender->data);
         sender->data = NULL;
     }
-    snapshot_remove_old(sender->handler);
+    snapshot_remove_old(sender->store);
 }
 
 static void sender_end(struct snapshot_sender *sender, bool rejected)
 {
-    struct snapshot_handler *handler = sender->handler;
+    struct snapshot_store *store = sender->store;
     raft_index index = sender->snapshot.index;
     sender_stop(sender);
-    logger_info(handler->config.logger, rejected ? "sending a snapshot ended early" : "snapshot sent",
+    logger_info(store->config.logger, rejected ? "sending a snapshot ended early" : "snapshot sent",
                 "peer=%016llx index=%llu", (unsigned long long)sender->peer, (unsigned long long)index);
-    handler->handler.sent(handler->user, sender->peer, index, rejected);
+    store->callbacks.sent(store->user, sender->peer, index, rejected);
 }
 
 static void snapshot_send_read_run(struct disk_job *job, struct disk *disk)
@@ -45,7 +45,7 @@ static void snapshot_send_read_run(struct disk_job *job, struct disk *disk)
     struct snapshot_sender *sender = CONTAINER_OF(job, struct snapshot_sender, job);
     enum error error =
         disk_read_file(disk, sender->path, sender->read_offset, sender->data, sender->read_bytes, &sender->read_got);
-    disk_outcome_take(&sender->outcome, error, disk);
+    disk_outcome_set(&sender->outcome, error, disk);
 }
 
 static void sender_pump(struct snapshot_sender *sender);
@@ -53,7 +53,7 @@ static void sender_pump(struct snapshot_sender *sender);
 static void snapshot_send_read_done(struct disk_job *job)
 {
     struct snapshot_sender *sender = CONTAINER_OF(job, struct snapshot_sender, job);
-    struct snapshot_handler *handler = sender->handler;
+    struct snapshot_store *store = sender->store;
     sender->reading = false;
     mem_free(sender->path);
     sender->path = NULL;
@@ -66,17 +66,17 @@ static void snapshot_send_read_done(struct disk_job *job)
         return;
     }
     if (sender->outcome.error != ERR_OK || sender->read_got != sender->read_bytes) {
-        logger_error(handler->config.logger, "snapshot can't be read for a peer", "epoch=%llu offset=%llu cause=\"%s\"",
+        logger_error(store->config.logger, "snapshot can't be read for a peer", "epoch=%llu offset=%llu cause=\"%s\"",
                      (unsigned long long)sender->snapshot.epoch, (unsigned long long)sender->read_offset,
                      sender->outcome.error != ERR_OK ? sender->outcome.text : "it ends early");
         sender_end(sender, true);
-        handler->handler.suspect(handler->user);
+        store->callbacks.suspect(store->user);
         return;
     }
     sender->next = sender->read_offset + sender->read_got;
     struct peer_message message = {
         .type = PEER_SNAPSHOT,
-        .from = *handler->config.self,
+        .from = *store->config.self,
         .to = sender->peer,
         .term = sender->term,
         .index = sender->snapshot.index,
@@ -85,15 +85,15 @@ static void snapshot_send_read_done(struct disk_job *job)
         .total = sender->snapshot.size_bytes,
         .data = bytes_of(sender->data, sender->read_got),
     };
-    handler->handler.send(handler->user, &message);
+    store->callbacks.send(store->user, &message);
     sender_pump(sender);
 }
 
 /* Reads the next chunk, if the window has room for it. */
 static void sender_pump(struct snapshot_sender *sender)
 {
-    struct snapshot_handler *handler = sender->handler;
-    if (!sender->active || sender->reading || handler->failed || sender->next >= sender->snapshot.size_bytes) return;
+    struct snapshot_store *store = sender->store;
+    if (!sender->active || sender->reading || store->failed || sender->next >= sender->snapshot.size_bytes) return;
     uint64_t unacknowledged = sender->next - sender->acked;
     if (sender->probing && unacknowledged > 0) return;
     if (unacknowledged + SNAPSHOT_SEND_BYTES > SNAPSHOT_SEND_WINDOW) return;
@@ -103,101 +103,101 @@ static void sender_pump(struct snapshot_sender *sender)
     sender->read_bytes = left < SNAPSHOT_SEND_BYTES ? (size_t)left : SNAPSHOT_SEND_BYTES;
     sender->read_got = 0;
     sender->read_serial = sender->serial;
-    sender->path = snapshot_path(handler, sender->snapshot.epoch);
+    sender->path = snapshot_path(store, sender->snapshot.epoch);
     if (sender->data == NULL) sender->data = mem_alloc(SNAPSHOT_SEND_BYTES);
     sender->reading = true;
     sender->job = (struct disk_job){.run = snapshot_send_read_run, .done = snapshot_send_read_done};
-    disk_submit(handler->config.queue, &sender->job);
+    disk_submit(store->config.queue, &sender->job);
 }
 
 /* Treats the chunks that were sent last, or the replies to them, as lost. Sends one chunk to find out what the peer
    has. */
-static void send_again(struct snapshot_sender *sender)
+static void retransmit_snapshot(struct snapshot_sender *sender)
 {
-    sender->asked_in_vain = 0;
+    sender->silent_heartbeats = 0;
     sender->probing = true;
     sender->next = sender->acked;
     sender->serial++;
     sender_pump(sender);
 }
 
-void snapshot_handler_send(struct snapshot_handler *handler, member_id peer, raft_term term)
+void snapshot_store_send(struct snapshot_store *store, member_id peer, raft_term term)
 {
     CHECK(peer != 0);
-    if (handler->failed) return;
-    if (handler->current.index == 0) {
-        logger_error(handler->config.logger, "a peer needs a snapshot and there is none", "peer=%016llx",
+    if (store->failed) return;
+    if (store->current.index == 0) {
+        logger_error(store->config.logger, "a peer needs a snapshot and there is none", "peer=%016llx",
                      (unsigned long long)peer);
         return;
     }
     /* A new snapshot is being made, and the peer will ask again. */
-    if (handler->corrupt) return;
-    struct snapshot_sender *sender = find_sender(handler, peer);
+    if (store->corrupt) return;
+    struct snapshot_sender *sender = find_sender(store, peer);
     /* A transfer of an earlier term is stale: its receiver ignored the chunks that came after this member had stepped
        down. */
     if (sender != NULL && sender->active && sender->term == term) {
-        if (++sender->asked_in_vain >= SNAPSHOT_SEND_ASKED_MAX) send_again(sender);
+        if (++sender->silent_heartbeats >= SNAPSHOT_SEND_RETRY_HEARTBEATS) retransmit_snapshot(sender);
         return;
     }
     /* The peer found this snapshot damaged twice, each time after it had arrived as a whole. */
-    if (sender != NULL && sender->rejected && sender->corrupt_epoch == handler->current.epoch) return;
+    if (sender != NULL && sender->rejected && sender->corrupt_epoch == store->current.epoch) return;
     /* A peer that has no room, or can't read the snapshot, will probably refuse it at the next heartbeat, too. */
-    if (sender != NULL && sender->rejected && ++sender->asked_in_vain < SNAPSHOT_SEND_ASKED_MAX) return;
-    if (sender == NULL) sender = find_free_sender(handler);
+    if (sender != NULL && sender->rejected && ++sender->silent_heartbeats < SNAPSHOT_SEND_RETRY_HEARTBEATS) return;
+    if (sender == NULL) sender = find_free_sender(store);
     CHECK(sender != NULL); /* there are at most MEMBERS_MAX - 1 peers */
-    sender->handler = handler;
+    sender->store = store;
     sender->peer = peer;
     sender->term = term;
-    sender->snapshot = handler->current;
+    sender->snapshot = store->current;
     sender->acked = 0;
     sender->next = 0;
     sender->serial++;
     sender->active = true;
     sender->probing = true;
-    sender->asked_in_vain = 0;
+    sender->silent_heartbeats = 0;
     sender->rejected = false;
-    logger_info(handler->config.logger, "snapshot is sent", "peer=%016llx index=%llu bytes=%llu",
+    logger_info(store->config.logger, "snapshot is sent", "peer=%016llx index=%llu bytes=%llu",
                 (unsigned long long)peer, (unsigned long long)sender->snapshot.index,
                 (unsigned long long)sender->snapshot.size_bytes);
     sender_pump(sender);
 }
 
-void snapshot_handler_peer_lost(struct snapshot_handler *handler, member_id peer)
+void snapshot_store_peer_lost(struct snapshot_store *store, member_id peer)
 {
-    struct snapshot_sender *sender = peer == 0 ? NULL : find_sender(handler, peer);
+    struct snapshot_sender *sender = peer == 0 ? NULL : find_sender(store, peer);
     if (sender == NULL) return;
     sender->rejected = false;
     if (sender->active) sender_stop(sender);
 }
 
-void snapshot_handler_stop_sending(struct snapshot_handler *handler)
+void snapshot_store_stop_sending(struct snapshot_store *store)
 {
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        if (handler->senders[i].active) sender_stop(&handler->senders[i]);
+        if (store->senders[i].active) sender_stop(&store->senders[i]);
     }
 }
 
-void snapshot_handler_peer_replied(struct snapshot_handler *handler, const struct peer_message *message)
+void snapshot_store_handle_reply(struct snapshot_store *store, const struct peer_message *message)
 {
-    struct snapshot_sender *sender = message->from == 0 ? NULL : find_sender(handler, message->from);
-    if (handler->failed || sender == NULL || !sender->active) return;
+    struct snapshot_sender *sender = message->from == 0 ? NULL : find_sender(store, message->from);
+    if (store->failed || sender == NULL || !sender->active) return;
     if (message->index != sender->snapshot.index || message->offset > sender->snapshot.size_bytes) return;
     if (message->rejected && message->reason != ERR_OK) {
-        logger_warn(handler->config.logger, "a peer refuses the snapshot", "peer=%016llx index=%llu reason=%s",
+        logger_warn(store->config.logger, "a peer refuses the snapshot", "peer=%016llx index=%llu reason=%s",
                     (unsigned long long)sender->peer, (unsigned long long)message->index,
                     message->reason < ERROR_COUNT ? error_code((enum error)message->reason) : "unknown");
-        bool current = sender->snapshot.epoch == handler->current.epoch;
+        bool current = sender->snapshot.epoch == store->current.epoch;
         /* After damage, another try may help, but not a third one. */
         bool is_first_corruption =
             message->reason == ERR_CORRUPT_FILE && sender->corrupt_epoch != sender->snapshot.epoch;
         sender->rejected = !is_first_corruption;
         sender->corrupt_epoch = message->reason == ERR_CORRUPT_FILE ? sender->snapshot.epoch : 0;
-        sender->asked_in_vain = 0;
+        sender->silent_heartbeats = 0;
         sender_end(sender, true);
-        if (message->reason == ERR_CORRUPT_FILE && current) handler->handler.suspect(handler->user);
+        if (message->reason == ERR_CORRUPT_FILE && current) store->callbacks.suspect(store->user);
         return;
     }
-    sender->asked_in_vain = 0;
+    sender->silent_heartbeats = 0;
     if (sender->probing && message->offset > sender->next) PROBE(SNAPSHOT_TRANSFER_WENT_ON);
     sender->probing = false;
     if (message->rejected || message->offset > sender->next) {
@@ -212,25 +212,25 @@ void snapshot_handler_peer_replied(struct snapshot_handler *handler, const struc
     }
 }
 
-void snapshot_senders_reject(struct snapshot_handler *handler)
+void snapshot_senders_reject(struct snapshot_store *store)
 {
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        if (handler->senders[i].active) sender_end(&handler->senders[i], true);
+        if (store->senders[i].active) sender_end(&store->senders[i], true);
     }
 }
 
-bool snapshot_senders_idle(const struct snapshot_handler *handler)
+bool snapshot_senders_idle(const struct snapshot_store *store)
 {
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        if (handler->senders[i].reading) return false;
+        if (store->senders[i].reading) return false;
     }
     return true;
 }
 
-void snapshot_senders_free(struct snapshot_handler *handler)
+void snapshot_senders_free(struct snapshot_store *store)
 {
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        mem_free(handler->senders[i].data);
-        mem_free(handler->senders[i].path);
+        mem_free(store->senders[i].data);
+        mem_free(store->senders[i].path);
     }
 }

@@ -5,8 +5,8 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "replog/files/raft_state.h"
-#include "replog/log/log_format.h"
-#include "replog/snapshot/snapshot.h"
+#include "replog/log/wal_format.h"
+#include "replog/snapshot/snapshot_format.h"
 #include "test/sim/ports/sim_damage.h"
 
 struct sim_known_entry {
@@ -367,11 +367,11 @@ struct disk_look {
 bool sim_checker_segment_begun(const struct sim_disk *disk, const char *path)
 {
     uint8_t block[SIM_SECTOR_BYTES];
-    struct log_file file;
-    struct log_segment_header header;
-    if (!sim_corruption_read_cached(disk, path, 0, block) || log_block_is_zero(block)) return false;
-    if (!log_segment_name_parse(strrchr(path, '/') + 1, &file)) return true;
-    return log_segment_header_decode(block, &header) != ERR_OK || header.file.number == file.number;
+    struct wal_file file;
+    struct wal_segment_header header;
+    if (!sim_corruption_read_cached(disk, path, 0, block) || wal_block_is_zero(block)) return false;
+    if (!wal_segment_name_parse(strrchr(path, '/') + 1, &file)) return true;
+    return wal_segment_header_decode(block, &header) != ERR_OK || header.file.number == file.number;
 }
 
 static void check_file(void *user, const char *path)
@@ -435,7 +435,7 @@ static bool has_had(const struct sim_checker *checker, member_id id, raft_index 
     return true;
 }
 
-static void check_base(struct sim_checker *checker, unsigned witness, struct log_base base)
+static void check_base(struct sim_checker *checker, unsigned witness, struct log_position base)
 {
     uint32_t chain = committed_chain(checker, base.index);
     if (base.index > checker->commit || (chain != 0 && chain != base.chain)) {

@@ -3,9 +3,9 @@
 #include "api/api.h"
 #include "base/check.h"
 #include "replog/files/raft_state.h"
-#include "replog/log/log_format.h"
 #include "replog/log/log_metadata.h"
-#include "replog/snapshot/snapshot.h"
+#include "replog/log/wal_format.h"
+#include "replog/snapshot/snapshot_format.h"
 #include "test/sim/ports/sim_damage.h"
 
 #define LOOK_EVERY (200 * TIME_NS_PER_MS)
@@ -45,14 +45,14 @@ static const char *name_of(const char *path)
 
 static enum file_kind kind_of(const char *path)
 {
-    struct log_file file;
+    struct wal_file file;
     if (strcmp(path, STATE_FILE) == 0 || strcmp(path, LOG_METADATA_FILE) == 0 ||
         strcmp(path, SNAPSHOT_METADATA_FILE) == 0) {
         return FILE_SLOTS;
     }
     if (strstr(path, ".damaged-") != NULL) return FILE_OTHER;
     if (strncmp(path, LOG_DIRECTORY, strlen(LOG_DIRECTORY)) == 0) {
-        return log_segment_name_parse(name_of(path), &file) ? FILE_LOG : FILE_OTHER;
+        return wal_segment_name_parse(name_of(path), &file) ? FILE_LOG : FILE_OTHER;
     }
     return strncmp(path, SNAPSHOT_DIRECTORY, strlen(SNAPSHOT_DIRECTORY)) == 0 ? FILE_SNAPSHOT : FILE_OTHER;
 }
@@ -79,7 +79,7 @@ static bool device_state(const struct sim_disk *disk, struct raft_state *out)
 static uint64_t slot_generation(const struct sim_disk *disk, const char *path, unsigned slot)
 {
     static const uint32_t kinds[][2] = {{RAFT_STATE_MAGIC, RAFT_STATE_VERSION},
-                                        {LOG_METADATA_MAGIC, LOG_METADATA_VERSION},
+                                        {WAL_METADATA_MAGIC, WAL_METADATA_VERSION},
                                         {SNAPSHOT_METADATA_MAGIC, SNAPSHOT_METADATA_VERSION}};
     uint8_t bytes[SLOT_BYTES];
     for (uint64_t i = 0; i < SLOT_SECTORS; i++) {
@@ -99,7 +99,7 @@ static uint64_t slot_generation(const struct sim_disk *disk, const char *path, u
 struct later_search {
     const struct sim_disk *disk;
     uint64_t log_id;
-    struct log_file file;
+    struct wal_file file;
     uint64_t sector;
     bool found;
 };
@@ -107,18 +107,18 @@ struct later_search {
 static void look_for_later(void *user, const char *path)
 {
     struct later_search *search = user;
-    struct log_file file;
-    if (search->found || !log_segment_name_parse(name_of(path), &file) || file.number < search->file.number) return;
+    struct wal_file file;
+    if (search->found || !wal_segment_name_parse(name_of(path), &file) || file.number < search->file.number) return;
     uint64_t sectors = sim_corruption_used_sectors(search->disk, path);
     uint64_t first =
-        file.number == search->file.number ? search->sector + 1 : LOG_SEGMENT_HEADER_BYTES / LOG_BLOCK_BYTES;
+        file.number == search->file.number ? search->sector + 1 : WAL_SEGMENT_HEADER_BYTES / WAL_BLOCK_BYTES;
     for (uint64_t sector = first; sector < sectors && !search->found; sector++) {
-        uint8_t block[LOG_BLOCK_BYTES];
-        struct log_block_header header;
+        uint8_t block[WAL_BLOCK_BYTES];
+        struct wal_block_header header;
         sim_corruption_read(search->disk, path, sector, block);
-        if (block[0] == 0 && log_block_is_zero(block)) continue;
-        enum log_block_state state = log_block_read(search->log_id, file, (uint32_t)sector, block, &header);
-        search->found = state == LOG_BLOCK_GOOD && header.number == 0;
+        if (block[0] == 0 && wal_block_is_zero(block)) continue;
+        enum wal_block_state state = wal_block_verify(search->log_id, file, (uint32_t)sector, block, &header);
+        search->found = state == WAL_BLOCK_GOOD && header.number == 0;
     }
 }
 
@@ -127,7 +127,7 @@ static bool has_later_segment_batch(const struct sim_disk *disk, const struct pl
 {
     struct raft_state state;
     struct later_search search = {.disk = disk, .sector = UINT64_MAX - 1};
-    if (!device_state(disk, &state) || !log_segment_name_parse(name_of(place->path), &search.file)) return false;
+    if (!device_state(disk, &state) || !wal_segment_name_parse(name_of(place->path), &search.file)) return false;
     search.log_id = state.log_id;
     sim_disk_each_file(disk, LOG_DIRECTORY, look_for_later, &search);
     return search.found;
@@ -137,7 +137,7 @@ static bool has_later_batch(const struct sim_disk *disk, const struct place *pla
 {
     struct raft_state state;
     struct later_search search = {.disk = disk, .sector = place->sector};
-    if (!device_state(disk, &state) || !log_segment_name_parse(name_of(place->path), &search.file)) return false;
+    if (!device_state(disk, &state) || !wal_segment_name_parse(name_of(place->path), &search.file)) return false;
     search.log_id = state.log_id;
     sim_disk_each_file(disk, LOG_DIRECTORY, look_for_later, &search);
     return search.found;
@@ -241,16 +241,16 @@ static raft_index covered_index(const struct sim_disk *disk)
 }
 
 /* Returns true if the log no longer uses the file. The file may become a spare without being checked again. */
-static bool is_given_up(const struct sim_disk *disk, struct log_file file)
+static bool is_given_up(const struct sim_disk *disk, struct wal_file file)
 {
     uint8_t slots[SLOT_COUNT * SLOT_BYTES];
-    struct log_metadata metadata;
+    struct wal_metadata metadata;
     uint64_t generation;
     char corruption[SLOT_CORRUPTION_BYTES];
     for (uint64_t sector = 0; sector < SLOT_COUNT * SLOT_SECTORS; sector++) {
         if (!sim_corruption_read(disk, LOG_METADATA_FILE, sector, slots + sector * SIM_SECTOR_BYTES)) return true;
     }
-    return log_metadata_decode(bytes_of(slots, sizeof slots), &metadata, &generation, corruption) != ERR_OK ||
+    return wal_metadata_decode(bytes_of(slots, sizeof slots), &metadata, &generation, corruption) != ERR_OK ||
            file.number < metadata.first_segment;
 }
 
@@ -264,13 +264,13 @@ struct successor_search {
 static void look_for_successor(void *user, const char *path)
 {
     struct successor_search *search = user;
-    struct log_segment_header header;
-    uint8_t block[LOG_BLOCK_BYTES];
-    struct log_file file;
-    if (search->found || !log_segment_name_parse(name_of(path), &file) || file.number <= search->number) return;
+    struct wal_segment_header header;
+    uint8_t block[WAL_BLOCK_BYTES];
+    struct wal_file file;
+    if (search->found || !wal_segment_name_parse(name_of(path), &file) || file.number <= search->number) return;
     search->found = true;
     if (!sim_corruption_read(search->disk, path, 0, block)) return;
-    if (log_segment_header_decode(block, &header) != ERR_OK || header.file.number != file.number) return;
+    if (wal_segment_header_decode(block, &header) != ERR_OK || header.file.number != file.number) return;
     if (!header.uncertain) search->first_index = header.first_index;
 }
 
@@ -282,8 +282,8 @@ static bool is_harmless(const struct sim_keeper *keeper, unsigned node, const st
     if (keeper->nodes[node].suspect || kind_of(place->path) != FILE_LOG) return false;
     /* A copy under way may have taken an older snapshot. Then it needs the sector, and has no peer to get it from. */
     if (disk->copied && keeper->cluster->node_count == 1) return false;
-    struct log_file file;
-    if (!log_segment_name_parse(name_of(place->path), &file) || is_given_up(disk, file)) return false;
+    struct wal_file file;
+    if (!wal_segment_name_parse(name_of(place->path), &file) || is_given_up(disk, file)) return false;
     search.number = file.number;
     sim_disk_each_file(disk, LOG_DIRECTORY, look_for_successor, &search);
     return search.first_index != 0 && search.first_index <= covered_index(disk) + 1 &&
@@ -304,16 +304,16 @@ static bool is_settled(struct sim_keeper *keeper, unsigned node)
 static bool looks_unwritten(const struct sim_disk *disk, const struct place *place, const uint8_t *content)
 {
     struct raft_state state;
-    struct log_file file;
-    struct log_segment_header header;
-    struct log_block_header block;
-    if (!device_state(disk, &state) || !log_segment_name_parse(name_of(place->path), &file)) return true;
-    if (log_block_is_zero(content) || log_block_is_cut(file.number, content)) return true;
+    struct wal_file file;
+    struct wal_segment_header header;
+    struct wal_block_header block;
+    if (!device_state(disk, &state) || !wal_segment_name_parse(name_of(place->path), &file)) return true;
+    if (wal_block_is_zero(content) || wal_block_is_partial(file.number, content)) return true;
     if (place->sector > 0) {
-        return log_block_read(state.log_id, file, (uint32_t)place->sector, content, &block) == LOG_BLOCK_UNTOUCHED;
+        return wal_block_verify(state.log_id, file, (uint32_t)place->sector, content, &block) == WAL_BLOCK_UNWRITTEN;
     }
-    return log_segment_header_decode(content, &header) == ERR_OK &&
-           log_segment_header_is_old(&header, state.log_id, file);
+    return wal_segment_header_decode(content, &header) == ERR_OK &&
+           wal_segment_header_is_stale(&header, state.log_id, file);
 }
 
 /* Rule 2, for a log sector that would have this content. */
@@ -374,8 +374,8 @@ unsigned sim_keeper_segments(const struct sim_keeper *keeper, unsigned node)
     sim_disk_each_file(disk, LOG_DIRECTORY, list_file, &list);
     unsigned count = 0;
     for (unsigned i = 0; i < list.count; i++) {
-        struct log_file file;
-        count += log_segment_name_parse(name_of(list.paths[i]), &file) && !is_given_up(disk, file) &&
+        struct wal_file file;
+        count += wal_segment_name_parse(name_of(list.paths[i]), &file) && !is_given_up(disk, file) &&
                  sim_checker_segment_begun(disk, list.paths[i]);
     }
     return count;
@@ -692,7 +692,7 @@ static bool all_others_know(struct sim_keeper *keeper, unsigned number, uint64_t
     for (unsigned i = 0; i < keeper->cluster->node_count; i++) {
         if (i == number || is_absent(keeper, i)) continue;
         if (!device_state(disk_of(keeper, i), &other)) return false;
-        const struct incarnation_record *known = raft_state_life(&other, own.member);
+        const struct incarnation_record *known = raft_state_peer_record(&other, own.member);
         if (known == NULL || known->incarnation != own.incarnation) return false;
     }
     return true;

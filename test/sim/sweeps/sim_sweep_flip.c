@@ -9,7 +9,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "replog/files/slots.h"
-#include "replog/log/log_format.h"
+#include "replog/log/wal_format.h"
 #include "test/sim/sweeps/sim_sweep.h"
 
 enum { NODES = 3, LARGE_WRITES = 220, LARGE_FLIPS = 100000 };
@@ -46,33 +46,33 @@ static bool begins(const char *path, const char *prefix)
 
 /* ---- possible losses ---- */
 
-static bool read_block(const struct sim_image_file *file, const struct log_segment_header *header, uint64_t sector,
-                       struct log_block_header *out)
+static bool read_block(const struct sim_image_file *file, const struct wal_segment_header *header, uint64_t sector,
+                       struct wal_block_header *out)
 {
-    if ((sector + 1) * LOG_BLOCK_BYTES > file->size || sector * LOG_BLOCK_BYTES < LOG_SEGMENT_HEADER_BYTES)
+    if ((sector + 1) * WAL_BLOCK_BYTES > file->size || sector * WAL_BLOCK_BYTES < WAL_SEGMENT_HEADER_BYTES)
         return false;
-    return log_block_read(header->log_id, header->file, (uint32_t)sector, file->data + sector * LOG_BLOCK_BYTES, out) ==
-           LOG_BLOCK_GOOD;
+    return wal_block_verify(header->log_id, header->file, (uint32_t)sector, file->data + sector * WAL_BLOCK_BYTES,
+                            out) == WAL_BLOCK_GOOD;
 }
 
 /* Returns the first entry that a node may lose if this byte of a segment is damaged, or 0 if it loses none. */
 static raft_index first_lost(const struct sim_image_file *file, uint64_t offset)
 {
-    struct log_segment_header header;
-    struct log_block_header block;
-    struct log_file name;
-    if (!log_segment_name_parse(strrchr(file->path, '/') + 1, &name)) return 0;
-    if (log_segment_header_decode(file->data, &header) != ERR_OK || header.file.number != name.number) {
+    struct wal_segment_header header;
+    struct wal_block_header block;
+    struct wal_file name;
+    if (!wal_segment_name_parse(strrchr(file->path, '/') + 1, &name)) return 0;
+    if (wal_segment_header_decode(file->data, &header) != ERR_OK || header.file.number != name.number) {
         return 0; /* a spare */
     }
-    if (offset < LOG_SEGMENT_HEADER_BYTES) return header.first_index;
-    uint64_t sector = offset / LOG_BLOCK_BYTES;
+    if (offset < WAL_SEGMENT_HEADER_BYTES) return header.first_index;
+    uint64_t sector = offset / WAL_BLOCK_BYTES;
     if (read_block(file, &header, sector, &block)) {
-        const uint8_t *first = file->data + (sector - block.number) * LOG_BLOCK_BYTES + LOG_BLOCK_CONTENT_OFFSET;
+        const uint8_t *first = file->data + (sector - block.number) * WAL_BLOCK_BYTES + WAL_BLOCK_CONTENT_OFFSET;
         return get_u64(first);
     }
     /* There is no batch here. But a node that finds damage after the last batch can't know that there was none. */
-    while (sector * LOG_BLOCK_BYTES >= LOG_SEGMENT_HEADER_BYTES) {
+    while (sector * WAL_BLOCK_BYTES >= WAL_SEGMENT_HEADER_BYTES) {
         if (read_block(file, &header, sector, &block)) return block.last_index + 1;
         sector--;
     }
@@ -84,9 +84,9 @@ static raft_index first_lost(const struct sim_image_file *file, uint64_t offset)
    use that is damaged now. */
 static bool looks_written(const struct sim_image_file *file, uint64_t offset)
 {
-    bool of_block = offset < LOG_BLOCK_BYTES || offset >= LOG_SEGMENT_HEADER_BYTES;
-    bool of_mark = offset % LOG_BLOCK_BYTES >= LOG_BLOCK_BYTES - 2;
-    return of_block && (of_mark || !log_block_is_zero(file->data + offset / LOG_BLOCK_BYTES * LOG_BLOCK_BYTES));
+    bool of_block = offset < WAL_BLOCK_BYTES || offset >= WAL_SEGMENT_HEADER_BYTES;
+    bool of_mark = offset % WAL_BLOCK_BYTES >= WAL_BLOCK_BYTES - 2;
+    return of_block && (of_mark || !wal_block_is_zero(file->data + offset / WAL_BLOCK_BYTES * WAL_BLOCK_BYTES));
 }
 
 static void tell_checker(struct sim_script *script, unsigned node, const struct sim_image_file *file, uint64_t offset)

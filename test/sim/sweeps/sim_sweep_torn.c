@@ -7,7 +7,7 @@
  */
 #include "base/check.h"
 #include "base/mem.h"
-#include "replog/log/log_format.h"
+#include "replog/log/wal_format.h"
 #include "test/sim/sweeps/sim_sweep.h"
 
 enum { NODES = 3, SECTORS_MAX = 64, WRITES_MAX = 128, WRITES_PER_SNAPSHOT = 24 };
@@ -64,9 +64,9 @@ struct last_write {
 static bool is_as_wanted(const struct torn *torn, struct last_write want)
 {
     const struct changed *first = &torn->sectors[0][0];
-    struct log_file file;
-    CHECK(log_segment_name_parse(strrchr(first->path, '/') + 1, &file));
-    return (first->offset == 0) == want.begins_segment && (file.number != file.made_as) == want.in_used_file;
+    struct wal_file file;
+    CHECK(wal_segment_name_parse(strrchr(first->path, '/') + 1, &file));
+    return (first->offset == 0) == want.begins_segment && (file.number != file.created_as) == want.in_used_file;
 }
 
 static bool live(struct torn *torn, struct last_write want, struct sim_script *script)

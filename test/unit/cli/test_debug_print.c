@@ -10,7 +10,7 @@
 #include "../replog/log_fixture.h"
 #include "replog/files/raft_state.h"
 #include "replog/log/log_metadata.h"
-#include "replog/snapshot/snapshot.h"
+#include "replog/snapshot/snapshot_format.h"
 
 #define NO_LOG "damage offset=0 what=\"this isn't a segment of a log\"\n"
 #define NO_SNAPSHOT "damage offset=0 what=\"this isn't a snapshot\"\n"
@@ -172,7 +172,7 @@ static void a_corrupt_log_segment(void **state)
            "blocks offset=4096 count=1 state=\"damaged\"\n"
            "blocks offset=4608 count=7 state=\"untouched\"\n");
     options.log_id = FIXTURE_LOG_ID;
-    options.file = (struct log_file){1, 1};
+    options.file = (struct wal_file){1, 1};
     expect(&options, bytes_of(file.data, 8192), false,
            "segment header=\"damaged\"\n"
            "batch offset=4096 number=1 blocks=1 first_index=1 last_index=2 last_term=3 commit=0 records=67\n"
@@ -187,14 +187,14 @@ static void a_spare_segment_and_an_owing_one(void **state)
     struct debug_print_options options = {.kind = DEBUG_PRINT_LOG};
     expect(&options, bytes_of(file, sizeof file), true,
            "segment header=\"untouched\"\nblocks offset=4096 count=8 state=\"untouched\"\n");
-    struct log_segment_header header = {.log_id = 1,
+    struct wal_segment_header header = {.log_id = 1,
                                         .file = {2, 2},
                                         .size_bytes = 8192,
                                         .first_index = 3,
                                         .uncertain = true,
                                         .known_last_index = 9,
                                         .known_last_term = 5};
-    log_segment_header_encode(&header, file);
+    wal_segment_header_encode(&header, file);
     expect(&options, bytes_of(file, 4096), true,
            "segment number=2 log_id=0000000000000001 size=8192 first_index=3 previous_term=0 previous_chain=00000000 "
            "first_batch=0 known_last_index=9 known_last_term=5 extent_known=false\n");
@@ -273,10 +273,10 @@ static void state_files_as_json(void **state)
            "\"vote\":\"0000000000000006\",\"incarnation\":7,\"no_vote_before_term\":8,\"recovering\":true}\n"
            "{\"line\":\"slot\",\"offset\":8192,\"kind\":\"unknown\",\"state\":\"empty\"}\n");
 
-    const struct log_metadata log_metadata = {.log_id = 10, .first_segment = 11, .last_segment = 12};
+    const struct wal_metadata log_metadata = {.log_id = 10, .first_segment = 11, .last_segment = 12};
     const struct snapshot_metadata snapshot_metadata = {13, 14, 15, 16, 17};
     options.json = false;
-    log_metadata_encode(&log_metadata, 1, file);
+    wal_metadata_encode(&log_metadata, 1, file);
     snapshot_metadata_encode(&snapshot_metadata, 2, file + SLOT_BYTES);
     expect(&options, bytes_of(file, sizeof file), true,
            "slot offset=0 kind=\"log metadata\" state=\"good\" generation=1 log_id=000000000000000a first_segment=11 "
@@ -290,9 +290,9 @@ static void state_files_as_json(void **state)
         (struct configured_member){.id = 2, .node_id = "node-1", .peer_urls = member_urls_of("10.0.0.1", 6666)};
     named.members.items[1] =
         (struct configured_member){.id = 3, .node_id = "node-2", .peer_urls = member_urls_of("two", 7)};
-    struct log_metadata with = log_metadata;
+    struct wal_metadata with = log_metadata;
     with.identity = named;
-    log_metadata_encode(&with, 1, file);
+    wal_metadata_encode(&with, 1, file);
     raft_state_encode(&named, 2, file + SLOT_BYTES);
     expect(
         &options, bytes_of(file, sizeof file), true,
@@ -319,11 +319,11 @@ static void a_file_of_another_kind_is_called_so(void **state)
     struct buffer snapshot = {0};
     static uint8_t slots[SLOT_COUNT * SLOT_BYTES];
     static uint8_t text[2000];
-    const struct log_metadata metadata = {.log_id = 10, .first_segment = 11, .last_segment = 12};
+    const struct wal_metadata metadata = {.log_id = 10, .first_segment = 11, .last_segment = 12};
     write_small_log(&fixture);
     write_small_snapshot(&snapshot);
-    log_metadata_encode(&metadata, 1, slots);
-    log_metadata_encode(&metadata, 1, slots + SLOT_BYTES);
+    wal_metadata_encode(&metadata, 1, slots);
+    wal_metadata_encode(&metadata, 1, slots + SLOT_BYTES);
     memset(text, 'x', sizeof text);
     const struct bytes files[] = {
         [DEBUG_PRINT_LOG] = bytes_of(fixture.segments[0].data, fixture.segments[0].size),

@@ -419,7 +419,7 @@ static void all_members_of_one_file_are_one_cluster(void **state)
 
     /* The metadata files of the snapshot and of the log name the existing files. */
     struct snapshot_metadata metadata;
-    struct log_metadata log;
+    struct wal_metadata log;
     uint64_t generation;
     char corruption[SLOT_CORRUPTION_BYTES];
     struct buffer slots = read_file("rx/member/snapshot/metadata");
@@ -430,7 +430,7 @@ static void all_members_of_one_file_are_one_cluster(void **state)
     assert_true(metadata.snapshot_id == summary.header.snapshot_id);
     buffer_free(&slots);
     slots = read_file("rx/member/log/metadata");
-    assert_int_equal(log_metadata_decode(buffer_bytes(&slots), &log, &generation, corruption), ERR_OK);
+    assert_int_equal(wal_metadata_decode(buffer_bytes(&slots), &log, &generation, corruption), ERR_OK);
     assert_true(log.log_id == x.log_id);
     assert_int_equal(log.last_segment, 0);
     buffer_free(&slots);

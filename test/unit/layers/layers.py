@@ -33,13 +33,13 @@ MAY_INCLUDE = {
 # that read its files, and for the simulator's checkers.
 FACE = {
     "kv": {"replog/replog.h", "replog/log/entry.h"},
-    "etcd_files": {"replog/command_sessions.h", "replog/snapshot/snapshot.h"},
+    "etcd_files": {"replog/command_sessions.h", "replog/snapshot/snapshot_format.h"},
     "api": {"replog/running_member.h"},
     "server": {
         "replog/running_member.h",
         "replog/member_config.h",
         "replog/files/disk_tools.h",
-        "replog/snapshot/snapshot_handler.h",
+        "replog/snapshot/snapshot_store.h",
     },
     "node": {
         "replog/replog.h",

@@ -14,7 +14,7 @@ static void on_written(void *user, uint64_t number, uint64_t file_bytes)
     struct bench *bench = user;
     assert_int_equal(number, bench->write_number);
     assert_int_equal(bench->failed_count, 0);
-    assert_true(file_bytes > 0 && file_bytes % LOG_BATCH_ALIGNMENT == 0);
+    assert_true(file_bytes > 0 && file_bytes % WAL_BATCH_ALIGNMENT == 0);
     bench->written_count++;
     bench->written_bytes = file_bytes;
     bench->log = bench->next;
@@ -43,21 +43,21 @@ static void on_corrupt(void *user)
     bench->corrupt_count++;
 }
 
-static const struct log_manager_handler handler = {
+static const struct wal_callbacks handler = {
     .written = on_written, .full = on_full, .failed = on_failed, .corrupt = on_corrupt};
 
 static void open_manager(struct bench *bench)
 {
     /* A segment takes several slices to fill. */
     size_t fill_bytes = bench->segment_bytes < 4096 * 1024 ? (size_t)bench->segment_bytes / 4 : 1024 * 1024;
-    struct log_manager_config config = {.directory = LOG_DIRECTORY,
-                                        .fill_bytes = fill_bytes,
-                                        .metadata_file = LOG_METADATA,
-                                        .segment_bytes = bench->segment_bytes,
-                                        .disk = &bench->rig.disk.disk,
-                                        .queue = &bench->rig.queue,
-                                        .logger = &bench->rig.logger};
-    bench->manager = log_manager_new(&config, &handler, bench);
+    struct wal_config config = {.directory = LOG_DIRECTORY,
+                                .fill_bytes = fill_bytes,
+                                .metadata_file = LOG_METADATA,
+                                .segment_bytes = bench->segment_bytes,
+                                .disk = &bench->rig.disk.disk,
+                                .queue = &bench->rig.queue,
+                                .logger = &bench->rig.logger};
+    bench->manager = wal_new(&config, &handler, bench);
 }
 
 void bench_init(struct bench *bench, uint64_t seed, uint64_t segment_bytes)
@@ -72,13 +72,13 @@ void bench_init(struct bench *bench, uint64_t seed, uint64_t segment_bytes)
 
 void bench_free(struct bench *bench)
 {
-    log_manager_free(bench->manager);
+    wal_free(bench->manager);
     rig_free(&bench->rig);
 }
 
 void bench_restart(struct bench *bench, bool power_loss)
 {
-    log_manager_free(bench->manager);
+    wal_free(bench->manager);
     rig_restart(&bench->rig, power_loss);
     bench->failed_count = 0;
     open_manager(bench);
@@ -100,7 +100,7 @@ static void take_entry(void *user, struct entry *entry)
 static void take_commit(void *user, raft_index commit, uint64_t file_bytes)
 {
     struct bench *bench = user;
-    assert_true(file_bytes > 0 && file_bytes % LOG_BATCH_ALIGNMENT == 0);
+    assert_true(file_bytes > 0 && file_bytes % WAL_BATCH_ALIGNMENT == 0);
     assert_true(commit <= bench->found.last_index);
     assert_true(commit >= bench->found_commit);
     bench->found_commit = commit;
@@ -108,15 +108,15 @@ static void take_commit(void *user, raft_index commit, uint64_t file_bytes)
 
 enum error bench_recover(struct bench *bench)
 {
-    struct log_manager_sink sink = {.entry = take_entry, .commit = take_commit};
+    struct wal_replay_sink sink = {.entry = take_entry, .commit = take_commit};
     raft_index base = bench->log.base_index;
     bench->found.base_index = base;
     bench->found.last_index = base;
     bench->found.entries[base] = bench->log.entries[base];
     bench->found_commit = base;
     bool fresh = bench->log.last_index == 0 && bench->next.last_index == 0;
-    enum error error = log_manager_recover(bench->manager, LOG_ID, fresh, base, bench->log.entries[base].term,
-                                           bench->log.entries[base].chain, &sink, bench, &bench->result, bench->text);
+    enum error error = wal_recover(bench->manager, LOG_ID, fresh, base, bench->log.entries[base].term,
+                                   bench->log.entries[base].chain, &sink, bench, &bench->result, bench->text);
     assert_int_equal(error != ERR_OK, bench->text[0] != 0);
     if (error == ERR_OK) {
         assert_int_equal(bench->result.last_index, bench->found.last_index);
@@ -134,14 +134,14 @@ static bool same_log(const struct model_log *a, const struct model_log *b)
     return true;
 }
 
-void bench_recover_ok(struct bench *bench, enum log_outcome outcome)
+void bench_recover_ok(struct bench *bench, enum wal_outcome outcome)
 {
     enum error error = bench_recover(bench);
     if (error != ERR_OK) print_message("recover: %s\n", bench->text);
     assert_int_equal(error, ERR_OK);
     if (bench->result.outcome > outcome) {
         print_message("seed %llu: %s, not %s: known up to %llu: %s\n", (unsigned long long)bench->rig.world.seed,
-                      log_outcome_name(bench->result.outcome), log_outcome_name(outcome),
+                      wal_outcome_name(bench->result.outcome), wal_outcome_name(outcome),
                       (unsigned long long)bench->result.known_last_index, bench->result.corruption);
     }
     /* After a crash, the log may be clean where a torn end was expected. No other difference is allowed. */
@@ -185,7 +185,7 @@ void bench_begin_write(struct bench *bench, raft_index previous, unsigned count,
         bench->next.last_index = index;
     }
     struct entry *first = write.entries[0];
-    log_manager_write(bench->manager, &write);
+    wal_append(bench->manager, &write);
     if (bench->failed_count == 0) assert_int_equal(write.entry_count, 0);
     if (write.entry_count > 0) assert_ptr_equal(write.entries[0], first); /* the write doesn't move the entries */
     for (unsigned i = 0; i < write.entry_count; i++) entry_unref(write.entries[i]);
@@ -198,7 +198,7 @@ void bench_write(struct bench *bench, raft_index previous, unsigned count, size_
     bench_begin_write(bench, previous, count, payload_bytes);
     rig_run(&bench->rig);
     assert_int_equal(bench->written_count, before + 1);
-    assert_true(log_manager_idle(bench->manager));
+    assert_true(wal_idle(bench->manager));
 }
 
 void bench_append(struct bench *bench, unsigned count, size_t payload_bytes)
@@ -230,7 +230,7 @@ void bench_begin_reset(struct bench *bench, raft_index index)
         (struct model_entry){.term = bench->term, .chain = (uint32_t)random_u64(&bench->random)};
     bench->next = bench->log;
     bench->commit = index;
-    log_manager_reset(bench->manager, index, bench->term, bench->log.entries[index].chain, on_reset, bench);
+    wal_reset(bench->manager, index, bench->term, bench->log.entries[index].chain, on_reset, bench);
 }
 
 static void on_read(void *user, uint64_t token, struct entry *const *entries, uint32_t count)
@@ -252,7 +252,7 @@ uint32_t bench_read(struct bench *bench, raft_index first, raft_index last, uint
 {
     unsigned before = bench->read_count;
     bench->read_first = first;
-    log_manager_read(bench->manager, first, last, bytes_max, on_read, bench, first * 3);
+    wal_read(bench->manager, first, last, bytes_max, on_read, bench, first * 3);
     rig_run(&bench->rig);
     if (bench->rig.disk.dead) return 0;
     assert_int_equal(bench->read_count, before + 1);
@@ -263,14 +263,14 @@ uint32_t bench_read(struct bench *bench, raft_index first, raft_index last, uint
 
 void bench_begin_read(struct bench *bench, raft_index first, raft_index last)
 {
-    log_manager_read(bench->manager, first, last, UINT64_MAX, on_read, bench, first);
+    wal_read(bench->manager, first, last, UINT64_MAX, on_read, bench, first);
 }
 
 const char *bench_segment(uint64_t number)
 {
     static char path[64];
-    char name[LOG_SEGMENT_NAME_BYTES];
-    log_segment_name((struct log_file){number, number}, name);
+    char name[WAL_SEGMENT_NAME_BYTES];
+    wal_segment_name((struct wal_file){number, number}, name);
     snprintf(path, sizeof path, "%s/%s", LOG_DIRECTORY, name);
     return path;
 }

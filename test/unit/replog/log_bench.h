@@ -7,7 +7,7 @@
 #define CORACLE_TEST_SERVER_LOG_BENCH_H
 
 #include "disk_rig.h"
-#include "replog/log/log_manager.h"
+#include "replog/log/wal.h"
 
 #define LOG_DIRECTORY "/data/log"
 #define LOG_METADATA "/data/log/metadata"
@@ -28,7 +28,7 @@ struct model_log {
 
 struct bench {
     struct rig rig;
-    struct log_manager *manager;
+    struct wal *manager;
     uint64_t segment_bytes;
     struct random random;
 
@@ -38,7 +38,7 @@ struct bench {
     raft_index commit;      /* the highest acknowledged index that is committed */
     raft_index found_commit;
     raft_term term;
-    struct log_scan_result result;
+    struct wal_scan_result result;
     char text[ERROR_TEXT_BYTES];
 
     uint64_t write_number;
@@ -60,7 +60,7 @@ void bench_restart(struct bench *bench, bool power_loss);
 /* Recovers the log into `found`, without comparing it with the model. */
 enum error bench_recover(struct bench *bench);
 /* Recovers the log, checks that all acknowledged entries are there, and copies the recovered log into the model. */
-void bench_recover_ok(struct bench *bench, enum log_outcome outcome);
+void bench_recover_ok(struct bench *bench, enum wal_outcome outcome);
 
 /* Begins to write `count` entries of `payload_bytes` payload bytes each, after the entry `previous`. */
 void bench_begin_write(struct bench *bench, raft_index previous, unsigned count, size_t payload_bytes);

@@ -57,19 +57,19 @@ static void fill_with_old_use(struct fixture_segment *segment)
 {
     struct random random;
     random_seed(&random, segment->file.number);
-    struct log_file old = {.number = segment->file.number - 1, .made_as = segment->file.made_as};
-    struct log_segment_header header = {
+    struct wal_file old = {.number = segment->file.number - 1, .created_as = segment->file.created_as};
+    struct wal_segment_header header = {
         .log_id = FIXTURE_LOG_ID, .file = old, .size_bytes = segment->size, .first_index = 1, .first_batch_number = 1};
-    log_segment_header_encode(&header, segment->data);
-    struct log_batch_place place = {FIXTURE_LOG_ID, old, LOG_SEGMENT_HEADER_BYTES, 1};
+    wal_segment_header_encode(&header, segment->data);
+    struct wal_batch_location place = {FIXTURE_LOG_ID, old, WAL_SEGMENT_HEADER_BYTES, 1};
     for (;;) {
         struct entry *entry = entry_new(ENTRY_COMMAND, (size_t)random_below(&random, 9000));
         memset(entry_payload(entry), (int)random_below(&random, 256), entry->record_bytes - ENTRY_HEADER_BYTES);
         entry_seal(entry, random_between(&random, 1, 50), random_between(&random, 1, 9), 0);
-        size_t bytes = log_batch_file_bytes(entry->record_bytes);
+        size_t bytes = wal_batch_file_bytes(entry->record_bytes);
         bool fits = place.offset + bytes <= segment->size;
         if (fits && !random_chance(&random, 100)) {
-            log_batch_encode(&place, 0, &entry, 1, segment->data + place.offset);
+            wal_batch_encode(&place, 0, &entry, 1, segment->data + place.offset);
         }
         entry_unref(entry);
         if (!fits) return;
@@ -87,14 +87,14 @@ struct fixture_segment *fixture_add_segment(struct fixture *fixture, uint64_t si
         .file = {number, number}, .size = size, .data = mem_alloc_zero(size), .before = mem_alloc(size)};
     if (fixture_reuses && number > 1) fill_with_old_use(segment);
     memcpy(segment->before, segment->data, size);
-    fixture->end_offset = LOG_SEGMENT_HEADER_BYTES;
+    fixture->end_offset = WAL_SEGMENT_HEADER_BYTES;
     return segment;
 }
 
 static void write_header(struct fixture *fixture, raft_index first_index)
 {
     struct fixture_segment *segment = &fixture->segments[fixture->segment_count - 1];
-    struct log_segment_header header = {
+    struct wal_segment_header header = {
         .log_id = FIXTURE_LOG_ID,
         .file = segment->file,
         .size_bytes = segment->size,
@@ -108,7 +108,7 @@ static void write_header(struct fixture *fixture, raft_index first_index)
         .known_last_term = fixture->uncertainty.known_last_term,
     };
     /* Only if there is no header yet, because a test may have written its own. */
-    if (memcmp(segment->data, segment->before, LOG_BLOCK_BYTES) == 0) log_segment_header_encode(&header, segment->data);
+    if (memcmp(segment->data, segment->before, WAL_BLOCK_BYTES) == 0) wal_segment_header_encode(&header, segment->data);
 }
 
 void fixture_write_header(struct fixture *fixture)
@@ -128,19 +128,19 @@ struct fixture_batch *fixture_write_entries(struct fixture *fixture, struct entr
     *batch = (struct fixture_batch){
         .segment = fixture->segment_count - 1,
         .offset = fixture->end_offset,
-        .file_bytes = log_batch_file_bytes(record_bytes),
+        .file_bytes = wal_batch_file_bytes(record_bytes),
         .blocks =
-            (uint32_t)((record_bytes + LOG_BATCH_HEADER_BYTES + LOG_BLOCK_CONTENT_BYTES - 1) / LOG_BLOCK_CONTENT_BYTES),
+            (uint32_t)((record_bytes + WAL_BATCH_HEADER_BYTES + WAL_BLOCK_CONTENT_BYTES - 1) / WAL_BLOCK_CONTENT_BYTES),
         .number = fixture->next_number,
         .first_index = first,
         .last_index = first + count - 1,
         .last_term = entry_term(entries[count - 1]),
-        .begins_segment = fixture->end_offset == LOG_SEGMENT_HEADER_BYTES,
+        .begins_segment = fixture->end_offset == WAL_SEGMENT_HEADER_BYTES,
     };
     assert_true(batch->offset + batch->file_bytes <= segment->size);
     if (batch->begins_segment) write_header(fixture, first);
-    struct log_batch_place place = {FIXTURE_LOG_ID, segment->file, batch->offset, batch->number};
-    log_batch_encode(&place, fixture->commit, entries, count, segment->data + batch->offset);
+    struct wal_batch_location place = {FIXTURE_LOG_ID, segment->file, batch->offset, batch->number};
+    wal_batch_encode(&place, fixture->commit, entries, count, segment->data + batch->offset);
     fixture->next_number++;
     fixture->end_offset += batch->file_bytes;
 
@@ -180,7 +180,7 @@ void fixture_write_many(struct fixture *fixture, uint32_t segments, uint64_t seg
         fixture_add_segment(fixture, segment_bytes);
         for (;;) {
             uint32_t count = (uint32_t)random_between(&fixture->random, 1, 6);
-            uint64_t most = log_batch_file_bytes(count * (ENTRY_HEADER_BYTES + payload_max));
+            uint64_t most = wal_batch_file_bytes(count * (ENTRY_HEADER_BYTES + payload_max));
             if (fixture->end_offset + most > segment_bytes) break;
             raft_index first = fixture->log.count + 1;
             if (fixture->log.count > fixture->commit + 2 && random_chance(&fixture->random, 200)) {
@@ -197,7 +197,7 @@ void fixture_write_many(struct fixture *fixture, uint32_t segments, uint64_t seg
 
 uint8_t *fixture_block(struct fixture *fixture, const struct fixture_batch *batch, uint32_t block)
 {
-    return fixture->segments[batch->segment].data + batch->offset + (size_t)block * LOG_BLOCK_BYTES;
+    return fixture->segments[batch->segment].data + batch->offset + (size_t)block * WAL_BLOCK_BYTES;
 }
 
 uint8_t *fixture_header(struct fixture *fixture, uint32_t segment)
@@ -207,22 +207,22 @@ uint8_t *fixture_header(struct fixture *fixture, uint32_t segment)
 
 void fixture_reseal(const struct fixture_segment *segment, uint64_t log_id, uint32_t block)
 {
-    uint8_t *data = segment->data + (size_t)block * LOG_BLOCK_BYTES;
+    uint8_t *data = segment->data + (size_t)block * WAL_BLOCK_BYTES;
     uint8_t front[20];
     put_u64(front, log_id);
-    put_u64(front + 8, segment->file.made_as);
+    put_u64(front + 8, segment->file.created_as);
     put_u32(front + 16, block);
     uint32_t seed = block == 0 ? 0 : crc32c(0, front, sizeof front);
-    put_u32(data + 4, crc32c(crc32c(seed, data, 4), data + 8, LOG_BLOCK_BYTES - 8));
+    put_u32(data + 4, crc32c(crc32c(seed, data, 4), data + 8, WAL_BLOCK_BYTES - 8));
 }
 
 void fixture_unwrite(const struct fixture_segment *segment, const uint8_t *first, uint32_t blocks)
 {
     size_t at = (size_t)(first - segment->data);
-    memcpy(segment->data + at, segment->before + at, (size_t)blocks * LOG_BLOCK_BYTES);
+    memcpy(segment->data + at, segment->before + at, (size_t)blocks * WAL_BLOCK_BYTES);
 }
 
-static void take_batch(struct fixture_found *found, const struct log_scan_batch *batch)
+static void take_batch(struct fixture_found *found, const struct wal_scan_batch *batch)
 {
     struct fixture_log *log = &found->log;
     assert_true(batch->entry_count > 0);
@@ -245,36 +245,36 @@ static struct fixture_found scan_from(struct fixture *fixture, uint32_t first, s
                                       uint64_t expected_last_segment)
 {
     struct fixture_found found = {.base = base.index};
-    struct log_scan *scan = log_scan_new(FIXTURE_LOG_ID, base.index, base.term, base.chain);
+    struct wal_scan *scan = wal_scan_new(FIXTURE_LOG_ID, base.index, base.term, base.chain);
     for (uint32_t i = first; i < fixture->segment_count; i++) {
         const struct fixture_segment *segment = &fixture->segments[i];
         if (segment->missing) continue;
-        log_scan_segment(scan, segment->file, segment->size);
+        wal_scan_segment(scan, segment->file, segment->size);
         bool untouched = true;
         for (uint64_t at = 0; at < segment->size;) {
-            uint64_t size = random_between(&fixture->random, 1, 16) * LOG_BLOCK_BYTES;
+            uint64_t size = random_between(&fixture->random, 1, 16) * WAL_BLOCK_BYTES;
             if (size > segment->size - at) size = segment->size - at;
             /* Uses a copy, so that the sanitizer notices a read past the slice, or after its end of life. */
             uint8_t *slice = mem_alloc(size);
             memcpy(slice, segment->data + at, size);
-            for (uint64_t b = 0; b < size; b += LOG_BLOCK_BYTES) {
-                size_t part = size - b < LOG_BLOCK_BYTES ? size - b : LOG_BLOCK_BYTES;
-                static const uint8_t zeros[LOG_BLOCK_BYTES];
+            for (uint64_t b = 0; b < size; b += WAL_BLOCK_BYTES) {
+                size_t part = size - b < WAL_BLOCK_BYTES ? size - b : WAL_BLOCK_BYTES;
+                static const uint8_t zeros[WAL_BLOCK_BYTES];
                 bool zero = memcmp(slice + b, zeros, part) == 0;
                 untouched = untouched && (zero || memcmp(slice + b, segment->before + at + b, part) == 0);
             }
-            log_scan_feed(scan, slice, size);
-            struct log_scan_batch batch;
-            while (log_scan_next_batch(scan, &batch)) {
+            wal_scan_feed(scan, slice, size);
+            struct wal_scan_batch batch;
+            while (wal_scan_next_batch(scan, &batch)) {
                 assert_true(batch.segment_number == segment->file.number);
                 take_batch(&found, &batch);
                 /* The batch can be read again at the place that the scan reported. */
-                struct log_batch_place place = {FIXTURE_LOG_ID, segment->file, batch.offset,
-                                                get_u32(segment->data + batch.offset + 8)};
+                struct wal_batch_location place = {FIXTURE_LOG_ID, segment->file, batch.offset,
+                                                   get_u32(segment->data + batch.offset + 8)};
                 struct entry **again;
                 uint32_t again_count;
                 uint64_t bad_offset;
-                assert_int_equal(log_batch_decode(&place, segment->data + batch.offset, batch.file_bytes, &again,
+                assert_int_equal(wal_batch_decode(&place, segment->data + batch.offset, batch.file_bytes, &again,
                                                   &again_count, &bad_offset),
                                  ERR_OK);
                 assert_true(again_count >= batch.entry_count);
@@ -286,12 +286,12 @@ static struct fixture_found scan_from(struct fixture *fixture, uint32_t first, s
             mem_free(slice);
             at += size;
         }
-        assert_true(log_scan_segment_untouched(scan) == untouched);
+        assert_true(wal_scan_segment_unwritten(scan) == untouched);
     }
-    log_scan_finish(scan, expected_last_segment, &found.result);
-    log_scan_free(scan);
+    wal_scan_finish(scan, expected_last_segment, &found.result);
+    wal_scan_free(scan);
 
-    const struct log_scan_result *result = &found.result;
+    const struct wal_scan_result *result = &found.result;
     assert_true(result->last_index == base.index + found.log.count);
     if (found.log.count > 0) {
         const struct entry *last = found.log.entries[found.log.count - 1];
@@ -299,7 +299,7 @@ static struct fixture_found scan_from(struct fixture *fixture, uint32_t first, s
     } else {
         assert_true(result->last_term == base.term && result->last_chain == base.chain);
     }
-    if (result->outcome != LOG_UNCERTAIN) {
+    if (result->outcome != WAL_UNCERTAIN) {
         assert_true(result->known_last_index == result->last_index && result->known_last_term == result->last_term);
         assert_true(result->extent_known);
     } else {
@@ -315,11 +315,11 @@ static uint32_t start_of_scan(const struct fixture *fixture, struct fixture_base
     struct log_position position = {base.index, base.term, base.chain};
     for (uint32_t i = base.index == 0 ? 0 : fixture->segment_count; i-- > 1;) {
         const struct fixture_segment *segment = &fixture->segments[i];
-        struct log_segment_header header;
-        if (!segment->missing && segment->size > LOG_SEGMENT_HEADER_BYTES &&
-            log_start_header(FIXTURE_LOG_ID, segment->file, position, segment->data, &header) &&
-            log_start_batch(&header, segment->data + LOG_SEGMENT_HEADER_BYTES,
-                            segment->size - LOG_SEGMENT_HEADER_BYTES)) {
+        struct wal_segment_header header;
+        if (!segment->missing && segment->size > WAL_SEGMENT_HEADER_BYTES &&
+            wal_header_allows_scan_start(FIXTURE_LOG_ID, segment->file, position, segment->data, &header) &&
+            wal_first_batch_matches_header(&header, segment->data + WAL_SEGMENT_HEADER_BYTES,
+                                           segment->size - WAL_SEGMENT_HEADER_BYTES)) {
             return i;
         }
     }
@@ -332,7 +332,7 @@ struct fixture_found fixture_scan(struct fixture *fixture, struct fixture_base b
     found.start = start_of_scan(fixture, base);
     if (found.start == 0) return found;
     struct fixture_found shorter = scan_from(fixture, found.start, base, expected_last_segment);
-    const struct log_scan_result *a = &found.result, *b = &shorter.result;
+    const struct wal_scan_result *a = &found.result, *b = &shorter.result;
     if (a->outcome != b->outcome || a->last_index != b->last_index || a->last_chain != b->last_chain ||
         a->known_last_index != b->known_last_index || a->known_last_term != b->known_last_term ||
         a->extent_known != b->extent_known || a->next_batch_number != b->next_batch_number ||
@@ -340,9 +340,9 @@ struct fixture_found fixture_scan(struct fixture *fixture, struct fixture_base b
         fail_msg(
             "base %llu: a whole scan says %s to %llu (known %llu, %d; batch %llu; %s), one from segment %u on %s to "
             "%llu (known %llu, %d; batch %llu; %s)",
-            (unsigned long long)base.index, log_outcome_name(a->outcome), (unsigned long long)a->last_index,
+            (unsigned long long)base.index, wal_outcome_name(a->outcome), (unsigned long long)a->last_index,
             (unsigned long long)a->known_last_index, a->extent_known, (unsigned long long)a->next_batch_number,
-            a->corruption, found.start, log_outcome_name(b->outcome), (unsigned long long)b->last_index,
+            a->corruption, found.start, wal_outcome_name(b->outcome), (unsigned long long)b->last_index,
             (unsigned long long)b->known_last_index, b->extent_known, (unsigned long long)b->next_batch_number,
             b->corruption);
     }
@@ -372,12 +372,12 @@ void fixture_found_free(struct fixture_found *found)
     mem_free(found->segment_numbers);
 }
 
-struct log_scan_result fixture_expect(struct fixture *fixture, enum log_outcome outcome, const struct fixture_log *log)
+struct wal_scan_result fixture_expect(struct fixture *fixture, enum wal_outcome outcome, const struct fixture_log *log)
 {
     struct fixture_found found = fixture_scan(fixture, (struct fixture_base){0}, 0);
     if (found.result.outcome != outcome || !fixture_found_is(&found, log)) {
-        fail_msg("%s, %u entries where %s, %u entries were expected (%s)", log_outcome_name(found.result.outcome),
-                 found.log.count, log_outcome_name(outcome), log->count, found.result.corruption);
+        fail_msg("%s, %u entries where %s, %u entries were expected (%s)", wal_outcome_name(found.result.outcome),
+                 found.log.count, wal_outcome_name(outcome), log->count, found.result.corruption);
     }
     fixture_found_free(&found);
     return found.result;

@@ -8,14 +8,14 @@
 #define CORACLE_TEST_STORAGE_LOG_FIXTURE_H
 
 #include "base/random.h"
-#include "replog/log/log_scan.h"
+#include "replog/log/wal_scan.h"
 
 #define FIXTURE_SEGMENTS_MAX 256
 #define FIXTURE_BATCHES_MAX 512
 #define FIXTURE_LOG_ID 0x1c0ffee15badf00du
 
 struct fixture_segment {
-    struct log_file file;
+    struct wal_file file;
     uint64_t size;
     uint8_t *data;
     uint8_t *before; /* the file's contents before the segment began: zeros, or batches of an earlier use */
@@ -55,7 +55,7 @@ struct fixture {
     raft_index commit;
     uint64_t next_number;
     uint64_t end_offset;                   /* in the last segment */
-    struct log_segment_header uncertainty; /* what new segments record of missing entries */
+    struct wal_segment_header uncertainty; /* what new segments record of missing entries */
 };
 
 void fixture_init(struct fixture *fixture, uint64_t seed);
@@ -96,7 +96,7 @@ struct fixture_base {
 
 /* The result of a scan, with the entries after the base. */
 struct fixture_found {
-    struct log_scan_result result;
+    struct wal_scan_result result;
     raft_index base;
     struct fixture_log log;    /* its first entry has index base + 1 */
     uint64_t *segment_numbers; /* the segment number of each entry */
@@ -113,7 +113,7 @@ struct fixture_base fixture_base_at(const struct fixture_log *log, raft_index in
 bool fixture_found_is(const struct fixture_found *found, const struct fixture_log *log);
 void fixture_found_free(struct fixture_found *found);
 /* Scans the whole log, and checks the outcome and the entries. */
-struct log_scan_result fixture_expect(struct fixture *fixture, enum log_outcome outcome, const struct fixture_log *log);
+struct wal_scan_result fixture_expect(struct fixture *fixture, enum wal_outcome outcome, const struct fixture_log *log);
 /* Returns the log as it was before its last batch. */
 const struct fixture_log *fixture_before_last(const struct fixture *fixture);
 

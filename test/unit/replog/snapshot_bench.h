@@ -5,7 +5,7 @@
 #ifndef CORACLE_TEST_SERVER_SNAPSHOT_BENCH_H
 #define CORACLE_TEST_SERVER_SNAPSHOT_BENCH_H
 
-#include "replog/snapshot/snapshot_handler.h"
+#include "replog/snapshot/snapshot_store.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -131,7 +131,7 @@ struct mail {
 struct node {
     struct rig rig;
     member_id self;
-    struct snapshot_handler *handler;
+    struct snapshot_store *handler;
     struct replog *replog;
     struct machine machine; /* the log's state machine */
     struct mail *outbox;
@@ -146,8 +146,8 @@ struct node {
 static inline void on_made(void *user, raft_index index, uint64_t size_bytes)
 {
     struct node *node = user;
-    assert_int_equal(snapshot_handler_current(node->handler)->index, index);
-    assert_int_equal(snapshot_handler_current(node->handler)->size_bytes, size_bytes);
+    assert_int_equal(snapshot_store_current(node->handler)->index, index);
+    assert_int_equal(snapshot_store_current(node->handler)->size_bytes, size_bytes);
     assert_int_equal(node->failed_count, 0);
     node->made_count++;
     node->made_index = index;
@@ -218,14 +218,14 @@ static inline void on_suspect(void *user)
     ((struct node *)user)->suspect_count++;
 }
 
-static const struct snapshot_handler_callbacks handler = {.made = on_made,
-                                                          .not_made = on_not_made,
-                                                          .send = on_send,
-                                                          .sent = on_sent,
-                                                          .received = on_received,
-                                                          .failed = on_failed,
-                                                          .entropy = on_entropy,
-                                                          .suspect = on_suspect};
+static const struct snapshot_store_callbacks handler = {.made = on_made,
+                                                        .not_made = on_not_made,
+                                                        .send = on_send,
+                                                        .sent = on_sent,
+                                                        .received = on_received,
+                                                        .failed = on_failed,
+                                                        .entropy = on_entropy,
+                                                        .suspect = on_suspect};
 
 static inline void open_node(struct node *node)
 {
@@ -243,18 +243,18 @@ static inline void open_node(struct node *node)
                                        .apply_work_max = 1};
     node->machine.chunk_bytes = 200 * KIB;
     node->replog = replog_new(&log_config, &machine_functions, &node->machine, &logger_none);
-    struct snapshot_handler_config config = {.directory = DIRECTORY,
-                                             .disk = &node->rig.disk.disk,
-                                             .queue = &node->rig.queue,
-                                             .logger = &node->rig.logger,
-                                             .self = &node->self};
-    node->handler = snapshot_handler_new(&config, &handler, node);
+    struct snapshot_store_config config = {.directory = DIRECTORY,
+                                           .disk = &node->rig.disk.disk,
+                                           .queue = &node->rig.queue,
+                                           .logger = &node->rig.logger,
+                                           .self = &node->self};
+    node->handler = snapshot_store_new(&config, &handler, node);
     node->failed_count = 0;
 }
 
 static inline void close_node(struct node *node)
 {
-    snapshot_handler_free(node->handler);
+    snapshot_store_free(node->handler);
     replog_free(node->replog);
     buffer_free(&node->machine.state);
     buffer_free(&node->machine.pinned_state);
@@ -317,13 +317,13 @@ static inline void assert_state(const struct node *node, raft_index index)
 static inline enum error recover(struct node *node)
 {
     struct snapshot_metadata out;
-    enum error error = snapshot_handler_recover(node->handler, node->replog, &out, node->text);
+    enum error error = snapshot_store_recover(node->handler, node->replog, &out, node->text);
     replog_boot(node->replog, &(struct raft_boot){.term = ENTRY_TERM});
     if (error != ERR_OK) {
         assert_true(node->text[0] != 0);
         return error;
     }
-    assert_int_equal(out.index, snapshot_handler_current(node->handler)->index);
+    assert_int_equal(out.index, snapshot_store_current(node->handler)->index);
     assert_state(node, out.index);
     return ERR_OK;
 }
@@ -359,19 +359,19 @@ static inline void set_state(struct node *node, raft_index index, size_t size)
 static inline void begin_make(struct node *node, raft_index index, size_t size)
 {
     set_state(node, index, size);
-    snapshot_handler_make(node->handler, node->replog);
+    snapshot_store_create(node->handler, node->replog);
 }
 
 static inline void make(struct node *node, raft_index index, size_t size)
 {
     unsigned before = node->made_count;
     begin_make(node, index, size);
-    assert_true(snapshot_handler_busy_making(node->handler));
+    assert_true(snapshot_store_is_creating(node->handler));
     rig_run(&node->rig);
     assert_int_equal(node->made_count, before + 1);
     assert_int_equal(node->made_index, index);
-    assert_false(snapshot_handler_busy_making(node->handler));
-    assert_true(snapshot_handler_idle(node->handler));
+    assert_false(snapshot_store_is_creating(node->handler));
+    assert_true(snapshot_store_idle(node->handler));
     assert_false(node->machine.pinned);
 }
 
@@ -379,7 +379,7 @@ static inline const char *current_path(struct node *node)
 {
     static char path[64];
     char name[SNAPSHOT_NAME_BYTES];
-    snapshot_name(snapshot_handler_current(node->handler)->epoch, name);
+    snapshot_name(snapshot_store_current(node->handler)->epoch, name);
     snprintf(path, sizeof path, "%s/%s", DIRECTORY, name);
     return path;
 }

@@ -3,7 +3,7 @@
 
 #include "../quick.h"
 #include "replog/files/raft_state_file.h"
-#include "replog/log/log_manager.h"
+#include "replog/log/wal.h"
 #include "replog/recovery/file_scrub.h"
 
 #define STATE "/data/state"
@@ -16,7 +16,7 @@
 static struct node n; /* all parts use its rig */
 static struct state_file *state_file;
 static struct raft_state state;
-static struct log_manager *manager;
+static struct wal *manager;
 static struct scrub *scrub;
 static time_ns now;
 static raft_index last_index;
@@ -107,7 +107,7 @@ static void append(size_t payload_bytes)
     entry_seal(entry, last_index + 1, 1, last_chain);
     uint32_t chain = entry_chain(entry);
     write.entries = &entry;
-    log_manager_write(manager, &write);
+    wal_append(manager, &write);
     last_index++;
     last_chain = chain;
     rig_run(&n.rig);
@@ -137,22 +137,22 @@ static void forget_found(void)
 /* `index` is the last entry that a snapshot covers. */
 static void start_log(bool fresh, raft_index index, raft_term term, uint32_t chain)
 {
-    static const struct log_manager_handler log_handler = {
+    static const struct wal_callbacks log_handler = {
         .written = written, .full = full, .failed = failed, .corrupt = nothing};
-    struct log_manager_config log = {.directory = LOG,
-                                     .fill_bytes = 1024 * 1024,
-                                     .metadata_file = LOG_METADATA,
-                                     .identity = &state,
-                                     .segment_bytes = 512 * KIB,
-                                     .disk = &n.rig.disk.disk,
-                                     .queue = &n.rig.queue,
-                                     .logger = &n.rig.logger};
-    manager = log_manager_new(&log, &log_handler, NULL);
-    struct log_manager_sink sink = {.entry = take_entry, .commit = take_commit};
-    struct log_scan_result result;
+    struct wal_config log = {.directory = LOG,
+                             .fill_bytes = 1024 * 1024,
+                             .metadata_file = LOG_METADATA,
+                             .identity = &state,
+                             .segment_bytes = 512 * KIB,
+                             .disk = &n.rig.disk.disk,
+                             .queue = &n.rig.queue,
+                             .logger = &n.rig.logger};
+    manager = wal_new(&log, &log_handler, NULL);
+    struct wal_replay_sink sink = {.entry = take_entry, .commit = take_commit};
+    struct wal_scan_result result;
     char text[ERROR_TEXT_BYTES];
-    assert_int_equal(log_manager_recover(manager, 3, fresh, index, term, chain, &sink, NULL, &result, text), ERR_OK);
-    assert_int_equal(result.outcome, LOG_CLEAN);
+    assert_int_equal(wal_recover(manager, 3, fresh, index, term, chain, &sink, NULL, &result, text), ERR_OK);
+    assert_int_equal(result.outcome, WAL_CLEAN);
 }
 
 static void begin_scrub(time_ns interval)
@@ -162,7 +162,7 @@ static void begin_scrub(time_ns interval)
                                   .queue = &n.rig.queue,
                                   .logger = &n.rig.logger,
                                   .state_file = state_file,
-                                  .log = manager,
+                                  .wal = manager,
                                   .snapshots = n.handler};
     scrub = scrub_new(&config, &scrub_handler, &n);
     now = 77 * TIME_NS_PER_S;
@@ -193,7 +193,7 @@ static void set_up(time_ns interval)
 static void tear_down(void)
 {
     scrub_free(scrub);
-    log_manager_free(manager);
+    wal_free(manager);
     state_file_free(state_file);
     node_free(&n);
 }
@@ -227,8 +227,8 @@ static void one_pass(void)
 static uint64_t log_bytes(void)
 {
     uint64_t bytes = 0;
-    struct log_segment_view view = {0};
-    while (log_manager_next_segment(manager, view.file.number, &view)) bytes += view.used_bytes;
+    struct wal_segment_view view = {0};
+    while (wal_next_segment(manager, view.file.number, &view)) bytes += view.used_bytes;
     return bytes;
 }
 
@@ -263,19 +263,19 @@ static void test_passes_and_pauses(void **unused)
             uint64_t bytes = status().bytes;
             assert_true(rig_run_one(&n.rig));
             bytes = status().bytes - bytes;
-            assert_in_range(bytes, 1, SCRUB_SLICE_BYTES);
+            assert_in_range(bytes, 1, SCRUB_READ_BYTES);
             assert_int_equal(scrub_deadline(scrub), now + (time_ns)(bytes * TIME_NS_PER_S / RATE));
         }
         next_tick();
     }
     /* Everything was read once, and nothing was written. */
-    uint64_t all = 3 * SLOT_COUNT * SLOT_BYTES + log_bytes() + snapshot_handler_current(n.handler)->size_bytes;
+    uint64_t all = 3 * SLOT_COUNT * SLOT_BYTES + log_bytes() + snapshot_store_current(n.handler)->size_bytes;
     assert_int_equal(status().bytes, all);
     assert_int_equal(n.rig.disk.counters.writes + n.rig.disk.counters.syncs, reads_before);
     assert_int_equal(found_count(), 0);
     assert_int_equal(status().last_pass, now);
     assert_false(status().running);
-    assert_true(now - began >= (time_ns)((all - SCRUB_SLICE_BYTES) * TIME_NS_PER_S / RATE));
+    assert_true(now - began >= (time_ns)((all - SCRUB_READ_BYTES) * TIME_NS_PER_S / RATE));
     /* Then the scrub waits until the next pass is due. */
     assert_int_equal(scrub_deadline(scrub), began + INTERVAL);
     assert_true(began > start_time);
@@ -352,10 +352,10 @@ static void test_every_place_of_the_log(void **unused)
 {
     (void)unused;
     set_up(INTERVAL);
-    struct log_segment_view view = {0};
+    struct wal_segment_view view = {0};
     unsigned segments = 0;
-    while (log_manager_next_segment(manager, view.file.number, &view)) {
-        char *path = log_manager_segment_path(manager, view.file);
+    while (wal_next_segment(manager, view.file.number, &view)) {
+        char *path = wal_segment_path(manager, view.file);
         uint64_t size = rig_size(&n.rig, path);
         assert_true(view.used_bytes > 0 && view.used_bytes < size);
         segments++;
@@ -368,13 +368,13 @@ static void test_every_place_of_the_log(void **unused)
             if (in_use) {
                 assert_int_equal(segments_found, 1);
                 assert_int_equal(found_number, view.file.number);
-                assert_int_equal(found_offset, at / LOG_BLOCK_BYTES * LOG_BLOCK_BYTES);
+                assert_int_equal(found_offset, at / WAL_BLOCK_BYTES * WAL_BLOCK_BYTES);
             }
             rig_flip(&n.rig, path, at, 1);
         }
         /* A batch that never reached the device. */
-        uint8_t zeros[LOG_BATCH_ALIGNMENT] = {0}, kept[LOG_BATCH_ALIGNMENT];
-        uint64_t last = view.used_bytes - LOG_BATCH_ALIGNMENT;
+        uint8_t zeros[WAL_BATCH_ALIGNMENT] = {0}, kept[WAL_BATCH_ALIGNMENT];
+        uint64_t last = view.used_bytes - WAL_BATCH_ALIGNMENT;
         rig_read(&n.rig, path, last, kept, sizeof kept);
         rig_write(&n.rig, path, last, zeros, sizeof zeros);
         forget_found();
@@ -385,9 +385,9 @@ static void test_every_place_of_the_log(void **unused)
     }
     assert_true(segments >= 3);
     /* Known damage isn't reported again. */
-    log_manager_mark_corrupt(manager, 1, 0, "known");
+    wal_mark_corrupt(manager, 1, 0, "known");
     rig_run(&n.rig);
-    char *path = log_manager_segment_path(manager, (struct log_file){1, 1});
+    char *path = wal_segment_path(manager, (struct wal_file){1, 1});
     rig_flip(&n.rig, path, 5000, 1);
     forget_found();
     one_pass();
@@ -402,22 +402,22 @@ static void test_a_segment_that_the_start_left_out(void **unused)
     (void)unused;
     set_up(INTERVAL);
     scrub_free(scrub);
-    log_manager_free(manager);
+    wal_free(manager);
     start_log(false, last_index, 1, last_chain);
     begin_scrub(INTERVAL);
     one_pass();
     assert_int_equal(found_count(), 0);
 
-    struct log_segment_view view;
-    assert_true(log_manager_next_segment(manager, 0, &view) && view.unread);
-    char *path = log_manager_segment_path(manager, view.file);
+    struct wal_segment_view view;
+    assert_true(wal_next_segment(manager, 0, &view) && view.unread);
+    char *path = wal_segment_path(manager, view.file);
     assert_int_equal(view.used_bytes, rig_size(&n.rig, path));
     for (uint64_t at = 3; at < 390 * KIB; at += 13 * 1024 + 5) {
         rig_flip(&n.rig, path, at, 1);
         forget_found();
         one_pass();
         assert_int_equal(segments_found, 1);
-        assert_int_equal(found_offset, at / LOG_BLOCK_BYTES * LOG_BLOCK_BYTES);
+        assert_int_equal(found_offset, at / WAL_BLOCK_BYTES * WAL_BLOCK_BYTES);
         rig_flip(&n.rig, path, at, 1);
     }
     mem_free(path);
@@ -430,14 +430,14 @@ static void test_every_place_of_the_snapshot(void **unused)
     set_up(INTERVAL);
     char path[64];
     snprintf(path, sizeof path, "%s", current_path(&n));
-    uint64_t size = snapshot_handler_current(n.handler)->size_bytes;
+    uint64_t size = snapshot_store_current(n.handler)->size_bytes;
     for (uint64_t at = 0; at < size; at += at + 5003 < size ? 5003 : size - at - (at + 1 < size)) {
         rig_flip(&n.rig, path, at, 0x40);
         forget_found();
         one_pass();
         assert_int_equal(found_count(), 1);
         assert_int_equal(snapshots_found, 1);
-        assert_int_equal(found_epoch, snapshot_handler_current(n.handler)->epoch);
+        assert_int_equal(found_epoch, snapshot_store_current(n.handler)->epoch);
         assert_non_null(strstr(found_text, path));
         rig_flip(&n.rig, path, at, 0x40);
         if (at + 1 >= size) break;
@@ -463,7 +463,7 @@ static void test_what_cannot_be_read(void **unused)
 {
     (void)unused;
     set_up(INTERVAL);
-    char *segment = log_manager_segment_path(manager, (struct log_file){1, 1});
+    char *segment = wal_segment_path(manager, (struct wal_file){1, 1});
     rig_unreadable(&n.rig, segment, 70000, 1);
     one_pass();
     assert_int_equal(found_count(), 1);
@@ -504,7 +504,7 @@ static void test_files_that_change(void **unused)
                 for (unsigned i = 0; i < 6; i++) append(120 * KIB);
                 break;
             case 1:
-                log_manager_remove_before(manager, last_index, 0);
+                wal_remove_before(manager, last_index, 0);
                 break;
             case 2:
                 begin_make(&n, 9, 300 * KIB);
@@ -552,7 +552,7 @@ static void test_a_suspected_snapshot(void **unused)
                 rig_run(&n.rig);
                 assert_int_equal(status().bytes, bytes);
                 assert_int_equal(scrub_deadline(scrub), TIME_NS_NEVER);
-                now += SCRUB_SUSPICION_INTERVAL;
+                now += SCRUB_ON_DEMAND_INTERVAL;
                 scrub_suspect_snapshot(scrub, now);
                 next_tick();
                 rig_run(&n.rig);

@@ -163,7 +163,7 @@ static void test_a_token_tells_clusters_apart(void **unused)
     struct peer_identity empty = peer_with(&other, &saved);
     other.cluster_token = "what it says after the bootstrap has no effect";
     saved.cluster_id = CLUSTER;
-    saved.token = name_hash("the old one");
+    saved.cluster_token = name_hash("the old one");
     struct peer_identity member = peer_with(&other, &saved);
 
     static const char *const tokens[] = {"the old one", "a new one", NULL};
@@ -223,7 +223,7 @@ static void test_a_restarted_member_is_stale_unless_it_is_forced(void **unused)
     begin();
     assert_false(membership_rules(&membership, NULL).stale);
     membership_record_initial_members(&config.members, &state);
-    state.life_count = 1;
+    state.past_incarnation_count = 1;
     membership_init(&membership);
     assert_false(membership_rules(&membership, NULL).stale); /* as a restore leaves it: no keys and no policy */
     state.members.policy = ADMISSION_ADDRESSES;

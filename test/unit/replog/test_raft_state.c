@@ -109,14 +109,14 @@ static void state_comes_back(void **state)
     configured_member_set_name(&founded.members.items[1], "b");
     struct raft_state largest = longest;
     largest.stopped = true;
-    largest.token = 6;
-    largest.lives_from = 5;
+    largest.cluster_token = 6;
+    largest.incarnations_handled_below = 5;
     largest.file_identity = 77;
-    largest.life_count = RAFT_STATE_LIVES_MAX;
-    for (uint32_t i = 0; i < RAFT_STATE_LIVES_MAX; i++) largest.lives[i] = 1000 - i;
+    largest.past_incarnation_count = RAFT_STATE_INCARNATIONS_MAX;
+    for (uint32_t i = 0; i < RAFT_STATE_INCARNATIONS_MAX; i++) largest.past_incarnations[i] = 1000 - i;
     largest.members = most_members();
     for (uint32_t i = 0; i < RAFT_STATE_OTHERS_MAX; i++) {
-        struct incarnation_record *life = raft_state_life(&largest, 1000 + i);
+        struct incarnation_record *life = raft_state_peer_record(&largest, 1000 + i);
         *life = (struct incarnation_record){.incarnation = i, .term = 2, .last_term = 1, .last_index = 9};
     }
     largest.removed = true;
@@ -198,28 +198,28 @@ static void lives_of_strangers_go_first(void **state)
 {
     (void)state;
     struct raft_state known = {.members = {.count = 2, .items = {{.id = 1}, {.id = 2}}}};
-    for (member_id id = 1; id <= RAFT_STATE_OTHERS_MAX; id++) raft_state_life(&known, id)->term = id;
-    raft_state_life(&known, 100)->term = 100;
+    for (member_id id = 1; id <= RAFT_STATE_OTHERS_MAX; id++) raft_state_peer_record(&known, id)->term = id;
+    raft_state_peer_record(&known, 100)->term = 100;
     assert_int_equal(known.other_count, RAFT_STATE_OTHERS_MAX);
-    for (member_id id = 1; id <= 2; id++) assert_int_equal(raft_state_life(&known, id)->term, id);
-    assert_int_equal(raft_state_life(&known, 100)->term, 100);
+    for (member_id id = 1; id <= 2; id++) assert_int_equal(raft_state_peer_record(&known, id)->term, id);
+    assert_int_equal(raft_state_peer_record(&known, 100)->term, 100);
 }
 
 static void log_metadata_come_back(void **state)
 {
     (void)state;
-    const struct log_metadata metadata = {.log_id = 11, .first_segment = 22, .last_segment = 33};
+    const struct wal_metadata metadata = {.log_id = 11, .first_segment = 22, .last_segment = 33};
     memset(file, 0, sizeof file);
-    log_metadata_encode(&metadata, 5, file);
+    wal_metadata_encode(&metadata, 5, file);
     assert_memory_equal(file + 4, "CLMD", 4);
     assert_int_equal(get_u32(file + 12), 24);
-    struct log_metadata out;
+    struct wal_metadata out;
     uint64_t generation;
-    assert_int_equal(log_metadata_decode(bytes_of(file, sizeof file), &out, &generation, corruption), ERR_OK);
+    assert_int_equal(wal_metadata_decode(bytes_of(file, sizeof file), &out, &generation, corruption), ERR_OK);
     assert_memory_equal(&out, &metadata, sizeof out);
     assert_true(generation == 5);
     /* With a copy of the raft state: every byte can be read back, and the largest state fits. */
-    struct log_metadata with = metadata;
+    struct wal_metadata with = metadata;
     with.identity = (struct raft_state){.cluster_id = 1,
                                         .member = 2,
                                         .bootstrap_nonce = 3,
@@ -231,19 +231,19 @@ static void log_metadata_come_back(void **state)
                                         .recovering = true,
                                         .members = most_members()};
     memset(with.identity.node_id, 'n', NODE_ID_BYTES_MAX);
-    log_metadata_encode(&with, 6, file);
-    assert_int_equal(log_metadata_decode(bytes_of(file, sizeof file), &out, &generation, corruption), ERR_OK);
+    wal_metadata_encode(&with, 6, file);
+    assert_int_equal(wal_metadata_decode(bytes_of(file, sizeof file), &out, &generation, corruption), ERR_OK);
     assert_memory_equal(&out, &with, sizeof out);
     for (size_t size = 0; size < 40; size++) {
         uint8_t payload[40] = {0};
-        slot_encode(LOG_METADATA_MAGIC, LOG_METADATA_VERSION, 1, bytes_of(payload, size), file);
-        assert_int_equal(log_metadata_decode(bytes_of(file, sizeof file), &out, &generation, corruption),
+        slot_encode(WAL_METADATA_MAGIC, WAL_METADATA_VERSION, 1, bytes_of(payload, size), file);
+        assert_int_equal(wal_metadata_decode(bytes_of(file, sizeof file), &out, &generation, corruption),
                          size == 24 ? ERR_OK : ERR_CORRUPT_FILE);
     }
     file[30] ^= 1;
-    assert_int_equal(log_metadata_decode(bytes_of(file, sizeof file), &out, &generation, corruption), ERR_CORRUPT_FILE);
+    assert_int_equal(wal_metadata_decode(bytes_of(file, sizeof file), &out, &generation, corruption), ERR_CORRUPT_FILE);
     memset(file, 0, sizeof file);
-    assert_int_equal(log_metadata_decode(bytes_of(file, sizeof file), &out, &generation, corruption), ERR_NO_FILE);
+    assert_int_equal(wal_metadata_decode(bytes_of(file, sizeof file), &out, &generation, corruption), ERR_NO_FILE);
 }
 
 static void an_identity_is_what_lasts(void **state)

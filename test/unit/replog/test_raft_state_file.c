@@ -89,7 +89,8 @@ static struct raft_state state_of(uint64_t number)
     /* The state fills several sectors, so that a crash can leave a part of it. */
     state.other_count = RAFT_STATE_OTHERS_MAX;
     for (uint32_t i = 0; i < state.other_count; i++) {
-        state.others[i] = (struct known_life){.member = 100 + i, .life = {.incarnation = number, .term = number}};
+        state.others[i] =
+            (struct peer_incarnation){.member = 100 + i, .record = {.incarnation = number, .term = number}};
     }
     return state;
 }

@@ -32,10 +32,10 @@ static unsigned mail_count(const struct node *node)
 static void give(struct node *node, const struct peer_message *message)
 {
     if (message->type == PEER_SNAPSHOT) {
-        snapshot_handler_chunk(node->handler, node->replog, message);
+        snapshot_store_receive(node->handler, node->replog, message);
     } else {
         assert_int_equal(message->type, PEER_SNAPSHOT_REPLY);
-        snapshot_handler_peer_replied(node->handler, message);
+        snapshot_store_handle_reply(node->handler, message);
     }
 }
 
@@ -59,7 +59,7 @@ static void install(struct node *node)
     assert_int_equal(replog_install_finish(node->replog, 1, &effects), ERR_OK);
     replog_effects_free(&effects);
     assert_state(node, node->received_index);
-    snapshot_handler_installed(node->handler, TERM);
+    snapshot_store_installed(node->handler, TERM);
 }
 
 /* Runs everything in a random order, and installs received snapshots. */
@@ -108,17 +108,17 @@ static void test_sends_and_installs(void **state)
         for (raft_index i = 0; i < ARRAY_COUNT(sizes); i++) {
             make(&a, 50 + i, sizes[i]);
             uint64_t before = a.data_bytes_sent;
-            snapshot_handler_send(a.handler, FOLLOWER, TERM);
-            snapshot_handler_send(a.handler, FOLLOWER, TERM); /* has no effect */
+            snapshot_store_send(a.handler, FOLLOWER, TERM);
+            snapshot_store_send(a.handler, FOLLOWER, TERM); /* has no effect */
             run_both();
             assert_int_equal(a.sent_count, i + 1);
             assert_int_equal(a.sent_index, 50 + i);
             assert_int_equal(b.received_count, i + 1);
-            assert_int_equal(a.data_bytes_sent - before, snapshot_handler_current(a.handler)->size_bytes);
+            assert_int_equal(a.data_bytes_sent - before, snapshot_store_current(a.handler)->size_bytes);
             assert_state(&b, 50 + i);
-            assert_int_equal(snapshot_handler_current(b.handler)->index, 50 + i);
+            assert_int_equal(snapshot_store_current(b.handler)->index, 50 + i);
             assert_int_equal(rig_count(&b.rig, DIRECTORY, ""), 2);
-            assert_true(snapshot_handler_idle(a.handler) && snapshot_handler_idle(b.handler));
+            assert_true(snapshot_store_idle(a.handler) && snapshot_store_idle(b.handler));
         }
         node_restart(&b, true);
         assert_int_equal(recover(&b), ERR_OK);
@@ -141,7 +141,7 @@ static void test_what_got_lost_is_sent_again(void **state)
     for (unsigned losing = 0; losing < 12; losing++) {
         start_both(losing + 1);
         make(&a, 50, losing % 2 == 0 ? 100 : 2 * MIB);
-        snapshot_handler_send(a.handler, FOLLOWER, TERM);
+        snapshot_store_send(a.handler, FOLLOWER, TERM);
         for (unsigned i = 0; a.sent_count == 0 && i < 200; i++) {
             rig_run(&a.rig);
             if (i == losing / 4 && losing / 2 % 2 == 0) lose_one(&a);
@@ -152,9 +152,9 @@ static void test_what_got_lost_is_sent_again(void **state)
             deliver_one(&b, &a);
         }
         uint64_t before = a.data_bytes_sent;
-        for (unsigned i = 0; a.sent_count == 0 && i < SNAPSHOT_SEND_ASKED_MAX; i++) {
+        for (unsigned i = 0; a.sent_count == 0 && i < SNAPSHOT_SEND_RETRY_HEARTBEATS; i++) {
             assert_int_equal(a.data_bytes_sent, before);
-            snapshot_handler_send(a.handler, FOLLOWER, TERM);
+            snapshot_store_send(a.handler, FOLLOWER, TERM);
         }
         run_both();
         assert_int_equal(a.sent_count, 1);
@@ -170,7 +170,7 @@ static void test_the_window(void **state)
     (void)state;
     start_both(1);
     make(&a, 50, 5 * MIB);
-    snapshot_handler_send(a.handler, FOLLOWER, TERM);
+    snapshot_store_send(a.handler, FOLLOWER, TERM);
     rig_run(&a.rig);
     assert_int_equal(mail_count(&a), 1); /* first it asks for the peer's progress */
     while (b.received_count == 0) {
@@ -201,7 +201,7 @@ static void test_six_peers_at_once(void **state)
     static struct node peers[MEMBERS_MAX - 1];
     for (unsigned i = 0; i < ARRAY_COUNT(peers); i++) start(&peers[i], 10 + i, 100 + i);
     for (unsigned round = 0; round < 2; round++) {
-        for (unsigned i = 0; i < ARRAY_COUNT(peers); i++) snapshot_handler_send(a.handler, peers[i].self, TERM);
+        for (unsigned i = 0; i < ARRAY_COUNT(peers); i++) snapshot_store_send(a.handler, peers[i].self, TERM);
         unsigned done = 0;
         while (done < ARRAY_COUNT(peers)) {
             rig_run_one(&a.rig);
@@ -240,10 +240,10 @@ static void test_resumes(void **state)
     for (uint64_t seed = 1; seed <= 60; seed += quick_step(5)) {
         start_both(seed);
         make(&a, 50, 3 * MIB);
-        uint64_t size = snapshot_handler_current(a.handler)->size_bytes;
+        uint64_t size = snapshot_store_current(a.handler)->size_bytes;
         unsigned cuts = 0;
         bool lost_all = false;
-        snapshot_handler_send(a.handler, FOLLOWER, TERM);
+        snapshot_store_send(a.handler, FOLLOWER, TERM);
         while (a.sent_count == 0) {
             for (uint64_t i = random_below(&a.random, 60); i > 0; i--) {
                 rig_run_one(&a.rig);
@@ -257,7 +257,7 @@ static void test_resumes(void **state)
                 run_both();
                 break;
             }
-            snapshot_handler_peer_lost(a.handler, FOLLOWER);
+            snapshot_store_peer_lost(a.handler, FOLLOWER);
             drop_mail(&a);
             drop_mail(&b);
             if (!lost_all && seed % 3 == 0 && b.received_count == 0) {
@@ -268,7 +268,7 @@ static void test_resumes(void **state)
             if (random_chance(&a.random, 500)) rig_run(&a.rig);
             if (random_chance(&a.random, 500)) rig_run(&b.rig);
             if (b.received_count > b.installed_count) install(&b);
-            snapshot_handler_send(a.handler, FOLLOWER, TERM);
+            snapshot_store_send(a.handler, FOLLOWER, TERM);
         }
         assert_int_equal(a.sent_count, 1);
         /* After a restart, the follower may find the complete file, which wasn't installed yet. */
@@ -292,7 +292,7 @@ static void chunk(struct node *node, raft_index index, uint64_t offset, uint64_t
                                    .offset = offset,
                                    .total = total,
                                    .data = bytes_of(data, size)};
-    snapshot_handler_chunk(node->handler, node->replog, &message);
+    snapshot_store_receive(node->handler, node->replog, &message);
 }
 
 static void expect_reply(struct node *node, raft_index index, uint64_t offset, bool rejected, enum error reason)
@@ -313,7 +313,7 @@ static void expect_reply(struct node *node, raft_index index, uint64_t offset, b
 static uint8_t *snapshot_bytes(raft_index index, size_t state_bytes, size_t *size)
 {
     make(&a, index, state_bytes);
-    *size = (size_t)snapshot_handler_current(a.handler)->size_bytes;
+    *size = (size_t)snapshot_store_current(a.handler)->size_bytes;
     uint8_t *bytes = mem_alloc(*size);
     rig_read(&a.rig, current_path(&a), 0, bytes, *size);
     return bytes;
@@ -442,7 +442,7 @@ static void test_corruption_found_by_reading_back(void **state)
     (void)state;
     start_both(1);
     make(&a, 50, 600 * KIB);
-    snapshot_handler_send(a.handler, FOLLOWER, TERM);
+    snapshot_store_send(a.handler, FOLLOWER, TERM);
     const char *path = DIRECTORY "/snapshot-0000000000000001.snap";
     while (!rig_exists(&b.rig, path) || rig_size(&b.rig, path) < 600 * KIB) {
         rig_run_one(&a.rig);
@@ -458,7 +458,7 @@ static void test_corruption_found_by_reading_back(void **state)
     assert_int_equal(a.rejected_count, 1);
     assert_int_equal(rig_count(&b.rig, DIRECTORY, "0001"), 0); /* the leader has the file */
     assert_true(rig_said(&b.rig, path));
-    snapshot_handler_send(a.handler, FOLLOWER, TERM);
+    snapshot_store_send(a.handler, FOLLOWER, TERM);
     run_both();
     assert_int_equal(b.received_count, 1);
     assert_int_equal(a.sent_count, 1);
@@ -472,7 +472,7 @@ static void test_the_leaders_file_is_corrupt(void **state)
     start_both(1);
     make(&a, 50, 600 * KIB);
     rig_flip(&a.rig, current_path(&a), 300 * KIB, 1);
-    snapshot_handler_send(a.handler, FOLLOWER, TERM);
+    snapshot_store_send(a.handler, FOLLOWER, TERM);
     run_both();
     assert_int_equal(a.rejected_count, 1);
     assert_int_equal(a.sent_count, 0);
@@ -483,11 +483,11 @@ static void test_the_leaders_file_is_corrupt(void **state)
     assert_int_equal(disk_open(&a.rig.disk.disk, current_path(&a), DISK_WRITE, &file), ERR_OK);
     assert_int_equal(disk_truncate(&a.rig.disk.disk, file, 1000), ERR_OK);
     disk_close(&a.rig.disk.disk, file);
-    snapshot_handler_send(a.handler, FOLLOWER, TERM);
+    snapshot_store_send(a.handler, FOLLOWER, TERM);
     run_both();
     assert_int_equal(a.rejected_count, 2);
     rig_remove(&a.rig, current_path(&a));
-    snapshot_handler_send(a.handler, FOLLOWER, TERM);
+    snapshot_store_send(a.handler, FOLLOWER, TERM);
     run_both();
     assert_int_equal(a.rejected_count, 3);
     assert_int_equal(a.failed_count, 0);
@@ -498,12 +498,12 @@ static void test_the_leaders_file_is_corrupt(void **state)
 static void ask_again(void)
 {
     uint64_t before = a.data_bytes_sent;
-    for (unsigned i = 1; i < SNAPSHOT_SEND_ASKED_MAX; i++) {
-        snapshot_handler_send(a.handler, FOLLOWER, TERM);
+    for (unsigned i = 1; i < SNAPSHOT_SEND_RETRY_HEARTBEATS; i++) {
+        snapshot_store_send(a.handler, FOLLOWER, TERM);
         run_both();
     }
     assert_int_equal(a.data_bytes_sent, before);
-    snapshot_handler_send(a.handler, FOLLOWER, TERM);
+    snapshot_store_send(a.handler, FOLLOWER, TERM);
     run_both();
     assert_true(a.data_bytes_sent > before);
 }
@@ -519,7 +519,7 @@ static void test_the_replog_rejects(void **state)
         if (i == 1 || i == 2) {
             ask_again();
         } else {
-            snapshot_handler_send(a.handler, FOLLOWER, TERM);
+            snapshot_store_send(a.handler, FOLLOWER, TERM);
             run_both();
         }
         assert_int_equal(a.rejected_count, i + 1);
@@ -532,13 +532,13 @@ static void test_the_replog_rejects(void **state)
     b.machine.load_error = ERR_OK;
     /* The same snapshot isn't sent a third time, unless the peer was away. */
     uint64_t before = a.data_bytes_sent;
-    for (unsigned i = 0; i < 2 * SNAPSHOT_SEND_ASKED_MAX; i++) {
-        snapshot_handler_send(a.handler, FOLLOWER, TERM);
+    for (unsigned i = 0; i < 2 * SNAPSHOT_SEND_RETRY_HEARTBEATS; i++) {
+        snapshot_store_send(a.handler, FOLLOWER, TERM);
         run_both();
     }
     assert_int_equal(a.data_bytes_sent, before);
-    snapshot_handler_peer_lost(a.handler, FOLLOWER);
-    snapshot_handler_send(a.handler, FOLLOWER, TERM);
+    snapshot_store_peer_lost(a.handler, FOLLOWER);
+    snapshot_store_send(a.handler, FOLLOWER, TERM);
     run_both();
     assert_int_equal(a.sent_count, 1);
     free_both();
@@ -551,7 +551,7 @@ static void test_no_room_at_the_receiver(void **state)
     make(&a, 50, 2 * MIB);
     make(&b, 5, 10 * KIB);
     b.rig.disk.capacity_bytes = MIB;
-    snapshot_handler_send(a.handler, FOLLOWER, TERM);
+    snapshot_store_send(a.handler, FOLLOWER, TERM);
     run_both();
     assert_int_equal(a.rejected_count, 1);
     assert_int_equal(b.failed_count, 0);
@@ -573,7 +573,7 @@ static void test_a_newer_snapshot_while_sending(void **state)
     for (int lost = 0; lost <= 1; lost++) {
         start_both(1);
         make(&a, 50, 5 * MIB);
-        snapshot_handler_send(a.handler, FOLLOWER, TERM);
+        snapshot_store_send(a.handler, FOLLOWER, TERM);
         for (unsigned i = 0; i < 3; i++) {
             rig_run(&a.rig);
             while (deliver_one(&a, &b)) continue;
@@ -584,12 +584,12 @@ static void test_a_newer_snapshot_while_sending(void **state)
         make(&a, 70, 100 * KIB);
         assert_int_equal(rig_count(&a.rig, DIRECTORY, ".snap"), 2); /* the one in between isn't needed */
         if (lost) {
-            snapshot_handler_peer_lost(a.handler, FOLLOWER);
+            snapshot_store_peer_lost(a.handler, FOLLOWER);
             drop_mail(&a);
             drop_mail(&b);
             rig_run(&a.rig);
             assert_int_equal(rig_count(&a.rig, DIRECTORY, ".snap"), 1);
-            snapshot_handler_send(a.handler, FOLLOWER, TERM);
+            snapshot_store_send(a.handler, FOLLOWER, TERM);
             run_both();
             assert_state(&b, 70); /* not the snapshot that was sent first */
         } else {
@@ -610,17 +610,17 @@ static void test_terms(void **state)
     (void)state;
     start_both(1);
     make(&a, 50, 2 * MIB);
-    snapshot_handler_send(a.handler, FOLLOWER, TERM - 1);
+    snapshot_store_send(a.handler, FOLLOWER, TERM - 1);
     rig_run(&a.rig);
     drop_mail(&a); /* the follower ignored it */
-    snapshot_handler_send(a.handler, FOLLOWER, TERM);
+    snapshot_store_send(a.handler, FOLLOWER, TERM);
     run_both();
     assert_int_equal(a.sent_count, 1);
     assert_state(&b, 50);
     make(&a, 60, 2 * MIB);
-    snapshot_handler_send(a.handler, FOLLOWER, TERM);
+    snapshot_store_send(a.handler, FOLLOWER, TERM);
     rig_run_one(&a.rig);
-    snapshot_handler_stop_sending(a.handler);
+    snapshot_store_stop_sending(a.handler);
     rig_run(&a.rig);
     drop_mail(&a);
     make(&a, 70, 100);
@@ -629,9 +629,9 @@ static void test_terms(void **state)
     assert_int_equal(a.rejected_count, 0);
     /* Unexpected answers have no effect. */
     struct peer_message late = {.type = PEER_SNAPSHOT_REPLY, .from = FOLLOWER, .index = 60, .offset = 5};
-    snapshot_handler_peer_replied(a.handler, &late);
+    snapshot_store_handle_reply(a.handler, &late);
     late.from = 99;
-    snapshot_handler_peer_replied(a.handler, &late);
+    snapshot_store_handle_reply(a.handler, &late);
     assert_int_equal(rig_waiting(&a.rig), 0);
     free_both();
 }
@@ -646,7 +646,7 @@ static void test_making_and_receiving(void **state)
         make(&a, 50, MIB);
         begin_make(&b, 20, 2 * MIB);
         for (unsigned i = 0; i < jobs; i++) rig_run_one(&b.rig);
-        snapshot_handler_send(a.handler, FOLLOWER, TERM);
+        snapshot_store_send(a.handler, FOLLOWER, TERM);
         run_both();
         assert_int_equal(a.sent_count, 1);
         assert_state(&b, 50);
@@ -683,12 +683,12 @@ static void test_a_crash_at_every_operation(void **state)
             assert_int_equal(recover(&b), ERR_OK);
             make(&b, 5, 1000);
             b.rig.disk.crash_at = b.rig.disk.counters.operations + at;
-            snapshot_handler_send(a.handler, FOLLOWER, TERM);
+            snapshot_store_send(a.handler, FOLLOWER, TERM);
             run_both();
             crashed = b.rig.disk.dead;
             crash_count += crashed;
             bool received = b.received_count > 0;
-            snapshot_handler_peer_lost(a.handler, FOLLOWER);
+            snapshot_store_peer_lost(a.handler, FOLLOWER);
             rig_run(&a.rig);
             drop_mail(&a);
             node_restart(&b, true);
@@ -701,9 +701,9 @@ static void test_a_crash_at_every_operation(void **state)
             b.received_count = 0;
             b.installed_count = 0;
             /* The transfer is repeated to its end. */
-            snapshot_handler_send(a.handler, FOLLOWER, TERM);
+            snapshot_store_send(a.handler, FOLLOWER, TERM);
             run_both();
-            assert_int_equal(snapshot_handler_current(b.handler)->index, 50);
+            assert_int_equal(snapshot_store_current(b.handler)->index, 50);
             node_free(&b);
         }
         node_free(&a);
@@ -724,7 +724,7 @@ static void test_a_failure_at_every_operation(void **state)
         assert_int_equal(recover(&b), ERR_OK);
         make(&b, 5, 1000);
         b.rig.disk.fail_at = b.rig.disk.counters.operations + at;
-        snapshot_handler_send(a.handler, FOLLOWER, TERM);
+        snapshot_store_send(a.handler, FOLLOWER, TERM);
         run_both();
         failed = b.rig.disk.counters.failures > 0;
         bool received = b.received_count > 0;
@@ -738,7 +738,7 @@ static void test_a_failure_at_every_operation(void **state)
             assert_int_equal(b.rig.disk.counters.operations, operations);
             assert_null(b.outbox);
         }
-        snapshot_handler_peer_lost(a.handler, FOLLOWER);
+        snapshot_store_peer_lost(a.handler, FOLLOWER);
         rig_run(&a.rig);
         drop_mail(&a);
         node_restart(&b, at % 2 == 0);

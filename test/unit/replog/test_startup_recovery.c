@@ -1,7 +1,7 @@
 /* Starting a member from its files: the raft state exists, is new, or is lost. */
 #include "kv/kv.h"
 #include "replog/cluster/membership.h"
-#include "replog/recovery/startup_recovery.h"
+#include "replog/recovery/recovery.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -12,7 +12,7 @@
 
 #include "base/mem.h"
 #include "disk_rig.h"
-#include "replog/log/log_format.h"
+#include "replog/log/wal_format.h"
 #include "test/sim/ports/sim_keys.h"
 
 #define STATE "/data/state"
@@ -88,29 +88,29 @@ static void on_saved(void *user, uint64_t number)
     (void)number;
 }
 
-static const struct log_manager_handler log_handler = {.written = on_written, .full = on_full, .failed = on_failed};
+static const struct wal_callbacks log_handler = {.written = on_written, .full = on_full, .failed = on_failed};
 static const struct state_file_handler state_handler = {.saved = on_saved, .failed = on_failed};
-static const struct snapshot_handler_callbacks snapshot_handler_callbacks = {.failed = on_failed};
+static const struct snapshot_store_callbacks snapshot_store_callbacks = {.failed = on_failed};
 
 static void open_files(void)
 {
     m.state = (struct raft_state){0};
     m.startup.state_file = state_file_new(STATE, &m.rig.disk.disk, &m.rig.queue, &m.rig.logger, &state_handler, NULL);
-    struct log_manager_config log = {.directory = LOG,
-                                     .fill_bytes = 1024 * 1024,
-                                     .metadata_file = LOG_METADATA,
-                                     .identity = &m.state,
-                                     .segment_bytes = 64 * 1024,
-                                     .disk = &m.rig.disk.disk,
-                                     .queue = &m.rig.queue,
-                                     .logger = &m.rig.logger};
-    m.startup.log = log_manager_new(&log, &log_handler, NULL);
-    struct snapshot_handler_config snapshots = {.directory = SNAPSHOTS,
-                                                .disk = &m.rig.disk.disk,
-                                                .queue = &m.rig.queue,
-                                                .logger = &m.rig.logger,
-                                                .self = &m.state.member};
-    m.startup.snapshots = snapshot_handler_new(&snapshots, &snapshot_handler_callbacks, NULL);
+    struct wal_config log = {.directory = LOG,
+                             .fill_bytes = 1024 * 1024,
+                             .metadata_file = LOG_METADATA,
+                             .identity = &m.state,
+                             .segment_bytes = 64 * 1024,
+                             .disk = &m.rig.disk.disk,
+                             .queue = &m.rig.queue,
+                             .logger = &m.rig.logger};
+    m.startup.wal = wal_new(&log, &log_handler, NULL);
+    struct snapshot_store_config snapshots = {.directory = SNAPSHOTS,
+                                              .disk = &m.rig.disk.disk,
+                                              .queue = &m.rig.queue,
+                                              .logger = &m.rig.logger,
+                                              .self = &m.state.member};
+    m.startup.snapshots = snapshot_store_new(&snapshots, &snapshot_store_callbacks, NULL);
 }
 
 static void close_files(void)
@@ -119,8 +119,8 @@ static void close_files(void)
     kv_free(m.startup.machine);
     m.startup.machine = NULL;
     m.replog = NULL;
-    snapshot_handler_free(m.startup.snapshots);
-    log_manager_free(m.startup.log);
+    snapshot_store_free(m.startup.snapshots);
+    wal_free(m.startup.wal);
     state_file_free(m.startup.state_file);
 }
 
@@ -184,7 +184,7 @@ static void write_entries(void)
         entry_seal(write.entries[i], i + 1, 6, chain);
         chain = entry_chain(write.entries[i]);
     }
-    log_manager_write(m.startup.log, &write);
+    wal_append(m.startup.wal, &write);
     mem_free(write.entries);
     rig_run(&m.rig);
     assert_int_equal(m.written, 1);
@@ -472,7 +472,7 @@ static void test_alone_no_more(void **unused)
         *added = m.state.members.items[0];
         added->id += i;
     }
-    log_manager_save_identity(m.startup.log);
+    wal_save_identity(m.startup.wal);
     rig_run(&m.rig);
     restart();
     lose(STATE, LOSS_FLIPPED);
@@ -642,7 +642,7 @@ static void test_the_operator_forces_a_corrupt_log(void **unused)
 {
     (void)unused;
     begin(2, 3);
-    rig_flip(&m.rig, LOG "/log-0000000000000001.seg", LOG_SEGMENT_HEADER_BYTES + 100, 1);
+    rig_flip(&m.rig, LOG "/log-0000000000000001.seg", WAL_SEGMENT_HEADER_BYTES + 100, 1);
     assert_int_equal(load_state(), ERR_OK);
     load_replog();
     assert_true(status().raft.recovering);

@@ -10,8 +10,8 @@
 #include "../quick.h"
 #include "base/mem.h"
 #include "replog/files/slots.h"
-#include "replog/log/log_format.h"
 #include "replog/log/log_metadata.h"
+#include "replog/log/wal_format.h"
 #include "test/sim/clients/sim_workload.h"
 #include "test/sim/ports/sim_damage.h"
 #include "test/sim/sim_cluster.h"
@@ -244,15 +244,15 @@ static const char *current_segment(unsigned number)
 static const char *oldest_segment(unsigned number)
 {
     uint8_t slots[SLOT_COUNT * SLOT_BYTES];
-    struct log_metadata metadata;
+    struct wal_metadata metadata;
     uint64_t generation;
     char corruption[SLOT_CORRUPTION_BYTES];
     size_t size = sim_disk_read_durable(&node(number)->disk, "/data/log/metadata", 0, slots, sizeof slots);
-    assert_int_equal(log_metadata_decode(bytes_of(slots, size), &metadata, &generation, corruption), ERR_OK);
+    assert_int_equal(wal_metadata_decode(bytes_of(slots, size), &metadata, &generation, corruption), ERR_OK);
     for (unsigned i = 0;; i++) {
         const char *path = find_file(number, LOG, ".seg", i);
-        struct log_file file;
-        assert_true(log_segment_name_parse(strrchr(path, '/') + 1, &file));
+        struct wal_file file;
+        assert_true(wal_segment_name_parse(strrchr(path, '/') + 1, &file));
         if (file.number >= metadata.first_segment) return path;
     }
 }
@@ -291,10 +291,10 @@ static void corruption(unsigned number, enum place place)
         flip(number, SNAPSHOT_METADATA, 30);
         break;
     case OLDEST_SEGMENT:
-        flip(number, oldest_segment(number), LOG_SEGMENT_HEADER_BYTES + 700);
+        flip(number, oldest_segment(number), WAL_SEGMENT_HEADER_BYTES + 700);
         break;
     case CURRENT_SEGMENT:
-        flip(number, current_segment(number), LOG_SEGMENT_HEADER_BYTES + 60);
+        flip(number, current_segment(number), WAL_SEGMENT_HEADER_BYTES + 60);
         break;
     case SNAPSHOT_BEGIN:
         flip(number, find_file(number, SNAPSHOTS, ".snap", 0), 40);
@@ -310,11 +310,11 @@ static void corruption(unsigned number, enum place place)
         sim_corruption_make_unreadable(disk, oldest_segment(number), 10);
         break;
     case MIDDLE_SEGMENT:
-        flip(number, find_file(number, LOG, ".seg", 5), LOG_SEGMENT_HEADER_BYTES + 60);
+        flip(number, find_file(number, LOG, ".seg", 5), WAL_SEGMENT_HEADER_BYTES + 60);
         break;
     case MIDDLE_SEGMENT_UNREADABLE:
         sim_corruption_make_unreadable(disk, find_file(number, LOG, ".seg", 5),
-                                       LOG_SEGMENT_HEADER_BYTES / SIM_SECTOR_BYTES);
+                                       WAL_SEGMENT_HEADER_BYTES / SIM_SECTOR_BYTES);
         break;
     default:
         fail();

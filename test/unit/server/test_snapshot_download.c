@@ -76,7 +76,7 @@ static void test_whole_copies(void **state)
     (void)state;
     begin(1);
     make(&node, 1, 1000);
-    size_t overhead = (size_t)snapshot_handler_current(node.handler)->size_bytes - 1000;
+    size_t overhead = (size_t)snapshot_store_current(node.handler)->size_bytes - 1000;
     node.machine.chunk_bytes = 2 * MIB;
     static const size_t sizes[] = {4096, 4097, 4096 + 511, 128 * KIB - 1, 128 * KIB, 128 * KIB + 1, MIB + 3};
     for (size_t i = 0; i < ARRAY_COUNT(sizes); i++) {
@@ -130,7 +130,7 @@ static void test_stays_until_the_last_reader_closes(void **state)
     rig_run(&node.rig);
     assert_int_equal(second.got.size, 0);
     assert_false(rig_exists(&node.rig, old));
-    assert_true(snapshot_handler_idle(node.handler));
+    assert_true(snapshot_store_idle(node.handler));
     end();
 }
 
@@ -145,7 +145,7 @@ static void test_corruption_is_found(void **state)
     for (size_t i = 0; i < ARRAY_COUNT(places); i++) {
         begin(i);
         make(&node, 5, 300 * KIB);
-        uint64_t size = snapshot_handler_current(node.handler)->size_bytes;
+        uint64_t size = snapshot_store_current(node.handler)->size_bytes;
         rig_flip(&node.rig, current_path(&node), places[i].from_end ? size - places[i].at : places[i].at, 4);
         struct reading reading;
         assert_int_equal(open_copy(&reading), ERR_OK);
@@ -155,7 +155,7 @@ static void test_corruption_is_found(void **state)
         assert_true(rig_said(&node.rig, "snapshot can't be read for a client"));
         close_copy(&reading);
         /* A snapshot that is known to be damaged isn't offered. */
-        snapshot_handler_mark_bad(node.handler, snapshot_handler_current(node.handler)->epoch, true);
+        snapshot_store_mark_bad(node.handler, snapshot_store_current(node.handler)->epoch, true);
         assert_int_equal(open_copy(&reading), ERR_NOT_READY);
         end();
     }
@@ -175,7 +175,7 @@ static void test_limits(void **state)
     /* The node stops while clients read, and one read is in progress. */
     snapshot_downloads_functions.next(readings[0].copy);
     make(&node, 6, 1000);
-    snapshot_handler_stop(node.handler);
+    snapshot_store_stop(node.handler);
     snapshot_downloads_functions.next(readings[1].copy);
     for (size_t i = 0; i < SNAPSHOT_DOWNLOADS_MAX; i++) {
         snapshot_downloads_functions.close(readings[i].copy);

@@ -11,7 +11,7 @@
 #include "base/release.h"
 #include "base/version.h"
 #include "replog/files/raft_state.h"
-#include "replog/snapshot/snapshot.h"
+#include "replog/snapshot/snapshot_format.h"
 
 enum { NODES = 3, ENTRIES_MAX = 64 };
 
@@ -711,7 +711,7 @@ static void test_a_witness_drops_only_what_all_data_members_had(void **state)
             snprintf(saved.members.items[node].node_id, NODE_ID_BYTES_MAX, "node-%u", node + 1);
             saved.members.items[node].peer_urls = member_urls_of("host", (uint16_t)(node + 1));
         }
-        saved.base = (struct log_base){cases[i].base, 2, f.nodes[2].log[cases[i].base].chain};
+        saved.base = (struct log_position){cases[i].base, 2, f.nodes[2].log[cases[i].base].chain};
         for (unsigned slot = 0; slot < SLOT_COUNT; slot++)
             raft_state_encode(&saved, 1, slots + (size_t)slot * SLOT_BYTES);
         assert_int_equal(disk_make_directories(&f.nodes[2].disk.disk, "/data"), ERR_OK);

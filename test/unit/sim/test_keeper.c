@@ -11,7 +11,7 @@
 #include "../quick.h"
 #include "base/mem.h"
 #include "replog/files/raft_state.h"
-#include "replog/log/log_format.h"
+#include "replog/log/wal_format.h"
 #include "test/sim/clients/sim_workload.h"
 #include "test/sim/ports/sim_damage.h"
 
@@ -176,17 +176,17 @@ struct last_batch {
 static void look_at_segment(void *user, const char *path)
 {
     struct last_batch *last = user;
-    struct log_file file;
+    struct wal_file file;
     const char *name = strrchr(path, '/') + 1;
-    if (!log_segment_name_parse(name, &file)) return;
+    if (!wal_segment_name_parse(name, &file)) return;
     uint64_t sectors = sim_corruption_sectors(last->disk, path);
     unsigned blocks = 0, of = 0;
     bool used = false;
-    for (uint64_t sector = LOG_SEGMENT_HEADER_BYTES / LOG_BLOCK_BYTES; sector < sectors; sector++) {
-        uint8_t block[LOG_BLOCK_BYTES];
-        struct log_block_header header;
+    for (uint64_t sector = WAL_SEGMENT_HEADER_BYTES / WAL_BLOCK_BYTES; sector < sectors; sector++) {
+        uint8_t block[WAL_BLOCK_BYTES];
+        struct wal_block_header header;
         sim_corruption_read(last->disk, path, sector, block);
-        if (log_block_read(last->log_id, file, (uint32_t)sector, block, &header) != LOG_BLOCK_GOOD) continue;
+        if (wal_block_verify(last->log_id, file, (uint32_t)sector, block, &header) != WAL_BLOCK_GOOD) continue;
         if (header.number == 0) blocks = 0;
         used = true;
         of = header.count;

@@ -1,0 +1,220 @@
+/* wal_append.c - appends batches to the log. */
+#include "base/check.h"
+#include "base/mem.h"
+#include "replog/log/wal_internal.h"
+
+/* The core thread encodes batches up to this size, so that the kernel can write them without the writer thread. */
+#define SMALL_BATCH_BYTES (64u * 1024)
+
+static struct wal_segment *current_segment(struct wal *wal)
+{
+    if (wal->segment_count == 0 || wal->roll) return NULL;
+    return &wal->segments[wal->segment_count - 1];
+}
+
+static void release_written_entries(struct wal_write *write)
+{
+    for (uint32_t i = 0; i < write->entry_count; i++) entry_unref(write->entries[i]);
+    write->entry_count = 0;
+}
+
+void wal_write_free(struct wal *wal)
+{
+    struct wal_write *write = &wal->write;
+    if (write->target.file != NULL) disk_close(wal->config.disk, write->target.file);
+    release_written_entries(write);
+    mem_free(write->entries);
+    mem_free(write->path);
+    mem_free(write->buffer);
+}
+
+/* Reserves the buffer on the core thread. The disk's thread allocates nothing, because memory that it frees would stay
+   with it and be of no use to other threads. */
+static void reserve_buffer(struct wal_write *write)
+{
+    size_t needed = WAL_SEGMENT_HEADER_BYTES + write->batch_bytes;
+    if (write->buffer_bytes >= needed) return;
+    if (needed < 2 * write->buffer_bytes) needed = 2 * write->buffer_bytes;
+    mem_free(write->buffer);
+    write->buffer = mem_alloc_aligned(DISK_ALIGNMENT, needed);
+    write->buffer_bytes = needed;
+}
+
+static void encode_batch(struct wal_write *write)
+{
+    uint8_t *batch = write->buffer + WAL_SEGMENT_HEADER_BYTES;
+    wal_batch_encode(&write->location, write->commit, write->entries + write->batch_begin,
+                     write->batch_end - write->batch_begin, batch);
+    write->target.offset = write->location.offset;
+    write->target.data = batch;
+    write->target.size = write->batch_bytes;
+    if (!write->begins_segment) return;
+    memset(write->buffer, 0, WAL_SEGMENT_HEADER_BYTES);
+    wal_segment_header_encode(&write->header, write->buffer);
+    write->target.offset = 0;
+    write->target.data = write->buffer;
+    write->target.size = WAL_SEGMENT_HEADER_BYTES + write->batch_bytes;
+}
+
+static enum error open_segment(struct wal_write *write, struct disk *disk)
+{
+    if (write->target.file != NULL) disk_close(disk, write->target.file);
+    write->target.file = NULL;
+    return disk_open(disk, write->path, DISK_WRITE | DISK_UNCACHED, &write->target.file);
+}
+
+static void wal_append_run(struct disk_job *job, struct disk *disk)
+{
+    struct wal_write *write = CONTAINER_OF(job, struct wal_write, job);
+    struct disk_write *target = &write->target;
+    enum error error = write->path == NULL ? ERR_OK : open_segment(write, disk);
+    if (job->write == NULL) encode_batch(write);
+    if (error == ERR_OK) error = disk_write_through(disk, target->file, target->offset, target->data, target->size);
+    disk_outcome_set(&target->outcome, error, disk);
+}
+
+static void select_next_batch(struct wal_write *write)
+{
+    size_t record_bytes = 0;
+    write->batch_begin = write->batch_end;
+    while (write->batch_end < write->entry_count) {
+        size_t more = write->entries[write->batch_end]->record_bytes;
+        if (write->batch_end > write->batch_begin && record_bytes + more > WAL_BATCH_RECORD_BYTES_TARGET) break;
+        record_bytes += more;
+        write->batch_end++;
+    }
+    write->batch_bytes = wal_batch_file_bytes(record_bytes);
+}
+
+static void wal_append_done(struct disk_job *job)
+{
+    struct wal *wal = CONTAINER_OF(job, struct wal, write.job);
+    struct wal_write *write = &wal->write;
+    write->submitted = false;
+    mem_free(write->path);
+    write->path = NULL;
+    if (wal->failed) return;
+    if (write->target.outcome.error != ERR_OK) {
+        wal_fail(wal, write->target.outcome.text);
+        return;
+    }
+
+    raft_index first_index = entry_index(write->entries[write->batch_begin]);
+    const struct entry *last = write->entries[write->batch_end - 1];
+    if (write->begins_segment) {
+        struct wal_segment *segment = wal_add_segment(wal, write->header.file);
+        segment->tags = write->tags;
+        segment->size_bytes = write->header.size_bytes;
+        wal->roll = wal->roll_again;
+        wal->roll_again = false;
+        write->file_bytes += WAL_SEGMENT_HEADER_BYTES;
+        logger_info(wal->config.logger, "log segment begins", "number=%llu first_index=%llu bytes=%llu",
+                    (unsigned long long)segment->file.number, (unsigned long long)first_index,
+                    (unsigned long long)segment->size_bytes);
+    }
+    struct wal_segment *segment = &wal->segments[wal->segment_count - 1];
+    if (first_index <= wal->last_index) wal_index_truncate(wal, first_index);
+    wal_index_add(wal, segment, first_index, write->location.offset, write->batch_bytes);
+    segment->used_bytes = write->location.offset + write->batch_bytes;
+    wal->next_batch_number++;
+    wal->last_index = entry_index(last);
+    wal->last_term = entry_term(last);
+    wal->last_chain = entry_chain(last);
+    write->file_bytes += write->batch_bytes;
+    write->begins_segment = false;
+
+    if (write->batch_end < write->entry_count) {
+        write->previous_term = entry_term(last);
+        write->previous_chain = entry_chain(last);
+        select_next_batch(write);
+        wal_submit_batch(wal);
+        wal_schedule_maintenance(wal);
+        return;
+    }
+    release_written_entries(write);
+    write->active = false;
+    wal_schedule_maintenance(wal);
+    wal->callbacks.written(wal->user, write->number, write->file_bytes);
+}
+
+void wal_submit_batch(struct wal *wal)
+{
+    struct wal_write *write = &wal->write;
+    struct wal_segment *segment = current_segment(wal);
+    struct wal_file file;
+    uint64_t offset;
+    write->waiting = false;
+    if (segment != NULL && segment->used_bytes + write->batch_bytes <= segment->size_bytes) {
+        write->begins_segment = false;
+        file = segment->file;
+        offset = segment->used_bytes;
+    } else {
+        write->waiting = true;
+        bool being_filled = wal->task.active && wal->task.kind == WAL_PREALLOCATE;
+        if (!wal_spare_suffices(wal) || being_filled) {
+            wal_schedule_maintenance(wal); /* wal_submit_batch is called again when the chore ends */
+            return;
+        }
+        write->waiting = false;
+        write->begins_segment = true;
+        write->header = wal_next_header(wal, wal->spare.file, wal->spare.filled_bytes);
+        write->header.first_index = entry_index(write->entries[write->batch_begin]);
+        write->header.previous_term = write->previous_term;
+        write->header.previous_chain = write->previous_chain;
+        write->tags = wal->spare.tags;
+        wal->spare = (struct wal_spare){0};
+        file = write->header.file;
+        offset = WAL_SEGMENT_HEADER_BYTES;
+    }
+    write->location = (struct wal_batch_location){
+        .log_id = wal->log_id, .file = file, .offset = offset, .batch_number = wal->next_batch_number};
+    if (write->file_number != file.number) write->path = wal_segment_path(wal, file);
+    write->file_number = file.number;
+    write->submitted = true;
+    write->job = (struct disk_job){.run = wal_append_run, .done = wal_append_done, .urgent = true};
+    reserve_buffer(write);
+    if (write->path == NULL && write->batch_bytes <= SMALL_BATCH_BYTES) {
+        encode_batch(write);
+        write->job.write = &write->target;
+    }
+    disk_submit(wal->config.queue, &write->job);
+}
+
+void wal_append(struct wal *wal, struct raft_write *from)
+{
+    struct wal_write *write = &wal->write;
+    if (wal->failed) return; /* contract rule 7; the caller keeps the entries */
+    CHECK(!write->active && !wal->resetting);
+    CHECK(from->entry_count > 0 && from->first_index <= wal->last_index + 1);
+    CHECK(entry_index(from->entries[0]) == from->first_index);
+
+    if (write->entry_capacity < from->entry_count) {
+        write->entries = mem_realloc(write->entries, from->entry_count * sizeof(struct entry *));
+        write->entry_capacity = from->entry_count;
+    }
+    memcpy(write->entries, from->entries, from->entry_count * sizeof(struct entry *));
+    memset(from->entries, 0, from->entry_count * sizeof(struct entry *));
+    write->entry_count = from->entry_count;
+    from->entry_count = 0;
+
+    write->active = true;
+    write->number = from->number;
+    write->commit = from->commit;
+    write->previous_term = from->previous_term;
+    write->previous_chain = from->previous_chain;
+    write->file_bytes = 0;
+    write->batch_end = 0;
+    select_next_batch(write);
+    wal_submit_batch(wal);
+}
+
+void wal_clear_uncertainty(struct wal *wal)
+{
+    if (!wal->uncertain) return;
+    wal->uncertain = false;
+    wal->roll = true;
+    /* A header that is being written still says that the log is uncertain. */
+    enum wal_maintenance_kind kind = wal->task.kind;
+    bool begins = wal->task.active && (kind == WAL_RESET || kind == WAL_SWITCH_SEGMENT);
+    wal->roll_again = begins || (wal->write.submitted && wal->write.begins_segment);
+}

@@ -1,0 +1,229 @@
+#include "base/check.h"
+#include "base/mem.h"
+#include "replog/log/log_batch.h"
+#include "replog/log/wal_internal.h"
+
+/* The position of a batch in the index. */
+struct batch_position {
+    uint32_t segment, batch;
+};
+
+/* Finds the batch that has the entry. Returns false if the log doesn't have it. */
+static bool find_batch(const struct wal *wal, raft_index index, struct batch_position *out)
+{
+    if (index > wal->last_index) return false;
+    for (uint32_t i = wal->segment_count; i-- > 0;) {
+        const struct wal_segment *segment = &wal->segments[i];
+        if (segment->batch_count == 0 || segment->batches[0].first_index > index) continue;
+        uint32_t low = 0, high = segment->batch_count; /* batches[low] begins at or before the index */
+        while (high - low > 1) {
+            uint32_t middle = low + (high - low) / 2;
+            if (segment->batches[middle].first_index <= index) {
+                low = middle;
+            } else {
+                high = middle;
+            }
+        }
+        *out = (struct batch_position){i, low};
+        return true;
+    }
+    return false;
+}
+
+static bool advance_to_next_batch(const struct wal *wal, struct batch_position *position)
+{
+    if (++position->batch < wal->segments[position->segment].batch_count) return true;
+    position->batch = 0;
+    while (++position->segment < wal->segment_count) {
+        if (wal->segments[position->segment].batch_count > 0) return true;
+    }
+    return false;
+}
+
+static const struct wal_batch_ref *batch_at(const struct wal *wal, struct batch_position position)
+{
+    return &wal->segments[position.segment].batches[position.batch];
+}
+
+/* Returns the last index to take from the batch. Later entries in it were replaced. */
+static raft_index batch_last(const struct wal *wal, struct batch_position position)
+{
+    return advance_to_next_batch(wal, &position) ? batch_at(wal, position)->first_index - 1 : wal->last_index;
+}
+
+struct read_batch {
+    struct wal_file file;
+    uint64_t offset;
+    size_t bytes;
+    char *path;
+    /* Set by the job's run: */
+    struct entry **entries;
+    uint32_t entry_count;
+    enum error error;
+    /* The file couldn't be opened, which doesn't mean that it is damaged: there may be no descriptor left. */
+    bool unopened;
+    uint64_t bad_offset;
+};
+
+struct wal_read {
+    struct disk_job job;
+    struct wal *wal;
+    LIST_ENTRY(wal_read) in_wal;
+    uint64_t log_id;
+    raft_index first_index, last_index;
+    uint64_t bytes_max;
+    void (*done)(void *user, uint64_t request_id, struct entry *const *entries, uint32_t count);
+    void *user;
+    uint64_t request_id;
+    struct read_batch *batches;
+    uint32_t batch_count;
+    struct disk_outcome outcome; /* of a read that failed */
+};
+
+static void wal_read_free(struct wal_read *read)
+{
+    for (uint32_t i = 0; i < read->batch_count; i++) {
+        for (uint32_t j = 0; j < read->batches[i].entry_count; j++) entry_unref(read->batches[i].entries[j]);
+        mem_free(read->batches[i].entries);
+        mem_free(read->batches[i].path);
+    }
+    mem_free(read->batches);
+    mem_free(read);
+}
+
+static enum error read_batch(struct wal_read *read, struct read_batch *batch, struct disk *disk)
+{
+    batch->bad_offset = batch->offset;
+    struct disk_file *file;
+    enum error error = disk_open(disk, batch->path, DISK_READ, &file);
+    batch->unopened = error != ERR_OK && error != ERR_NO_FILE;
+    if (error != ERR_OK) return error;
+    uint8_t *data = mem_alloc(batch->bytes);
+    size_t got;
+    error = disk_read(disk, file, batch->offset, data, batch->bytes, &got);
+    disk_close(disk, file);
+    struct wal_block_header first;
+    if (error == ERR_OK && (got < WAL_BLOCK_BYTES ||
+                            wal_block_verify(read->log_id, batch->file, (uint32_t)(batch->offset / WAL_BLOCK_BYTES),
+                                             data, &first) != WAL_BLOCK_GOOD)) {
+        error = ERR_CORRUPT_FILE;
+    }
+    if (error == ERR_OK) {
+        struct wal_batch_location location = {
+            .log_id = read->log_id, .file = batch->file, .offset = batch->offset, .batch_number = first.batch_number};
+        error = wal_batch_decode(&location, data, got, &batch->entries, &batch->entry_count, &batch->bad_offset);
+    }
+    mem_free(data);
+    return error;
+}
+
+static void wal_read_run(struct disk_job *job, struct disk *disk)
+{
+    struct wal_read *read = CONTAINER_OF(job, struct wal_read, job);
+    for (uint32_t i = 0; i < read->batch_count; i++) {
+        struct read_batch *batch = &read->batches[i];
+        batch->error = read_batch(read, batch, disk);
+        if (batch->error == ERR_OK) continue;
+        if (batch->error != ERR_CORRUPT_FILE) disk_outcome_set(&read->outcome, batch->error, disk);
+        break;
+    }
+}
+
+/* Returns true if the batch is where it was when the read began. The batch may have been replaced or removed since. */
+static bool batch_is_unmoved(const struct wal *wal, const struct read_batch *batch, raft_index index,
+                             struct batch_position *position)
+{
+    return find_batch(wal, index, position) && wal->segments[position->segment].file.number == batch->file.number &&
+           (uint64_t)batch_at(wal, *position)->offset_units * WAL_BATCH_ALIGNMENT == batch->offset;
+}
+
+static void wal_read_done(struct disk_job *job)
+{
+    struct wal_read *read = CONTAINER_OF(job, struct wal_read, job);
+    struct wal *wal = read->wal;
+    LIST_REMOVE(read, in_wal);
+
+    uint32_t capacity = 0;
+    for (uint32_t i = 0; i < read->batch_count; i++) capacity += read->batches[i].entry_count;
+    struct entry **entries = mem_alloc(((size_t)capacity + 1) * sizeof *entries);
+    uint32_t count = 0;
+    uint64_t bytes = 0;
+    raft_index index = read->first_index;
+    for (uint32_t i = 0; i < read->batch_count; i++) {
+        struct read_batch *batch = &read->batches[i];
+        struct batch_position position;
+        if (!batch_is_unmoved(wal, batch, index, &position)) break;
+        if (batch->unopened) {
+            logger_warn(wal->config.logger, "log segment can't be opened", "cause=\"%s\"", read->outcome.text);
+            break;
+        }
+        if (batch->error != ERR_OK) {
+            wal_segment_mark_corrupt(wal, &wal->segments[position.segment], batch->bad_offset,
+                                     batch->error == ERR_CORRUPT_FILE ? "the block is damaged" : read->outcome.text);
+            break;
+        }
+        raft_index last = batch_last(wal, position);
+        if (last > read->last_index) last = read->last_index;
+        for (uint32_t j = 0; j < batch->entry_count && index <= last; j++) {
+            struct entry *entry = batch->entries[j];
+            if (entry_index(entry) != index) continue;
+            if (count > 0 && bytes + entry->record_bytes > read->bytes_max) {
+                last = 0; /* enough */
+                break;
+            }
+            bytes += entry->record_bytes;
+            entries[count++] = entry;
+            index++;
+        }
+        if (index <= last || last == 0) break;
+    }
+    read->done(read->user, read->request_id, entries, count);
+    mem_free(entries);
+    wal_read_free(read);
+}
+
+void wal_read(struct wal *wal, raft_index first_index, raft_index last_index, uint64_t bytes_max,
+              void (*done)(void *user, uint64_t request_id, struct entry *const *entries, uint32_t count), void *user,
+              uint64_t request_id)
+{
+    struct wal_read *read = mem_alloc_zero(sizeof *read);
+    read->wal = wal;
+    read->log_id = wal->log_id;
+    read->first_index = first_index;
+    read->last_index = last_index;
+    read->bytes_max = bytes_max;
+    read->done = done;
+    read->user = user;
+    read->request_id = request_id;
+
+    struct batch_position position;
+    uint32_t capacity = 0;
+    uint64_t bytes = 0;
+    bool more = find_batch(wal, first_index, &position);
+    while (more && batch_at(wal, position)->first_index <= last_index && (bytes == 0 || bytes < bytes_max)) {
+        const struct wal_batch_ref *ref = batch_at(wal, position);
+        MEM_GROW(read->batches, read->batch_count, capacity);
+        struct read_batch *batch = &read->batches[read->batch_count++];
+        *batch = (struct read_batch){
+            .file = wal->segments[position.segment].file,
+            .offset = (uint64_t)ref->offset_units * WAL_BATCH_ALIGNMENT,
+            .bytes = (size_t)ref->size_units * WAL_BATCH_ALIGNMENT,
+        };
+        batch->path = wal_segment_path(wal, batch->file);
+        bytes += batch->bytes;
+        more = advance_to_next_batch(wal, &position);
+    }
+
+    LIST_INSERT_HEAD(&wal->reads, read, in_wal);
+    read->job = (struct disk_job){.run = wal_read_run, .done = wal_read_done};
+    disk_submit(wal->config.queue, &read->job);
+}
+
+void wal_reads_free(struct wal *wal)
+{
+    struct wal_read *read;
+    while ((read = LIST_FIRST(&wal->reads)) != NULL) {
+        LIST_REMOVE(read, in_wal);
+        wal_read_free(read);
+    }
+}

@@ -1,0 +1,688 @@
+#include "base/check.h"
+#include "base/mem.h"
+#include "base/probe.h"
+#include "replog/log/log_copy.h"
+#include "replog/log/log_start.h"
+#include "replog/log/wal_internal.h"
+
+/* Bytes of one read. Large, since a start holds up nothing else. */
+#define RECOVERY_READ_BYTES (1024u * 1024)
+
+/* A segment's file that exists. */
+struct found_file {
+    struct wal_file file;
+    uint64_t size_bytes;
+    bool unwritten; /* a spare */
+    bool corrupt;
+    uint64_t corrupt_offset; /* of the first bad block */
+};
+
+struct wal_recovery {
+    struct wal *wal;
+    struct disk *disk;
+    struct found_file *files; /* ascending */
+    uint32_t file_count, file_capacity;
+    uint32_t first_needed;     /* files before this position aren't read, since a snapshot covers them (log_start.h) */
+    struct wal_file duplicate; /* a second file with the same segment number; its number is 0 if there is none */
+    bool fresh;
+    bool metadata_lost; /* missing or damaged */
+    char metadata_text[ERROR_TEXT_BYTES];
+    struct log_position base; /* the snapshot's last entry */
+    struct wal_scan *scan;
+    uint8_t *slice; /* RECOVERY_READ_BYTES, aligned */
+    const struct wal_replay_sink *sink;
+    void *sink_user;
+    char *text;
+    raft_index last_index; /* of the entries that the sink got */
+    raft_index committed;
+};
+
+static void collect_segment_file(void *user, const char *name)
+{
+    struct wal_recovery *recovery = user;
+    struct wal_file file;
+    if (!wal_segment_name_parse(name, &file)) return;
+    if (recovery->file_count > 0 && recovery->files[recovery->file_count - 1].file.number == file.number) {
+        recovery->duplicate = file;
+        return;
+    }
+    MEM_GROW(recovery->files, recovery->file_count, recovery->file_capacity);
+    recovery->files[recovery->file_count++] = (struct found_file){.file = file};
+}
+
+static uint64_t last_file_number(const struct wal_recovery *recovery)
+{
+    return recovery->file_count > 0 ? recovery->files[recovery->file_count - 1].file.number : 0;
+}
+
+static enum error record_disk_error(struct wal_recovery *recovery, enum error error)
+{
+    if (error != ERR_OK) disk_text_copy(recovery->text, recovery->disk->error_text);
+    return error;
+}
+
+static enum error read_wal_metadata(struct wal *wal, struct wal_metadata *out, char text[static ERROR_TEXT_BYTES])
+{
+    uint8_t *data = slot_file_buffer();
+    struct bytes content;
+    enum error error = slot_file_load(&wal->metadata_file, wal->config.disk, data, &content, text);
+    if (error == ERR_OK) {
+        char corruption[SLOT_CORRUPTION_BYTES] = "";
+        uint64_t generation;
+        error = wal_metadata_decode(content, out, &generation, corruption);
+        if (error != ERR_OK) disk_text_format(text, "%s: %s", wal->metadata_file.path, corruption);
+    }
+    mem_free(data);
+    return error;
+}
+
+enum error wal_load_identity(struct wal *wal, struct raft_state *out, char text[static ERROR_TEXT_BYTES])
+{
+    struct wal_metadata *metadata = mem_alloc_zero(sizeof *metadata);
+    enum error error = read_wal_metadata(wal, metadata, text);
+    *out = metadata->identity;
+    mem_free(metadata);
+    if (error != ERR_OK || out->member != 0) return error;
+    disk_text_format(text, "%s: the identity of the member is missing", wal->metadata_file.path);
+    return ERR_CORRUPT_FILE;
+}
+
+static enum error load_wal_metadata(struct wal_recovery *recovery, uint64_t log_id)
+{
+    struct wal *wal = recovery->wal;
+    char *text = recovery->metadata_text;
+    enum error error = read_wal_metadata(wal, &wal->metadata, text);
+    if (error == ERR_OK && wal->metadata.log_id != log_id) {
+        disk_text_format(text, "%s: belongs to another log", wal->metadata_file.path);
+        error = ERR_CORRUPT_FILE;
+    }
+    if (error == ERR_NO_FILE) disk_text_format(text, "%s: the file is missing", wal->metadata_file.path);
+    if (error == ERR_NO_FILE || error == ERR_CORRUPT_FILE) {
+        recovery->metadata_lost = true;
+        PROBE(LOG_METADATA_LOST);
+        wal->metadata = (struct wal_metadata){0};
+        return ERR_OK;
+    }
+    if (error != ERR_OK) disk_text_copy(recovery->text, text);
+    if (error == ERR_OK) {
+        slot_file_warn(&wal->metadata_file, wal->config.logger, "log metadata slot is damaged or older");
+    }
+    /* A copy may lack the last segments, and continues without them. */
+    uint64_t last = last_file_number(recovery);
+    if (wal->expects_gap && wal->metadata.last_segment > last) wal->metadata.last_segment = last;
+    return error;
+}
+
+/* ---- reading ---- */
+
+static void replay_batches(struct wal_recovery *recovery)
+{
+    struct wal *wal = recovery->wal;
+    struct wal_scan_batch batch;
+    while (wal_scan_next_batch(recovery->scan, &batch)) {
+        struct wal_segment *segment = &wal->segments[wal->segment_count - 1];
+        CHECK(segment->file.number == batch.segment_number);
+        wal_index_truncate(wal, batch.first_index);
+        wal_index_add(wal, segment, batch.first_index, batch.offset, batch.file_bytes);
+        segment->used_bytes = batch.offset + batch.file_bytes;
+        recovery->last_index = batch.first_index + batch.entry_count - 1;
+        for (uint32_t i = 0; i < batch.entry_count; i++) {
+            /* A repair may have written committed entries again. The new copies are equal. */
+            if (entry_index(batch.entries[i]) <= recovery->committed) {
+                entry_unref(batch.entries[i]);
+            } else {
+                recovery->sink->entry(recovery->sink_user, batch.entries[i]);
+            }
+        }
+        /* If one write was split into several batches, a batch may know a commit index beyond its own end. */
+        raft_index commit = batch.commit < recovery->last_index ? batch.commit : recovery->last_index;
+        if (commit > recovery->committed) recovery->committed = commit;
+        recovery->sink->commit(recovery->sink_user, recovery->committed, batch.file_bytes);
+    }
+}
+
+static void scan_buffer(struct wal_recovery *recovery, struct found_file *found, uint64_t offset, const uint8_t *data,
+                        size_t size)
+{
+    (void)found;
+    (void)offset;
+    wal_scan_feed(recovery->scan, data, size);
+    replay_batches(recovery);
+}
+
+static void report_unreadable(const struct wal_recovery *recovery, const char *path, const struct disk_unreadable *what)
+{
+    if (what->bytes == 0) return;
+    logger_error(recovery->wal->config.logger, "a part of the log can't be read and counts as damaged",
+                 "file=%s offset=%llu bytes=%llu cause=\"%s\"", path, (unsigned long long)what->first_offset,
+                 (unsigned long long)what->bytes, what->text);
+}
+
+/* Calls `slice` for each slice of the file. Sectors that the device can't read are passed on as damaged blocks. */
+static enum error read_segment_file(struct wal_recovery *recovery, struct found_file *found,
+                                    void (*slice)(struct wal_recovery *recovery, struct found_file *found,
+                                                  uint64_t offset, const uint8_t *data, size_t size))
+{
+    struct disk *disk = recovery->disk;
+    char *path = wal_segment_path(recovery->wal, found->file);
+    struct disk_file *file;
+    enum error error = disk_open(disk, path, DISK_READ | DISK_UNCACHED, &file);
+    if (error != ERR_OK) {
+        mem_free(path);
+        return record_disk_error(recovery, error);
+    }
+    struct disk_unreadable unreadable = {0};
+    error = disk_size(disk, file, &found->size_bytes);
+    uint64_t offset = 0;
+    while (error == ERR_OK && slice != NULL && offset < found->size_bytes) {
+        size_t got;
+        error = disk_read_tolerant(disk, file, offset, recovery->slice, RECOVERY_READ_BYTES, &got, &unreadable);
+        if (error != ERR_OK || got == 0) break;
+        slice(recovery, found, offset, recovery->slice, got);
+        offset += got;
+    }
+    disk_close(disk, file);
+    if (slice == scan_buffer) report_unreadable(recovery, path, &unreadable);
+    mem_free(path);
+    return record_disk_error(recovery, error);
+}
+
+/* Returns true if the scan may begin with this segment. Returns false if the file can't be read, so that the scan
+   reports it. */
+static bool can_start_scan_at(struct wal_recovery *recovery, const struct found_file *found)
+{
+    struct disk *disk = recovery->disk;
+    char *path = wal_segment_path(recovery->wal, found->file);
+    struct disk_file *file;
+    enum error error = disk_open(disk, path, DISK_READ | DISK_UNCACHED, &file);
+    mem_free(path);
+    if (error != ERR_OK) return false;
+    struct wal_segment_header header;
+    size_t got;
+    error = disk_read(disk, file, 0, recovery->slice, WAL_SEGMENT_HEADER_BYTES, &got);
+    bool may =
+        error == ERR_OK && got == WAL_SEGMENT_HEADER_BYTES &&
+        wal_header_allows_scan_start(recovery->wal->log_id, found->file, recovery->base, recovery->slice, &header);
+    if (may) {
+        error = disk_read(disk, file, WAL_SEGMENT_HEADER_BYTES, recovery->slice, RECOVERY_READ_BYTES, &got);
+        may = error == ERR_OK && wal_first_batch_matches_header(&header, recovery->slice, got);
+    }
+    disk_close(disk, file);
+    return may;
+}
+
+/* Returns the position of the first file that the scan needs. The snapshot covers the files before it. */
+static uint32_t first_needed(struct wal_recovery *recovery)
+{
+    if (recovery->base.index == 0) return 0;
+    for (uint32_t i = recovery->file_count; i-- > 1;) {
+        if (can_start_scan_at(recovery, &recovery->files[i])) return i;
+    }
+    return 0;
+}
+
+static enum error scan_files(struct wal_recovery *recovery)
+{
+    recovery->first_needed = first_needed(recovery);
+    if (recovery->first_needed > 0) PROBE(LOG_COVERED_UNREAD);
+    /* A copy's metadata may be newer than its snapshot, and have given up segments that this snapshot needs. */
+    struct wal_metadata *metadata = &recovery->wal->metadata;
+    if (recovery->wal->expects_gap && recovery->file_count > 0) {
+        uint64_t needed = recovery->files[recovery->first_needed].file.number;
+        if (needed < metadata->first_segment) metadata->first_segment = needed;
+    }
+    for (uint32_t i = 0; i < recovery->file_count; i++) {
+        struct found_file *found = &recovery->files[i];
+        if (found->file.number < metadata->first_segment) continue; /* see remove_obsolete_segments */
+        enum error error = read_segment_file(recovery, found, NULL);
+        if (error != ERR_OK) return error;
+        struct wal_segment *segment = wal_add_segment(recovery->wal, found->file);
+        segment->size_bytes = found->size_bytes;
+        segment->unread = i < recovery->first_needed;
+        if (segment->unread) continue;
+        wal_scan_segment(recovery->scan, found->file, found->size_bytes);
+        error = read_segment_file(recovery, found, scan_buffer);
+        if (error != ERR_OK) return error;
+        found->unwritten = wal_scan_segment_unwritten(recovery->scan);
+        segment->headless = wal_scan_segment_headless(recovery->scan);
+    }
+    return ERR_OK;
+}
+
+static void record_first_corruption(struct found_file *found, uint64_t offset)
+{
+    if (!found->corrupt) found->corrupt_offset = offset;
+    found->corrupt = true;
+}
+
+static void find_corrupt_blocks(struct wal_recovery *recovery, struct found_file *found, uint64_t offset,
+                                const uint8_t *data, size_t size)
+{
+    uint64_t log_id = recovery->wal->log_id;
+    for (size_t at = 0; at + WAL_BLOCK_BYTES <= size; at += WAL_BLOCK_BYTES) {
+        struct wal_block_header block;
+        struct wal_segment_header header;
+        uint32_t number = (uint32_t)((offset + at) / WAL_BLOCK_BYTES);
+        if (number == 0) {
+            bool cut = wal_block_is_partial(found->file.number, data);
+            if (wal_segment_header_decode(data, &header) == ERR_CORRUPT_FILE && !cut) record_first_corruption(found, 0);
+        } else if (wal_block_verify(log_id, found->file, number, data + at, &block) == WAL_BLOCK_CORRUPT) {
+            record_first_corruption(found, offset + at);
+        }
+    }
+}
+
+/* Marks the damaged files, which are set aside instead of removed once they are of no use. */
+static enum error mark_corrupt_segments(struct wal_recovery *recovery)
+{
+    for (uint32_t i = 0, segment = 0; i < recovery->file_count; i++) {
+        struct found_file *found = &recovery->files[i];
+        if (found->file.number < recovery->wal->metadata.first_segment) continue;
+        struct wal_segment *in_use = &recovery->wal->segments[segment++];
+        if (i < recovery->first_needed) continue;
+        enum error error = read_segment_file(recovery, found, find_corrupt_blocks);
+        if (error != ERR_OK) return error;
+        in_use->corrupt = found->corrupt;
+        if (found->corrupt) {
+            char name[WAL_SEGMENT_NAME_BYTES];
+            wal_segment_name(found->file, name);
+            logger_error(recovery->wal->config.logger, "log segment is damaged", "file=%s/%s offset=%llu",
+                         recovery->wal->config.directory, name, (unsigned long long)found->corrupt_offset);
+        }
+    }
+    return ERR_OK;
+}
+
+/* Syncs all files that were read. Their bytes may have been in the device's cache only, or may come from a process
+   whose sync failed. */
+static enum error sync_scanned_segments(struct wal_recovery *recovery)
+{
+    struct disk *disk = recovery->disk;
+    enum error error = ERR_OK;
+    for (uint32_t i = recovery->first_needed; i < recovery->file_count && error == ERR_OK; i++) {
+        char *path = wal_segment_path(recovery->wal, recovery->files[i].file);
+        struct disk_file *file;
+        error = disk_open(disk, path, DISK_WRITE, &file);
+        if (error == ERR_OK) {
+            error = disk_sync(disk, file);
+            disk_close(disk, file);
+        }
+        mem_free(path);
+    }
+    if (error == ERR_OK) error = disk_sync_directory(disk, recovery->wal->config.directory);
+    return record_disk_error(recovery, error);
+}
+
+/* ---- missing segments ---- */
+
+static bool segment_file_exists(const struct wal_recovery *recovery, uint64_t number)
+{
+    for (uint32_t i = 0; i < recovery->file_count; i++) {
+        if (recovery->files[i].file.number == number) return true;
+    }
+    return false;
+}
+
+static const struct found_file *last_written_file(const struct wal_recovery *recovery)
+{
+    const struct found_file *last = NULL;
+    for (uint32_t i = 0; i < recovery->file_count; i++) {
+        if (!recovery->files[i].unwritten) last = &recovery->files[i];
+    }
+    return last;
+}
+
+/*
+ * Returns the number of a segment that may have been in use and is missing, or else the number of the last one that
+ * existed. A spare is made only once the segment before it is in use. So if the metadata are lost, a spare right after
+ * the last segment in use shows that there was no later one, and a spare with number 1 shows that the log never began.
+ */
+static uint64_t expected_segment(const struct wal_recovery *recovery)
+{
+    const struct wal_metadata *metadata = &recovery->wal->metadata;
+    const struct found_file *last = last_written_file(recovery);
+    uint64_t in_use = last != NULL ? last->file.number : 0;
+    if (recovery->metadata_lost) {
+        return recovery->fresh || segment_file_exists(recovery, in_use + 1) ? in_use : last_file_number(recovery) + 1;
+    }
+    /* A running member has a segment in use, unless it has yet to begin segment 1. */
+    if (recovery->wal->expects_gap && last == NULL && !segment_file_exists(recovery, 1)) {
+        return metadata->first_segment - segment_file_exists(recovery, metadata->first_segment);
+    }
+    for (uint64_t number = in_use + 1; number < metadata->last_segment; number++) {
+        if (number >= metadata->first_segment && !segment_file_exists(recovery, number)) return number;
+    }
+    return metadata->last_segment;
+}
+
+/* ---- the log of a copy ---- */
+
+/* Returns false if this can't be the gap that a copy has, so that the log is damaged. */
+static bool is_gap_of_copy(const struct wal_recovery *recovery, const struct wal_gap *gap)
+{
+    const struct found_file *last = &recovery->files[recovery->file_count - 1];
+    const struct found_file *before_last = recovery->file_count > 1 ? last - 1 : last;
+    return gap->segment_number >= (gap->offset == 0 ? last : before_last)->file.number;
+}
+
+/* Moves everything after the gap aside. The newest file comes first, so that a crash leaves nothing new. */
+static enum error truncate_at_gap(struct wal_recovery *recovery, const struct wal_gap *gap)
+{
+    struct wal *wal = recovery->wal;
+    enum error error = ERR_OK;
+    bool done = false;
+    PROBE(COPY_WITH_GAP);
+    while (!done && error == ERR_OK) {
+        struct wal_file file = recovery->files[recovery->file_count - 1].file;
+        bool stays = file.number == gap->segment_number && gap->offset != 0;
+        char *path = wal_segment_path(wal, file);
+        error = wal_truncate_copied_segment(recovery->disk, path, stays ? gap->offset : 0, wal->config.logger);
+        mem_free(path);
+        done = file.number == gap->segment_number;
+        if (stays) break;
+        recovery->file_count--;
+        wal->segment_count--;
+    }
+    wal->metadata.last_segment = last_file_number(recovery);
+    return record_disk_error(recovery, error);
+}
+
+/* ---- getting ready ---- */
+
+/* Creates the first segment's file before it returns. */
+static enum error create_first_spare(struct wal_recovery *recovery)
+{
+    struct wal *wal = recovery->wal;
+    struct disk *disk = recovery->disk;
+    struct wal_spare *spare = &wal->spare;
+    if (spare->file.number == 0) {
+        spare->file = (struct wal_file){wal->next_number, wal->next_number};
+        wal->next_number++;
+    }
+    uint64_t size = WAL_FIRST_SEGMENT_BYTES;
+    if (size > wal_spare_size(wal)) size = wal_spare_size(wal);
+    char *path = wal_segment_path(wal, spare->file);
+    uint8_t *zeros = mem_alloc_aligned(DISK_ALIGNMENT, size);
+    memset(zeros, 0, size);
+    struct disk_file *file;
+    enum error error = disk_open(disk, path, DISK_WRITE | DISK_UNCACHED | DISK_CREATE, &file);
+    if (error == ERR_OK) {
+        error = disk_truncate(disk, file, 0);
+        if (error == ERR_OK) error = disk_write(disk, file, 0, zeros, size);
+        if (error == ERR_OK) error = disk_sync(disk, file);
+        disk_close(disk, file);
+    }
+    if (error == ERR_OK) error = disk_sync_directory(disk, wal->config.directory);
+    mem_free(zeros);
+    mem_free(path);
+    spare->tags = wal_tag_bit(spare->file.number);
+    spare->filled_bytes = size;
+    spare->target_bytes = size;
+    return record_disk_error(recovery, error);
+}
+
+static enum error save_wal_metadata(struct wal_recovery *recovery, const struct wal_metadata *metadata)
+{
+    struct wal *wal = recovery->wal;
+    struct slot_save *save = mem_alloc_zero(sizeof *save);
+    uint64_t generation = slot_file_begin(&wal->metadata_file, save);
+    wal_metadata_encode(metadata, generation, save->slot);
+    enum error error = slot_save_run(save, recovery->disk);
+    mem_free(save);
+    if (error != ERR_OK) return record_disk_error(recovery, error);
+    slot_file_saved(&wal->metadata_file);
+    wal->metadata = *metadata;
+    return ERR_OK;
+}
+
+/* Takes the files after the last segment in use out of the segments. One becomes the spare, the others are removed. */
+static enum error select_spare(struct wal_recovery *recovery, const struct wal_scan_result *result)
+{
+    struct wal *wal = recovery->wal;
+    struct disk *disk = recovery->disk;
+    uint64_t named = wal->metadata.last_segment;
+    enum error error = ERR_OK;
+    while (wal->segment_count > 0 && error == ERR_OK) {
+        struct wal_segment *last = &wal->segments[wal->segment_count - 1];
+        if (last->file.number <= result->last_segment_number) break;
+        if (wal->spare.file.number != 0 && wal->spare.ready)
+            break; /* files before it that the metadata name stay, as segments without entries */
+        if (wal->spare.file.number != 0) {
+            char *path = wal_segment_path(wal, wal->spare.file);
+            error = disk_remove(disk, path);
+            mem_free(path);
+        }
+        wal->spare = (struct wal_spare){.file = last->file};
+        if (last->file.number <= named) {
+            wal->spare.ready = true;
+            wal->spare.filled_bytes = last->size_bytes / WAL_BATCH_ALIGNMENT * WAL_BATCH_ALIGNMENT;
+            wal->spare.target_bytes = wal->spare.filled_bytes;
+        }
+        wal->segment_count--;
+    }
+    return record_disk_error(recovery, error);
+}
+
+static enum error remove_obsolete_segments(struct wal_recovery *recovery, uint64_t first_segment)
+{
+    enum error error = ERR_OK;
+    bool changed = false;
+    for (uint32_t i = 0; i < recovery->file_count && error == ERR_OK; i++) {
+        if (recovery->files[i].file.number >= first_segment) continue;
+        char *path = wal_segment_path(recovery->wal, recovery->files[i].file);
+        error = disk_remove(recovery->disk, path);
+        mem_free(path);
+        changed = true;
+    }
+    if (changed && error == ERR_OK) {
+        error = disk_sync_directory(recovery->disk, recovery->wal->config.directory);
+    }
+    return record_disk_error(recovery, error);
+}
+
+/* Writes only the header of the segment that continues the log, so that it is durable if the log is uncertain. */
+static enum error start_segment_with_header(struct wal_recovery *recovery, const struct wal_scan_result *result)
+{
+    struct wal *wal = recovery->wal;
+    struct disk *disk = recovery->disk;
+    uint8_t block[WAL_BLOCK_BYTES];
+    struct wal_segment_header header;
+    wal_scan_next_header(result, &header);
+    header.log_id = wal->log_id;
+    header.file = wal->spare.file;
+    header.size_bytes = wal->spare.filled_bytes;
+    wal_segment_header_encode(&header, block);
+
+    char *path = wal_segment_path(wal, header.file);
+    struct disk_file *file;
+    enum error error = disk_open(disk, path, DISK_WRITE, &file);
+    if (error == ERR_OK) {
+        error = disk_write(disk, file, 0, block, WAL_BLOCK_BYTES);
+        if (error == ERR_OK) error = disk_sync(disk, file);
+        disk_close(disk, file);
+    }
+    mem_free(path);
+    if (error != ERR_OK) return record_disk_error(recovery, error);
+    struct wal_segment *segment = wal_add_segment(wal, header.file);
+    segment->tags = wal->spare.tags;
+    segment->size_bytes = header.size_bytes;
+    segment->used_bytes = WAL_SEGMENT_HEADER_BYTES;
+    wal->spare = (struct wal_spare){0};
+    wal->roll = false;
+    return ERR_OK;
+}
+
+static void adopt_scan_result(struct wal_recovery *recovery, const struct wal_scan_result *result)
+{
+    struct wal *wal = recovery->wal;
+    wal->last_index = result->last_index;
+    wal->last_term = result->last_term;
+    wal->last_chain = result->last_chain;
+    wal->next_batch_number = result->next_batch_number;
+    wal->uncertain = result->outcome == WAL_UNCERTAIN;
+    wal->extent_known = result->extent_known;
+    wal->known_last_index = result->known_last_index;
+    wal->known_last_term = result->known_last_term;
+
+    wal->next_number = result->next_segment_number;
+    uint64_t highest = last_file_number(recovery);
+    if (wal->next_number <= highest) wal->next_number = highest + 1;
+    if (wal->next_number <= wal->metadata.last_segment) wal->next_number = wal->metadata.last_segment + 1;
+}
+
+static enum error prepare_for_appends(struct wal_recovery *recovery, const struct wal_scan_result *result)
+{
+    struct wal *wal = recovery->wal;
+    adopt_scan_result(recovery, result);
+    enum error error = select_spare(recovery, result);
+    if (error != ERR_OK) return error;
+
+    struct wal_segment *last = wal->segment_count > 0 ? &wal->segments[wal->segment_count - 1] : NULL;
+    bool continues = result->outcome == WAL_CLEAN && last != NULL && !last->corrupt &&
+                     last->file.number == result->last_segment_number;
+    wal->roll = !continues;
+    if (continues && last->used_bytes < result->end_offset) last->used_bytes = result->end_offset;
+
+    /* If the metadata are lost, only a header that is written now can show later that the log is uncertain. */
+    bool begin_now = recovery->metadata_lost && result->outcome == WAL_UNCERTAIN;
+    if (wal->spare.filled_bytes < WAL_SEGMENT_BYTES_MIN && (begin_now || wal->segment_count == 0)) {
+        error = create_first_spare(recovery);
+        if (error != ERR_OK) return error;
+    } else if (recovery->metadata_lost && wal->spare.file.number != 0) {
+        wal->spare.filled_bytes = 0; /* it isn't known if the file was ever completed */
+        wal->spare.ready = false;
+    }
+    if (begin_now) {
+        error = start_segment_with_header(recovery, result);
+        if (error != ERR_OK) return error;
+    }
+    struct wal_metadata metadata = {.log_id = wal->log_id, .last_segment = wal->metadata.last_segment};
+    metadata.first_segment = wal->segment_count > 0 ? wal->segments[0].file.number : wal->spare.file.number;
+    if (wal->segment_count > 0 && metadata.last_segment < wal->segments[wal->segment_count - 1].file.number) {
+        metadata.last_segment = wal->segments[wal->segment_count - 1].file.number;
+    }
+    if (wal->spare.filled_bytes >= WAL_SEGMENT_BYTES_MIN) {
+        if (metadata.last_segment < wal->spare.file.number) metadata.last_segment = wal->spare.file.number;
+        wal->spare.ready = true;
+    }
+    wal_copy_identity(wal, &metadata);
+    bool same = metadata.first_segment == wal->metadata.first_segment &&
+                metadata.last_segment == wal->metadata.last_segment && metadata.log_id == wal->metadata.log_id &&
+                raft_state_same_identity(&metadata.identity, &wal->metadata.identity);
+    if (!same || wal->metadata_file.slots_differ || !wal->metadata_file.exists || wal->expects_gap) {
+        error = save_wal_metadata(recovery, &metadata);
+    } else {
+        error = record_disk_error(recovery, slot_file_make_durable(&wal->metadata_file, recovery->disk));
+    }
+    if (error != ERR_OK) return error;
+    return remove_obsolete_segments(recovery, metadata.first_segment);
+}
+
+static void set_corruption(struct wal_scan_result *result, const struct buffer *text)
+{
+    size_t size = text->size < sizeof result->corruption ? text->size : sizeof result->corruption - 1;
+    memcpy(result->corruption, text->data, size);
+    result->corruption[size] = 0;
+}
+
+/* Puts the directory in front of the file name, which is all that the scan knows. */
+static void prefix_corruption_path(const struct wal *wal, struct wal_scan_result *result)
+{
+    if (result->corruption[0] == 0) return;
+    struct buffer corruption = {0};
+    buffer_append_format(&corruption, "%s/%s", wal->config.directory, result->corruption);
+    set_corruption(result, &corruption);
+    buffer_free(&corruption);
+}
+
+static enum error recover_segments(struct wal_recovery *recovery, struct wal_scan_result *result)
+{
+    struct wal *wal = recovery->wal;
+    struct disk *disk = recovery->disk;
+    enum error error = disk_make_directory(disk, wal->config.directory);
+    if (error == ERR_OK) error = disk_make_directory(disk, wal->metadata_file.directory);
+    if (error == ERR_OK) error = disk_list(disk, wal->config.directory, collect_segment_file, recovery);
+    if (error != ERR_OK) return record_disk_error(recovery, error);
+    if (recovery->duplicate.number != 0) {
+        char name[WAL_SEGMENT_NAME_BYTES];
+        wal_segment_name(recovery->duplicate, name);
+        disk_text_format(recovery->text, "%s/%s: another file has the same segment number; move the copy away",
+                         wal->config.directory, name);
+        return ERR_IO;
+    }
+    error = load_wal_metadata(recovery, wal->log_id);
+    if (error == ERR_OK) error = scan_files(recovery);
+    if (error != ERR_OK) return error;
+
+    if (recovery->metadata_lost && !recovery->fresh) {
+        logger_error(wal->config.logger, "log metadata are lost", "cause=\"%s\"", recovery->metadata_text);
+    }
+    wal_scan_finish(recovery->scan, expected_segment(recovery), result);
+    prefix_corruption_path(wal, result);
+    if (result->other_version) {
+        disk_text_copy(recovery->text, result->corruption);
+        return ERR_BAD_VERSION;
+    }
+    if (recovery->metadata_lost && result->outcome == WAL_UNCERTAIN) {
+        struct buffer corruption = {0};
+        buffer_append_format(&corruption, "%s; %s", recovery->metadata_text, result->corruption);
+        set_corruption(result, &corruption);
+        buffer_free(&corruption);
+    }
+    if (result->gap.segment_number != 0) {
+        if (!is_gap_of_copy(recovery, &result->gap)) {
+            result->outcome = WAL_UNCERTAIN;
+        } else {
+            error = truncate_at_gap(recovery, &result->gap);
+        }
+    }
+    if (error == ERR_OK && result->corrupt_blocks > 0) error = mark_corrupt_segments(recovery);
+    /* The owner ends the process now. If an operator repairs the file, everything else is as it was. */
+    const struct raft_state *identity = wal->config.identity;
+    bool alone =
+        wal->expects_gap || (identity != NULL && configuration_is_sole_voter(&identity->members, identity->member));
+    if (error != ERR_OK || (alone && result->outcome == WAL_UNCERTAIN)) return error;
+    error = sync_scanned_segments(recovery);
+    return error == ERR_OK ? prepare_for_appends(recovery, result) : error;
+}
+
+void wal_expect_gap(struct wal *wal)
+{
+    wal->expects_gap = true;
+}
+
+enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index base_index, raft_term base_term,
+                       uint32_t base_chain, const struct wal_replay_sink *sink, void *sink_user,
+                       struct wal_scan_result *result, char text[static ERROR_TEXT_BYTES])
+{
+    CHECK(wal->segment_count == 0 && wal->log_id == 0);
+    wal->log_id = log_id;
+    text[0] = 0;
+    struct wal_recovery recovery = {
+        .wal = wal,
+        .disk = wal->config.disk,
+        .fresh = fresh,
+        .base = {.index = base_index, .term = base_term, .chain = base_chain},
+        .scan = wal_scan_new(log_id, base_index, base_term, base_chain),
+        .slice = mem_alloc_aligned(DISK_ALIGNMENT, RECOVERY_READ_BYTES),
+        .sink = sink,
+        .sink_user = sink_user,
+        .text = text,
+        .last_index = base_index,
+        .committed = base_index,
+    };
+    if (wal->expects_gap) wal_scan_expect_gap(recovery.scan);
+    enum error error = recover_segments(&recovery, result);
+    wal_scan_free(recovery.scan);
+    mem_free(recovery.slice);
+    mem_free(recovery.files);
+    if (error != ERR_OK) return error;
+    /* A write that a crash cut isn't an error. Damage is a sign of a bad disk even if nothing was lost. */
+    enum logger_level level = result->outcome == WAL_UNCERTAIN ? LOGGER_LEVEL_ERROR : LOGGER_LEVEL_INFO;
+    if (result->outcome == WAL_CLEAN && result->corrupt_blocks > 0) level = LOGGER_LEVEL_WARN;
+    logger_line(wal->config.logger, level, "log recovered",
+                "outcome=%s last_index=%llu last_term=%llu damaged_blocks=%llu damage=\"%s\"",
+                wal_outcome_name(result->outcome), (unsigned long long)result->last_index,
+                (unsigned long long)result->last_term, (unsigned long long)result->corrupt_blocks, result->corruption);
+    return ERR_OK;
+}

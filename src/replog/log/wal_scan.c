@@ -1,0 +1,752 @@
+/*
+ * wal_scan.c - see wal_scan.h for the outcomes, log_proof.h for what proves an entry.
+ *
+ * The scan reads a segment block by block. The *place* is where the next batch belongs: right after the last batch that
+ * was taken. The blocks from the place on are the *group*. If the group looks like one batch with blocks missing, the
+ * end is torn. Anything else makes the log *uncertain*, and the scan notes how far the log reached. The log is certain
+ * again after a batch that is proven later, or after the header of a segment whose writer wasn't recovering.
+ */
+#include "replog/log/wal_scan.h"
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "replog/log/log_batch.h"
+#include "replog/log/log_proof.h"
+
+#define HEADER_BLOCKS (WAL_SEGMENT_HEADER_BYTES / WAL_BLOCK_BYTES)
+#define ALIGNMENT_BLOCKS (WAL_BATCH_ALIGNMENT / WAL_BLOCK_BYTES)
+/* A missing segment used fewer batch numbers than this. */
+#define MISSING_SEGMENT_BATCHES ((uint64_t)1 << 20)
+
+enum header_state { HEADER_UNREAD, HEADER_UNWRITTEN, HEADER_PARTIAL, HEADER_BAD, HEADER_GOOD };
+
+/* The part of an entry's position that elections compare. */
+struct extent {
+    raft_term term;
+    raft_index index;
+};
+
+/* Says if entries beyond the proven log may be missing, which this member may have acknowledged. */
+struct uncertainty {
+    bool any;
+    bool stated;         /* by a segment's header: nothing is missing once the log reaches `known_last` */
+    bool extent_unknown; /* these entries may reach beyond `known_last` */
+    struct extent known_last;
+};
+
+/* The blocks that lie where the next batch belongs. */
+struct block_group {
+    uint32_t location; /* block number */
+    bool good;         /* a good block was seen: `batch` is its header, `start` where its batch begins */
+    bool number_fits;
+    bool complete; /* all blocks of `batch` were good, but the batch wasn't taken */
+    bool corrupt;
+    bool open_ended_before; /* wal_scan.open before the group's first good block */
+    struct wal_block_header batch;
+    uint32_t start;
+    bool partial;
+    uint32_t partial_first;
+    uint32_t partial_last;
+};
+
+struct wal_scan {
+    uint64_t log_id;
+    struct wal_chain log_chain;
+    bool expects_gap; /* see wal_scan_expect_gap */
+    struct wal_gap gap;
+
+    struct uncertainty uncertainty;
+    struct extent claim; /* the greatest one that blocks and headers named since the last proven batch */
+    bool open_ended;     /* there is damage after all good blocks so far, so the extent isn't known */
+    bool torn;
+
+    bool number_known;
+    uint64_t next_number;
+    uint64_t number_slack; /* batch numbers that unreadable blocks may have used since then */
+
+    uint64_t corrupt_blocks;
+    bool corruption_harmless; /* later blocks made the damage that `damage` describes harmless */
+    char corruption[256];
+    struct buffer text;
+    bool other_version;
+
+    /* The segment. */
+    struct wal_file file; /* its number is 0 before the first segment */
+    uint64_t segment_bytes;
+    uint64_t fed_bytes;
+    bool segment_unwritten;
+    enum header_state header_state;
+    struct wal_segment_header header;
+    enum wal_chain_verdict header_verdict;
+    struct uncertainty segment_uncertainty; /* what its header states */
+    bool touched;                           /* the header or a block after it isn't untouched */
+    uint32_t accepted_batches;              /* batches taken from the segment */
+    uint32_t padding_end;                   /* blocks before this one are padding of the previous batch */
+    bool location_unwritten; /* at the next batch's place are blocks of an earlier use of the file: see scan_block */
+    struct block_group group;
+    uint32_t end_block; /* after the last block that isn't untouched */
+
+    /* The batch that is being joined from its blocks. */
+    bool collecting;
+    struct buffer content;
+    struct wal_batch batch;
+    uint32_t batch_start; /* of the batch in `batch` */
+    uint32_t batch_blocks;
+
+    /* The slice. */
+    const uint8_t *data;
+    size_t size;
+    uint8_t short_block[WAL_BLOCK_BYTES]; /* the segment's last block, if it is not whole */
+
+    struct wal_file last_file; /* the last one in use */
+    uint64_t last_end_block;
+    struct wal_file good_file; /* the last one with a header or a batch that fitted the log */
+    uint64_t *fed_segments;
+    size_t fed_count;
+    size_t fed_capacity;
+};
+
+static bool extent_above(struct extent a, struct extent b)
+{
+    return a.term != b.term ? a.term > b.term : a.index > b.index;
+}
+
+static void raise_extent(struct extent *extent, struct extent to)
+{
+    if (extent_above(to, *extent)) *extent = to;
+}
+
+static struct extent extent_of(struct log_position position)
+{
+    return (struct extent){.term = position.term, .index = position.index};
+}
+
+struct wal_scan *wal_scan_new(uint64_t log_id, raft_index base_index, raft_term base_term, uint32_t base_chain)
+{
+    struct wal_scan *scan = mem_alloc_zero(sizeof *scan);
+    scan->log_id = log_id;
+    scan->next_number = 1;
+    wal_chain_init(&scan->log_chain, (struct log_position){base_index, base_term, base_chain});
+    return scan;
+}
+
+void wal_scan_free(struct wal_scan *scan)
+{
+    if (scan == NULL) return;
+    wal_chain_free(&scan->log_chain);
+    wal_batch_free(&scan->batch);
+    buffer_free(&scan->content);
+    buffer_free(&scan->text);
+    mem_free(scan->fed_segments);
+    mem_free(scan);
+}
+
+void wal_scan_expect_gap(struct wal_scan *scan)
+{
+    scan->expects_gap = true;
+}
+
+/* ---- The text for a person ---- */
+
+/* Returns a buffer for the text, or NULL if an earlier text must stay. */
+static struct buffer *begin_diagnostic(struct wal_scan *scan, struct wal_file file, uint64_t offset)
+{
+    if (scan->corruption[0] != '\0' && !scan->corruption_harmless) return NULL;
+    char name[WAL_SEGMENT_NAME_BYTES];
+    wal_segment_name(file, name);
+    buffer_clear(&scan->text);
+    buffer_append_format(&scan->text, "%s at offset %llu: ", name, (unsigned long long)offset);
+    return &scan->text;
+}
+
+static void end_diagnostic(struct wal_scan *scan)
+{
+    size_t size = scan->text.size < sizeof scan->corruption - 1 ? scan->text.size : sizeof scan->corruption - 1;
+    memcpy(scan->corruption, scan->text.data, size);
+    scan->corruption[size] = '\0';
+    scan->corruption_harmless = false;
+}
+
+#define DIAGNOSE(scan, block, ...)                                                                                     \
+    do {                                                                                                               \
+        if (begin_diagnostic((scan), (scan)->file, (uint64_t)(block)*WAL_BLOCK_BYTES) != NULL) {                       \
+            buffer_append_format(&(scan)->text, __VA_ARGS__);                                                          \
+            end_diagnostic(scan);                                                                                      \
+        }                                                                                                              \
+    } while (0)
+
+/* ---- Uncertainty ---- */
+
+static void make_uncertain(struct wal_scan *scan)
+{
+    scan->uncertainty.any = true;
+    scan->uncertainty.stated = false;
+}
+
+/* Makes the log uncertain, without a known extent. */
+static void lose_extent(struct wal_scan *scan)
+{
+    make_uncertain(scan);
+    scan->uncertainty.extent_unknown = true;
+}
+
+/* Returns true if entries may be missing. Computed each time, because a repair that continues may cut the log below an
+   index that it had reached. */
+static bool is_uncertain(const struct wal_scan *scan)
+{
+    const struct uncertainty *uncertainty = &scan->uncertainty;
+    bool repaired = uncertainty->stated && !uncertainty->extent_unknown &&
+                    !extent_above(uncertainty->known_last, extent_of(scan->log_chain.last));
+    return uncertainty->any && !repaired;
+}
+
+/* Ends the log where the next batch belongs, because it is missing there. Returns false if the log must be uncertain
+   instead. */
+static bool end_at_gap(struct wal_scan *scan)
+{
+    if (!scan->expects_gap || is_uncertain(scan)) return false;
+    scan->gap.segment_number = scan->file.number;
+    if (scan->accepted_batches > 0) scan->gap.offset = (uint64_t)scan->group.location * WAL_BLOCK_BYTES;
+    scan->touched = scan->accepted_batches > 0;
+    scan->torn = true;
+    return true;
+}
+
+/* Replaces what older segments showed by what the segment's header states: the segment's writer knew the rest. */
+static void adopt_header_uncertainty(struct wal_scan *scan)
+{
+    scan->uncertainty = scan->segment_uncertainty;
+    scan->claim = (struct extent){0};
+    scan->open_ended = false;
+    scan->corruption_harmless = scan->corruption[0] != '\0' && !is_uncertain(scan);
+}
+
+/* ---- Segments ---- */
+
+static bool was_fed(const struct wal_scan *scan, uint64_t number)
+{
+    for (size_t i = 0; i < scan->fed_count; i++) {
+        if (scan->fed_segments[i] == number) return true;
+    }
+    return false;
+}
+
+static void scan_segment_header(struct wal_scan *scan, const uint8_t *block)
+{
+    switch (wal_segment_header_decode(block, &scan->header)) {
+    case ERR_NO_FILE:
+        scan->header_state = HEADER_UNWRITTEN;
+        return;
+    case ERR_OK:
+        if (!wal_segment_header_is_stale(&scan->header, scan->log_id, scan->file)) break;
+        scan->header_state = HEADER_UNWRITTEN;
+        scan->location_unwritten = true;
+        return;
+    case ERR_BAD_VERSION:
+        scan->other_version = true;
+        scan->header_state = HEADER_BAD;
+        DIAGNOSE(scan, 0, "the segment was written by another version");
+        break;
+    default:
+        scan->header_state = wal_block_is_partial(scan->file.number, block) ? HEADER_PARTIAL : HEADER_BAD;
+        DIAGNOSE(scan, 0, "the segment's header is %s", scan->header_state == HEADER_PARTIAL ? "cut" : "damaged");
+        break;
+    }
+    scan->touched = true;
+    scan->end_block = 1;
+    if (scan->header_state == HEADER_UNREAD) {
+        const char *wrong =
+            scan->header.log_id != scan->log_id ? "belongs to another log"
+            : scan->header.file.number != scan->file.number || scan->header.file.created_as != scan->file.created_as
+                ? "belongs to another segment"
+            : scan->header.first_batch_number < scan->next_number && scan->number_known
+                ? "goes back in the numbers of batches"
+                : NULL;
+        scan->header_state = wrong == NULL ? HEADER_GOOD : HEADER_BAD;
+        if (wrong != NULL) DIAGNOSE(scan, 0, "the segment's header %s", wrong);
+    }
+    if (scan->header_state != HEADER_GOOD) {
+        scan->corrupt_blocks++;
+        scan->number_slack++;
+        /* A bad header may have stated that entries are missing. A cut header counts for nothing. */
+        if (scan->header_state == HEADER_BAD) lose_extent(scan);
+        return;
+    }
+
+    const struct wal_segment_header *header = &scan->header;
+    scan->number_known = true;
+    scan->next_number = header->first_batch_number;
+    scan->number_slack = 0;
+    const char *reason = "";
+    scan->header_verdict = wal_chain_check_header(&scan->log_chain, header, &reason);
+    scan->segment_uncertainty = (struct uncertainty){
+        .any = header->uncertain,
+        .stated = true,
+        .extent_unknown = header->uncertain && !header->extent_known,
+        .known_last = {.term = header->known_last_term, .index = header->known_last_index},
+    };
+    if (scan->header_verdict == CHAIN_REJECTED) {
+        DIAGNOSE(scan, 0, "the segment begins at entry %llu after a log that ends with %llu: %s",
+                 (unsigned long long)header->first_index, (unsigned long long)scan->log_chain.last.index, reason);
+        /* A copy may lack the end of the previous segment. If it lacks the file, acknowledged entries went with it. */
+        bool misses = header->first_index > scan->log_chain.last.index + 1;
+        if (misses && was_fed(scan, scan->file.number - 1) && end_at_gap(scan)) return;
+        make_uncertain(scan);
+        scan->open_ended = false;
+        scan->uncertainty.extent_unknown |= scan->segment_uncertainty.extent_unknown;
+        raise_extent(&scan->claim, scan->segment_uncertainty.known_last);
+        raise_extent(&scan->claim, (struct extent){header->previous_term, header->first_index - 1});
+        return;
+    }
+    scan->good_file = scan->file;
+    /* The header's statement counts from the segment's first batch on. The header alone isn't enough, because its write
+       may be one whose sync never returned. There are two exceptions: an install begins the log anew by a header alone,
+       and a header below the anchor must be an old one. */
+    bool is_reset = scan->header_verdict == CHAIN_APPENDS && header->first_index == scan->log_chain.base.index + 1;
+    bool old = scan->header_verdict == CHAIN_SIDE_BRANCH && scan->log_chain.branch == BRANCH_BELOW_ANCHOR;
+    if (is_reset || old) {
+        adopt_header_uncertainty(scan);
+    } else if (!is_uncertain(scan)) {
+        scan->uncertainty = scan->segment_uncertainty;
+    } else {
+        scan->uncertainty.extent_unknown |= scan->segment_uncertainty.extent_unknown;
+        raise_extent(&scan->uncertainty.known_last, scan->segment_uncertainty.known_last);
+    }
+}
+
+static void close_segment(struct wal_scan *scan)
+{
+    if (scan->file.number == 0) return;
+    CHECK(scan->size == 0); /* wal_scan_next_batch must have returned false */
+    scan->collecting = false;
+    if (scan->fed_bytes < scan->segment_bytes) {
+        DIAGNOSE(scan, scan->fed_bytes / WAL_BLOCK_BYTES, "the rest of the segment can't be read");
+        make_uncertain(scan);
+        scan->open_ended = true;
+        scan->touched = true;
+    }
+    if (scan->header_state == HEADER_GOOD && scan->segment_bytes < scan->header.size_bytes) {
+        DIAGNOSE(scan, scan->segment_bytes / WAL_BLOCK_BYTES, "the segment is shorter than its header says");
+        make_uncertain(scan);
+        scan->open_ended = true;
+    }
+    if (!scan->touched) return;
+
+    struct block_group *group = &scan->group;
+    if (scan->header_state == HEADER_UNWRITTEN || scan->header_state == HEADER_PARTIAL) scan->torn = true;
+    /* A batch whose sync never returned doesn't prove that the damage before it was replaced. */
+    if (group->good && !group->complete && !group->corrupt && group->open_ended_before) scan->open_ended = true;
+    if (group->good || group->partial) {
+        scan->torn = true;
+        DIAGNOSE(scan, group->location, "the batch is incomplete");
+    } else if (scan->header_state == HEADER_GOOD && scan->accepted_batches == 0 &&
+               scan->header_verdict == CHAIN_TRUNCATES) {
+        /* The batch that would have cut the log is missing, so the log is not as the header says. */
+        scan->torn = true;
+        DIAGNOSE(scan, group->location, "the segment's first batch is missing");
+    }
+    scan->last_file = scan->file;
+    scan->last_end_block = scan->end_block > group->location ? scan->end_block : group->location;
+}
+
+void wal_scan_segment(struct wal_scan *scan, struct wal_file file, uint64_t size_bytes)
+{
+    CHECK(file.number > scan->file.number);
+    close_segment(scan);
+    MEM_GROW(scan->fed_segments, scan->fed_count, scan->fed_capacity);
+    scan->fed_segments[scan->fed_count++] = file.number;
+    scan->file = file;
+    scan->segment_bytes = size_bytes;
+    scan->fed_bytes = 0;
+    scan->segment_unwritten = true;
+    scan->header_state = HEADER_UNREAD;
+    scan->segment_uncertainty = (struct uncertainty){0};
+    scan->touched = false;
+    scan->accepted_batches = 0;
+    scan->padding_end = HEADER_BLOCKS;
+    scan->location_unwritten = false;
+    scan->group = (struct block_group){.location = HEADER_BLOCKS};
+    scan->end_block = 0;
+}
+
+void wal_scan_feed(struct wal_scan *scan, const uint8_t *data, size_t size)
+{
+    CHECK(scan->file.number != 0 && scan->size == 0);
+    CHECK(size <= scan->segment_bytes - scan->fed_bytes);
+    CHECK(size % WAL_BLOCK_BYTES == 0 || scan->fed_bytes + size == scan->segment_bytes);
+    scan->data = data;
+    scan->size = size;
+}
+
+bool wal_scan_segment_unwritten(const struct wal_scan *scan)
+{
+    return scan->segment_unwritten;
+}
+
+bool wal_scan_segment_headless(const struct wal_scan *scan)
+{
+    return scan->header_state == HEADER_UNWRITTEN || scan->header_state == HEADER_PARTIAL;
+}
+
+/* ---- Batches ---- */
+
+/* Sets the place for the next batch, after a batch that ends before block `end`. */
+static void advance_past_batch(struct wal_scan *scan, uint32_t end)
+{
+    scan->padding_end = (end + ALIGNMENT_BLOCKS - 1) / ALIGNMENT_BLOCKS * ALIGNMENT_BLOCKS;
+    scan->group = (struct block_group){.location = scan->padding_end};
+    scan->accepted_batches++;
+    scan->torn = false;
+    scan->location_unwritten = false;
+}
+
+/* Takes a batch whose blocks are all good. Returns true if there are entries to hand out. */
+static bool complete_batch(struct wal_scan *scan)
+{
+    const struct block_group *group = &scan->group;
+    uint32_t end = group->start + group->batch.count;
+    struct wal_batch *batch = &scan->batch;
+    scan->collecting = false;
+
+    const char *reason;
+    enum wal_chain_verdict verdict = CHAIN_REJECTED;
+    if (!group->number_fits) {
+        reason = "its number doesn't follow";
+    } else if (wal_batch_parse(batch, buffer_bytes(&scan->content), &group->batch, &reason) == ERR_OK) {
+        verdict = wal_chain_apply_batch(&scan->log_chain, batch, &reason);
+    }
+    if (verdict == CHAIN_REJECTED) {
+        DIAGNOSE(scan, group->start, "batch %u, up to entry %llu, is not part of the log: %s",
+                 group->batch.batch_number, (unsigned long long)group->batch.last_index, reason);
+        bool misses =
+            group->number_fits && batch->entry_count > 0 && batch->first_index > scan->log_chain.last.index + 1;
+        wal_batch_clear(batch);
+        if (misses && end_at_gap(scan)) return false;
+        make_uncertain(scan);
+        scan->group.complete = true;
+        return false;
+    }
+
+    scan->good_file = scan->file;
+    scan->batch_start = group->start;
+    scan->batch_blocks = group->batch.count;
+    advance_past_batch(scan, end);
+    if (verdict == CHAIN_SIDE_BRANCH) {
+        if (!is_uncertain(scan)) scan->claim = (struct extent){0};
+        wal_batch_clear(batch);
+        return false;
+    }
+    if (scan->header_state == HEADER_GOOD) {
+        adopt_header_uncertainty(scan);
+    } else if (!is_uncertain(scan)) {
+        scan->claim = (struct extent){0};
+        scan->open_ended = false;
+    }
+    return true;
+}
+
+/* Returns the block after the batch's last block and its padding, which is written with it. */
+static uint32_t group_end_block(const struct block_group *group)
+{
+    return (group->start + group->batch.count + ALIGNMENT_BLOCKS - 1) / ALIGNMENT_BLOCKS * ALIGNMENT_BLOCKS;
+}
+
+static bool in_group(const struct block_group *group, uint32_t block, const struct wal_block_header *header)
+{
+    const struct wal_block_header *batch = &group->batch;
+    return group->good && group->start == block - header->number && batch->batch_number == header->batch_number &&
+           batch->count == header->count && batch->last_index == header->last_index &&
+           batch->last_term == header->last_term;
+}
+
+/* Takes in what a good block says of the group, of batch numbers and of the log's extent. */
+static void scan_good_block(struct wal_scan *scan, uint32_t block, const struct wal_block_header *header)
+{
+    struct block_group *group = &scan->group;
+    uint32_t start = block - header->number;
+    raise_extent(&scan->claim, (struct extent){header->last_term, header->last_index});
+    if (!group->good) group->open_ended_before = scan->open_ended;
+    /* A lost header may have said that the extent isn't known. Then this segment repairs an older loss, and its blocks
+       don't show how far the log reached. */
+    if (scan->header_state == HEADER_GOOD) scan->open_ended = false;
+
+    if (in_group(group, block, header)) return;
+
+    bool alone = !group->good && start == group->location;
+    if (!alone) {
+        DIAGNOSE(scan, block, "a block of batch %u where batch %llu belongs", header->batch_number,
+                 (unsigned long long)scan->next_number);
+        if (end_at_gap(scan)) return;
+        make_uncertain(scan);
+    }
+    if (group->partial && (group->partial_first < start || group->partial_last >= start + header->count)) {
+        DIAGNOSE(scan, group->partial_first, "a cut block outside of the last batch");
+        make_uncertain(scan);
+    }
+    if ((uint64_t)(start + header->count) * WAL_BLOCK_BYTES > scan->segment_bytes) {
+        DIAGNOSE(scan, block, "a batch that passes the segment's end");
+        make_uncertain(scan);
+    }
+
+    if (!scan->number_known) {
+        scan->number_known = true;
+        scan->next_number = header->batch_number;
+    }
+    int32_t ahead = (int32_t)(header->batch_number - (uint32_t)scan->next_number);
+    /* If blocks are missing, batch numbers may be missing, too. Without a header, the first number isn't known. */
+    bool may_skip = !alone || (scan->accepted_batches == 0 && scan->header_state != HEADER_GOOD);
+    group->number_fits = ahead == 0 || (ahead > 0 && may_skip);
+    if (!group->number_fits) {
+        DIAGNOSE(scan, block, "batch number %u where %u was due", header->batch_number, (uint32_t)scan->next_number);
+        make_uncertain(scan);
+    }
+    if (ahead >= 0) scan->next_number += (uint64_t)ahead + 1;
+    scan->number_slack = 0;
+
+    group->good = true;
+    group->batch = *header;
+    group->start = start;
+}
+
+/* Adds a good block to the batch that is being joined, or begins a new one. Returns true if the batch is complete. */
+static bool collect_batch_block(struct wal_scan *scan, uint32_t block, const uint8_t *data,
+                                const struct wal_block_header *header)
+{
+    if (header->number == 0) {
+        scan->collecting = block % ALIGNMENT_BLOCKS == 0;
+        buffer_clear(&scan->content);
+    }
+    if (!scan->collecting) return false;
+    buffer_append(&scan->content, data + WAL_BLOCK_CONTENT_OFFSET, header->used_bytes);
+    return header->number + 1 == header->count;
+}
+
+static void scan_bad_block(struct wal_scan *scan, uint32_t block, enum wal_block_state state)
+{
+    struct block_group *group = &scan->group;
+    scan->corrupt_blocks++;
+    scan->number_slack++;
+    bool inside = group->good && block >= group->start && block < group_end_block(group);
+    if (!inside) scan->open_ended = true;
+    if (state == WAL_BLOCK_CORRUPT) {
+        group->corrupt = true;
+        DIAGNOSE(scan, block, "the block is damaged");
+        make_uncertain(scan);
+        return;
+    }
+    if (!group->partial) group->partial_first = block;
+    group->partial = true;
+    group->partial_last = block;
+    if (group->good ? !inside : block >= group->location + WAL_BATCH_BLOCKS_MAX) {
+        DIAGNOSE(scan, block, "a cut block outside of the last batch");
+        if (end_at_gap(scan)) return;
+        make_uncertain(scan);
+    }
+}
+
+/* An untouched block isn't left from an earlier use of the file, but from a later one, if the file was copied too late:
+   when nothing needed it any more. Then the block has replaced a part of the log. */
+static void detect_recycling_during_copy(struct wal_scan *scan, uint32_t block, const uint8_t *data)
+{
+    if (wal_block_is_zero(data)) return;
+    struct wal_block_header header;
+    wal_block_header_decode(data, &header);
+    if ((int32_t)(header.batch_number - (uint32_t)scan->next_number) < 0) return;
+    DIAGNOSE(scan, block, "the file was used again while it was copied");
+    make_uncertain(scan);
+}
+
+/* Returns true if a batch with entries to hand out is complete. */
+static bool scan_block(struct wal_scan *scan, uint32_t block, const uint8_t *data)
+{
+    if (scan->gap.segment_number != 0) return false;
+    if (block == 0) {
+        scan_segment_header(scan, data);
+        if (scan->header_state != HEADER_UNWRITTEN) scan->segment_unwritten = false;
+        return false;
+    }
+
+    struct wal_block_header header;
+    enum wal_block_state state = wal_block_verify(scan->log_id, scan->file, block, data, &header);
+    if (state != WAL_BLOCK_GOOD || !in_group(&scan->group, block, &header)) scan->collecting = false;
+    if (state == WAL_BLOCK_UNWRITTEN) {
+        /* Damage can't produce a good block of an earlier use, unlike zeros. So the write that would have replaced this
+           block was never completed, and no later write went to this segment. */
+        if (block == scan->group.location && !wal_block_is_zero(data)) scan->location_unwritten = true;
+        if (scan->expects_gap) detect_recycling_during_copy(scan, block, data);
+        return false;
+    }
+    scan->segment_unwritten = false;
+    if (state != WAL_BLOCK_GOOD && (block < scan->padding_end || scan->location_unwritten)) {
+        /* The block holds nothing; the batch before it is whole. */
+        scan->corrupt_blocks++;
+        DIAGNOSE(scan, block, "a block that holds nothing is damaged");
+        if (!is_uncertain(scan) && !scan->torn) scan->corruption_harmless = true;
+        if (block < scan->padding_end) return false;
+        scan->touched = scan->torn = true; /* nothing may be written around it */
+        scan->end_block = block + 1;
+        return false;
+    }
+    if ((scan->header_state == HEADER_UNWRITTEN || scan->header_state == HEADER_PARTIAL) &&
+        scan->accepted_batches > 0) {
+        /* A second batch is written only after the sync of the first one, which was also the header's. So the header
+           was there. */
+        DIAGNOSE(scan, 0, "the segment's header is lost");
+        if (end_at_gap(scan)) return false;
+        scan->header_state = HEADER_BAD;
+        lose_extent(scan);
+    }
+    scan->touched = true;
+    scan->end_block = block + 1;
+    if (state != WAL_BLOCK_GOOD) {
+        scan_bad_block(scan, block, state);
+        return false;
+    }
+    scan_good_block(scan, block, &header);
+    if (scan->gap.segment_number != 0) return false;
+    if (!collect_batch_block(scan, block, data, &header)) return false;
+    return complete_batch(scan);
+}
+
+/* Moves the batch's entries out, except those that the base covers. Returns false if none is left. */
+static bool emit_batch(struct wal_scan *scan, struct wal_scan_batch *out)
+{
+    struct wal_batch *batch = &scan->batch;
+    raft_index base = scan->log_chain.base.index;
+    uint32_t covered = 0;
+    if (batch->first_index <= base) {
+        raft_index many = base - batch->first_index + 1;
+        covered = many < batch->entry_count ? (uint32_t)many : batch->entry_count;
+    }
+    for (uint32_t i = 0; i < covered; i++) entry_unref(batch->entries[i]);
+    *out = (struct wal_scan_batch){
+        .first_index = batch->first_index + covered,
+        .commit = batch->commit,
+        .segment_number = scan->file.number,
+        .offset = (uint64_t)scan->batch_start * WAL_BLOCK_BYTES,
+        .file_bytes = (uint64_t)(scan->batch_blocks + ALIGNMENT_BLOCKS - 1) / ALIGNMENT_BLOCKS * WAL_BATCH_ALIGNMENT,
+        .entries = batch->entries + covered,
+        .entry_count = batch->entry_count - covered,
+    };
+    batch->entry_count = 0;
+    return out->entry_count > 0;
+}
+
+bool wal_scan_next_batch(struct wal_scan *scan, struct wal_scan_batch *out)
+{
+    while (scan->size > 0) {
+        const uint8_t *data = scan->data;
+        size_t size = WAL_BLOCK_BYTES;
+        if (scan->size < WAL_BLOCK_BYTES) {
+            size = scan->size;
+            memset(scan->short_block, 0, sizeof scan->short_block);
+            memcpy(scan->short_block, data, size);
+            data = scan->short_block;
+        }
+        uint32_t block = (uint32_t)(scan->fed_bytes / WAL_BLOCK_BYTES);
+        scan->data += size;
+        scan->size -= size;
+        scan->fed_bytes += size;
+        if (scan_block(scan, block, data) && emit_batch(scan, out)) return true;
+    }
+    return false;
+}
+
+/* ---- The end ---- */
+
+void wal_scan_finish(struct wal_scan *scan, uint64_t expected_last_segment, struct wal_scan_result *out)
+{
+    close_segment(scan);
+    /* If the log continues in a later segment, the metadata are old, and the segment that they name was replaced. */
+    bool is_missing = expected_last_segment > scan->good_file.number && !was_fed(scan, expected_last_segment);
+    if (is_missing) {
+        struct wal_file missing = {.number = expected_last_segment, .created_as = expected_last_segment};
+        if (begin_diagnostic(scan, missing, 0) != NULL) {
+            buffer_append_string(&scan->text, "the segment is missing");
+            end_diagnostic(scan);
+        }
+        scan->number_slack += MISSING_SEGMENT_BATCHES;
+        lose_extent(scan);
+    }
+
+    const struct log_position *last = &scan->log_chain.last;
+    struct extent known = extent_of(*last);
+    bool extent_known = true;
+    bool uncertain = is_uncertain(scan);
+    if (uncertain) {
+        raise_extent(&known, scan->claim);
+        raise_extent(&known, scan->uncertainty.known_last);
+        extent_known = !scan->open_ended && !scan->uncertainty.extent_unknown;
+        /* No damaged entry reaches beyond the snapshot. */
+        bool covered =
+            last->index == scan->log_chain.base.index && !extent_above(known, extent_of(scan->log_chain.base));
+        if (extent_known && covered) {
+            uncertain = false;
+            scan->torn = true;
+        }
+    }
+    if (uncertain && scan->uncertainty.stated && begin_diagnostic(scan, scan->good_file, 0) != NULL) {
+        buffer_append_format(&scan->text, "entries up to %llu%s may be missing since an earlier damage",
+                             (unsigned long long)known.index, extent_known ? "" : " or more");
+        end_diagnostic(scan);
+    }
+    bool side = scan->log_chain.branch != BRANCH_VERIFIED;
+    if (side && begin_diagnostic(scan, scan->last_file, scan->last_end_block * WAL_BLOCK_BYTES) != NULL) {
+        buffer_append_format(&scan->text, "the log ends with entry %llu and %s the snapshot's entry %llu",
+                             (unsigned long long)scan->log_chain.side.index,
+                             scan->log_chain.branch == BRANCH_BELOW_ANCHOR ? "doesn't reach" : "doesn't match",
+                             (unsigned long long)scan->log_chain.base.index);
+        end_diagnostic(scan);
+    }
+
+    uint64_t next_segment = scan->file.number + 1;
+    if (expected_last_segment >= next_segment) next_segment = expected_last_segment + 1;
+    *out = (struct wal_scan_result){
+        .outcome = uncertain            ? WAL_UNCERTAIN
+                   : scan->torn || side ? WAL_TORN
+                                        : WAL_CLEAN,
+        .last_index = last->index,
+        .last_term = last->term,
+        .last_chain = last->chain,
+        .known_last_index = uncertain ? known.index : last->index,
+        .known_last_term = uncertain ? known.term : last->term,
+        .extent_known = extent_known,
+        .other_version = scan->other_version,
+        .next_batch_number = scan->next_number + scan->number_slack,
+        .last_segment_number = scan->last_file.number,
+        .next_segment_number = next_segment,
+        .end_offset = (scan->last_end_block + ALIGNMENT_BLOCKS - 1) / ALIGNMENT_BLOCKS * WAL_BATCH_ALIGNMENT,
+        .corrupt_blocks = scan->corrupt_blocks,
+        .gap = scan->gap,
+    };
+    memcpy(out->corruption, scan->corruption, sizeof scan->corruption);
+}
+
+void wal_scan_next_header(const struct wal_scan_result *result, struct wal_segment_header *out)
+{
+    bool uncertain = result->outcome == WAL_UNCERTAIN;
+    *out = (struct wal_segment_header){
+        .file = {.number = result->next_segment_number, .created_as = result->next_segment_number},
+        .first_index = result->last_index + 1,
+        .previous_term = result->last_term,
+        .previous_chain = result->last_chain,
+        .first_batch_number = result->next_batch_number,
+        .uncertain = uncertain,
+        .extent_known = uncertain && result->extent_known,
+        .known_last_index = uncertain ? result->known_last_index : 0,
+        .known_last_term = uncertain ? result->known_last_term : 0,
+    };
+}
+
+const char *wal_outcome_name(enum wal_outcome outcome)
+{
+    switch (outcome) {
+    case WAL_CLEAN:
+        return "clean";
+    case WAL_TORN:
+        return "torn";
+    case WAL_UNCERTAIN:
+        return "uncertain";
+    }
+    return "unknown";
+}

@@ -1,0 +1,639 @@
+/* wal_segments.c - the log's disk work besides writing batches: it prepares the next segment, removes segments that
+   aren't needed, and begins the log anew. */
+#include "base/check.h"
+#include "base/mem.h"
+#include "base/probe.h"
+#include "replog/log/log_verify.h"
+#include "replog/log/wal_internal.h"
+
+/* Bytes that are filled or checked at a time if a write waits for the segment. */
+#define URGENT_STEP_BYTES (4u * 1024 * 1024)
+/* Bytes that are read at a time when a file is checked before it is used again. */
+#define VERIFY_STEP_BYTES (512u * 1024)
+
+void wal_copy_identity(const struct wal *wal, struct wal_metadata *metadata)
+{
+    if (wal->config.identity != NULL) metadata->identity = *wal->config.identity;
+}
+
+void wal_fail(struct wal *wal, const char *text)
+{
+    if (wal->failed) return;
+    wal->failed = true;
+    wal->callbacks.failed(wal->user, text);
+}
+
+static void free_maintenance_buffers(struct wal_maintenance *task)
+{
+    mem_free(task->path);
+    mem_free(task->new_path);
+    mem_free(task->data);
+    task->path = task->new_path = NULL;
+    task->data = NULL;
+}
+
+void wal_maintenance_free(struct wal *wal)
+{
+    free_maintenance_buffers(&wal->task);
+    mem_free(wal->retired);
+}
+
+uint64_t wal_spare_size(const struct wal *wal)
+{
+    uint64_t limit = wal->config.segment_bytes / WAL_BATCH_ALIGNMENT * WAL_BATCH_ALIGNMENT;
+    if (limit < WAL_SEGMENT_BYTES_MIN) limit = WAL_SEGMENT_BYTES_MIN;
+    uint64_t size = WAL_FIRST_SEGMENT_BYTES;
+    if (wal->segment_count > 0) {
+        uint64_t largest = WAL_SEGMENT_HEADER_BYTES + wal_batch_file_bytes(WAL_BATCH_RECORD_BYTES_TARGET);
+        size = wal->segments[wal->segment_count - 1].size_bytes * 4;
+        if (size < largest) size = largest;
+    }
+    return size < limit ? size : limit;
+}
+
+static void wal_set_full(struct wal *wal, bool full)
+{
+    if (wal->full == full) return;
+    wal->full = full;
+    wal->callbacks.full(wal->user, full);
+}
+
+/* Returns the bytes that a waiting batch needs of a segment. */
+static uint64_t spare_bytes_needed(const struct wal *wal)
+{
+    return wal->write.waiting ? WAL_SEGMENT_HEADER_BYTES + wal->write.batch_bytes : WAL_SEGMENT_BYTES_MIN;
+}
+
+bool wal_spare_suffices(const struct wal *wal)
+{
+    return wal->spare.ready && wal->spare.filled_bytes >= spare_bytes_needed(wal);
+}
+
+static enum error preallocate_step(struct wal_maintenance *task, struct disk *disk)
+{
+    enum error error = disk_check_free_space(disk, task->directory, task->space_needed, "the log");
+    if (error != ERR_OK) return error;
+    struct disk_file *file;
+    error = disk_open(disk, task->path, DISK_WRITE | DISK_UNCACHED | (task->begins ? DISK_CREATE : 0), &file);
+    if (error != ERR_OK) return error;
+    /* The file may be left from an earlier process, with any content. */
+    if (task->begins) error = disk_truncate(disk, file, 0);
+    if (error == ERR_OK) error = disk_write(disk, file, task->offset, task->data, task->bytes);
+    if (error == ERR_OK && task->syncs) error = disk_sync(disk, file);
+    disk_close(disk, file);
+    return error;
+}
+
+/* Frees the room of a spare that couldn't be completed. A failure here does no harm: the metadata don't name the file,
+   or it is only larger than necessary. */
+static void undo_preallocation(struct wal_maintenance *task, struct disk *disk)
+{
+    if (task->ready_bytes == 0) {
+        disk_remove(disk, task->path);
+        return;
+    }
+    struct disk_file *file;
+    if (disk_open(disk, task->path, DISK_WRITE, &file) != ERR_OK) return;
+    disk_truncate(disk, file, task->ready_bytes);
+    disk_close(disk, file);
+}
+
+static enum error remove_retired(struct wal_maintenance *task, struct disk *disk)
+{
+    enum error error;
+    if (task->corrupt) {
+        char *quarantined;
+        error = disk_quarantine(disk, task->path, "damaged", &quarantined);
+        mem_free(quarantined);
+    } else {
+        error = disk_remove(disk, task->path);
+    }
+    if (error == ERR_NO_FILE) error = ERR_OK;
+    return error == ERR_OK ? disk_sync_directory(disk, task->directory) : error;
+}
+
+/* Checks a part of a file before the file is used again. A damaged block that nothing needs any more would otherwise
+   look like a lost one once the file has a new number. */
+static void verify_retired_step(struct wal_maintenance *task, struct disk *disk)
+{
+    struct disk_file *file;
+    enum error error = disk_open(disk, task->path, DISK_READ | DISK_UNCACHED, &file);
+    task->gone = error != ERR_OK;
+    task->bad = true;
+    if (error != ERR_OK) return;
+    size_t got;
+    error = disk_read(disk, file, task->offset, task->data, task->bytes, &got);
+    task->bad = error != ERR_OK || got < task->bytes ||
+                !wal_blocks_are_recyclable(task->log_id, task->checked_file, task->offset, task->data, got);
+    disk_close(disk, file);
+}
+
+static enum error write_segment_header(struct wal_maintenance *task, struct disk *disk)
+{
+    struct disk_file *file;
+    enum error error = disk_open(disk, task->path, DISK_WRITE, &file);
+    if (error != ERR_OK) return error;
+    error = disk_write(disk, file, 0, task->header, WAL_BLOCK_BYTES);
+    if (error == ERR_OK) error = disk_sync(disk, file);
+    disk_close(disk, file);
+    return error;
+}
+
+static void maintenance_run(struct disk_job *job, struct disk *disk)
+{
+    struct wal_maintenance *task = CONTAINER_OF(job, struct wal_maintenance, job);
+    enum error error = ERR_OK;
+    task->out_of_space = task->gone = false;
+    switch (task->kind) {
+    case WAL_PREALLOCATE:
+        if (disk_outcome_set(&task->outcome, preallocate_step(task, disk), disk) == ERR_NO_SPACE) {
+            task->out_of_space = true;
+            undo_preallocation(task, disk);
+        }
+        if (task->outcome.error != ERR_OK) return;
+        if (task->ends) error = disk_sync_directory(disk, task->directory);
+        if (error == ERR_OK && task->saves) error = slot_save_run(&task->save, disk);
+        break;
+    case WAL_VERIFY_RETIRED:
+        verify_retired_step(task, disk);
+        break;
+    case WAL_RECYCLE:
+        error = disk_rename(disk, task->path, task->new_path);
+        task->gone = error == ERR_NO_FILE;
+        if (task->gone) error = ERR_OK;
+        if (error == ERR_OK && !task->gone) error = disk_sync_directory(disk, task->directory);
+        if (error == ERR_OK && !task->gone) error = slot_save_run(&task->save, disk);
+        break;
+    case WAL_CLEAN_UP:
+        if (task->saves) error = slot_save_run(&task->save, disk);
+        if (error == ERR_OK && task->removes) error = remove_retired(task, disk);
+        break;
+    case WAL_RESET:
+        error = write_segment_header(task, disk);
+        if (error == ERR_OK) error = slot_save_run(&task->save, disk);
+        break;
+    case WAL_SWITCH_SEGMENT:
+        error = write_segment_header(task, disk); /* the metadata name the spare already */
+        break;
+    }
+    disk_outcome_set(&task->outcome, error, disk);
+}
+
+/* Keeps none of the retired files any more. Returns true if any was kept. */
+static bool drop_kept_files(struct wal *wal)
+{
+    bool any = false;
+    for (uint32_t i = 0; i < wal->retired_count; i++) {
+        any |= wal->retired[i].kept;
+        wal->retired[i].kept = false;
+    }
+    return any;
+}
+
+/* Takes the first `count` segments out of the log. With `keep`, their files may become spares. All other files are
+   removed, also those that an earlier call kept. */
+static void retire_segments(struct wal *wal, uint32_t count, bool keep)
+{
+    drop_kept_files(wal);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct wal_segment *segment = &wal->segments[i];
+        if (segment->corrupt) drop_kept_files(wal); /* kept segments have no gap between them: see submit_spare */
+        MEM_GROW(wal->retired, wal->retired_count, wal->retired_capacity);
+        wal->retired[wal->retired_count++] = (struct wal_retired){
+            .file = segment->file,
+            .tags = segment->tags,
+            .size_bytes = segment->size_bytes,
+            .corrupt = segment->corrupt,
+            .kept =
+                keep && segment->tags != 0 && !segment->corrupt && !wal->full && count - i <= WAL_RECYCLED_FILES_MAX,
+        };
+        mem_free(segment->batches);
+    }
+    wal->segment_count -= count;
+    memmove(wal->segments, wal->segments + count, wal->segment_count * sizeof *wal->segments);
+}
+
+static void reset_done(struct wal *wal)
+{
+    retire_segments(wal, wal->segment_count - 1, false);
+    wal->segments[0].used_bytes = WAL_SEGMENT_HEADER_BYTES;
+    wal->roll = wal->roll_again;
+    wal->roll_again = false;
+    wal->resetting = false;
+    wal->reset_done(wal->reset_user);
+}
+
+static void segment_switch_done(struct wal *wal)
+{
+    struct wal_segment *segment = &wal->segments[wal->segment_count - 1];
+    segment->used_bytes = WAL_SEGMENT_HEADER_BYTES;
+    wal->roll = wal->roll_again;
+    wal->roll_again = false;
+}
+
+static void spare_done(struct wal *wal)
+{
+    wal->spare.ready = true;
+    if (wal->full) logger_info(wal->config.logger, "there is room for the log again", "");
+    wal_set_full(wal, false);
+}
+
+static void recycle_done(struct wal *wal)
+{
+    struct wal_spare *spare = &wal->spare;
+    if (wal->task.gone) {
+        *spare = (struct wal_spare){.file = {spare->file.number, spare->file.number}}; /* a new one is made */
+    } else {
+        spare_done(wal);
+    }
+}
+
+static void verify_retired_done(struct wal *wal)
+{
+    const struct wal_maintenance *task = &wal->task;
+    if (wal->retired_count == 0 || wal->retired[0].file.number != task->checked_file.number) return;
+    struct wal_retired *retired = &wal->retired[0];
+    retired->checked_bytes += task->bytes;
+    if (!task->bad) return;
+    retired->kept = false;
+    retired->corrupt = !task->gone;
+}
+
+static void preallocate_done(struct wal *wal)
+{
+    struct wal_maintenance *task = &wal->task;
+    struct wal_spare *spare = &wal->spare;
+    if (task->out_of_space) {
+        if (!spare->ready) spare->filled_bytes = 0;
+        spare->target_bytes = 0;
+        if (drop_kept_files(wal)) {
+            wal->retry = true; /* once the files that were kept are removed */
+            return;
+        }
+        if (!wal->full) logger_warn(wal->config.logger, "no room for the log", "cause=\"%s\"", task->outcome.text);
+        wal_set_full(wal, true);
+        return;
+    }
+    spare->filled_bytes = task->offset + task->bytes;
+    if (!task->ends) {
+        wal->retry = true; /* there is room, so the next slice needn't wait for a tick */
+        return;
+    }
+    spare_done(wal);
+}
+
+static void maintenance_done(struct disk_job *job)
+{
+    struct wal *wal = CONTAINER_OF(job, struct wal, task.job);
+    struct wal_maintenance *task = &wal->task;
+    task->active = false;
+    if (wal->failed) return;
+    if (task->outcome.error != ERR_OK && !task->out_of_space) {
+        wal_fail(wal, task->outcome.text);
+        return;
+    }
+    free_maintenance_buffers(task);
+    if (task->saves && (task->out_of_space || task->gone)) {
+        wal->resave = true; /* the save has a generation but wasn't written, and the scrub would notice */
+    } else if (task->saves) {
+        slot_file_saved(&wal->metadata_file);
+        wal->metadata = task->metadata;
+    }
+    switch (task->kind) {
+    case WAL_PREALLOCATE:
+        preallocate_done(wal);
+        break;
+    case WAL_VERIFY_RETIRED:
+        verify_retired_done(wal);
+        break;
+    case WAL_RECYCLE:
+        recycle_done(wal);
+        break;
+    case WAL_CLEAN_UP:
+        break;
+    case WAL_RESET:
+        reset_done(wal);
+        break;
+    case WAL_SWITCH_SEGMENT:
+        segment_switch_done(wal);
+        break;
+    }
+    /* The callbacks may have begun a write or failed. */
+    if (!wal->failed && wal->write.waiting) wal->begin_batch(wal);
+    wal_schedule_maintenance(wal);
+}
+
+static void submit_maintenance(struct wal *wal, enum wal_maintenance_kind kind)
+{
+    struct wal_maintenance *task = &wal->task;
+    task->kind = kind;
+    task->active = true;
+    task->directory = wal->config.directory;
+    if (task->saves) {
+        wal_copy_identity(wal, &task->metadata);
+        uint64_t generation = slot_file_begin(&wal->metadata_file, &task->save);
+        wal_metadata_encode(&task->metadata, generation, task->save.slot);
+    }
+    /* A spare or a removal isn't urgent, unless a write or a reset waits for it. */
+    bool urgent = kind == WAL_RESET || wal->write.waiting || wal->resetting;
+    task->job = (struct disk_job){.run = maintenance_run, .done = maintenance_done, .urgent = urgent};
+    disk_submit(wal->config.queue, &task->job);
+}
+
+/* Returns the position of the first retired file that isn't kept, or retired_count if there is none. */
+static uint32_t first_removable_file(const struct wal *wal)
+{
+    uint32_t i = 0;
+    while (i < wal->retired_count && wal->retired[i].kept) i++;
+    return i;
+}
+
+static struct wal_retired pop_retired(struct wal *wal, uint32_t at)
+{
+    struct wal_retired retired = wal->retired[at];
+    wal->retired_count--;
+    memmove(wal->retired + at, wal->retired + at + 1, (wal->retired_count - at) * sizeof retired);
+    return retired;
+}
+
+/* Returns true if files must stay although nothing needs them, since somebody may be copying them (log_copy.h). A full
+   disk comes first. */
+static bool must_keep_files(const struct wal *wal)
+{
+    return !wal->full && disk_is_being_copied(wal->config.disk, wal->config.directory);
+}
+
+/* Saves the metadata if necessary. With `outdated`, also removes a file that isn't needed; only one at a time, because
+   writes have to wait meanwhile. */
+static void submit_clean_up(struct wal *wal, bool outdated)
+{
+    struct wal_maintenance *task = &wal->task;
+    uint32_t next = first_removable_file(wal);
+    task->removes = outdated && next < wal->retired_count;
+    if (task->removes) {
+        struct wal_retired retired = pop_retired(wal, next);
+        task->path = wal_segment_path(wal, retired.file);
+        task->corrupt = retired.corrupt;
+        logger_info(wal->config.logger, retired.corrupt ? "log segment is set aside" : "log segment is removed",
+                    "file=%s", task->path);
+    }
+    CHECK(wal->segment_count > 0);
+    task->metadata = wal->metadata;
+    if (outdated) task->metadata.first_segment = wal->segments[0].file.number;
+    task->saves = wal->resave || task->metadata.first_segment != wal->metadata.first_segment;
+    wal->resave = false;
+    submit_maintenance(wal, WAL_CLEAN_UP);
+}
+
+/* Small segments, such as a witness's, are for small machines. */
+static size_t urgent_step_bytes(const struct wal *wal)
+{
+    return wal->config.segment_bytes > URGENT_STEP_BYTES ? URGENT_STEP_BYTES : VERIFY_STEP_BYTES;
+}
+
+static void submit_verify_retired(struct wal *wal)
+{
+    struct wal_maintenance *task = &wal->task;
+    const struct wal_retired *retired = &wal->retired[0];
+    uint64_t left = retired->size_bytes - retired->checked_bytes;
+    size_t step_bytes = wal->write.waiting ? urgent_step_bytes(wal) : VERIFY_STEP_BYTES;
+    task->path = wal_segment_path(wal, retired->file);
+    task->checked_file = retired->file;
+    task->log_id = wal->log_id;
+    task->offset = retired->checked_bytes;
+    task->bytes = left < step_bytes ? (size_t)left : step_bytes;
+    task->data = mem_alloc_aligned(DISK_ALIGNMENT, task->bytes);
+    task->saves = false;
+    submit_maintenance(wal, WAL_VERIFY_RETIRED);
+}
+
+static void submit_recycle(struct wal *wal)
+{
+    struct wal_maintenance *task = &wal->task;
+    struct wal_retired retired = pop_retired(wal, 0);
+    uint64_t number = wal->next_number++;
+    PROBE(LOG_FILE_USED_AGAIN);
+    wal->spare = (struct wal_spare){.file = {.number = number, .created_as = retired.file.created_as},
+                                    .tags = retired.tags | wal_tag_bit(number),
+                                    .filled_bytes = retired.size_bytes,
+                                    .target_bytes = retired.size_bytes};
+    task->path = wal_segment_path(wal, retired.file);
+    task->new_path = wal_segment_path(wal, wal->spare.file);
+    logger_info(wal->config.logger, "log segment's file is used again", "file=%s", task->new_path);
+    task->metadata = wal->metadata;
+    task->metadata.last_segment = number;
+    task->saves = true;
+    submit_maintenance(wal, WAL_RECYCLE);
+}
+
+static void submit_preallocate(struct wal *wal)
+{
+    struct wal_maintenance *task = &wal->task;
+    struct wal_spare *spare = &wal->spare;
+    uint64_t needed = spare_bytes_needed(wal);
+    bool check_space = spare->target_bytes == 0 || spare->filled_bytes == 0 || wal->full;
+    if (spare->file.number == 0) {
+        spare->file = (struct wal_file){wal->next_number, wal->next_number};
+        wal->next_number++;
+    }
+    if (spare->filled_bytes == 0) spare->tags = wal_tag_bit(spare->file.number);
+    if (spare->target_bytes == 0) spare->target_bytes = wal_spare_size(wal);
+    if (spare->target_bytes < needed) {
+        spare->target_bytes = needed;
+        check_space = true;
+    }
+    uint64_t left = spare->target_bytes - spare->filled_bytes;
+    task->path = wal_segment_path(wal, spare->file);
+    task->offset = spare->filled_bytes;
+    /* Slices are small so that other writes can run between them. If a write waits for this segment, they are
+       larger. */
+    size_t step_bytes = wal->write.waiting ? urgent_step_bytes(wal) : wal->config.fill_bytes;
+    task->bytes = left < step_bytes ? (size_t)left : step_bytes;
+    task->data = mem_alloc_aligned(DISK_ALIGNMENT, task->bytes);
+    memset(task->data, 0, task->bytes);
+    task->begins = task->offset == 0;
+    task->ends = task->bytes == left;
+    uint64_t end = task->offset + task->bytes;
+    /* A spare that is ready and is extended for a large batch may be taken after any slice. */
+    task->syncs = task->ends || spare->ready || task->offset / DISK_UNSYNCED_BYTES_MAX != end / DISK_UNSYNCED_BYTES_MAX;
+    task->space_needed = check_space ? left : 0;
+    task->ready_bytes = spare->ready ? spare->filled_bytes : 0;
+    task->metadata = wal->metadata;
+    uint64_t number = spare->file.number;
+    if (number > task->metadata.last_segment) task->metadata.last_segment = number;
+    if (wal->segment_count == 0) task->metadata.first_segment = number;
+    task->saves = task->ends && !spare->ready;
+    wal->retry = false;
+    submit_maintenance(wal, WAL_PREALLOCATE);
+}
+
+/* Prepares the next spare from the oldest segment that was kept. If that one can't be used, it is removed first, to
+   free its room. So the segments that are left are always the end of the log before the first segment, without a
+   gap. */
+static void submit_spare(struct wal *wal)
+{
+    struct wal_retired *oldest = wal->retired_count > 0 && wal->retired[0].kept ? &wal->retired[0] : NULL;
+    if (oldest == NULL || wal->spare.file.number != 0 || must_keep_files(wal)) {
+        submit_preallocate(wal);
+        return;
+    }
+    uint64_t needed = spare_bytes_needed(wal), usual = wal_spare_size(wal);
+    bool fits = oldest->size_bytes >= (needed > usual ? needed : usual);
+    if (!fits || (oldest->tags & wal_tag_bit(wal->next_number)) != 0) {
+        oldest->kept = false;
+        submit_clean_up(wal, true);
+    } else if (oldest->checked_bytes < oldest->size_bytes) {
+        submit_verify_retired(wal);
+    } else {
+        submit_recycle(wal);
+    }
+}
+
+/* Turns the spare into a segment by its header alone, which says that the log continues after its last entry. Returns
+   the segment's number. */
+static uint64_t activate_spare(struct wal *wal)
+{
+    struct wal_maintenance *task = &wal->task;
+    struct wal_spare spare = wal->spare;
+    wal->spare = (struct wal_spare){0};
+    struct wal_segment_header header = wal_next_header(wal, spare.file, spare.filled_bytes);
+    header.first_index = wal->last_index + 1;
+    header.previous_term = wal->last_term;
+    header.previous_chain = wal->last_chain;
+    wal_segment_header_encode(&header, task->header);
+    struct wal_segment *segment = wal_add_segment(wal, spare.file);
+    segment->tags = spare.tags;
+    segment->size_bytes = spare.filled_bytes;
+    task->path = wal_segment_path(wal, spare.file);
+    return spare.file.number;
+}
+
+static void submit_reset(struct wal *wal)
+{
+    uint64_t number = activate_spare(wal);
+    wal->task.metadata = (struct wal_metadata){.log_id = wal->log_id, .first_segment = number, .last_segment = number};
+    wal->task.saves = true;
+    submit_maintenance(wal, WAL_RESET);
+}
+
+static void submit_segment_switch(struct wal *wal)
+{
+    activate_spare(wal);
+    wal->task.saves = false;
+    submit_maintenance(wal, WAL_SWITCH_SEGMENT);
+}
+
+/* Returns true if the segment for the next write is damaged, and no write is running that may begin another one. */
+static bool must_switch_segment(const struct wal *wal)
+{
+    bool corrupt = wal->segment_count > 0 && wal->segments[wal->segment_count - 1].corrupt;
+    return corrupt && !wal->write.active && wal->spare.ready;
+}
+
+/* Returns true if a file isn't needed any more, or if the metadata don't say so yet. */
+static bool has_outdated_files(const struct wal *wal)
+{
+    if (first_removable_file(wal) < wal->retired_count) return true;
+    return wal->segment_count > 0 && wal->segments[0].file.number != wal->metadata.first_segment;
+}
+
+void wal_schedule_maintenance(struct wal *wal)
+{
+    if (wal->failed || wal->task.active) return;
+    bool outdated = has_outdated_files(wal) && !must_keep_files(wal);
+    if (wal->resetting && wal_spare_suffices(wal)) {
+        submit_reset(wal);
+    } else if (must_switch_segment(wal) && !wal->resetting) {
+        submit_segment_switch(wal);
+    } else if (outdated || (wal->resave && wal->segment_count > 0)) {
+        submit_clean_up(wal, outdated);
+    } else if (!wal_spare_suffices(wal) && !(wal->write.submitted && wal->write.begins_segment) &&
+               (!wal->full || wal->retry)) {
+        /* No other spare is made while a write begins a segment. Otherwise a crash could leave two unused files, and
+           recovery couldn't tell which one comes next. */
+        submit_spare(wal);
+    }
+}
+
+void wal_release_space(struct wal *wal)
+{
+    if (drop_kept_files(wal)) wal_schedule_maintenance(wal);
+}
+
+void wal_tick(struct wal *wal)
+{
+    wal->retry = true;
+    wal_schedule_maintenance(wal);
+}
+
+void wal_reset(struct wal *wal, raft_index index, raft_term term, uint32_t chain, void (*done)(void *user), void *user)
+{
+    if (wal->failed) return;
+    CHECK(!wal->write.active && !wal->resetting);
+    logger_info(wal->config.logger, "log begins anew", "after_index=%llu", (unsigned long long)index);
+    wal_index_truncate(wal, 0);
+    wal->last_index = index;
+    wal->last_term = term;
+    wal->last_chain = chain;
+    wal->roll = true;
+    wal->resetting = true;
+    wal->reset_done = done;
+    wal->reset_user = user;
+    /* The last segment stays until another one has taken its place, since the metadata must name a segment. */
+    if (!wal->spare.ready && wal->segment_count > 1) retire_segments(wal, wal->segment_count - 1, false);
+    wal_schedule_maintenance(wal);
+}
+
+/* The evidence that the log is uncertain must stay until the next segment's header says so. */
+static bool uncertainty_is_unrecorded(const struct wal *wal)
+{
+    return wal->uncertain && wal->roll;
+}
+
+raft_index wal_oldest_segment_end(const struct wal *wal)
+{
+    if (wal->resetting || wal->segment_count < 2 || uncertainty_is_unrecorded(wal)) return 0;
+    raft_index next = wal_index_first(wal, 1);
+    return next > 1 ? next - 1 : 1;
+}
+
+raft_index wal_remove_before(struct wal *wal, raft_index index, uint64_t tail_bytes)
+{
+    if (wal->resetting) return 0;
+    uint64_t used = 0;
+    for (uint32_t i = 0; i < wal->segment_count; i++) used += wal->segments[i].used_bytes;
+    uint32_t count = 0;
+    for (uint32_t next = 1; next < wal->segment_count && !uncertainty_is_unrecorded(wal); next++) {
+        used -= wal->segments[next - 1].used_bytes;
+        if (wal_index_first(wal, next) > index + 1) break;
+        if (used >= tail_bytes || wal->segments[next - 1].corrupt) count = next;
+    }
+    if (count > 0 && !wal->failed) {
+        retire_segments(wal, count, true);
+        wal_schedule_maintenance(wal);
+    }
+    return wal_index_first(wal, 0);
+}
+
+void wal_resave_metadata(struct wal *wal, unsigned bad_slot)
+{
+    wal->metadata_file.first_slot = bad_slot;
+    wal->resave = true;
+    wal_schedule_maintenance(wal);
+}
+
+void wal_save_identity(struct wal *wal)
+{
+    wal->resave = true;
+    wal_schedule_maintenance(wal);
+}
+
+bool wal_resaving_metadata(const struct wal *wal)
+{
+    return wal->resave || (wal->task.active && wal->task.saves);
+}
+
+const struct slot_file *wal_metadata_file(const struct wal *wal)
+{
+    return &wal->metadata_file;
+}

@@ -1,0 +1,116 @@
+#include "replog/recovery/damage_repair.h"
+
+#include "base/probe.h"
+
+static void count_corruption(struct repair *repair, enum corrupt_file file)
+{
+    repair->counts->found[file]++;
+}
+
+static void count_repaired(struct repair *repair, uint64_t count, const char *what)
+{
+    if (count == 0) return;
+    repair->counts->repaired += count;
+    logger_info(repair->logger, "damage is repaired", "what=\"%s\"", what);
+}
+
+void repair_bad_slot(struct repair *repair, struct replog *replog, enum corrupt_file file, unsigned slot,
+                     const char *text)
+{
+    PROBE(SLOT_SCRUBBED_BAD);
+    logger_error(repair->logger, "a slot is damaged; it is saved again", "%s", text);
+    count_corruption(repair, file);
+    switch (file) {
+    case CORRUPT_RAFT_STATE:
+        state_file_repair(repair->state_file, slot);
+        break;
+    case CORRUPT_LOG_METADATA:
+        repair->resaving = true;
+        wal_resave_metadata(repair->wal, slot);
+        break;
+    default:
+        replog_snapshot_lost(replog);
+        snapshot_store_mark_bad(repair->snapshots, snapshot_store_current(repair->snapshots)->epoch, false);
+        repair->renewals++;
+        break;
+    }
+}
+
+void repair_bad_snapshot(struct repair *repair, struct replog *replog, uint64_t epoch, const char *text)
+{
+    if (epoch != snapshot_store_current(repair->snapshots)->epoch) return; /* there is a newer snapshot */
+    PROBE(SNAPSHOT_SCRUBBED_BAD);
+    logger_error(repair->logger, "the snapshot is damaged; another one is made", "%s", text);
+    count_corruption(repair, CORRUPT_SNAPSHOT);
+    replog_snapshot_lost(replog);
+    snapshot_store_mark_bad(repair->snapshots, epoch, true);
+    repair->renewals++;
+}
+
+void repair_segment_corrupt(struct repair *repair)
+{
+    PROBE(SEGMENT_FOUND_BAD);
+    count_corruption(repair, CORRUPT_LOG);
+}
+
+void repair_state_saved(struct repair *repair)
+{
+    count_repaired(repair, 1, "raft state");
+}
+
+void repair_snapshot_failed(struct repair *repair, time_ns now)
+{
+    time_ns wait = repair->retry_wait * 2;
+    if (wait < REPAIR_RETRY_MIN) wait = REPAIR_RETRY_MIN;
+    if (wait > REPAIR_RETRY_MAX) wait = REPAIR_RETRY_MAX;
+    repair->retry_wait = wait;
+    repair->retry_at = now + wait;
+}
+
+void repair_member_recovered(struct repair *repair)
+{
+    count_repaired(repair, repair->counts->open, "what was found at the start");
+    repair->counts->open = 0;
+}
+
+/* Counts the repairs that have ended since the last check. */
+static void count_finished_repairs(struct repair *repair, uint32_t segments, bool renewing)
+{
+    if (segments < repair->segments) count_repaired(repair, repair->segments - segments, "log");
+    repair->segments = segments;
+    if (!renewing) {
+        count_repaired(repair, repair->renewals, "snapshot");
+        repair->renewals = 0;
+    }
+    if (repair->resaving && !wal_resaving_metadata(repair->wal)) {
+        repair->resaving = false;
+        count_repaired(repair, 1, "log metadata");
+    }
+    if (segments == 0 && !renewing) {
+        repair->retry_at = 0;
+        repair->retry_wait = 0;
+    }
+}
+
+enum repair_action repair_next(struct repair *repair, const struct replog *replog, time_ns now)
+{
+    raft_index until;
+    uint32_t segments = wal_corrupt_segments(repair->wal, &until);
+    bool renewing = snapshot_store_needs_replacement(repair->snapshots);
+    count_finished_repairs(repair, segments, renewing);
+    if (segments == 0 && !renewing) return REPAIR_NOTHING;
+    struct replog_status status;
+    replog_status(replog, &status);
+    raft_index covered = snapshot_store_current(repair->snapshots)->index;
+    if (status.raft.applied < covered) return REPAIR_NOTHING; /* a leader's snapshot is being installed */
+    if (!renewing && covered >= until) return REPAIR_REMOVE_LOG;
+    if (now < repair->retry_at || snapshot_store_is_creating(repair->snapshots)) return REPAIR_NOTHING;
+    bool state_is_complete = !status.raft.recovering && !status.diverged && status.raft.applied >= until;
+    return state_is_complete && status.raft.applied > 0 ? REPAIR_MAKE_SNAPSHOT : REPAIR_NOTHING;
+}
+
+time_ns repair_deadline(const struct repair *repair, time_ns now)
+{
+    bool pending = repair->segments > 0 || repair->renewals > 0;
+    return pending && repair->retry_at > now ? repair->retry_at : TIME_NS_NEVER;
+}

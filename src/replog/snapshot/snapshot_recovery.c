@@ -1,0 +1,337 @@
+/* snapshot_recovery.c - loads the newest good snapshot at the start, and removes what a crash left. */
+#include "base/mem.h"
+#include "replog/snapshot/snapshot_store_internal.h"
+
+/* Bytes of one read. Large, since a start holds up nothing else. */
+#define RECOVERY_READ_BYTES (1024u * 1024)
+/* Files whose names end like this are removed at the start. */
+#define TEMPORARY ".tmp"
+
+static bool name_has_suffix(const char *name, const char *end)
+{
+    size_t name_size = strlen(name), end_size = strlen(end);
+    return name_size >= end_size && strcmp(name + name_size - end_size, end) == 0;
+}
+
+struct snapshot_listing {
+    uint64_t last_current_epoch; /* no snapshot of a later epoch has counted; UINT64_MAX if that isn't known */
+    uint64_t *epochs;            /* ascending, as the directory lists them */
+    uint32_t epoch_count, epoch_capacity;
+    char **temporaries;
+    uint32_t temporary_count, temporary_capacity;
+};
+
+static void collect_snapshot_file(void *user, const char *name)
+{
+    struct snapshot_listing *found = user;
+    uint64_t epoch;
+    if (snapshot_name_parse(name, &epoch)) {
+        MEM_GROW(found->epochs, found->epoch_count, found->epoch_capacity);
+        found->epochs[found->epoch_count++] = epoch;
+    } else if (name_has_suffix(name, TEMPORARY)) {
+        MEM_GROW(found->temporaries, found->temporary_count, found->temporary_capacity);
+        found->temporaries[found->temporary_count++] = mem_copy_string(name);
+    }
+}
+
+static void free_snapshot_listing(struct snapshot_listing *found)
+{
+    for (uint32_t i = 0; i < found->temporary_count; i++) mem_free(found->temporaries[i]);
+    mem_free(found->temporaries);
+    mem_free(found->epochs);
+}
+
+static enum error load_chunks(struct replog *replog, struct snapshot_reader *reader, bool *begun,
+                              const struct snapshot_metadata *expected, const char *path,
+                              char text[static ERROR_TEXT_BYTES])
+{
+    struct snapshot_chunk chunk;
+    enum error error;
+    while ((error = snapshot_reader_next(reader, &chunk)) == ERR_OK) {
+        const struct snapshot_header *header = snapshot_reader_header(reader);
+        if (chunk.type == SNAPSHOT_CHUNK_END) continue;
+        if (chunk.type != SNAPSHOT_CHUNK_HEADER) {
+            error = replog_load_chunk(replog, chunk.type, chunk.payload);
+        } else if (expected != NULL && (header->index != expected->index || header->term != expected->term ||
+                                        header->snapshot_id != expected->snapshot_id)) {
+            error = ERR_CORRUPT_FILE;
+        } else {
+            *begun = true;
+            error = replog_load_begin(replog, header);
+        }
+        if (error != ERR_OK) {
+            disk_text_format(text, "%s: offset %llu: the chunk can't be loaded: %s", path,
+                             (unsigned long long)chunk.offset, error_text(error));
+            return error;
+        }
+    }
+    if (error == ERR_NOT_READY) return ERR_OK;
+    disk_text_format(text, "%s: offset %llu: %s", path, (unsigned long long)snapshot_reader_offset(reader),
+                     snapshot_reader_corruption(reader));
+    return error;
+}
+
+/* Loads one file into the replog. If this fails, the replog is unchanged. */
+static enum error load_snapshot_file(struct snapshot_store *store, struct replog *replog, uint64_t epoch,
+                                     const struct snapshot_metadata *expected, struct snapshot_metadata *out,
+                                     char text[static ERROR_TEXT_BYTES])
+{
+    struct disk *disk = store->config.disk;
+    char *path = snapshot_path(store, epoch);
+    uint8_t *slice = mem_alloc_aligned(DISK_ALIGNMENT, RECOVERY_READ_BYTES);
+    struct snapshot_reader *reader = snapshot_reader_new();
+    bool begun = false;
+    uint64_t offset = 0;
+
+    struct disk_unreadable unreadable = {0};
+    struct disk_file *file;
+    enum error error = disk_open(disk, path, DISK_READ | DISK_UNCACHED, &file);
+    if (error != ERR_OK) disk_text_copy(text, disk->error_text);
+    if (error == ERR_OK) {
+        size_t got = RECOVERY_READ_BYTES;
+        while (error == ERR_OK && got == RECOVERY_READ_BYTES) {
+            error = disk_read_tolerant(disk, file, offset, slice, RECOVERY_READ_BYTES, &got, &unreadable);
+            if (error != ERR_OK) {
+                disk_text_copy(text, disk->error_text);
+                break;
+            }
+            offset += got;
+            snapshot_reader_feed(reader, bytes_of(slice, got));
+            error = load_chunks(replog, reader, &begun, expected, path, text);
+            if (error == ERR_CORRUPT_FILE && unreadable.bytes > 0) {
+                disk_text_format(text, "%s: offset %llu can't be read (%.200s)", path,
+                                 (unsigned long long)unreadable.first_offset, unreadable.text);
+            }
+        }
+        disk_close(disk, file);
+    }
+    if (error == ERR_IO) error = ERR_CORRUPT_FILE; /* an unreadable file is as useless as a damaged one */
+    if (error == ERR_OK &&
+        (!snapshot_reader_complete(reader) || (expected != NULL && offset != expected->size_bytes))) {
+        disk_text_format(text, "%s: offset %llu: the file ends early", path, (unsigned long long)offset);
+        error = ERR_CORRUPT_FILE;
+    }
+    if (error == ERR_OK) {
+        const struct snapshot_header *header = snapshot_reader_header(reader);
+        *out = (struct snapshot_metadata){.epoch = epoch,
+                                          .index = header->index,
+                                          .term = header->term,
+                                          .size_bytes = offset,
+                                          .snapshot_id = header->snapshot_id};
+        error = replog_load_finish(replog);
+        if (error != ERR_OK) disk_text_format(text, "%s: can't be loaded: %s", path, error_text(error));
+    }
+    if (error != ERR_OK && begun) replog_load_abort(replog);
+    snapshot_reader_free(reader);
+    mem_free(slice);
+    mem_free(path);
+    return error;
+}
+
+/* Syncs the file and the directory. Then saves the metadata, or only makes them durable if they already name this
+   snapshot. */
+static enum error sync_recovered_snapshot(struct snapshot_store *store, const struct snapshot_metadata *snapshot,
+                                          bool saved, char text[static ERROR_TEXT_BYTES])
+{
+    struct disk *disk = store->config.disk;
+    char *path = snapshot_path(store, snapshot->epoch);
+    struct disk_file *file;
+    enum error error = disk_open(disk, path, DISK_WRITE, &file);
+    if (error == ERR_OK) {
+        error = disk_sync(disk, file);
+        disk_close(disk, file);
+    }
+    if (error == ERR_OK) error = disk_sync_directory(disk, store->config.directory);
+    if (error == ERR_OK && !saved) {
+        struct slot_save *save = mem_alloc_zero(sizeof *save);
+        snapshot_metadata_encode(snapshot, slot_file_begin(&store->metadata_file, save), save->slot);
+        error = slot_save_run(save, disk);
+        if (error == ERR_OK) slot_file_saved(&store->metadata_file);
+        mem_free(save);
+    } else if (error == ERR_OK) {
+        error = slot_file_make_durable(&store->metadata_file, disk);
+    }
+    if (error != ERR_OK) disk_text_copy(text, disk->error_text);
+    mem_free(path);
+    return error;
+}
+
+static enum error load_snapshot_metadata(struct snapshot_store *store, struct snapshot_metadata *out,
+                                         char text[static ERROR_TEXT_BYTES])
+{
+    uint8_t *data = slot_file_buffer();
+    struct bytes content;
+    enum error error = slot_file_load(&store->metadata_file, store->config.disk, data, &content, text);
+    if (error == ERR_OK) {
+        char corruption[256] = "";
+        uint64_t generation;
+        error = snapshot_metadata_decode(content, out, &generation, corruption);
+        if (error != ERR_OK) disk_text_format(text, "%s: %s", store->metadata_file.path, corruption);
+    }
+    mem_free(data);
+    return error;
+}
+
+static enum error quarantine_snapshot(struct snapshot_store *store, uint64_t epoch, const char *why)
+{
+    char *path = snapshot_path(store, epoch);
+    char *quarantined;
+    logger_error(store->config.logger, "snapshot is damaged", "cause=\"%s\"", why);
+    enum error error = disk_quarantine(store->config.disk, path, "damaged", &quarantined);
+    if (error == ERR_OK) logger_error(store->config.logger, "snapshot set aside", "file=%s", quarantined);
+    mem_free(quarantined);
+    mem_free(path);
+    return error;
+}
+
+/* Removes what a crash left, and every snapshot except the one that counts. */
+static enum error remove_other_snapshots(struct snapshot_store *store, const struct snapshot_listing *found,
+                                         const bool *corrupt, const char *corruption)
+{
+    struct disk *disk = store->config.disk;
+    enum error error = ERR_OK;
+    bool changed = false;
+    for (uint32_t i = 0; i < found->temporary_count && error == ERR_OK; i++) {
+        char *path = path_join(store->config.directory, found->temporaries[i]);
+        error = disk_remove(disk, path);
+        if (error == ERR_NO_FILE) error = ERR_OK; /* it has been renamed to the metadata's file */
+        mem_free(path);
+        changed = true;
+    }
+    for (uint32_t i = 0; i < found->epoch_count && error == ERR_OK; i++) {
+        if (found->epochs[i] == store->current.epoch) continue;
+        /* Somebody may have removed the metadata. If not, this snapshot wasn't finished, and the next one replaces it. */
+        if (store->current.epoch == 0 && found->epochs[i] > found->last_current_epoch) continue;
+        changed = true;
+        if (corrupt[i]) {
+            error = quarantine_snapshot(store, found->epochs[i], corruption);
+        } else {
+            char *path = snapshot_path(store, found->epochs[i]);
+            error = disk_remove(disk, path);
+            mem_free(path);
+        }
+    }
+    if (error == ERR_OK && changed) error = disk_sync_directory(disk, store->config.directory);
+    return error;
+}
+
+/* Loads the snapshot that the metadata name or, if it isn't good, the newest good one of the others. Returns ERR_OK
+   with out->epoch 0 if none is good. */
+static enum error load_newest_snapshot(struct snapshot_store *store, struct replog *replog,
+                                       const struct snapshot_listing *found, const struct snapshot_metadata *named,
+                                       bool *corrupt, struct snapshot_metadata *out, char *corruption)
+{
+    char text[ERROR_TEXT_BYTES];
+    for (int others = named->epoch == 0; others <= 1; others++) {
+        for (uint32_t i = found->epoch_count; i-- > 0;) {
+            if ((found->epochs[i] == named->epoch) == (others == 1)) continue;
+            const struct snapshot_metadata *expected = others == 1 ? NULL : named;
+            enum error error = load_snapshot_file(store, replog, found->epochs[i], expected, out, text);
+            if (error == ERR_CORRUPT_FILE && found->epochs[i] > found->last_current_epoch)
+                continue; /* it wasn't finished */
+            /* The file may be good, and only this read of it was wrong. */
+            if (error == ERR_CORRUPT_FILE) {
+                logger_warn(store->config.logger, "a snapshot seems to be damaged, reading it again", "cause=\"%s\"",
+                            text);
+                error = load_snapshot_file(store, replog, found->epochs[i], expected, out, text);
+            }
+            if (error == ERR_OK) return ERR_OK;
+            *out = (struct snapshot_metadata){0};
+            if (corruption[0] == 0) disk_text_copy(corruption, text);
+            if (error != ERR_CORRUPT_FILE) {
+                disk_text_copy(corruption, text);
+                return error;
+            }
+            corrupt[i] = true;
+        }
+    }
+    return ERR_OK;
+}
+
+static void record_lost_snapshot(struct snapshot_store *store, const struct snapshot_listing *found,
+                                 const bool *corrupt, enum error metadata_error, const struct snapshot_metadata *named)
+{
+    uint64_t epoch = store->current.epoch;
+    if (metadata_error == ERR_OK) {
+        store->lost = (struct snapshot_lost){
+            .any = epoch != named->epoch, .extent_known = true, .index = named->index, .term = named->term};
+    } else if (metadata_error == ERR_CORRUPT_FILE) {
+        store->lost.any = epoch == 0;
+        for (uint32_t i = 0; i < found->epoch_count; i++) store->lost.any |= corrupt[i] && found->epochs[i] > epoch;
+    }
+}
+
+const struct snapshot_lost *snapshot_store_lost(const struct snapshot_store *store)
+{
+    return &store->lost;
+}
+
+enum error snapshot_store_recover(struct snapshot_store *store, struct replog *replog, struct snapshot_metadata *out,
+                                  char text[static ERROR_TEXT_BYTES])
+{
+    struct disk *disk = store->config.disk;
+    *out = (struct snapshot_metadata){0};
+    text[0] = 0;
+    struct snapshot_listing found = {0};
+    struct snapshot_metadata named = {0};
+    bool *corrupt = NULL;
+    char corruption[ERROR_TEXT_BYTES] = "";
+
+    enum error error = disk_make_directory(disk, store->config.directory);
+    if (error == ERR_OK) error = disk_list(disk, store->config.directory, collect_snapshot_file, &found);
+    if (error != ERR_OK) {
+        disk_text_copy(text, disk->error_text);
+        goto out;
+    }
+    enum error metadata_error = load_snapshot_metadata(store, &named, text);
+    if (metadata_error == ERR_BAD_VERSION || metadata_error == ERR_IO || metadata_error == ERR_NO_PERMISSION) {
+        error = metadata_error;
+        goto out;
+    }
+    if (metadata_error == ERR_OK) {
+        slot_file_warn(&store->metadata_file, store->config.logger, "snapshot metadata slot is damaged or older");
+    } else if (metadata_error == ERR_CORRUPT_FILE) {
+        logger_error(store->config.logger, "snapshot metadata are damaged", "cause=\"%s\"", text);
+        disk_text_copy(corruption, text);
+    }
+    found.last_current_epoch = metadata_error == ERR_CORRUPT_FILE ? UINT64_MAX : named.epoch;
+    corrupt = mem_alloc_zero(found.epoch_count + 1);
+    error = load_newest_snapshot(store, replog, &found, &named, corrupt, &store->current, corruption);
+    record_lost_snapshot(store, &found, corrupt, metadata_error, &named);
+    store->next_epoch = (store->current.epoch > named.epoch ? store->current.epoch : named.epoch) + 1;
+    if (error == ERR_OK && store->current.epoch == 0 && metadata_error != ERR_NO_FILE) {
+        /* A snapshot counted, and the log that it covers may be removed. So the owner must decide what to do. */
+        if (corruption[0] == 0) {
+            disk_text_format(corruption, "%s: names snapshot %016llx, which is missing", store->metadata_file.path,
+                             (unsigned long long)named.epoch);
+        }
+        disk_text_copy(text, corruption);
+        error = remove_other_snapshots(store, &found, corrupt, corruption);
+        if (error != ERR_OK) {
+            disk_text_copy(text, disk->error_text);
+        } else {
+            error = ERR_CORRUPT_FILE;
+        }
+        goto out;
+    }
+    if (error != ERR_OK) {
+        disk_text_copy(text, corruption);
+        goto out;
+    }
+    if (store->current.epoch != 0) {
+        if (metadata_error == ERR_NO_FILE) {
+            logger_warn(store->config.logger, "snapshot metadata are missing; the newest complete snapshot is used",
+                        "file=%s epoch=%llu", store->metadata_file.path, (unsigned long long)store->current.epoch);
+        }
+        bool saved = store->current.epoch == named.epoch && !store->metadata_file.slots_differ;
+        error = sync_recovered_snapshot(store, &store->current, saved, text);
+        if (error != ERR_OK) goto out;
+    }
+    error = remove_other_snapshots(store, &found, corrupt, corruption);
+    if (error != ERR_OK) disk_text_copy(text, disk->error_text);
+    *out = store->current;
+out:
+    free_snapshot_listing(&found);
+    mem_free(corrupt);
+    return error;
+}

@@ -1,0 +1,171 @@
+/* snapshot_store.c - the snapshot that counts, and the removal of those that it replaced. */
+#include "base/mem.h"
+#include "replog/snapshot/snapshot_store_internal.h"
+
+/* The most bytes to free at a time. A file system needs half a second to free a gigabyte, and log writes wait for
+   it. */
+#define REMOVE_BYTES (64ull * 1024 * 1024)
+
+char *snapshot_path(const struct snapshot_store *store, uint64_t epoch)
+{
+    char name[SNAPSHOT_NAME_BYTES];
+    snapshot_name(epoch, name);
+    return path_join(store->config.directory, name);
+}
+
+void snapshot_fail(struct snapshot_store *store, const char *text)
+{
+    if (store->failed) return;
+    store->failed = true;
+    store->callbacks.failed(store->user, text);
+}
+
+const struct snapshot_metadata *snapshot_store_current(const struct snapshot_store *store)
+{
+    return &store->current;
+}
+
+const struct slot_file *snapshot_store_metadata_file(const struct snapshot_store *store)
+{
+    return &store->metadata_file;
+}
+
+char *snapshot_store_current_path(const struct snapshot_store *store)
+{
+    return snapshot_path(store, store->current.epoch);
+}
+
+static void add_superseded_snapshot(struct snapshot_store *store, struct snapshot_old old)
+{
+    MEM_GROW(store->olds, store->old_count, store->old_capacity);
+    store->olds[store->old_count++] = old;
+}
+
+/* Cuts a part off the end of a large file, so that log writes can run in between. */
+static enum error shrink_old_snapshot(struct snapshot_removal *removal, struct disk *disk)
+{
+    struct disk_file *file;
+    enum error error = disk_open(disk, removal->path, DISK_WRITE, &file);
+    if (error != ERR_OK) return error;
+    error = disk_truncate(disk, file, removal->size_bytes - REMOVE_BYTES);
+    disk_close(disk, file);
+    if (error == ERR_OK) removal->size_bytes -= REMOVE_BYTES;
+    return error;
+}
+
+static void snapshot_removal_run(struct disk_job *job, struct disk *disk)
+{
+    struct snapshot_removal *removal = CONTAINER_OF(job, struct snapshot_removal, job);
+    enum error error;
+    if (removal->size_bytes > REMOVE_BYTES && !removal->corrupt) {
+        error = shrink_old_snapshot(removal, disk);
+        if (disk_outcome_set(&removal->outcome, error, disk) != ERR_NO_FILE) return;
+    }
+    if (removal->corrupt) {
+        char *quarantined;
+        error = disk_quarantine(disk, removal->path, "damaged", &quarantined);
+        mem_free(quarantined);
+    } else {
+        error = disk_remove(disk, removal->path);
+    }
+    removal->size_bytes = 0;
+    if (error == ERR_OK || error == ERR_NO_FILE) error = disk_sync_directory(disk, removal->directory);
+    disk_outcome_set(&removal->outcome, error, disk);
+}
+
+static void snapshot_removal_done(struct disk_job *job)
+{
+    struct snapshot_store *store = CONTAINER_OF(job, struct snapshot_store, removal.job);
+    struct snapshot_removal *removal = &store->removal;
+    if (removal->outcome.error == ERR_OK && removal->size_bytes > 0 && !store->failed) {
+        disk_submit(store->config.queue, &removal->job);
+        return;
+    }
+    removal->active = false;
+    mem_free(removal->path);
+    removal->path = NULL;
+    if (removal->outcome.error != ERR_OK) {
+        snapshot_fail(store, removal->outcome.text);
+        return;
+    }
+    snapshot_remove_old(store);
+}
+
+static bool is_being_sent(const struct snapshot_store *store, uint64_t epoch)
+{
+    for (size_t i = 0; i < MEMBERS_MAX; i++) {
+        const struct snapshot_sender *sender = &store->senders[i];
+        if ((sender->active || sender->reading) && sender->snapshot.epoch == epoch) return true;
+    }
+    return false;
+}
+
+static bool is_pinned(const struct snapshot_store *store, uint64_t epoch)
+{
+    const struct snapshot_pin *pin;
+    LIST_FOREACH (pin, &store->pins, in_store) {
+        if (pin->snapshot.epoch == epoch) return true;
+    }
+    return false;
+}
+
+enum error snapshot_store_pin(struct snapshot_store *store, struct snapshot_pin *pin)
+{
+    if (store->failed || store->corrupt || store->current.epoch == 0) return ERR_NOT_READY;
+    pin->snapshot = store->current;
+    LIST_INSERT_HEAD(&store->pins, pin, in_store);
+    return ERR_OK;
+}
+
+void snapshot_store_unpin(struct snapshot_store *store, struct snapshot_pin *pin)
+{
+    LIST_REMOVE(pin, in_store);
+    snapshot_remove_old(store);
+}
+
+void snapshot_remove_old(struct snapshot_store *store)
+{
+    struct snapshot_removal *removal = &store->removal;
+    if (removal->active || store->failed || store->old_count == 0) return;
+    if (disk_is_being_copied(store->config.disk, store->config.directory)) return;
+    uint32_t at = 0;
+    while (at < store->old_count &&
+           (is_being_sent(store, store->olds[at].epoch) || is_pinned(store, store->olds[at].epoch))) {
+        at++;
+    }
+    if (at == store->old_count) return;
+    struct snapshot_old old = store->olds[at];
+    store->olds[at] = store->olds[--store->old_count];
+    *removal = (struct snapshot_removal){.job = {.run = snapshot_removal_run, .done = snapshot_removal_done},
+                                         .active = true,
+                                         .directory = store->config.directory,
+                                         .path = snapshot_path(store, old.epoch),
+                                         .size_bytes = old.size_bytes,
+                                         .corrupt = old.corrupt};
+    if (old.corrupt) logger_error(store->config.logger, "snapshot is set aside", "file=%s", removal->path);
+    disk_submit(store->config.queue, &removal->job);
+}
+
+void snapshot_store_tick(struct snapshot_store *store)
+{
+    snapshot_remove_old(store);
+}
+
+void snapshot_set_current(struct snapshot_store *store, const struct snapshot_metadata *metadata)
+{
+    const struct snapshot_metadata *old = &store->current;
+    if (old->epoch != 0) {
+        add_superseded_snapshot(
+            store,
+            (struct snapshot_old){.epoch = old->epoch, .size_bytes = old->size_bytes, .corrupt = store->corrupt});
+    }
+    store->current = *metadata;
+    store->needs_replacement = false;
+    store->corrupt = false;
+    logger_info(store->config.logger, "snapshot counts", "epoch=%llu index=%llu bytes=%llu",
+                (unsigned long long)metadata->epoch, (unsigned long long)metadata->index,
+                (unsigned long long)metadata->size_bytes);
+    /* A received snapshot replaces the log only after this. Until the owner has finished, the older snapshot is
+       kept. */
+    if (store->receive.state != RECEIVE_RECEIVED) snapshot_remove_old(store);
+}

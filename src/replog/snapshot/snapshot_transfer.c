@@ -1,0 +1,362 @@
+#include "base/check.h"
+#include "base/mem.h"
+#include "replog/snapshot/snapshot_store_internal.h"
+
+/* The most bytes that wait for the disk. A correct sender keeps to its window, so more bytes come from a faulty one. */
+#define INCOMING_BYTES_MAX (2 * SNAPSHOT_SEND_WINDOW)
+
+static void send_snapshot_reply(struct snapshot_store *store, const struct peer_message *to, uint64_t offset,
+                                bool rejected, enum error reason)
+{
+    struct peer_message message = {
+        .type = PEER_SNAPSHOT_REPLY,
+        .from = *store->config.self,
+        .to = to->from,
+        .term = to->term,
+        .index = to->index,
+        .log_term = to->log_term,
+        .offset = offset,
+        .rejected = rejected,
+        .reason = (uint32_t)reason,
+    };
+    store->callbacks.send(store->user, &message);
+}
+
+static void reply_to_leader(struct snapshot_store *store, uint64_t offset, bool rejected, enum error reason)
+{
+    struct snapshot_receive *receive = &store->receive;
+    struct peer_message to = {
+        .from = receive->leader, .term = receive->leader_term, .index = receive->index, .log_term = receive->log_term};
+    send_snapshot_reply(store, &to, offset, rejected, reason);
+}
+
+/* Returns true if a snapshot with this index isn't needed. A damaged one may be replaced by one with the same index. */
+static bool has_snapshot_at(const struct snapshot_store *store, raft_index index)
+{
+    return index < store->current.index || (index == store->current.index && !store->needs_replacement);
+}
+
+static void abandon_load(struct snapshot_receive *receive)
+{
+    if (receive->loading) replog_load_abort(receive->replog);
+    receive->loading = false;
+}
+
+static void free_receive_state(struct snapshot_receive *receive)
+{
+    snapshot_reader_free(receive->reader);
+    receive->reader = NULL;
+    buffer_free(&receive->incoming);
+    snapshot_task_end(&receive->task);
+}
+
+/* Ends the transfer. If another transfer's chunk arrived meanwhile, the reply tells its sender where to continue. */
+static void finish_receive(struct snapshot_store *store)
+{
+    struct snapshot_receive *receive = &store->receive;
+    struct peer_message waiting = receive->waiting;
+    free_receive_state(receive);
+    *receive = (struct snapshot_receive){0};
+    if (waiting.from == 0) return;
+    if (has_snapshot_at(store, waiting.index)) {
+        send_snapshot_reply(store, &waiting, waiting.total, false, ERR_OK);
+    } else {
+        send_snapshot_reply(store, &waiting, 0, true, ERR_OK);
+    }
+}
+
+/* Gives up the transfer, and sends `reason` to the leader. With ERR_OK nothing is sent: another transfer or this
+   member's own snapshot takes the place of this one. */
+static void abort_receive(struct snapshot_store *store, enum error reason)
+{
+    struct snapshot_receive *receive = &store->receive;
+    if (!receive->aborted) receive->reason = reason;
+    receive->aborted = true;
+    abandon_load(receive);
+    if (receive->task.active) return; /* abort_receive is called again when the task ends */
+    receive->state = RECEIVE_DISCARDING;
+    snapshot_task_submit(&receive->task, SNAPSHOT_DISCARD);
+}
+
+static void abort_corrupt_receive(struct snapshot_store *store, const char *what)
+{
+    struct snapshot_receive *receive = &store->receive;
+    logger_error(store->config.logger, "received snapshot is damaged", "file=%s offset=%llu cause=\"%s\"",
+                 receive->task.path,
+                 (unsigned long long)(receive->reader != NULL ? snapshot_reader_offset(receive->reader) : 0), what);
+    abort_receive(store, ERR_CORRUPT_FILE);
+}
+
+/* Returns true if the file's header belongs to the snapshot that the messages announced. */
+static bool header_matches_transfer(const struct snapshot_receive *receive, const struct snapshot_header *header)
+{
+    return header->index == receive->index && header->term == receive->log_term;
+}
+
+/* Checks received bytes. Returns false if the transfer was given up. */
+static bool verify_incoming(struct snapshot_store *store, struct bytes bytes)
+{
+    struct snapshot_receive *receive = &store->receive;
+    snapshot_reader_feed(receive->reader, bytes);
+    struct snapshot_chunk chunk;
+    enum error error;
+    while ((error = snapshot_reader_next(receive->reader, &chunk)) == ERR_OK) {
+        if (chunk.type == SNAPSHOT_CHUNK_HEADER &&
+            !header_matches_transfer(receive, snapshot_reader_header(receive->reader))) {
+            abort_corrupt_receive(store, "it is another snapshot than announced");
+            return false;
+        }
+    }
+    if (error == ERR_BAD_VERSION) {
+        logger_error(store->config.logger, "the leader's snapshot is of another version", "cause=\"%s\"",
+                     snapshot_reader_corruption(receive->reader));
+        abort_receive(store, ERR_BAD_VERSION);
+        return false;
+    }
+    if (error != ERR_NOT_READY) {
+        abort_corrupt_receive(store, snapshot_reader_corruption(receive->reader));
+        return false;
+    }
+    if (receive->accepted + bytes.size == receive->total && !snapshot_reader_complete(receive->reader)) {
+        abort_corrupt_receive(store, "it ends early");
+        return false;
+    }
+    return true;
+}
+
+static void write_incoming(struct snapshot_store *store)
+{
+    struct snapshot_receive *receive = &store->receive;
+    if (receive->task.active || receive->incoming.size == 0) return;
+    struct buffer written = receive->task.data;
+    receive->task.data = receive->incoming;
+    receive->incoming = written;
+    buffer_clear(&receive->incoming);
+    snapshot_task_submit(&receive->task, SNAPSHOT_WRITE);
+}
+
+static void begin_snapshot_load(struct snapshot_store *store)
+{
+    struct snapshot_receive *receive = &store->receive;
+    if (store->create.state != CREATE_IDLE) {
+        receive->state = RECEIVE_WAITING;
+        snapshot_store_abort_create(store);
+        return;
+    }
+    snapshot_reader_free(receive->reader);
+    receive->reader = snapshot_reader_new();
+    receive->state = RECEIVE_LOADING;
+    receive->task.offset = 0;
+    snapshot_task_submit(&receive->task, SNAPSHOT_READ);
+}
+
+static enum error load_received_chunk(struct snapshot_receive *receive, const struct snapshot_chunk *chunk)
+{
+    if (chunk->type == SNAPSHOT_CHUNK_END) return ERR_OK;
+    if (chunk->type != SNAPSHOT_CHUNK_HEADER) return replog_load_chunk(receive->replog, chunk->type, chunk->payload);
+
+    const struct snapshot_header *header = snapshot_reader_header(receive->reader);
+    if (!header_matches_transfer(receive, header)) return ERR_CORRUPT_FILE;
+    receive->metadata.index = header->index;
+    receive->metadata.term = header->term;
+    receive->metadata.snapshot_id = header->snapshot_id;
+    receive->chain = header->chain;
+    enum error error = replog_load_begin(receive->replog, header);
+    receive->loading = true; /* must be abandoned even after a failure (replog.h) */
+    return error;
+}
+
+static void load_received_bytes(struct snapshot_store *store)
+{
+    struct snapshot_receive *receive = &store->receive;
+    struct snapshot_task *task = &receive->task;
+    task->offset += task->slice_bytes;
+    snapshot_reader_feed(receive->reader, bytes_of(task->slice, task->slice_bytes));
+    struct snapshot_chunk chunk;
+    enum error error, rejected = ERR_OK;
+    while ((error = snapshot_reader_next(receive->reader, &chunk)) == ERR_OK) {
+        rejected = load_received_chunk(receive, &chunk);
+        if (rejected != ERR_OK) break;
+    }
+    if (rejected != ERR_OK) {
+        logger_error(store->config.logger, "received snapshot can't be loaded", "file=%s offset=%llu error=%s",
+                     task->path, (unsigned long long)chunk.offset, error_code(rejected));
+        abort_receive(store, rejected);
+    } else if (error == ERR_BAD_VERSION) {
+        abort_receive(store, ERR_BAD_VERSION);
+    } else if (error != ERR_NOT_READY) {
+        abort_corrupt_receive(store, snapshot_reader_corruption(receive->reader));
+    } else if (task->slice_bytes == SNAPSHOT_IO_BYTES) {
+        snapshot_task_submit(task, SNAPSHOT_READ);
+    } else if (!snapshot_reader_complete(receive->reader) || task->offset != receive->total) {
+        abort_corrupt_receive(store, "it ends early");
+    } else {
+        receive->metadata.size_bytes = receive->total;
+        receive->state = RECEIVE_SAVING;
+        snapshot_task_save_metadata(task, &receive->metadata);
+    }
+}
+
+static void receive_task_done(struct snapshot_store *store)
+{
+    struct snapshot_receive *receive = &store->receive;
+    struct snapshot_task *task = &receive->task;
+    enum error error = task->outcome.error;
+
+    bool may_run_out_of_space = receive->state == RECEIVE_RECEIVING || receive->state == RECEIVE_SEALING ||
+                                (receive->state == RECEIVE_SAVING && task->save.create);
+    if (error == ERR_NO_SPACE && may_run_out_of_space) {
+        logger_warn(store->config.logger, "no room for the leader's snapshot", "cause=\"%s\"", task->outcome.text);
+        abort_receive(store, ERR_NO_SPACE);
+        return;
+    }
+    if (error != ERR_OK && receive->state == RECEIVE_LOADING) {
+        logger_error(store->config.logger, "snapshot can't be read back", "cause=\"%s\"", task->outcome.text);
+        abort_receive(store, ERR_CORRUPT_FILE);
+        return;
+    }
+    if (error != ERR_OK) {
+        snapshot_fail(store, task->outcome.text);
+        return;
+    }
+    if (receive->aborted && receive->state != RECEIVE_DISCARDING) {
+        abort_receive(store, receive->reason);
+        return;
+    }
+
+    switch (receive->state) {
+    case RECEIVE_RECEIVING:
+        receive->written += task->data.size;
+        if (receive->written < receive->total) {
+            write_incoming(store);
+            reply_to_leader(store, receive->written, false, ERR_OK);
+            break;
+        }
+        /* The reply for the last bytes is sent only once the snapshot is installed. */
+        receive->state = RECEIVE_SEALING;
+        snapshot_task_submit(task, SNAPSHOT_SEAL);
+        break;
+    case RECEIVE_SEALING:
+        buffer_free(&task->data);
+        buffer_free(&receive->incoming);
+        begin_snapshot_load(store);
+        break;
+    case RECEIVE_LOADING:
+        load_received_bytes(store);
+        break;
+    case RECEIVE_SAVING:
+        slot_file_saved(&store->metadata_file);
+        receive->state = RECEIVE_RECEIVED;
+        receive->loading = false; /* the owner finishes the installation */
+        snapshot_set_current(store, &receive->metadata);
+        store->callbacks.received(store->user, receive->index, receive->log_term, receive->chain);
+        break;
+    case RECEIVE_DISCARDING:
+        if (receive->reason != ERR_OK) reply_to_leader(store, 0, true, receive->reason);
+        finish_receive(store);
+        break;
+    case RECEIVE_IDLE:
+    case RECEIVE_WAITING:
+    case RECEIVE_RECEIVED:
+        CHECK(false);
+    }
+}
+
+static void begin_receive(struct snapshot_store *store, const struct peer_message *message)
+{
+    struct snapshot_receive *receive = &store->receive;
+    receive->state = RECEIVE_RECEIVING;
+    receive->index = message->index;
+    receive->log_term = message->log_term;
+    receive->total = message->total;
+    receive->reader = snapshot_reader_new();
+    receive->metadata = (struct snapshot_metadata){.epoch = store->next_epoch++};
+    logger_info(store->config.logger, "snapshot of the leader arrives", "index=%llu bytes=%llu",
+                (unsigned long long)message->index, (unsigned long long)message->total);
+    snapshot_task_begin(&receive->task, store, receive_task_done, receive->metadata.epoch);
+    receive->task.space_needed = message->total;
+}
+
+static void accept_snapshot_bytes(struct snapshot_store *store, const struct peer_message *message)
+{
+    struct snapshot_receive *receive = &store->receive;
+    if (message->offset > receive->accepted) {
+        send_snapshot_reply(store, message, receive->accepted, true,
+                            ERR_OK); /* bytes are missing: the sender must go back */
+        return;
+    }
+    uint64_t end = message->offset + message->data.size;
+    if (end <= receive->accepted) {
+        send_snapshot_reply(store, message, receive->accepted, false, ERR_OK); /* these bytes are already there */
+        return;
+    }
+    size_t known = (size_t)(receive->accepted - message->offset);
+    struct bytes fresh = bytes_of(message->data.data + known, message->data.size - known);
+    if (receive->incoming.size + fresh.size > INCOMING_BYTES_MAX) return;
+    if (!verify_incoming(store, fresh)) return;
+    buffer_append(&receive->incoming, fresh.data, fresh.size);
+    receive->accepted = end;
+    write_incoming(store);
+}
+
+void snapshot_store_receive(struct snapshot_store *store, struct replog *replog, const struct peer_message *message)
+{
+    struct snapshot_receive *receive = &store->receive;
+    if (store->failed || message->index == 0 || message->total == 0 || message->offset > message->total ||
+        message->data.size > message->total - message->offset) {
+        return;
+    }
+    if (receive->state == RECEIVE_IDLE) {
+        if (has_snapshot_at(store, message->index)) {
+            send_snapshot_reply(store, message, message->total, false, ERR_OK);
+            return;
+        }
+        begin_receive(store, message);
+    }
+    bool same =
+        receive->index == message->index && receive->log_term == message->log_term && receive->total == message->total;
+    if (!same || receive->aborted) {
+        receive->waiting = *message;
+        receive->waiting.data = (struct bytes){0};
+        if (receive->state == RECEIVE_RECEIVING && !receive->aborted) abort_receive(store, ERR_OK);
+        return;
+    }
+    receive->replog = replog;
+    receive->leader = message->from;
+    receive->leader_term = message->term;
+    /* After the last byte, the reply waits for the installation. */
+    if (receive->state == RECEIVE_RECEIVING && receive->accepted < receive->total)
+        accept_snapshot_bytes(store, message);
+}
+
+void snapshot_store_installed(struct snapshot_store *store, raft_term term)
+{
+    struct snapshot_receive *receive = &store->receive;
+    CHECK(receive->state == RECEIVE_RECEIVED);
+    receive->leader_term = term;
+    reply_to_leader(store, receive->total, false, ERR_OK);
+    finish_receive(store);
+    snapshot_remove_old(store);
+}
+
+void snapshot_receive_proceed(struct snapshot_store *store)
+{
+    struct snapshot_receive *receive = &store->receive;
+    if (receive->state == RECEIVE_IDLE || receive->aborted || store->failed) return;
+    if (receive->state == RECEIVE_WAITING) {
+        if (has_snapshot_at(store, receive->index)) {
+            abort_receive(store, ERR_OK);
+        } else {
+            begin_snapshot_load(store);
+        }
+    } else if (receive->state == RECEIVE_RECEIVING && has_snapshot_at(store, receive->index)) {
+        abort_receive(store, ERR_OK);
+    }
+}
+
+void snapshot_receive_free(struct snapshot_store *store)
+{
+    /* The replog may already be freed, and with it the state that was loaded beside its own. */
+    store->receive.loading = false;
+    free_receive_state(&store->receive);
+}

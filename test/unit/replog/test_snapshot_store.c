@@ -1,0 +1,465 @@
+/* The snapshot handler: making and loading snapshots. test_snapshot_transfer.c tests sending and receiving. */
+#include "snapshot_bench.h"
+
+#include "../quick.h"
+
+/* ---- making and loading ---- */
+
+static struct node a;
+
+static void test_makes_and_loads(void **state)
+{
+    (void)state;
+    start(&a, LEADER, 1);
+    assert_int_equal(applied(&a), 0);
+    assert_int_equal(snapshot_store_current(a.handler)->index, 0);
+    static const size_t sizes[] = {0, 1, 100, 200 * KIB, 200 * KIB + 1, 3 * MIB, 256 * KIB - 100, 10};
+    for (raft_index i = 0; i < ARRAY_COUNT(sizes); i++) {
+        make(&a, 10 + i, sizes[i]);
+        /* The older snapshot is deleted, and no other files are left. */
+        assert_int_equal(rig_count(&a.rig, DIRECTORY, ""), 2);
+        assert_int_equal(rig_size(&a.rig, current_path(&a)), snapshot_store_current(a.handler)->size_bytes);
+        node_restart(&a, true);
+        assert_int_equal(recover(&a), ERR_OK);
+        assert_int_equal(applied(&a), 10 + i);
+        assert_int_equal(a.machine.state.size, sizes[i]);
+    }
+    node_free(&a);
+}
+
+/* A file whose size is a multiple of the read size must end correctly. */
+static void test_every_size_around_a_slice(void **state)
+{
+    (void)state;
+    start(&a, LEADER, 1);
+    make(&a, 1, 1000);
+    size_t overhead = (size_t)snapshot_store_current(a.handler)->size_bytes - 1000;
+    a.machine.chunk_bytes = 2 * MIB;
+    for (raft_index i = 0; i < 3; i++) {
+        make(&a, 10 + 2 * i, 256 * KIB - overhead - 1 + i);
+        assert_int_equal(snapshot_store_current(a.handler)->size_bytes, 256 * KIB - 1 + i);
+        make(&a, 11 + 2 * i, MIB - overhead - 1 + i);
+        assert_int_equal(snapshot_store_current(a.handler)->size_bytes, MIB - 1 + i);
+        node_restart(&a, true);
+        assert_int_equal(recover(&a), ERR_OK);
+        assert_int_equal(applied(&a), 11 + 2 * i);
+        a.machine.chunk_bytes = 2 * MIB;
+    }
+    node_free(&a);
+}
+
+static void test_one_at_a_time_in_slices(void **state)
+{
+    (void)state;
+    start(&a, LEADER, 1);
+    begin_make(&a, 5, 5 * MIB);
+    unsigned slices = 0;
+    uint64_t unsynced = 0; /* writes since the last sync; syncing many at once would delay the log */
+    while (a.machine.pinned) {
+        assert_int_equal(rig_waiting(&a.rig), 1);
+        assert_true(STAILQ_EMPTY(&a.rig.urgent)); /* log writes have priority */
+        uint64_t writes = a.rig.disk.counters.writes, syncs = a.rig.disk.counters.syncs;
+        snapshot_store_create(a.handler, a.replog); /* has no effect */
+        assert_int_equal(rig_waiting(&a.rig), 1);
+        assert_true(rig_run_one(&a.rig));
+        writes = a.rig.disk.counters.writes - writes;
+        assert_in_range(writes, 0, 1);
+        unsynced = a.rig.disk.counters.syncs > syncs ? 0 : unsynced + writes;
+        assert_true(unsynced < 8);
+        slices++;
+    }
+    assert_true(slices >= 20);
+    assert_int_equal(a.made_count, 0);
+    /* The state changes meanwhile. The file contains the pinned state. */
+    set_state(&a, 9, 100);
+    rig_run(&a.rig);
+    assert_int_equal(a.made_count, 1);
+    assert_int_equal(a.made_index, 5);
+    node_restart(&a, true);
+    assert_int_equal(recover(&a), ERR_OK);
+    assert_int_equal(a.machine.state.size, 5 * MIB);
+    /* Nothing has changed since the last snapshot. */
+    snapshot_store_create(a.handler, a.replog);
+    assert_false(snapshot_store_is_creating(a.handler));
+    node_free(&a);
+}
+
+static void test_giving_up(void **state)
+{
+    (void)state;
+    for (unsigned jobs = 0; jobs < 40; jobs++) {
+        start(&a, LEADER, jobs);
+        make(&a, 5, 1000);
+        begin_make(&a, 6, MIB);
+        for (unsigned i = 0; i < jobs; i++) rig_run_one(&a.rig);
+        snapshot_store_abort_create(a.handler);
+        assert_false(a.machine.pinned);
+        rig_run(&a.rig);
+        assert_int_equal(a.made_count + a.not_made_count, 2);
+        assert_false(snapshot_store_is_creating(a.handler));
+        assert_int_equal(rig_count(&a.rig, DIRECTORY, ""), 2);
+        make(&a, 7, 1000);
+        node_restart(&a, true);
+        assert_int_equal(recover(&a), ERR_OK);
+        assert_int_equal(applied(&a), 7);
+        node_free(&a);
+    }
+}
+
+static void test_no_room(void **state)
+{
+    (void)state;
+    start(&a, LEADER, 1);
+    a.rig.disk.capacity_bytes = 700 * KIB;
+    make(&a, 5, 100 * KIB);
+    begin_make(&a, 6, MIB);
+    rig_run(&a.rig);
+    assert_int_equal(a.not_made_count, 1);
+    assert_int_equal(a.failed_count, 0);
+    assert_non_null(strstr(a.text, ".snap"));
+    assert_int_equal(rig_count(&a.rig, DIRECTORY, ""), 2);
+    assert_false(a.machine.pinned);
+    a.rig.disk.capacity_bytes = 0;
+    make(&a, 7, MIB);
+    node_restart(&a, true);
+    assert_int_equal(recover(&a), ERR_OK);
+    assert_int_equal(applied(&a), 7);
+    node_free(&a);
+}
+
+/* Makes up to three snapshots, and stops if the disk fails. */
+static void live(struct node *node)
+{
+    for (raft_index index = applied(node) + 1, end = index + 3; index < end; index++) {
+        begin_make(node, index, 300 * KIB);
+        if (node->failed_count > 0) return;
+        rig_run(&node->rig);
+        if (node->made_index != index) return;
+    }
+}
+
+static void test_a_crash_at_every_operation(void **state)
+{
+    (void)state;
+    unsigned crash_count = 0, newer_count = 0;
+    for (uint64_t seed = 1; seed <= 5; seed++) {
+        bool crashed = true;
+        for (uint64_t at = 1; crashed; at += quick_step(3)) {
+            node_init(&a, LEADER, seed * 1000 + at);
+            a.rig.disk.crash_at = at;
+            if (recover(&a) == ERR_OK) live(&a);
+            crashed = a.rig.disk.dead;
+            crash_count += crashed;
+            for (unsigned again = 0; again < 3; again++) {
+                raft_index made = a.made_index;
+                node_restart(&a, true);
+                if (again > 0) {
+                    a.rig.disk.crash_at = a.rig.disk.counters.operations + 1 + random_below(&a.random, 25);
+                    if (recover(&a) == ERR_OK) {
+                        made = applied(&a) > made ? applied(&a) : made;
+                        live(&a);
+                        if (a.made_index > made) made = a.made_index;
+                    }
+                    node_restart(&a, true);
+                }
+                assert_int_equal(recover(&a), ERR_OK);
+                assert_in_range(applied(&a), made, made + 1);
+                newer_count += applied(&a) > made;
+                a.made_index = applied(&a);
+                /* The first snapshot may be there without having counted. */
+                assert_in_range(rig_count(&a.rig, DIRECTORY, ".snap"), applied(&a) > 0, 1);
+                assert_int_equal(rig_count(&a.rig, DIRECTORY, "damaged"), 0);
+            }
+            node_free(&a);
+        }
+    }
+    assert_true(crash_count > 75 / quick_step(3));
+    assert_true(newer_count > 2 / quick_step(3)); /* saved, but not reported before the crash */
+}
+
+static void test_a_failure_at_every_operation(void **state)
+{
+    (void)state;
+    unsigned failed_count = 0, rejected_count = 0;
+    bool failed = true;
+    for (uint64_t at = 1; failed; at++) {
+        node_init(&a, LEADER, at);
+        a.rig.disk.fail_at = at;
+        enum error error = recover(&a);
+        if (error == ERR_OK) live(&a);
+        failed = a.rig.disk.counters.failures > 0;
+        if (error != ERR_OK) {
+            assert_int_equal(error, ERR_IO);
+            rejected_count++;
+        } else if (failed) {
+            assert_int_equal(a.failed_count, 1);
+            assert_non_null(strstr(a.text, DIRECTORY));
+            uint64_t operations = a.rig.disk.counters.operations;
+            unsigned made = a.made_count;
+            snapshot_store_create(a.handler, a.replog);
+            rig_run(&a.rig);
+            assert_int_equal(a.rig.disk.counters.operations, operations);
+            assert_int_equal(a.made_count, made);
+            assert_int_equal(a.failed_count, 1);
+            failed_count++;
+        }
+        raft_index made = a.made_index;
+        node_restart(&a, at % 2 == 0);
+        assert_int_equal(recover(&a), ERR_OK);
+        assert_in_range(applied(&a), made, made + 1);
+        node_free(&a);
+    }
+    assert_true(failed_count > 15);
+    assert_true(rejected_count > 0);
+}
+
+/* ---- damage ---- */
+
+static void test_a_corrupt_snapshot(void **state)
+{
+    (void)state;
+    static const uint64_t places[] = {0, 5, 20, 60, 400, 150 * KIB, 300 * KIB};
+    for (size_t i = 0; i < ARRAY_COUNT(places) + 1; i++) {
+        start(&a, LEADER, i);
+        make(&a, 5, 400 * KIB);
+        uint64_t size = snapshot_store_current(a.handler)->size_bytes;
+        char path[64];
+        snprintf(path, sizeof path, "%s", current_path(&a));
+        rig_flip(&a.rig, path, i < ARRAY_COUNT(places) ? places[i] : size - 1, 0x20);
+        node_restart(&a, true);
+        assert_int_equal(recover(&a), ERR_CORRUPT_FILE);
+        assert_non_null(strstr(a.text, path));
+        assert_non_null(strstr(a.text, "offset"));
+        assert_false(a.machine.loading);
+        assert_int_equal(applied(&a), 0);
+        /* The snapshot is set aside, and still reported as missing. */
+        assert_false(rig_exists(&a.rig, path));
+        assert_int_equal(rig_count(&a.rig, DIRECTORY, ".damaged-1"), 1);
+        assert_true(rig_said(&a.rig, path));
+        node_restart(&a, true);
+        assert_int_equal(recover(&a), ERR_CORRUPT_FILE);
+        /* The owner continues without it. The next snapshot gets its own number. */
+        make(&a, 9, 1000);
+        node_restart(&a, true);
+        assert_int_equal(recover(&a), ERR_OK);
+        assert_int_equal(applied(&a), 9);
+        assert_int_equal(rig_count(&a.rig, DIRECTORY, ".damaged-1"), 1);
+        node_free(&a);
+    }
+}
+
+static void misread_once(void *user, unsigned node, const char *path, uint64_t offset, uint8_t *data, size_t size)
+{
+    (void)node, (void)offset;
+    bool *done = user;
+    if (*done || strstr(path, ".snap") == NULL || size < 5000) return;
+    data[5000 - 1] ^= 1;
+    *done = true;
+}
+
+static void test_a_snapshot_that_is_read_wrongly_once(void **state)
+{
+    (void)state;
+    static const struct sim_disk_hooks hooks = {.reading = misread_once};
+    bool done = false;
+    start(&a, LEADER, 1);
+    make(&a, 5, 400 * KIB);
+    node_restart(&a, true);
+    a.rig.disk.hooks = &hooks;
+    a.rig.disk.hooks_user = &done;
+    assert_int_equal(recover(&a), ERR_OK);
+    assert_true(done);
+    assert_int_equal(applied(&a), 5);
+    assert_int_equal(rig_count(&a.rig, DIRECTORY, ".damaged-1"), 0);
+    node_free(&a);
+}
+
+static void test_a_snapshot_that_cannot_be_read(void **state)
+{
+    (void)state;
+    for (uint64_t offset = 0; offset < 400 * KIB; offset += 50 * KIB + 1) {
+        start(&a, LEADER, offset);
+        make(&a, 5, 400 * KIB);
+        char path[64];
+        snprintf(path, sizeof path, "%s", current_path(&a));
+        rig_unreadable(&a.rig, path, offset, 1);
+        node_restart(&a, true);
+        assert_int_equal(recover(&a), ERR_CORRUPT_FILE);
+        assert_non_null(strstr(a.text, path));
+        assert_non_null(strstr(a.text, "Input/output error"));
+        char where[40];
+        snprintf(where, sizeof where, "offset %llu ", (unsigned long long)offset / 4096 * 4096);
+        assert_non_null(strstr(a.text, where));
+        assert_int_equal(applied(&a), 0);
+        assert_int_equal(rig_count(&a.rig, DIRECTORY, ".damaged-1"), 1);
+        make(&a, 9, 1000);
+        node_free(&a);
+    }
+}
+
+static void test_a_short_snapshot(void **state)
+{
+    (void)state;
+    start(&a, LEADER, 1);
+    make(&a, 5, 400 * KIB);
+    struct disk_file *file;
+    assert_int_equal(disk_open(&a.rig.disk.disk, current_path(&a), DISK_WRITE, &file), ERR_OK);
+    assert_int_equal(disk_truncate(&a.rig.disk.disk, file, 300 * KIB), ERR_OK);
+    disk_close(&a.rig.disk.disk, file);
+    sim_disk_sync_all(&a.rig.disk);
+    node_restart(&a, true);
+    assert_int_equal(recover(&a), ERR_CORRUPT_FILE);
+    node_free(&a);
+}
+
+static void test_corrupt_metadata(void **state)
+{
+    (void)state;
+    start(&a, LEADER, 1);
+    make(&a, 5, 1000);
+    /* One slot is damaged. */
+    rig_flip(&a.rig, DIRECTORY "/metadata", 30, 1);
+    node_restart(&a, true);
+    assert_int_equal(recover(&a), ERR_OK);
+    assert_int_equal(applied(&a), 5);
+    assert_true(rig_said(&a.rig, "snapshot metadata slot is damaged or older: file=" DIRECTORY "/metadata offset=0 "));
+    /* The slot is repaired at once, so the other one may then be lost. */
+    rig_flip(&a.rig, DIRECTORY "/metadata", SLOT_BYTES + 30, 1);
+    node_restart(&a, true);
+    assert_int_equal(recover(&a), ERR_OK);
+    assert_int_equal(applied(&a), 5);
+    assert_false(rig_said(&a.rig, "snapshot metadata are damaged"));
+    make(&a, 6, 1000);
+    /* If both slots are damaged, a valid snapshot is still used. */
+    rig_flip(&a.rig, DIRECTORY "/metadata", 30, 1);
+    rig_flip(&a.rig, DIRECTORY "/metadata", SLOT_BYTES + 30, 1);
+    node_restart(&a, true);
+    assert_int_equal(recover(&a), ERR_OK);
+    assert_int_equal(applied(&a), 6);
+    assert_true(rig_said(&a.rig, DIRECTORY "/metadata"));
+    node_restart(&a, true);
+    assert_int_equal(recover(&a), ERR_OK);
+    assert_int_equal(applied(&a), 6);
+    rig_remove(&a.rig, DIRECTORY "/metadata");
+    node_restart(&a, true);
+    assert_int_equal(recover(&a), ERR_OK);
+    assert_int_equal(applied(&a), 6);
+    assert_true(rig_said(&a.rig, "snapshot metadata are missing"));
+    /* Both slots are damaged, and there is no valid snapshot. The metadata prove that there was one. */
+    rig_flip(&a.rig, DIRECTORY "/metadata", 30, 1);
+    rig_flip(&a.rig, DIRECTORY "/metadata", SLOT_BYTES + 30, 1);
+    rig_remove(&a.rig, current_path(&a));
+    node_restart(&a, true);
+    assert_int_equal(recover(&a), ERR_CORRUPT_FILE);
+    assert_non_null(strstr(a.text, DIRECTORY "/metadata"));
+    node_free(&a);
+}
+
+/* A snapshot that can't be read back as it was written is never used. */
+static void test_corruption_found_by_reading_back(void **state)
+{
+    (void)state;
+    start(&a, LEADER, 1);
+    make(&a, 5, 1000);
+    begin_make(&a, 6, 400 * KIB);
+    const char *path = DIRECTORY "/snapshot-0000000000000002.snap";
+    while (!rig_exists(&a.rig, path) || rig_size(&a.rig, path) < 400 * KIB) assert_true(rig_run_one(&a.rig));
+    rig_flip(&a.rig, path, 200 * KIB, 1);
+    rig_run(&a.rig);
+    assert_int_equal(a.made_count, 1);
+    assert_int_equal(a.not_made_count, 1);
+    assert_int_equal(a.failed_count, 0);
+    assert_true(rig_said(&a.rig, path));
+    assert_int_equal(rig_count(&a.rig, DIRECTORY, "0002.snap.damaged-1"), 1);
+    make(&a, 7, 1000);
+    node_restart(&a, true);
+    assert_int_equal(recover(&a), ERR_OK);
+    assert_int_equal(applied(&a), 7);
+    node_free(&a);
+}
+
+/* ---- damage that is found on a running node ---- */
+
+/* A new snapshot of the same index replaces the damaged one. Until then, the damaged one isn't offered, and afterwards
+   it is set aside. */
+static void test_a_corrupt_snapshot_is_renewed(void **state)
+{
+    (void)state;
+    unsigned renewed = 0, missed = 0;
+    bool crashed = true;
+    for (uint64_t at = 0; crashed || at <= 1; at++) {
+        start(&a, LEADER, at + 1);
+        make(&a, 5, 400 * KIB);
+        uint64_t epoch = snapshot_store_current(a.handler)->epoch;
+        rig_flip(&a.rig, current_path(&a), 150 * KIB, 1);
+        snapshot_store_mark_bad(a.handler, epoch + 1, true); /* not the current snapshot */
+        assert_false(snapshot_store_needs_replacement(a.handler));
+        snapshot_store_mark_bad(a.handler, epoch, true);
+        assert_true(snapshot_store_needs_replacement(a.handler));
+        snapshot_store_send(a.handler, 2, 3);
+        assert_int_equal(rig_waiting(&a.rig), 0); /* nobody gets the damaged one */
+        if (at > 0) a.rig.disk.crash_at = a.rig.disk.counters.operations + at;
+        begin_make(&a, 5, 400 * KIB);
+        rig_run(&a.rig);
+        crashed = a.rig.disk.dead;
+        if (!crashed) {
+            assert_int_equal(a.made_count, 2);
+            assert_false(snapshot_store_needs_replacement(a.handler));
+            assert_true(snapshot_store_current(a.handler)->epoch > epoch);
+            assert_int_equal(rig_count(&a.rig, DIRECTORY, ".snap.damaged-1"), 1);
+            assert_int_equal(rig_count(&a.rig, DIRECTORY, ".snap"), 2);
+            snapshot_store_send(a.handler, 2, 3);
+            assert_int_equal(rig_waiting(&a.rig), 1);
+        }
+        node_restart(&a, true);
+        enum error error = recover(&a);
+        renewed += error == ERR_OK;
+        missed += error == ERR_CORRUPT_FILE;
+        assert_true(error == ERR_CORRUPT_FILE ? crashed : applied(&a) == 5);
+        node_free(&a);
+    }
+    assert_true(renewed > 3 && missed > 3);
+}
+
+/* A transfer in progress ends, and the peer asks again. If only the metadata are damaged, they are renewed, and the
+   file stays. */
+static void test_a_renewal_ends_transfers(void **state)
+{
+    (void)state;
+    for (int corrupt = 0; corrupt <= 1; corrupt++) {
+        start(&a, LEADER, 1);
+        make(&a, 5, MIB);
+        snapshot_store_send(a.handler, 2, 3);
+        assert_true(rig_run_one(&a.rig));
+        snapshot_store_mark_bad(a.handler, snapshot_store_current(a.handler)->epoch, corrupt == 1);
+        assert_int_equal(a.rejected_count, corrupt);
+        begin_make(&a, 6, MIB);
+        rig_run(&a.rig);
+        assert_int_equal(a.made_count, 2);
+        assert_false(snapshot_store_needs_replacement(a.handler));
+        assert_int_equal(rig_count(&a.rig, DIRECTORY, ".damaged-1"), corrupt);
+        node_free(&a);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_makes_and_loads),
+        cmocka_unit_test(test_every_size_around_a_slice),
+        cmocka_unit_test(test_one_at_a_time_in_slices),
+        cmocka_unit_test(test_giving_up),
+        cmocka_unit_test(test_no_room),
+        cmocka_unit_test(test_a_crash_at_every_operation),
+        cmocka_unit_test(test_a_failure_at_every_operation),
+        cmocka_unit_test(test_a_corrupt_snapshot),
+        cmocka_unit_test(test_a_snapshot_that_is_read_wrongly_once),
+        cmocka_unit_test(test_a_snapshot_that_cannot_be_read),
+        cmocka_unit_test(test_a_short_snapshot),
+        cmocka_unit_test(test_corrupt_metadata),
+        cmocka_unit_test(test_corruption_found_by_reading_back),
+        cmocka_unit_test(test_a_corrupt_snapshot_is_renewed),
+        cmocka_unit_test(test_a_renewal_ends_transfers),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

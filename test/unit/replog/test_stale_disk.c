@@ -1,0 +1,117 @@
+/* A member's record of its own incarnations, and the detection of an outdated disk. */
+#include "../harness/harness.h"
+#include "../harness/requests.h"
+#include "replog/recovery/stale_disk.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+static const struct incarnation_record nothing = {.incarnation = UINT64_MAX};
+
+static void lives_differ_that_go_on_from_the_same_files(void **unused)
+{
+    (void)unused;
+    struct raft_state original = {.incarnation = incarnation_next(0, 1000, 7)}, copy = original;
+    stale_disk_begin_incarnation(&original, 1000, UINT64_C(1) << 60);
+    stale_disk_begin_incarnation(&copy, 1000, UINT64_C(2) << 60);
+    assert_true(original.incarnation != copy.incarnation);
+    assert_true(original.incarnation > original.past_incarnations[0]);
+    /* If the clock was set back, the new incarnation is still higher. */
+    uint64_t before = copy.incarnation;
+    stale_disk_begin_incarnation(&copy, 3, 0);
+    assert_true(copy.incarnation > before);
+}
+
+static void an_old_disk_has_forgotten_a_life(void **unused)
+{
+    (void)unused;
+    struct raft_state disk = {.incarnation = incarnation_next(0, 1000, 7)}, old = disk;
+    stale_disk_begin_incarnation(&disk, 1001, 8);
+    struct incarnation_record known = {.incarnation = disk.incarnation};
+    /* However often the old disk is started, it doesn't know the missing incarnation. */
+    for (uint64_t i = 0; i < 5; i++) {
+        stale_disk_begin_incarnation(&old, 2000 + i, i << 40);
+        assert_non_null(stale_disk_detect(&old, &nothing, &known));
+        stale_disk_begin_incarnation(&disk, 2000 + i, i << 40);
+        assert_null(stale_disk_detect(&disk, &nothing, &known));
+    }
+    stale_disk_mark_handled(&old, known.incarnation);
+    assert_null(stale_disk_detect(&old, &nothing, &known));
+    known.incarnation--; /* a member whose own disk is old may still know an earlier incarnation */
+    assert_null(stale_disk_detect(&old, &nothing, &known));
+}
+
+static void the_newest_lives_are_remembered(void **unused)
+{
+    (void)unused;
+    struct raft_state state = {.incarnation = 0};
+    uint64_t past_incarnations[2 * RAFT_STATE_INCARNATIONS_MAX];
+    for (uint64_t i = 0; i < ARRAY_COUNT(past_incarnations); i++) {
+        stale_disk_begin_incarnation(&state, 1000 + 2 * i, 0);
+        past_incarnations[i] = state.incarnation;
+    }
+    for (uint64_t i = 0; i < ARRAY_COUNT(past_incarnations); i++)
+        assert_true(stale_disk_knows_incarnation(&state, past_incarnations[i]));
+    assert_false(stale_disk_knows_incarnation(&state, past_incarnations[ARRAY_COUNT(past_incarnations) - 2] + 1));
+    assert_int_equal(state.past_incarnation_count, RAFT_STATE_INCARNATIONS_MAX);
+    for (uint32_t i = 1; i < state.past_incarnation_count; i++)
+        assert_true(state.past_incarnations[i - 1] > state.past_incarnations[i]);
+}
+
+/* The files know the last life, but they are from the middle of it. */
+static void an_old_disk_lacks_terms_and_entries(void **unused)
+{
+    (void)unused;
+    struct raft_state state = {.incarnation = 5};
+    stale_disk_switch_incarnation(&state, 6);
+    struct incarnation_record files = {.incarnation = 6, .term = 3, .last_term = 3, .last_index = 10};
+    struct incarnation_record known = {.incarnation = 5, .term = 3, .last_term = 3, .last_index = 10};
+    assert_null(stale_disk_detect(&state, &files, &known));
+    known.last_index = 11;
+    assert_non_null(stale_disk_detect(&state, &files, &known));
+    /* The files have a later term, so another leader may have removed the entry. */
+    files.term = 4;
+    assert_null(stale_disk_detect(&state, &files, &known));
+    known.last_index = 9;
+    known.term = 5;
+    assert_non_null(stale_disk_detect(&state, &files, &known));
+    /* A life of this process has moved on since the start. */
+    stale_disk_switch_incarnation(&state, 7);
+    known.incarnation = 6;
+    assert_null(stale_disk_detect(&state, &files, &known));
+}
+
+/* Later leaders may replace an entry that was acknowledged. So it is remembered only for the term in which that was. */
+static void an_acknowledged_entry_belongs_to_its_term(void **unused)
+{
+    (void)unused;
+    struct harness *harness = harness_new(&(struct harness_options){.count = 3, .seed = 5});
+    member_id leader = harness_elect(harness), next = harness_follower(harness), third = requests_third(leader, next);
+    harness_put(harness, leader, 1);
+    harness_stabilize(harness);
+    const struct replog *log = harness->members[leader].replog;
+    struct incarnation_record before = replog_peer_incarnation_record(log, third);
+    assert_int_equal(before.last_term, before.term);
+    assert_true(before.last_index > 0);
+    harness_move_leader(harness, leader, next);
+    harness_run(harness, HARNESS_ELECTION_TIMEOUT);
+    assert_int_equal(harness_leader(harness), next);
+    struct incarnation_record after = replog_peer_incarnation_record(log, next);
+    assert_true(after.term > before.term);
+    assert_int_equal(after.last_index, 0);
+    requests_end(harness);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(lives_differ_that_go_on_from_the_same_files),
+        cmocka_unit_test(an_old_disk_has_forgotten_a_life),
+        cmocka_unit_test(the_newest_lives_are_remembered),
+        cmocka_unit_test(an_old_disk_lacks_terms_and_entries),
+        cmocka_unit_test(an_acknowledged_entry_belongs_to_its_term),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

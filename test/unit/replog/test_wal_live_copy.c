@@ -1,0 +1,380 @@
+/* Logs whose files were copied one after the other while the log was written: a member that votes alone can start from
+   them, and has everything that was acknowledged before (log_copy.h). */
+#include "log_bench.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#include "../quick.h"
+#include "base/mem.h"
+
+#define KIB 1024u
+#define FILES_MAX 64
+#define FIRST_BATCH WAL_SEGMENT_HEADER_BYTES
+#define BATCH WAL_BATCH_ALIGNMENT /* the bytes of a small one */
+
+static struct bench bench;
+static struct sim_disk copy;
+static char *paths[FILES_MAX]; /* the files that existed when the copy began */
+static unsigned path_count;
+static raft_index acknowledged; /* when the copy began */
+
+static void note_path(void *user, const char *path)
+{
+    (void)user;
+    assert_true(path_count < FILES_MAX);
+    paths[path_count++] = mem_copy_string(path);
+}
+
+static void begin_copy(void)
+{
+    sim_disk_init(&copy, &bench.rig.world, 1);
+    bench.rig.disk.copied = true;
+    sim_disk_each_file(&bench.rig.disk, "/data/", note_path, NULL);
+    acknowledged = bench.log.last_index;
+}
+
+static void begin(uint64_t seed, unsigned batches)
+{
+    bench_init(&bench, seed, 128 * KIB);
+    bench_recover_ok(&bench, WAL_CLEAN);
+    for (unsigned i = 0; i < batches; i++) bench_append(&bench, 1, 100);
+    begin_copy();
+}
+
+static void copy_file(const char *path)
+{
+    sim_disk_copy_part(&copy, &bench.rig.disk, path, 0, UINT64_MAX);
+}
+
+static void copy_the_rest(void)
+{
+    for (unsigned i = 0; i < path_count; i++) {
+        if (sim_disk_find(&copy, paths[i]) == NULL) copy_file(paths[i]);
+    }
+}
+
+/* Starts a member from the copy, without the original. */
+static enum error start_copy(bool alone)
+{
+    bench_restart(&bench, false);
+    bench.rig.disk.copied = false;
+    sim_disk_copy(&bench.rig.disk, &copy, false);
+    if (alone) wal_expect_gap(bench.manager);
+    return bench_recover(&bench);
+}
+
+/* The copy has what it must have. Its log continues, also after a crash. */
+static void check_copy(void)
+{
+    assert_int_not_equal(bench.result.outcome, WAL_UNCERTAIN);
+    assert_true(bench.found.last_index >= acknowledged);
+    for (raft_index i = bench.found.base_index; i <= bench.found.last_index; i++) {
+        assert_int_equal(bench.found.entries[i].chain, bench.log.entries[i].chain);
+    }
+    bench.log = bench.next = bench.found;
+    for (unsigned i = 0; i < 3; i++) {
+        bench_restart(&bench, true);
+        bench_recover_ok(&bench, WAL_TORN);
+        bench_append(&bench, 1 + i, 3000);
+    }
+}
+
+static void end(void)
+{
+    while (path_count > 0) mem_free(paths[--path_count]);
+    sim_disk_free(&copy);
+    bench_free(&bench);
+}
+
+static unsigned files_aside(void)
+{
+    return rig_count(&bench.rig, LOG_DIRECTORY, ".incomplete-");
+}
+
+/* The next batch's place is read before the batch is written, and the places after it are read later. */
+static void test_a_batch_is_missing(void **state)
+{
+    (void)state;
+    for (unsigned alone = 0; alone < 2; alone++) {
+        begin(1, 3);
+        char segment[64];
+        snprintf(segment, sizeof segment, "%s", bench_segment(1));
+        sim_disk_copy_part(&copy, &bench.rig.disk, segment, 0, FIRST_BATCH + 4 * BATCH);
+        for (unsigned i = 0; i < 4; i++) bench_append(&bench, 1, 100);
+        sim_disk_copy_part(&copy, &bench.rig.disk, segment, FIRST_BATCH + 4 * BATCH, UINT64_MAX);
+        copy_the_rest();
+        assert_int_equal(start_copy(alone), ERR_OK);
+        assert_int_equal(bench.result.last_index, 3);
+        if (alone) {
+            assert_int_equal(bench.result.gap.segment_number, 1);
+            assert_int_equal(bench.result.gap.offset, FIRST_BATCH + 3 * BATCH);
+            assert_int_equal(files_aside(), 2); /* the spare, too */
+            check_copy();
+        } else { /* the other members have what is missing */
+            assert_int_equal(bench.result.outcome, WAL_UNCERTAIN);
+            assert_int_equal(bench.result.known_last_index, 7);
+            assert_int_equal(files_aside(), 0);
+        }
+        end();
+    }
+}
+
+/* Fills the segment in use, so that the spare becomes the next one. */
+static void fill_segment(void)
+{
+    unsigned before = rig_count(&bench.rig, LOG_DIRECTORY, ".seg");
+    while (rig_count(&bench.rig, LOG_DIRECTORY, ".seg") == before) bench_append(&bench, 1, 10 * KIB);
+}
+
+static void test_the_next_segment_is_copied_later(void **state)
+{
+    (void)state;
+    begin(2, 3);
+    copy_file(bench_segment(1));
+    fill_segment();
+    bench_append(&bench, 1, 100);
+    copy_the_rest();
+    assert_int_equal(start_copy(true), ERR_OK);
+    assert_int_equal(bench.result.last_index, 3);
+    assert_int_equal(bench.result.gap.segment_number, 2);
+    assert_int_equal(bench.result.gap.offset, 0);
+    assert_int_equal(files_aside(), 1);
+    check_copy();
+    end();
+}
+
+/* The header of the spare is read before the spare is used, and the rest later. */
+static void test_a_segment_without_its_header(void **state)
+{
+    (void)state;
+    begin(3, 3);
+    char segment[64];
+    snprintf(segment, sizeof segment, "%s", bench_segment(2));
+    sim_disk_copy_part(&copy, &bench.rig.disk, segment, 0, WAL_SEGMENT_HEADER_BYTES);
+    fill_segment();
+    raft_index first_of_next = bench.log.last_index;
+    bench_append(&bench, 1, 100);
+    bench_append(&bench, 1, 100);
+    sim_disk_copy_part(&copy, &bench.rig.disk, segment, WAL_SEGMENT_HEADER_BYTES, UINT64_MAX);
+    copy_the_rest();
+    assert_int_equal(start_copy(true), ERR_OK);
+    assert_int_equal(bench.result.last_index, first_of_next); /* one batch without a header is good */
+    check_copy();
+    end();
+}
+
+/* The metadata name segments that didn't exist yet when the directory was listed. */
+static void test_new_segments_are_missing(void **state)
+{
+    (void)state;
+    begin(4, 3);
+    copy_file(bench_segment(1));
+    copy_file(bench_segment(2));
+    for (unsigned i = 0; i < 3; i++) fill_segment();
+    copy_the_rest();
+    assert_int_equal(start_copy(true), ERR_OK);
+    assert_int_equal(bench.result.last_index, 3);
+    assert_int_equal(files_aside(), 0);
+    check_copy();
+    end();
+}
+
+/* A copy doesn't explain any of these. The member refuses to start, and no file changes. */
+static void test_what_is_not_the_work_of_a_copy(void **state)
+{
+    (void)state;
+    enum { CORRUPT, TWO_SEGMENTS_LATER, USED_AGAIN, CASES };
+    for (unsigned wrong = 0; wrong < CASES; wrong++) {
+        begin(5, 3);
+        uint8_t later[BATCH];
+        char segment[64];
+        snprintf(segment, sizeof segment, "%s", bench_segment(1));
+        if (wrong == TWO_SEGMENTS_LATER) copy_file(segment);
+        for (unsigned i = 0; i < 2; i++) fill_segment();
+        copy_file(bench_segment(2));
+        copy_file(bench_segment(3));
+        copy_the_rest();
+        if (wrong == CORRUPT) {
+            struct disk_file *file;
+            assert_int_equal(disk_open(&copy.disk, segment, DISK_READ | DISK_WRITE, &file), ERR_OK);
+            uint8_t byte = 0x55;
+            assert_int_equal(disk_write(&copy.disk, file, FIRST_BATCH + BATCH + 100, &byte, 1), ERR_OK);
+            disk_close(&copy.disk, file);
+        } else if (wrong == USED_AGAIN) {
+            /* A batch of a later segment replaces the second batch. Its tag isn't the one of the first segment. */
+            struct entry *entry = entry_new(ENTRY_EMPTY, 0);
+            entry_seal(entry, 1000, 1, 0);
+            struct wal_batch_location place = {
+                .log_id = LOG_ID, .file = {4, 1}, .offset = FIRST_BATCH + BATCH, .batch_number = 1000};
+            wal_batch_encode(&place, 0, &entry, 1, later);
+            entry_unref(entry);
+            struct disk_file *file;
+            assert_int_equal(disk_open(&copy.disk, segment, DISK_WRITE, &file), ERR_OK);
+            assert_int_equal(disk_write(&copy.disk, file, place.offset, later, sizeof later), ERR_OK);
+            disk_close(&copy.disk, file);
+        }
+        sim_disk_sync_all(&copy);
+        assert_int_equal(start_copy(true), ERR_OK);
+        assert_int_equal(bench.result.outcome, WAL_UNCERTAIN);
+        static const char *const causes[] = {"the block is damaged", "entries before it are missing", "used again"};
+        assert_non_null(strstr(bench.result.corruption, causes[wrong]));
+        assert_int_equal(files_aside(), 0);
+        end();
+    }
+}
+
+/* Makes a snapshot that the copy doesn't get, and removes all segments but the last, as on a nearly full disk. */
+static void free_space(void)
+{
+    raft_index base = bench.log.base_index;
+    bench.rig.disk.copied = false;
+    bench_snapshot(&bench, bench.log.last_index);
+    wal_remove_before(bench.manager, bench.log.last_index, 0);
+    wal_release_space(bench.manager);
+    rig_run(&bench.rig);
+    bench.log.base_index = base;
+}
+
+/* `cp` succeeds: it has read the segment before its removal, and reads the metadata after it. */
+static void test_a_segment_is_removed_after_it_was_copied(void **state)
+{
+    (void)state;
+    for (unsigned spare_is_late = 0; spare_is_late < 2; spare_is_late++) {
+        begin(7, 3);
+        copy_file(bench_segment(1));
+        if (!spare_is_late) copy_file(bench_segment(2));
+        fill_segment();
+        free_space();
+        assert_false(rig_exists(&bench.rig, bench_segment(1)));
+        copy_the_rest();
+        assert_int_equal(start_copy(true), ERR_OK);
+        check_copy();
+        end();
+    }
+}
+
+/* `cp` fails, and somebody uses the copy anyway. It lacks acknowledged entries, so the member must not start. */
+static void test_a_segment_is_removed_before_it_was_copied(void **state)
+{
+    (void)state;
+    enum { EARLY_METADATA = 1, EARLY_SPARE = 2, HAS_OLDER_SEGMENT = 4, CASES = 8 };
+    for (unsigned order = 0; order < CASES; order++) {
+        bench_init(&bench, 8, 128 * KIB);
+        bench_recover_ok(&bench, WAL_CLEAN);
+        bench_append(&bench, 1, 100);
+        fill_segment();
+        bench_snapshot(&bench, bench.log.last_index);
+        bench_append(&bench, 1, 100);
+        begin_copy(); /* segment 2 is in use, and 3 is the spare */
+        if (order & EARLY_METADATA) copy_file(LOG_METADATA);
+        if (order & EARLY_SPARE) copy_file(bench_segment(3));
+        if (order & HAS_OLDER_SEGMENT) copy_file(bench_segment(1));
+        fill_segment();
+        free_space();
+        assert_false(rig_exists(&bench.rig, bench_segment(2)));
+        copy_the_rest();
+        assert_int_equal(start_copy(true), ERR_OK);
+        assert_int_equal(bench.result.outcome, WAL_UNCERTAIN);
+        assert_non_null(strstr(bench.result.corruption, "missing"));
+        assert_int_equal(files_aside(), 0);
+        end();
+    }
+}
+
+/* Nothing disappears while somebody may be copying the files. */
+static void test_files_stay(void **state)
+{
+    (void)state;
+    begin(6, 3);
+    for (unsigned i = 0; i < 4; i++) {
+        fill_segment();
+        bench_snapshot(&bench, bench.log.last_index);
+        wal_remove_before(bench.manager, bench.log.last_index, 0);
+        rig_run(&bench.rig);
+    }
+    for (unsigned i = 0; i < path_count; i++) assert_true(rig_exists(&bench.rig, paths[i]));
+    assert_int_equal(rig_count(&bench.rig, LOG_DIRECTORY, ".seg"), 6);
+    bench.rig.disk.copied = false;
+    wal_tick(bench.manager);
+    rig_run(&bench.rig);
+    assert_false(rig_exists(&bench.rig, paths[0]));
+    bench_restart(&bench, true);
+    bench_recover_ok(&bench, WAL_CLEAN);
+    end();
+}
+
+/* Copies all files in a random order, in parts of random sizes, while the log is written and snapshots are made. */
+static void copy_while_writing(void)
+{
+    struct random *random = &bench.random;
+    while (path_count > 0) {
+        char **path = &paths[random_below(random, path_count)];
+        uint64_t offset = 0, size;
+        do {
+            size = (1 + random_below(random, random_chance(random, 500) ? 8 : 256)) * SIM_SECTOR_BYTES;
+            unsigned writes = (unsigned)random_below(random, 3);
+            for (unsigned i = 0; i < writes && bench.log.last_index < MODEL_ENTRIES_MAX / 2; i++)
+                bench_append(&bench, 1, random_below(random, 8000));
+            if (random_chance(random, 20)) {
+                bench_snapshot(&bench, bench.log.last_index - random_below(random, 3));
+                wal_remove_before(bench.manager, bench.log.base_index, 0);
+                rig_run(&bench.rig);
+            }
+            offset += size;
+        } while (sim_disk_copy_part(&copy, &bench.rig.disk, *path, offset - size, size));
+        mem_free(*path);
+        *path = paths[--path_count];
+    }
+    sim_disk_sync_all(&copy);
+}
+
+static void test_random_copies(void **state)
+{
+    (void)state;
+    unsigned rounds = 0, gaps = 0;
+    for (uint64_t seed = 1; seed <= 2000; seed += quick_step(9), rounds++) {
+        begin(seed, 1 + (unsigned)seed % 40);
+        raft_index base = bench.log.base_index;
+        copy_while_writing();
+        /* The copy has this snapshot, or the one that was there when it began. */
+        if (seed % 2 == 0) bench.log.base_index = base;
+        bench.commit = 0;
+        unsigned crash_at = (unsigned)random_below(&bench.random, 60);
+        bench_restart(&bench, false);
+        bench.rig.disk.copied = false;
+        sim_disk_copy(&bench.rig.disk, &copy, false);
+        wal_expect_gap(bench.manager);
+        bench.rig.disk.crash_at = bench.rig.disk.counters.operations + crash_at;
+        if (bench_recover(&bench) != ERR_OK) { /* the power fails during the first start */
+            bench_restart(&bench, true);
+            wal_expect_gap(bench.manager);
+            assert_int_equal(bench_recover(&bench), ERR_OK);
+        }
+        bench.rig.disk.crash_at = 0;
+        gaps += files_aside() > 0;
+        check_copy();
+        end();
+    }
+    assert_true(gaps > rounds / 10);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_batch_is_missing),
+        cmocka_unit_test(test_the_next_segment_is_copied_later),
+        cmocka_unit_test(test_a_segment_without_its_header),
+        cmocka_unit_test(test_new_segments_are_missing),
+        cmocka_unit_test(test_what_is_not_the_work_of_a_copy),
+        cmocka_unit_test(test_a_segment_is_removed_after_it_was_copied),
+        cmocka_unit_test(test_a_segment_is_removed_before_it_was_copied),
+        cmocka_unit_test(test_files_stay),
+        cmocka_unit_test(test_random_copies),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -3,7 +3,7 @@
 set -eu
 parts=$1 out=$2 object=${2%.a}.o
 shift 2
-# With link-time optimisation, the parts don't contain machine code yet, so the linker has to generate it.
+# With link-time optimization, the parts don't contain machine code yet, so the linker has to generate it.
 "$@" -r -nostdlib -flinker-output=nolto-rel -Wl,--whole-archive "$parts" -o "$object" 2>/dev/null ||
     "$@" -r -nostdlib -Wl,--whole-archive "$parts" -o "$object"
 objcopy --localize-hidden "$object"

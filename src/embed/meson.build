@@ -1,4 +1,4 @@
-# libreplog: the log with the real ports, behind include/replog.h. The library contains the objects of the folders that it uses. All symbols of these objects are hidden.
+# libreplog: the log with the real ports, behind include/replog.h. The library contains the objects of the directories that it uses. All symbols of these objects are hidden.
 replog_objects = [
     base_library.extract_all_objects(recursive: false),
     replog_library.extract_all_objects(recursive: false),

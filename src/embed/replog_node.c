@@ -1,9 +1,8 @@
 /*
- * replog_node.c - the library for other programs: a member of a cluster (replog/running_member.h) on the real ports,
- * behind include/replog.h.
+ * replog_node.c - libreplog: implements include/replog.h with a member (replog/running_member.h) on the real ports.
  *
- * Programs see only the functions that include/replog.h declares. All other names that begin with replog_ belong to the
- * core (replog/replog.h).
+ * Only the functions in include/replog.h are exported. All other names that begin with replog_ are internal
+ * (replog/replog.h).
  */
 #include "include/replog.h"
 
@@ -29,16 +28,16 @@ _Static_assert(REPLOG_MEMBERS_MAX == VOTERS_MAX, "the public limit is the real o
 _Static_assert(REPLOG_TEXT_BYTES >= ERROR_TEXT_BYTES, "a text has room");
 _Static_assert(REPLOG_COMMAND_BYTES_MAX + ENTRY_IDENTITY_BYTES <= ENTRY_PAYLOAD_BYTES_MAX, "an entry holds a command");
 
-/* The limit of rounds in a turn. Without it, a program that makes a new request in every answer would block the network
-   and the clock. */
+/* The maximum number of flushes in one loop iteration. Otherwise an application that submits a new request from every
+   callback would starve the network and the timers. */
 #define FLUSH_ROUNDS_MAX 64u
 /* How long a stopping member waits for leadership to move. */
 #define STOP_TRANSFER_TIMEOUT (5 * TIME_NS_PER_S)
-/* The only type of chunk in this machine's snapshots, and the bytes in a full chunk. */
+/* The only chunk type in this state machine's snapshots, and the payload size of a full chunk. */
 #define CHUNK_TYPE 3u
 #define CHUNK_BYTES SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET
 
-/* A command or a read. The log uses the address of this struct as the request's number. */
+/* A command or a read. Its address serves as the request ID. */
 struct embed_call {
     TAILQ_ENTRY(embed_call) next;
     void (*done)(void *request, enum replog_result result);
@@ -134,7 +133,7 @@ static enum replog_result embed_result_of(enum error error)
     }
 }
 
-/* Notes the result of a call. `from` is the list that contains the call. */
+/* Records the result, and moves the call from the list `from` to the completed calls. */
 static void embed_complete_call(struct replog_node *node, struct embed_calls *from, struct embed_call *call,
                                 enum replog_result result)
 {
@@ -149,7 +148,7 @@ static void embed_call_free(struct embed_call *call)
     mem_free(call);
 }
 
-/* Calls `done` for all answered calls. The callback may make new requests. */
+/* Calls `done` for all completed calls. The callbacks may submit new requests. */
 static void embed_run_callbacks(struct replog_node *node)
 {
     struct embed_call *call;
@@ -178,7 +177,7 @@ static uint64_t replog_node_on_apply(void *machine, struct replog_entry *entry)
 static void replog_node_on_response(void *machine, const struct replog_response *from)
 {
     struct replog_node *node = machine;
-    /* The leader's state may be wrong while this member's state is right. */
+    /* The error may come from a diverged leader, while this member's state is correct. */
     bool is_others = from->error == ERR_DIVERGED && !replog_current(member_replog(node->member))->diverged;
     embed_complete_call(node, &node->submitted, (struct embed_call *)(uintptr_t)from->request,
                         is_others ? REPLOG_UNKNOWN : embed_result_of(from->error));
@@ -301,7 +300,7 @@ void replog_read(struct replog_node *node, void (*done)(void *request, enum repl
     embed_queue_call(node, NULL, done, request);
 }
 
-/* Passes the requests to the log. If there is no log yet, the requests wait until their deadline. */
+/* Submits the queued requests. Until the member has joined its cluster, they wait, at most until their deadline. */
 static void embed_submit_queued(struct replog_node *node)
 {
     time_ns now = loop_now(embed_loop(node));
@@ -324,7 +323,7 @@ static void embed_submit_queued(struct replog_node *node)
     }
 }
 
-/* ---- turns ---- */
+/* ---- loop iterations ---- */
 
 static void replog_node_on_joined(void *user)
 {
@@ -425,7 +424,7 @@ void replog_stop(struct replog_node *node)
     uv_async_send(&node->wake);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void embed_write_log(struct logger *logger, enum logger_level level, const char *event, const char *fields)
 {
@@ -446,7 +445,7 @@ static bool embed_is_text(const char *text, size_t bytes_max)
     return text != NULL && text[0] != '\0' && strlen(text) <= bytes_max;
 }
 
-/* Returns an error text if the program didn't set a required option, or NULL. */
+/* Returns an error message if a required option is missing, or NULL. */
 static const char *embed_find_missing_option(const struct replog_options *options,
                                              const struct replog_functions *functions)
 {
@@ -462,7 +461,7 @@ static bool embed_configure(struct replog_node *node, const struct replog_option
 {
     struct member_config *config = &node->config;
     member_config_defaults(config);
-    config->version = "replog-" REPLOG_VERSION; /* one word (peer_hello) that names no release */
+    config->version = "replog-" REPLOG_VERSION; /* a single word (peer_hello) that doesn't parse as a release */
     if (options->member_count == 0 || options->member_count > VOTERS_MAX) {
         snprintf(text, REPLOG_TEXT_BYTES, "a cluster has 1 to %d members, and not %zu", VOTERS_MAX,
                  options->member_count);
@@ -521,7 +520,7 @@ static bool embed_configure(struct replog_node *node, const struct replog_option
     return true;
 }
 
-/* Returns false if the system refuses a thread. */
+/* Returns false if a thread can't be created. */
 static bool embed_open_ports(struct replog_node *node)
 {
     node->loop = os_loop_new(NULL, NULL);
@@ -608,7 +607,7 @@ void replog_look(const struct replog_node *node, struct replog_report *out)
     if (leader != NULL) out->leader = leader->node_id;
 }
 
-/* Answers all requests that are left. Requests that are made in these answers get no answer. */
+/* Fails all remaining requests. Requests that their callbacks submit are dropped without a callback. */
 static void embed_fail_all_calls(struct replog_node *node)
 {
     struct embed_call *call;
@@ -627,7 +626,7 @@ void replog_close(struct replog_node *node)
     if (node == NULL) return;
     node->phase = NODE_STOPPED;
     if (node->loop != NULL) {
-        /* Jobs under way point into the member, and may still answer calls, so end the writer first. */
+        /* Disk jobs in flight reference the member and may still complete calls, so stop the writer thread first. */
         if (node->disk_queue != NULL) os_disk_queue_free(node->disk_queue);
         embed_fail_all_calls(node);
         member_free(node->member);

@@ -1,8 +1,8 @@
-/* apply_committed.c - passes committed entries to the machine, in order, and with the same result on every member. */
+/* apply_committed.c - applies committed entries to the state machine, in order and identically on every member. */
 #include "base/probe.h"
 #include "replog/replog_internal.h"
 
-/* The number of entries that the machine is told of at once, before they are applied. */
+/* The maximum number of entries passed to commands.prefetch at once. */
 #define PREFETCHED_MAX 16u
 
 void apply_reset_budget(struct replog *replog)
@@ -11,9 +11,9 @@ void apply_reset_budget(struct replog *replog)
 }
 
 /*
- * Returns true if the entry may be applied in this turn. An entry that needs more work than a turn allows gets a turn
- * of its own, but only after the other members were told that it is committed. Then all members are busy with the entry
- * at the same time, and no member mistakes a busy one for a lost one.
+ * Charges the entry's cost to the apply budget. Returns false if the entry must wait for the next tick. An entry that
+ * costs more than the full budget gets a tick to itself, but only after its commit index was sent to the followers. All
+ * members are then busy with it at the same time, so none mistakes a busy peer for a failed one.
  */
 static bool apply_charge_budget(struct replog *replog, raft_index index, uint64_t work)
 {
@@ -27,10 +27,9 @@ static bool apply_charge_budget(struct replog *replog, raft_index index, uint64_
 }
 
 /*
- * Skips an entry that can't be read. Such an entry changes nothing, on all members alike. Leaders don't propose such
- * entries (proposals.c), so it was written by a version that did, or by faulty memory. If the process ended here, every
- * member would end, at every start. The error is part of the apply hash, so a member that can read the entry will be
- * noticed.
+ * Skips an invalid entry, as every member does. Leaders validate entries (proposals.c), so it stems from another
+ * version or from faulty memory. Exiting instead would crash every member at every start. The error is part of the
+ * apply hash, so a member that does decode the entry is detected as diverged.
  */
 static void apply_skip_invalid(struct replog *replog, const struct entry *entry)
 {
@@ -40,8 +39,8 @@ static void apply_skip_invalid(struct replog *replog, const struct entry *entry)
                  (unsigned long long)entry_index(entry), (unsigned long long)entry_term(entry));
 }
 
-/* Applies a change of the members. The log handles these changes itself, and the machine sees an entry that changes
-   nothing. Only members send commands, so the sessions of removed members are forgotten (command_sessions.h). */
+/* Applies a membership change; for the state machine, the entry is a no-op. Only members propose commands, so the
+   sessions of removed members are discarded (command_sessions.h). */
 static void apply_members(struct replog *replog, const struct entry *entry)
 {
     struct entry_identity identity = entry_identity(entry);
@@ -82,7 +81,7 @@ static void apply_one_entry(struct replog *replog, const struct entry *entry, bo
     } else if (is_change) {
         apply_members(replog, entry);
     } else {
-        /* This version writes no commands from nodes that aren't members. */
+        /* This version appends no commands from non-members. */
         sessions_reserve_slot(&replog->sessions, &replog->members);
         bool first = sessions_admit(&replog->sessions, identity.origin, identity.incarnation, identity.sequence);
         if (!first) PROBE(REPEAT_DROPPED);
@@ -99,7 +98,7 @@ static void apply_one_entry(struct replog *replog, const struct entry *entry, bo
     replog_record_apply_hash(replog);
 }
 
-/* Tells the machine of the next entries, from `index` to `last`, at most PREFETCHED_MAX. */
+/* Passes up to PREFETCHED_MAX entries, from `index` to `last`, to commands.prefetch. */
 static void apply_prefetch_batch(struct replog *replog, raft_index index, raft_index last)
 {
     const struct entry *entries[PREFETCHED_MAX];
@@ -114,12 +113,12 @@ void apply_committed(struct replog *replog, struct replog_effects *effects)
     struct raft_status status = raft_status(replog->raft);
     replog->apply_waits = false;
     raft_index last = status.commit;
-    /* If the other disks are faster, something is always applied that isn't durable here, and no snapshot could ever
-       begin. So applying waits for the disk once. */
+    /* A snapshot can begin only when the applied index is locally durable. If the other disks are faster, that might
+       never happen, so stop applying at the durable index while a snapshot is due. */
     bool waits = replog->snapshot_waits && !replog_disk_hangs(replog);
     if (waits && status.durable_index < last) last = status.durable_index;
     if (last <= replog->current.applied) return;
-    /* Entries leave raft's memory only after RAFT_APPLIED. */
+    /* Raft keeps the entries in memory until RAFT_APPLIED. */
     raft_index first = replog->current.applied + 1;
     for (raft_index index = first; index <= last; index++) {
         if ((index - first) % PREFETCHED_MAX == 0 && replog->functions->commands.prefetch)

@@ -86,7 +86,7 @@ bool sessions_admit(struct sessions *sessions, member_id member, uint64_t incarn
     }
     if (session_was_admitted(session, incarnation, sequence)) return false;
     if (incarnation > session->incarnation) session_reset(session, incarnation);
-    /* Clear the bits of the sequences that the window moves over: they belong to old sequences. */
+    /* Advance the window, and clear the bits that it reuses. */
     while (session->highest < sequence) {
         session->highest++;
         if (sequence - session->highest >= SESSION_WINDOW) session->highest = sequence - SESSION_WINDOW;

@@ -1,16 +1,16 @@
 /*
- * command_sessions.h - remembers which commands were applied already, in a window of repeats. The window is replicated
- * state.
+ * command_sessions.h - deduplicates commands, so that each is applied at most once. The sessions are replicated state.
  *
- * A command carries the identity (origin, incarnation, sequence). For each member, only its newest incarnation counts,
- * with the last SESSION_WINDOW sequences of that incarnation. Each sequence is admitted once. A sequence that is older
- * than the window counts as a repeat. A member has at most half a window of commands under way, so in practice a late
- * command isn't taken for a repeat. If that happens anyway, the command isn't applied, and its client was told that the
- * outcome is unknown.
+ * A command carries the identity (origin, incarnation, sequence). Each member has one session, which tracks the last
+ * SESSION_WINDOW sequence numbers of its newest incarnation in a bitmap. Each sequence number is admitted once.
+ * Commands from an older incarnation, or older than the window, are treated as duplicates. A member has at most half a
+ * window of commands in flight, so in practice this doesn't happen to a command that is only delayed. If it does, the
+ * command isn't applied, and its client is told that the outcome is unknown.
  *
  * Payload of SNAPSHOT_CHUNK_SESSIONS:
- *     0  4  version (1)      4  4  count of sessions     8  8  the machine's number (the history budget in bytes)
- *     then for each: u64 member, u64 incarnation, u64 highest sequence, SESSION_WINDOW / 8 bytes of window bits
+ *
+ *      0  4  version (1)      4  4  count of sessions     8  8  machine_number (kv's history budget in bytes)
+ *      then for each: u64 member, u64 incarnation, u64 highest sequence, SESSION_WINDOW / 8 bytes of window bits
  */
 #ifndef CORACLE_REPLOG_COMMAND_SESSIONS_H
 #define CORACLE_REPLOG_COMMAND_SESSIONS_H
@@ -39,13 +39,13 @@ struct sessions {
 void sessions_init(struct sessions *sessions, uint64_t machine_number);
 void sessions_free(struct sessions *sessions);
 
-/* Forgets the nodes that aren't members any more. */
+/* Discards the sessions of nodes that are no longer members. */
 void sessions_retain(struct sessions *sessions, const struct configuration *members);
-/* Makes room for one more member. Forgets the nodes that aren't members any more if there is no room. */
+/* Ensures a free slot: if all are in use, discards the sessions of nodes that are no longer members. */
 void sessions_reserve_slot(struct sessions *sessions, const struct configuration *members);
-/* Returns true, and remembers the identity, if the command wasn't admitted before. Call it after sessions_reserve_slot. */
+/* Records the command's identity. Returns false if it is a duplicate. Call sessions_reserve_slot first. */
 bool sessions_admit(struct sessions *sessions, member_id member, uint64_t incarnation, uint64_t sequence);
-/* Returns true if the command was admitted, or if it is too old to tell. */
+/* Returns true if sessions_admit would treat the command as a duplicate. */
 bool sessions_contains(const struct sessions *sessions, member_id member, uint64_t incarnation, uint64_t sequence);
 
 /* Returns the newest known incarnation of the member, or 0 if there is none. */

@@ -1,22 +1,21 @@
 /*
- * divergence.c - members compare what they applied.
+ * divergence.c - detects members whose state has diverged, by comparing apply hashes.
  *
- * Heartbeats and their replies carry the sender's newest (index, apply hash). The leader compares each hash with its
- * own hash at that index. A hash covers everything that was applied before, so a member that differed once differs from
- * then on. Equal hashes at one index say nothing about later indexes.
+ * Heartbeats and acknowledgments carry the sender's latest (index, apply hash). The leader compares each hash with its
+ * own at that index. The hash is cumulative, so once a member differs, it differs at every later index. Equal hashes at
+ * one index prove nothing about later ones.
  *
- *   - If a follower differs from a majority that includes the leader, the leader tells the follower, which stops
- *     serving.
- *   - If the leader differs from a majority whose members agree with each other, the leader stops serving, and never
- *     leads again.
- *   - If neither can be shown within PATIENCE, it isn't known which members are right. Then all members are told, and
- *     all stop serving.
+ * - If a follower differs from a quorum that includes the leader, the leader notifies it, and it stops serving.
+ * - If the leader differs from a quorum whose members agree with each other, it stops serving and steps down until it
+ *   is restarted.
+ * - If neither is established within VERDICT_TIMEOUT, the correct state is unknown, and all members stop serving.
  *
- * A witness has no state, and so no say. If the two data members beside it differ, both stop.
+ * A witness has no state, so it doesn't take part. In a cluster of two data members and a witness, a divergence stops
+ * both data members.
  */
 #include "replog/replog_internal.h"
 
-/* Members that are up apply and report the same indexes many times within two election timeouts. */
+/* Long enough for running members to apply and report the same indexes many times. */
 #define VERDICT_TIMEOUT(replog) (2 * (replog)->config.raft.election_timeout)
 
 void divergence_annotate_messages(struct replog *replog, struct replog_effects *effects)
@@ -106,7 +105,7 @@ static void divergence_notify_minority(struct replog *replog, struct replog_effe
     }
 }
 
-/* Returns the oldest index at which a member differs that wasn't told yet, or 0 if there is none. */
+/* Returns the lowest index at which a member differs that hasn't been notified yet, or 0 if there is none. */
 static raft_index first_unnotified_difference(const struct replog *replog)
 {
     raft_index oldest = 0;

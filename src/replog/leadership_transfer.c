@@ -1,33 +1,33 @@
 /*
- * leadership_transfer.c - hands leadership to a chosen member and reports when that is done, away from a disk that is
- * full or slow, or to a member with a higher priority.
+ * leadership_transfer.c - decides when to transfer leadership: on request, away from a full or slow disk, or to a
+ * member with a higher priority.
  *
- * A leader with a full disk has to refuse writes, although a majority may have room. So members report with their
- * acknowledgements whether they have room. Once a quorum has room, such a leader hands over to a member of that quorum.
- * If there is no such quorum, no leader could take writes, so leadership stays where it is and doesn't move between
- * full disks.
+ * A leader with a full disk must reject writes, even if a majority has free space. Members therefore report in their
+ * acknowledgments whether their disk is full, and the leader transfers to one of them once a quorum has space. Without
+ * such a quorum no leader could commit, so leadership stays where it is.
  *
- * A leader whose disk is slower than those of the others, or hangs, commits all the same, since their disks are a
- * quorum. But the entries that aren't on its own disk stay in its memory. So it hands over before they take too much.
+ * A leader whose disk is slow or hung still commits, because the followers form a quorum. But entries stay in its
+ * memory until they are durable locally, so it transfers leadership before they use too much.
  *
- * Members report their priorities with their acknowledgements, too. Three rules keep these from causing unrest:
- *   - A leader follows the priorities only after it has led for priority_pause, and only once in each such time. Each
- *     move makes a new leader, so the limit holds for the whole cluster. Only the cluster's first leader needn't wait.
- *   - A member that gave leadership away, for an operator or because of its disk, reports no priority for a while.
- *   - A member that was handed leadership and didn't keep it waits twice as long for each further try.
+ * Members also report their priorities. Three rules prevent flapping:
+ * - A leader transfers by priority only after it has led for priority_pause, and at most once per priority_pause. Each
+ *   transfer creates a new leader, so this limits the rate for the entire cluster. Only the cluster's first leader is
+ *   exempt from the initial wait.
+ * - A member that gave up leadership, on request or because of its disk, temporarily reports priority 0.
+ * - Transfers to a member that doesn't keep leadership back off exponentially.
  */
 #include "base/probe.h"
 #include "replog/replog_internal.h"
 
-/* The time between two handovers of one member. This limit matters if room on the disks comes and goes. */
+/* The minimum time between two transfers because of the disk. It matters when disks are repeatedly filled and freed. */
 #define TRANSFER_INTERVAL(replog) (5 * (replog)->config.raft.election_timeout)
 
-/* For how many priority pauses a member that gave leadership away doesn't ask for it. */
+/* How long a member reports priority 0 after it gave up leadership, in multiples of priority_pause. */
 #define PRIORITY_SUSPENSION_PAUSES 10
-/* How often a waiting time is doubled at most, if the same trouble comes again. */
+/* The cap on the exponential backoff. */
 #define DOUBLINGS_MAX 6u
 
-/* Returns the end of a wait that begins now, and is twice as long for each earlier one. Counts the wait. */
+/* Returns the end of a backoff of `pauses` * priority_pause * 2^*earlier_count, and increments *earlier_count. */
 static time_ns leadership_back_off(const struct replog *replog, time_ns pauses, uint32_t *earlier_count)
 {
     time_ns wait = pauses * replog->config.priority_pause << *earlier_count;
@@ -40,8 +40,8 @@ static bool peer_is_healthy(const struct raft_peer_status *peer)
     return peer->recently_active && !peer->recovering && !peer->needs_snapshot;
 }
 
-/* Returns true if leadership may be handed to the member. Proposals wait until the new leader leads, so a handover to a
-   member that can't lead must not begin. */
+/* Returns true if leadership may be transferred to the member. Proposals are blocked during a transfer, so one that
+   can't succeed must not begin. */
 static bool leadership_is_valid_target(const struct replog *replog, member_id member)
 {
     struct raft_peer_status peer = raft_peer_status(replog->raft, member);
@@ -77,9 +77,9 @@ void leadership_complete_move(struct replog *replog)
     replog->move_request = 0;
 }
 
-/* ---- reports of the members ---- */
+/* ---- reports from the members ---- */
 
-/* Returns this member's priority, or 0 if it knows a reason why it shouldn't lead now. */
+/* Returns the priority that this member reports: its configured one, or 0 if it shouldn't lead now. */
 static uint32_t claimed_priority(const struct replog *replog)
 {
     if (replog->config.priority == 0 || replog->current.now < replog->priority_suspended_until) return 0;
@@ -135,7 +135,7 @@ uint64_t replog_min_memory_budget(const struct replog *replog)
 
 /* ---- a full or slow disk ---- */
 
-/* Returns the most up-to-date voter among the members that have room, or 0 if these members aren't a quorum. */
+/* Returns the most up-to-date voter with free disk space, or 0 if the peers with free space don't form a quorum. */
 static member_id best_voter_with_space(struct replog *replog)
 {
     const struct configuration *members = raft_members(replog->raft);
@@ -153,7 +153,7 @@ static member_id best_voter_with_space(struct replog *replog)
     return best != NULL && configuration_is_quorum(members, with_space) ? best->id : 0;
 }
 
-/* Returns true if only this member's disk is slow: much is committed and applied, but not written here. */
+/* Returns true if the local disk lags behind the quorum: many entries are already applied, but not yet durable here. */
 static bool has_slow_disk(const struct replog *replog, const struct raft_status *status)
 {
     return status->undurable_bytes > status->unapplied_bytes + replog->config.raft.unapplied_bytes_max / 2;
@@ -184,7 +184,8 @@ void leadership_check_disk(struct replog *replog, struct replog_effects *effects
 
 /* ---- priorities ---- */
 
-/* Returns true if the member has been healthy and up to date for steady_time. Must be called at each tick. */
+/* Returns true if the peer has had a higher priority, and been healthy and caught up, for steady_time. Must be called
+   on each tick. */
 static bool leadership_track_eligibility(struct replog *replog, struct peer_view *peer_view)
 {
     struct raft_peer_status peer = raft_peer_status(replog->raft, peer_view->id);
@@ -197,7 +198,7 @@ static bool leadership_track_eligibility(struct replog *replog, struct peer_view
     return replog->current.now >= peer_view->eligible_since + replog->config.steady_time;
 }
 
-/* Forgets the tries to hand over to the present leader, once it has shown that it can keep leadership. */
+/* Resets the backoff for transfers to the current leader, once it has led for priority_pause. */
 static void leadership_reset_backoff(struct replog *replog)
 {
     struct peer_view *leader = replog_peer_view(replog, replog->current.leader);
@@ -220,7 +221,7 @@ void leadership_check_priorities(struct replog *replog, struct replog_effects *e
         if (best == NULL || peer_view->priority > best->priority) best = peer_view;
     }
     if (best == NULL || now < replog->priority_move_after) return;
-    /* All other reasons to hand over come first, and so does a change of the members. */
+    /* Other reasons for a transfer, and membership changes, take precedence. */
     if (replog->stopped || replog->current.disk_full || replog->move_request != 0 ||
         !raft_may_change_members(replog->raft))
         return;

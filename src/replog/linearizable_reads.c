@@ -1,9 +1,9 @@
 /*
- * linearizable_reads.c - linearizable reads under way (dissertation §6.4). Reads are gathered until the end of a turn,
- * share one barrier, and are answered once the barrier's index is applied on this member.
+ * linearizable_reads.c - pending linearizable reads (dissertation §6.4). The reads of one loop iteration share one read
+ * barrier (RAFT_READ), and are served once this member has applied the barrier's read index.
  *
- * Only one barrier is under way at a time; reads that arrive in the meantime wait for the next one. A barrier that
- * failed is never reused: its reads are gathered again. While there is no leader, reads wait until there is one.
+ * Only one barrier is in flight at a time; reads that arrive meanwhile wait for the next one. If a barrier fails, its
+ * reads are queued again. Without a leader, reads wait until one is elected.
  */
 #include "replog/replog_internal.h"
 
@@ -15,7 +15,6 @@ static void reader_list_push(struct reader_list *list, struct pending_reader rea
     list->items[list->count++] = reader;
 }
 
-/* Answers a client's request. */
 static void reader_respond(struct replog *replog, const struct pending_reader *reader, enum error error)
 {
     shares_give_back(&replog->read_shares, reader->owner, 1);
@@ -48,8 +47,8 @@ static void reader_enqueue(struct replog *replog, struct pending_reader reader)
 void reads_add(struct replog *replog, const struct replog_request *request, enum reader_kind kind)
 {
     uint32_t in_flight = replog->queued.count + replog->in_round.count + replog->waiting.count;
-    /* Requests for a snapshot may wait for a long time, even after their clients gave up. So they count against the
-       limit for other such requests, but not against the limit for reads. */
+    /* Snapshot requests can remain pending long after their clients have timed out. They count against the limit for
+       new snapshot requests, but not against the limit for reads. */
     if (kind == READER_SNAPSHOT) in_flight += replog->snapshot_waiter_count;
     enum error rejected = ERR_OK;
     if (in_flight >= replog->config.requests_max) rejected = ERR_OVERLOADED;
@@ -73,7 +72,7 @@ void replog_check_leadership(struct replog *replog, uint64_t request, time_ns de
     reader_enqueue(replog, (struct pending_reader){.request = request, .deadline = deadline, .kind = READER_LEADER});
 }
 
-/* Without a leader, tells the machine that its requests to the leader can't be confirmed. */
+/* Fails the queued leadership checks. Unlike reads, they don't wait for a leader. */
 static void fail_leadership_checks(struct replog *replog, struct replog_effects *effects)
 {
     struct reader_list *queued = &replog->queued;
@@ -115,7 +114,7 @@ void reads_collect_results(struct replog *replog, struct replog_effects *effects
             struct pending_reader reader = replog->in_round.items[j];
             reader.index = response->index;
             if (response->error != ERR_OK && reader.kind == READER_LEADER) {
-                reader_fail(replog, &reader, response->error, effects); /* the present leader has to confirm it */
+                reader_fail(replog, &reader, response->error, effects); /* a leadership check isn't retried */
             } else {
                 reader_list_push(response->error == ERR_OK ? &replog->waiting : &replog->queued, reader);
             }
@@ -154,7 +153,7 @@ void reads_applied(struct replog *replog, struct replog_effects *effects)
         reader_list_fail(replog, waiting, ERR_NO_SPACE, effects);
 }
 
-/* Answers the reads that are past their deadline with `error`. */
+/* Fails the reads whose deadline has passed with `error`. */
 static void reader_list_expire(struct replog *replog, struct reader_list *list, enum error error)
 {
     uint32_t kept = 0;
@@ -163,7 +162,7 @@ static void reader_list_expire(struct replog *replog, struct reader_list *list, 
         if (reader->deadline > replog->current.now) {
             if (reader->deadline < replog->readers_deadline) replog->readers_deadline = reader->deadline;
             list->items[kept++] = *reader;
-        } else if (reader->kind != READER_LEADER) { /* the machine knows the deadline itself */
+        } else if (reader->kind != READER_LEADER) { /* the state machine expires its own requests */
             reader_respond(replog, reader, error);
         }
     }
@@ -177,15 +176,15 @@ void reads_expire(struct replog *replog)
     struct raft_status status = raft_status(replog->raft);
     reader_list_expire(replog, &replog->queued, status.leader == 0 ? ERR_NO_LEADER : ERR_TIMEOUT);
     reader_list_expire(replog, &replog->in_round, ERR_TIMEOUT);
-    /* No read waits for the barrier's answer any more. If that answer is lost, it must not delay the next barrier. */
+    /* No read waits for this barrier any longer. If its reply was lost, it must not block the next barrier. */
     if (replog->in_round.count == 0) replog->round_active = false;
     reader_list_expire(replog, &replog->waiting, ERR_TIMEOUT);
 }
 
 void reads_stop(struct replog *replog, enum error error, struct replog_effects *effects)
 {
-    /* Both callers have called functions->refuse before. Otherwise a machine that still has requests would ask them
-       again here. */
+    /* Both callers call replog_fail_machine_requests first. Otherwise the state machine would react to the failed
+       leadership checks by starting new ones. */
     reader_list_fail(replog, &replog->queued, error, effects);
     reader_list_fail(replog, &replog->in_round, error, effects);
     reader_list_fail(replog, &replog->waiting, error, effects);

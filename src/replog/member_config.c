@@ -71,7 +71,7 @@ void member_config_defaults(struct member_config *config)
         .rpc_timeout = 1000 * TIME_NS_PER_MS,
         .request_timeout = 7000 * TIME_NS_PER_MS,
         .connect_attempts_max = 5,
-        .segment_bytes = 16ull * 1024 * 1024, /* a start reads up to three segments more than necessary */
+        .segment_bytes = 16ull * 1024 * 1024, /* startup reads up to three segments more than it needs */
         .snapshot_log_bytes_min = 64ull * 1024 * 1024,
         .snapshot_state_percent = 50,
         .cache_bytes_max = 8ull * 1024 * 1024,

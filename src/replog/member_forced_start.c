@@ -1,24 +1,27 @@
-/* member_forced_start.c - applies or voids the one-time settings of a running member (recovery/forced_start.h). */
+/* ---- force_start and force_new_cluster (recovery/forced_start.h) ---- */
 #include "replog/recovery/forced_start.h"
 #include "replog/recovery/stale_disk.h"
 #include "replog/running_member_internal.h"
 
 /* Saves the state synchronously. No other save may be in flight, so the log must not have been stepped yet. */
+/* member_forced_start_check_peer( Cancels the forced start if a peer shows that it was already used.
+   `known_incarnation` is the newest incarnation of this member that the authenticated peer knows, or 0. Must precede
+   the comparison of histories with that peer. Fails the member if the state can't be saved. */
 static void forced_start_save_now(struct member *member)
 {
     char text[ERROR_TEXT_BYTES] = "";
     if (state_file_save_now(member->startup.state_file, &member->state, text) != ERR_OK) member_fail(member, text);
 }
 
-/* Saves the state with the log's next effects. The log's metadata get it too, in case the raft state is lost. */
+/* Saves the state at the next flush. The WAL's metadata gets a copy, in case the Raft state file is lost. */
 static void forced_start_save(struct member *member)
 {
     wal_save_identity(member->wal);
     member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
 }
 
-/* Makes this member the only one, whatever the log says. It leads only once its next term is durable, and that save
-   includes the new configuration and the spent setting. */
+/* Makes this member the only one, overriding the log. It can lead only once its next term is durable, and that save
+   includes the new configuration and marks force_new_cluster as used. */
 static void remove_other_members(struct member *member)
 {
     struct replog_status status;
@@ -35,7 +38,7 @@ static void remove_other_members(struct member *member)
     }
     alone.items[0] = own;
     alone.count = 1;
-    /* The configuration in effect may come from a peer, and be ahead of this log. */
+    /* The effective configuration may have come from a peer, and be ahead of this log. */
     if (alone.index <= status.raft.last_index) alone.index = status.raft.last_index + 1;
 
     logger_warn(member->ports.logger, "continuing alone, as the operator forced: all other members are removed",
@@ -47,7 +50,8 @@ static void remove_other_members(struct member *member)
     forced_start_save(member);
 }
 
-/* Returns true if other voters exist, and would look for this member where it runs now. */
+/* Returns true if other voters exist and would reach this member at its current address, so a leader may still
+   appear. */
 static bool forced_start_needs_probe(const struct member *member)
 {
     const struct configuration *members = replog_members(member->replog);
@@ -96,7 +100,8 @@ void member_forced_start_check_peer(struct member *member, uint64_t known_incarn
         forced_start_save(member);
         return;
     }
-    /* This member will catch up like any wiped one. The same report must not void the operator's next attempt. */
+    /* This member will catch up like any wiped one. Record the incarnation, so that the same report doesn't cancel the
+       operator's next forced start. */
     stale_disk_mark_handled(&member->state, known_incarnation);
     forced_start_save_now(member);
 }

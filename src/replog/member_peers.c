@@ -1,6 +1,6 @@
 /*
- * member_peers.c - a running member and the others: the handshake and their messages, founding and joining, and changes of the
- * members. cluster/membership.h decides, and this file carries it out.
+ * member_peers.c - how a running member deals with its peers: handshakes, messages, bootstrap, joining, forced starts
+ * and membership changes. cluster/membership.h makes the decisions, and this file executes them.
  */
 #include "base/check.h"
 #include "base/probe.h"
@@ -51,7 +51,7 @@ static void member_get_status(void *user, struct peer_status *out)
     if (member->report.size > 0) memcpy(out->report, member->report.data, member->report.size);
 }
 
-/* Proposes a change of the members. Nobody waits for the answer: a change that is still needed is proposed again. */
+/* Proposes a membership change without waiting for the result. Callers propose it again if it is still needed. */
 static void member_propose_change(struct member *member, const struct member_change *change, uint64_t requester)
 {
     struct replog_event event = {REPLOG_PROPOSE,
@@ -64,7 +64,7 @@ static void member_add_joining_node(struct member *member, const struct peer_ide
     struct member_change change;
     uint64_t requester;
     time_ns now = member_now(member);
-    /* Without a leader, the request would wait in a queue while the joiner's credential may turn out to be revoked. */
+    /* Don't queue the request without a leader: the joining node's credential might be revoked while it waits. */
     if (replog_current(member->replog)->leader == 0) return;
     if (now < member->added_at + member->config->rpc_timeout && member->added_at != 0) return;
     if (!membership_build_join_request(peer, member->replog, &change, &requester)) return;
@@ -110,13 +110,13 @@ static void member_on_rejected(void *user, const struct peer_identity *peer, con
         member->removal_notice.is_pending = true;
         member->removal_notice.sender = *peer->evidence;
     }
-    if (member->replog == NULL && member->membership.joins) member_try_bootstrap(member); /* which may give up */
+    if (member->replog == NULL && member->membership.joins) member_try_bootstrap(member); /* may fail the member */
 }
 
-/* How long a peer is held beyond the time for collecting before that is logged, in multiples of rpc_timeout. */
+/* A peer that is still blocked this long after the verification deadline is logged. In multiples of rpc_timeout. */
 #define DISPUTE_TIMEOUTS 3
 
-/* Returns true if nothing that the peer says may be used yet. */
+/* Returns true while startup verification forbids acting on this peer's messages. */
 static bool member_peer_is_unverified(struct member *member, const struct peer_identity *peer)
 {
     if (!startup_verification_applies(&member->verification, peer, member->replog != NULL)) return false;
@@ -163,8 +163,9 @@ static void member_advance_verification(struct member *member)
     if (sender.error == ERR_OK && membership_may_announce_removal(sender.credential)) member_mark_removed(member);
 }
 
-/* Returns true, and the change in `out`, if a member was admitted with a key that isn't pinned. The member asks for this
-   change itself, but an impostor wouldn't: it would leave the token or the address open for the real node. */
+/* Returns true, with the change in `out`, if a member was admitted with a key that isn't pinned. A genuine member
+   proposes this change itself. An impostor wouldn't, so that the real node could still connect with the join token or
+   by address. */
 static bool find_unpinned_key(const struct member *member, struct member_change *out)
 {
     struct peer_survey survey;
@@ -188,7 +189,8 @@ void member_update_admission(struct member *member)
     if (current->leader != member->state.member || member->is_witness || now < member->policy_after) return;
     struct raft_status status;
     replog_consensus(member->replog, &status);
-    if (current->applied_term != status.term) return; /* it may not know yet that there are users */
+    /* This leader may not have applied an entry that enables authentication. */
+    if (current->applied_term != status.term) return;
 
     struct admission_rules rules = membership_rules(&member->membership, member->replog);
     const struct configuration *members = rules.latest;
@@ -204,7 +206,7 @@ void member_update_admission(struct member *member)
     member_propose_change(member, &change, 0);
 }
 
-/* Applies a change of the machine's authentication to the open connections, and to the policy. */
+/* Updates the open connections and the admission policy when authentication is enabled or disabled. */
 static void member_sync_auth_state(struct member *member)
 {
     const struct member_handler *handler = member->handler;
@@ -228,8 +230,7 @@ static void log_policy_change(const struct member *member, const struct configur
                 next->policy == ADMISSION_ADDRESSES ? "addresses" : "credentials", secret);
 }
 
-/* Tells the connections about a new configuration, or about one that is now known to be committed. Saves a committed
-   one. */
+/* Passes a new or newly committed configuration to the peer connections, and saves a committed one. */
 void member_sync_membership(struct member *member)
 {
     struct membership *membership = &member->membership;
@@ -277,7 +278,7 @@ void member_sync_membership(struct member *member)
     peers_refresh(member->peers);
 }
 
-/* Asks for a change if this member's entry in the log doesn't have its present name or addresses. */
+/* Proposes an update if this member's entry in the configuration doesn't match its current name, addresses or key. */
 void member_correct_own_entry(struct member *member)
 {
     time_ns now = member_now(member);
@@ -290,7 +291,7 @@ void member_correct_own_entry(struct member *member)
     member_propose_change(member, &change, 0);
 }
 
-/* Begins a later life, since other members know of a life that isn't in this member's files. */
+/* Starts a new incarnation, because a peer knows one that this member's files don't record. */
 static void member_begin_incarnation(struct member *member, const struct membership_comparison *comparison)
 {
     if (comparison->forgotten != NULL) {
@@ -329,7 +330,7 @@ static enum handshake_state member_evaluate_peer(void *user, const struct peer_i
     return comparison.is_complete ? HANDSHAKE_ESTABLISHED : HANDSHAKE_COMPARING;
 }
 
-/* Starts the log, so that this member takes part in the cluster. */
+/* Replays the WAL and starts the replicated log. */
 void member_start_replog(struct member *member)
 {
     char text[ERROR_TEXT_BYTES] = "";
@@ -348,7 +349,7 @@ void member_start_replog(struct member *member)
     member_step(member, &(struct replog_event){.type = REPLOG_TICK});
 }
 
-/* Founds the cluster, or finds out that this member's disk was wiped, if enough members are known for that. */
+/* Bootstraps or joins the cluster, or detects that this member's disk was wiped, once enough peers are connected. */
 void member_try_bootstrap(struct member *member)
 {
     char text[ERROR_TEXT_BYTES] = "";
@@ -359,7 +360,7 @@ void member_try_bootstrap(struct member *member)
     if (member->state.cluster_id == 0) return;
     member_start_replog(member);
     if (member->failed) return;
-    member->verification.phase = VERIFICATION_DONE; /* its configuration is new */
+    member->verification.phase = VERIFICATION_DONE; /* the configuration was just obtained, so it can't be stale */
     peers_refresh(member->peers);
     member->handler->joined(member->user);
 }

@@ -1,4 +1,4 @@
-/* member_step.c - steps the log of a running member, and marks the member as failed. */
+/* member_step.c - steps the replicated log of a running member, times the steps, and records fatal errors. */
 #include <stdio.h>
 
 #include "base/work.h"
@@ -7,16 +7,16 @@
 #define SLOW_WARNING_INTERVAL (10 * TIME_NS_PER_S)
 #define SLOW_APPLY (100 * TIME_NS_PER_MS)
 
-/* ---- failing ---- */
+/* ---- fatal errors ---- */
 
-/* Marks the member as failed. From here on nothing is acknowledged (contract rule 7). member_start reports failures
-   during the start. */
+/* Records a fatal error. From now on nothing is acknowledged (contract rule 7). During startup it isn't logged here,
+   because member_start returns it. */
 void member_fail(struct member *member, const char *text)
 {
     if (member->failed) return;
     member->failed = true;
     snprintf(member->failed_text, sizeof member->failed_text, "%s", text);
-    snapshot_store_stop(member->snapshots); /* its disk jobs would delay the end of the process */
+    snapshot_store_stop(member->snapshots); /* its disk jobs would delay the exit */
     if (!member->started) return;
     logger_error(member->ports.logger, "stopping: this node can't go on", "cause=\"%s\"", text);
 }

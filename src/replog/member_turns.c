@@ -1,8 +1,9 @@
 /*
- * member_turns.c - steps the log with events from the ports, and carries out the log's effects at the end of a turn.
+ * member.c - starts and stops a member, turns port callbacks into events for the replicated log, and executes the log's
+ * effects at the end of each loop iteration.
  *
- * The way of a command: member_step -> replog_step -> member_flush: wal_append and peers_send ->
- * member_on_log_written, member_on_peer_message -> replog_step -> the machine applies the command and has the answer.
+ * The path of a command: member_step -> replog_step -> member_flush (peers_send, wal_append) ->
+ * member_on_log_written, member_on_peer_message -> replog_step -> the state machine applies it and responds.
  */
 #include "replog/running_member.h"
 
@@ -13,10 +14,10 @@
 
 #include <stdio.h>
 
-/* How much log clients may write while a member receives and loads a snapshot, as a multiple of the snapshot's size. */
+/* The extra WAL that is retained while a peer receives and loads a snapshot, as a multiple of the snapshot's size. */
 #define LOG_FOR_LOADING 4u
 
-/* The number of the last save, which notes that the member stopped in order. */
+/* The number of the final save, which records a clean shutdown. */
 #define SAVE_OF_STOP UINT64_MAX
 
 /* ---- disk ---- */
@@ -80,7 +81,7 @@ static void member_on_state_saved(void *user, uint64_t number)
     struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_STATE_SAVED, .number = number},
                                  .saved_incarnation = member->state.incarnation};
     member_step(member, &event);
-    peers_refresh(member->peers); /* sends news about the other members or about its own life */
+    peers_refresh(member->peers); /* sends the saved membership and incarnation to the peers */
 }
 
 static void member_on_state_repaired(void *user)
@@ -103,9 +104,9 @@ static void member_on_log_read(void *user, uint64_t peer, struct entry *const *e
 
 /* ---- snapshots ---- */
 
-/* Returns how many bytes of the log before the snapshot at `index` are kept for members that lag a little. A member
-   that lags more gets the snapshot. Until that member has loaded it, the log must keep everything that is written in
-   the meantime. Otherwise the member would need the next snapshot, and so on. */
+/* Returns how many bytes of WAL before the snapshot at `index` are retained for lagging peers. A peer that is further
+   behind gets the snapshot. Everything written until it has loaded that snapshot must be retained, too, or it would
+   need one snapshot after another. */
 static uint64_t member_log_tail_bytes(const struct member *member, raft_index index)
 {
     if (member->is_witness) return 0;
@@ -120,14 +121,13 @@ static uint64_t member_log_tail_bytes(const struct member *member, raft_index in
     return tail;
 }
 
-/* GarbageCollector: removes the log that the current snapshot covers, except for a tail. Returns the first index that
-   is left. */
+/* Removes the WAL segments that the snapshot covers, except for a tail. Returns the first remaining index. */
 static raft_index member_compact_log(struct member *member)
 {
     raft_index index = witness_files_covered(&member->witness);
     struct raft_status status;
     replog_consensus(member->replog, &status);
-    if (index > status.applied) index = status.applied; /* a leader's snapshot that wasn't needed */
+    if (index > status.applied) index = status.applied; /* the snapshot was received, but not installed */
     raft_index first = wal_remove_before(member->wal, index, member_log_tail_bytes(member, index));
     struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_LOG_REMOVED, .index = first}};
     if (first > status.first_index) member_step(member, &event);
@@ -198,7 +198,7 @@ static void member_on_log_reset(void *user)
                 (unsigned long long)status.snapshot_index);
 }
 
-/* Resets the log if no write is under way. The log issues no writes while a snapshot is being installed. */
+/* Resets the WAL, unless a write is in flight. Raft issues no new writes while a snapshot is being installed. */
 static void member_continue_install(struct member *member)
 {
     if (member->write_number != 0) return;
@@ -276,10 +276,10 @@ static void member_on_bad_snapshot(void *user, uint64_t epoch, const char *text)
 static const struct scrub_handler scrub_handler = {
     .bad_slot = member_on_bad_slot, .bad_segment = member_on_bad_segment, .bad_snapshot = member_on_bad_snapshot};
 
-/* A witness repairs its files by dropping them, or with a leader's snapshot. */
+/* A witness repairs corrupt files by removing them, or by fetching the leader's snapshot. */
 static void member_compact_witness(struct member *member)
 {
-    repair_next(&member->repair, member->replog, member_now(member)); /* counts what is repaired */
+    repair_next(&member->repair, member->replog, member_now(member)); /* only updates the repair counters */
     switch (witness_files_next(&member->witness, member->replog)) {
     case WITNESS_NOTHING:
         break;
@@ -306,19 +306,19 @@ static void member_repair(struct member *member)
     }
 }
 
-/* ---- the end of a turn ---- */
+/* ---- the end of a loop iteration ---- */
 
 void member_prepare(struct member *member)
 {
     if (member->replog == NULL || member->failed) return;
-    if (member->needs_space) member_compact_log(member); /* on a full disk, no log is kept for members that lag */
+    if (member->needs_space) member_compact_log(member); /* on a full disk, no WAL is retained for lagging peers */
     member->needs_space = false;
     (member->is_witness ? member_compact_witness : member_repair)(member);
 }
 
-/* Saves the addresses that the other members gave for themselves, since the configuration may be old or missing at the
-   next start. This member's own entry is changed only through the log. The known
-   scheme is kept: after a start, clients are shown these URLs, and use them to find members. */
+/* Records the addresses that the peers announced, because the configuration may be outdated or missing at the next
+   start. This member's own entry changes only through the log. The URL scheme is preserved, because after a start
+   clients use these URLs to find members. */
 static void member_record_addresses(struct member *member)
 {
     for (uint32_t i = 0; i < member->state.members.count; i++) {
@@ -349,8 +349,8 @@ static void member_save_state(struct member *member, const struct raft_save *sav
     state_file_save(member->startup.state_file, state, save->number);
 }
 
-/* Returns true if somebody may wait for the answer to this message. Nobody waits for the answer to an append that has
-   no entries and confirms no read. */
+/* Returns true if a request may be waiting for this message. Only an append with no entries and no read barrier isn't
+   urgent. */
 static bool message_is_urgent(const struct peer_message *message)
 {
     return message->type != PEER_APPEND || message->entry_count > 0 || message->context != 0;
@@ -370,8 +370,8 @@ static void member_execute_effects(struct member *member)
         peers_send(member->peers, &effects->messages[i]);
         awaited |= message_is_urgent(&effects->messages[i]);
     }
-    /* Send these messages before this member writes and answers its clients, so that all members work at the same time.
-       member_end_iteration sends the other messages. */
+    /* Send urgent messages before the local WAL write, so that all members write in parallel. member_end_iteration
+       sends the rest. */
     if (awaited) peers_flush(member->peers);
     if (effects->write.entry_count != 0) {
         member->write_number = effects->write.number;
@@ -384,7 +384,7 @@ static void member_execute_effects(struct member *member)
                  read->peer);
     }
     for (uint32_t i = 0; i < effects->snapshot_peer_count; i++) {
-        /* Without the log after it, the snapshot wouldn't help. The peer gets one from the next leader. */
+        /* The snapshot is useless without the entries that follow it. The next leader will send one. */
         if (member->is_witness && !witness_files_are_complete(&member->witness, member->replog)) break;
         if (member->is_witness) PROBE(WITNESS_SENT_SNAPSHOT);
         snapshot_store_send(member->snapshots, effects->snapshot_peers[i], member_current_term(member));
@@ -419,7 +419,7 @@ void member_end_iteration(struct member *member)
 
 /* ---- time ---- */
 
-/* A crash prolongs the wait of an upgrade by at most this time, or by a 32nd of the wait if that is less. */
+/* A crash extends upgrade_wait by at most this time, or by 1/32 of upgrade_wait if that is less. */
 #define UPGRADE_SAVE_INTERVAL_S 60
 
 static uint32_t upgrade_waited_s(const struct member *member)
@@ -490,7 +490,7 @@ time_ns member_deadline(const struct member *member)
     return earliest;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct member *member_new(struct member_config *config, const struct member_ports *ports,
                           const struct replog_machine *functions, void *machine, const struct member_handler *handler,

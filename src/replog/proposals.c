@@ -1,16 +1,15 @@
 /*
- * proposals.c - writes under way: proposed by this member, or forwarded to the leader as the same encoded bytes.
+ * proposals.c - pending commands: appended locally on the leader, or forwarded to the leader as the same encoded bytes.
  *
- * Each write has a sequence, which identifies its entry when the entry is applied on this member. Only then is the
- * write answered (contract rule 4). A command that timed out is forgotten here, and may still be applied.
+ * Each command gets a sequence number, by which this member recognizes the entry when it applies it. Only then does the
+ * client get its response (contract rule 4). A command that times out is dropped here, but may still be applied.
  *
- * A command that certainly is in no log, and won't get there, waits for a leader and is then proposed as a new command.
- * There are three such cases:
- *   - There was no leader when the command came.
- *   - The leader said that it didn't propose the command.
- *   - The command was proposed in an earlier term than that of a leader's first entry, which is applied by now, and the
- *     command isn't in the log before that entry. Terms in a log never decrease, so the command can't come later. A
- *     forwarded command names the only term in which it may be proposed.
+ * A command is retried, with a new sequence number, only if it isn't in any log and can never get there. That is known
+ * in three cases:
+ * - There was no leader when the command arrived.
+ * - The leader replied that it didn't append the command.
+ * - The first entry of a later term has been applied, and the command wasn't applied before it. Terms in a log never
+ *   decrease, and a forwarded command may only be appended in the term that it names, so it can't follow that entry.
  */
 #include "base/probe.h"
 #include "replog/replog_internal.h"
@@ -26,7 +25,7 @@ static struct pending_proposal *proposal_find(struct replog *replog, uint64_t se
     return sequence != 0 && write->sequence == sequence ? write : NULL;
 }
 
-/* Returns what the command counts for: as many requests as have the same part of a limit. */
+/* Returns the admission weight: 1, plus size and apply cost in units of an average request. */
 static uint64_t proposal_weight(const struct replog_config *config, const struct replog_request *request)
 {
     uint64_t work_each = config->apply_work_max / config->requests_max * REPLOG_QUEUE_ITERATIONS + 1;
@@ -55,7 +54,7 @@ static void proposal_fail(struct replog *replog, struct pending_proposal *write,
     proposal_release(replog, write);
 }
 
-/* Fails a write that may be in a log. */
+/* Fails a command whose outcome is unknown, because it may be in a log. */
 static void proposal_abandon(struct replog *replog, struct pending_proposal *write, enum error error)
 {
     struct replog_response response = {.request = write->proposal.request,
@@ -69,7 +68,7 @@ static void proposal_abandon(struct replog *replog, struct pending_proposal *wri
 
 static uint64_t proposal_next_sequence(struct replog *replog)
 {
-    /* A slot that is still in use belongs to a write that has been under way longer than REQUEST_SLOTS others. */
+    /* Skip slots that are still in use by commands from an earlier pass over the ring. */
     while (proposal_slot(replog, replog->next_sequence)->sequence != 0) replog->next_sequence++;
     return replog->next_sequence++;
 }
@@ -77,8 +76,7 @@ static uint64_t proposal_next_sequence(struct replog *replog)
 bool proposals_entry_is_valid(const struct entry *entry)
 {
     struct entry_identity identity = entry_identity(entry);
-    /* A command without an identity belongs to nobody. A snapshot can't be loaded if its window of repeats has a
-       session without a member. */
+    /* Reject an entry without an identity: it would create a session for member 0, which makes snapshots unloadable. */
     if (identity.origin == 0 || identity.sequence == 0) return false;
     if (entry_type_of(entry) == ENTRY_COMMAND) return true;
     struct configuration members;
@@ -86,15 +84,14 @@ bool proposals_entry_is_valid(const struct entry *entry)
 }
 
 /*
- * Proposes an entry on this member. Clients' commands, forwarded commands and the leader's own ones all enter the log
- * here. Each entry is read first, since an entry that can't be applied would be committed all the same. Returns
- * ERR_BAD_REQUEST if the entry can't be read. Other errors are those of RAFT_PROPOSE, and those of
- * member_change_prepare for a change of the members. `entry` is moved.
+ * Appends an entry to the local log. Local, forwarded and internal commands all pass through here. The entry is
+ * validated first, because Raft would commit an invalid one like any other. `entry` is moved. Errors: ERR_BAD_REQUEST
+ * if it is invalid, those of RAFT_PROPOSE, and those of member_change_prepare.
  */
 static enum error proposal_append(struct replog *replog, struct entry *entry, uint64_t requester,
                                   struct replog_effects *effects)
 {
-    if (replog->config.raft.witness) { /* it can't judge the entry, and is about to hand over */
+    if (replog->config.raft.witness) { /* a witness can't validate the entry, and is about to transfer leadership */
         entry_unref(entry);
         return ERR_NO_LEADER;
     }
@@ -125,7 +122,7 @@ static void proposals_lower_deadline(struct replog *replog, time_ns deadline)
 
 /* ---- waiting for a leader ---- */
 
-/* `what` is moved. */
+/* `proposal` is moved. */
 static void proposal_wait_for_leader(struct replog *replog, const struct proposal *proposal, time_ns retry_at)
 {
     struct waiting_proposals *waiting = &replog->waiting_proposals;
@@ -136,8 +133,7 @@ static void proposal_wait_for_leader(struct replog *replog, const struct proposa
     proposals_lower_deadline(replog, proposal->deadline);
 }
 
-/* Makes the command wait for a leader. Use this only if the command is in no log, since it will be proposed as a new
-   command. */
+/* Queues the command for a retry. It must not be in any log, because the retry has a new identity. */
 static void proposal_requeue(struct replog *replog, struct pending_proposal *write, time_ns retry_at)
 {
     entry_ref(write->proposal.entry);
@@ -146,8 +142,8 @@ static void proposal_requeue(struct replog *replog, struct pending_proposal *wri
     proposal_release(replog, write);
 }
 
-/* Returns the time of the next try after a leader has refused. The old leader is about to hand over, or knows of a
-   later term. A new leader is noticed at once, so this time matters only if the old leader stays. */
+/* Returns the time of the next retry. A leader that rejects a command is usually about to step down, and a change of
+   leader triggers a retry immediately, so this delay matters only if the leader stays. */
 static time_ns proposal_retry_time(const struct replog *replog)
 {
     return replog->current.now + replog->config.raft.election_timeout / 4;
@@ -162,7 +158,7 @@ static void proposal_fail_waiting(struct replog *replog, const struct proposal *
     entry_unref(proposal->entry);
 }
 
-/* ---- under way ---- */
+/* ---- in flight ---- */
 
 bool proposals_blocked_by_disk(const struct replog *replog)
 {
@@ -196,7 +192,7 @@ static void proposal_forward(struct replog *replog, struct pending_proposal *wri
     raft_effects_add_message(&effects->raft, &message);
 }
 
-/* Returns an entry with a single reference, so that it can be given an identity. `entry` is moved. */
+/* Returns the entry if it isn't shared, or else a copy, so that its identity can be set. `entry` is moved. */
 static struct entry *proposal_unshare_entry(struct entry *entry)
 {
     if (entry->refs == 1) return entry;
@@ -214,7 +210,7 @@ static void proposal_set_identity(const struct replog *replog, struct entry *ent
     entry_set_identity(entry, &identity);
 }
 
-/* Sends the write to the leader as a new command. If there is no leader, the write waits for one. `what` is moved. */
+/* Gives the command a new identity and appends or forwards it. Without a leader, it waits. `proposal` is moved. */
 static void proposal_dispatch(struct replog *replog, const struct proposal *proposal, struct replog_effects *effects)
 {
     struct raft_status status = raft_status(replog->raft);
@@ -301,9 +297,9 @@ enum error replog_propose_own(struct replog *replog, struct entry *entry, struct
 
 /* ---- forwarded ---- */
 
-/* Tells a member that its forwarded command wasn't proposed here. This must be true for each copy of the message. So if
-   this member has proposed the first copy, it doesn't answer the second one. If this member has refused the first copy,
-   it doesn't propose the second one. */
+/* Replies that a forwarded command wasn't appended. The sender may then retry it, so the reply must hold for every
+   duplicate of the message: a command that was appended is never rejected later, and one that was rejected is never
+   appended later. */
 static void proposal_reject_forward(struct replog *replog, const struct peer_message *message, enum error reason,
                                     struct replog_effects *effects)
 {
@@ -327,8 +323,7 @@ void proposals_on_forward(struct replog *replog, const struct peer_message *mess
 {
     struct entry_identity identity = {.origin = 0};
     if (message->entry_count == 1) identity = entry_identity(message->entries[0]);
-    /* Sessions of removed members are forgotten (apply_committed.c), so no more of their commands may get into the
-       log. */
+    /* The sessions of removed members are discarded (apply_committed.c), so their commands can't be deduplicated. */
     if (configuration_find(raft_members(replog->raft), message->from) == NULL) {
         proposal_reject_forward(replog, message, ERR_NO_LEADER, effects);
         return;
@@ -345,7 +340,7 @@ void proposals_on_forward(struct replog *replog, const struct peer_message *mess
         proposal_reject_forward(replog, message, full ? ERR_NO_SPACE : ERR_DIVERGED, effects);
         return;
     }
-    /* The message came twice, or the command was applied long ago. */
+    /* A duplicate of a command that is already applied, or older than the deduplication window. */
     if (sessions_contains(&replog->sessions, identity.origin, identity.incarnation, identity.sequence)) return;
     enum error error = ERR_NO_LEADER;
     bool rejected =
@@ -372,7 +367,7 @@ void proposals_on_forward_reply(struct replog *replog, const struct peer_message
         proposal_fail(replog, write, reason);
         return;
     }
-    /* The command wasn't proposed, so it goes to the next leader, which may be known by now. */
+    /* The command wasn't appended, so retry it with the next leader, which may already be known. */
     PROBE(FORWARDED_AGAIN);
     struct raft_status status = raft_status(replog->raft);
     proposal_requeue(replog, write, status.leader == message->from ? proposal_retry_time(replog) : replog->current.now);
@@ -423,7 +418,7 @@ void proposals_complete_deferred(struct replog *replog)
     }
 }
 
-/* Tells the members whose commands were committed the new commit index, so that they needn't wait for a heartbeat. */
+/* Sends the new commit index to the members whose commands were applied, so that they needn't wait for a heartbeat. */
 void proposals_flush(struct replog *replog, struct replog_effects *effects)
 {
     struct raft_status status = raft_status(replog->raft);
@@ -442,7 +437,7 @@ void proposals_flush(struct replog *replog, struct replog_effects *effects)
     }
 }
 
-/* Refuses the expired commands that were never proposed. Their clients may ask again. */
+/* Fails the waiting commands whose deadline has passed. They aren't in any log, so their clients can safely retry. */
 static void proposals_expire_waiting(struct replog *replog)
 {
     struct waiting_proposals *waiting = &replog->waiting_proposals;

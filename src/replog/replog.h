@@ -1,27 +1,24 @@
 /*
- * replog.h - one member of a replicated log as one deterministic object: events in, effects out.
+ * replog.h - one member of a replicated log, as a deterministic object: events in, effects out.
  *
- * The log carries commands, which are opaque bytes, to a state machine on every member. Each member applies the same
- * commands in the same order. The user of this module provides the machine as a table of functions (struct
- * replog_machine). This module contains consensus, the requests under way, the commands that were forwarded to the
- * leader, linearizable reads, snapshots, and the comparison of the members' states.
+ * The log delivers commands, which are opaque bytes, to a state machine on every member, in the same order. The caller
+ * provides the state machine as a table of callbacks (struct replog_machine). On top of Raft, this module tracks
+ * pending requests, forwards proposals to the leader, serves linearizable reads, schedules snapshots, and detects
+ * divergence between members.
  *
- * replog_step takes one event and adds to a list of effects, which the host carries out. The function makes no system
- * call and reads no clock. The contract of raft.h ("persist before you speak") holds here too, and so do its turns: the
- * host steps REPLOG_FLUSH at the end of each turn of its loop.
+ * replog_step consumes one event and appends to a list of effects, which the host executes. It makes no system call and
+ * reads no clock. The durability contract and the batching of raft.h apply here too: the host steps REPLOG_FLUSH at the
+ * end of each loop iteration.
  *
- * A command's way:  REPLOG_PROPOSE -> raft (or PEER_FORWARD to the leader) -> write, messages -> ... committed
- *                   -> machine.apply
- * A read's way:     REPLOG_READ -> gathered until the flush -> read barrier -> applied far enough -> machine.answer
+ *      command:  REPLOG_PROPOSE -> Raft (or PEER_FORWARD to the leader) -> WAL write, appends -> committed -> apply
+ *      read:     REPLOG_READ -> queued until the flush -> read index -> applied up to that index -> respond
  *
- * The host identifies each request by a number of its choice. Each request gets exactly one answer, no later than its
- * deadline. If there is no leader, a request waits for the next one, so an election makes requests slow but doesn't
- * fail them.
+ * The host identifies each request by an ID of its choice. Each request gets exactly one response, no later than its
+ * deadline. Without a leader, a request waits for the next one, so an election delays requests but doesn't fail them.
  *
- * A command that timed out (ERR_TIMEOUT) may still be applied: its outcome is unknown, and it is never proposed again.
- * A command that certainly isn't in the log is proposed again as a new one, until it is in the log or its deadline has
- * passed. In the second case the answer is ERR_NO_LEADER, and nothing was applied. Each command is applied at most
- * once, however often its messages arrive (command_sessions.h).
+ * A command that times out (ERR_TIMEOUT) may still be applied: its outcome is unknown, and it is never retried. A
+ * command that is known not to be in any log is retried with a new identity until its deadline, and then fails with
+ * ERR_NO_LEADER. Each command is applied at most once, even if its messages are duplicated (command_sessions.h).
  */
 #ifndef CORACLE_REPLOG_REPLOG_H
 #define CORACLE_REPLOG_REPLOG_H
@@ -29,14 +26,14 @@
 #include "replog/raft/raft.h"
 #include "replog/snapshot/snapshot_format.h"
 
-/* The largest number of commands under way: half of the window in which repeats are recognised (command_sessions.h). */
+/* The maximum number of commands in flight: half of the deduplication window (command_sessions.h). */
 #define REPLOG_REQUESTS_LIMIT 8192u
-/* Commands that would take longer to apply than this number of turns aren't accepted. So nobody waits for long behind
-   the expensive commands of others. */
+/* Commands are rejected once the backlog would take more than this many loop iterations to apply. This bounds how long
+   one client waits behind the expensive commands of others. */
 #define REPLOG_QUEUE_ITERATIONS 5u
 
-/* The size limit of all commands that wait for a leader; a single command may be larger. A new leader can take the
-   waiting commands of all members at once (unapplied_bytes_max). */
+/* The limit on the total size of commands that wait for a leader; a single command may exceed it. It is low enough that
+   a new leader can accept the waiting commands of all members at once (unapplied_bytes_max). */
 #define REPLOG_WAITING_BYTES_MAX (16ull * 1024 * 1024)
 
 struct replog;
@@ -44,30 +41,30 @@ struct replog_effects;
 
 /* ---- the state machine ---- */
 
-/* Values that a machine may read whenever it is called. */
+/* The log's current time and position. The state machine may read them in any callback. */
 struct replog_current {
-    time_ns now;        /* the newest time that an event brought */
+    time_ns now;        /* the latest timestamp of any event */
     raft_index applied; /* index of the last entry that was applied */
     raft_term applied_term;
     member_id leader; /* 0 if unknown */
-    bool diverged;    /* this member's state differs from the others', so it doesn't serve */
-    bool disk_full;   /* commands are refused until there is room again */
+    bool diverged;    /* this member's state differs from the other members', so it serves no requests */
+    bool disk_full;   /* commands are rejected until there is free space */
 };
 
 /* One entry that is being applied. */
 struct replog_entry {
     raft_index index;
     uint32_t chain; /* the entry's chain value (replog/log/entry.h) */
-    uint64_t hash;  /* hash of everything that was applied before */
+    uint64_t hash;  /* the apply hash before this entry */
     /* The command to apply: the output of commands.decode, or the struct entry itself if there is no such callback.
        Borrowed for the call. NULL if the entry doesn't change the state machine: it is a leader's no-op, a membership
        change, a duplicate, or undecodable. */
     const void *command;
-    bool unreadable;                     /* no member can read the entry, so it changes nothing */
-    bool awaited;                        /* a request of this member waits for the answer */
-    uint64_t request;                    /* the number of that request; also set for a change of the members; else 0 */
+    bool unreadable;                     /* the entry is invalid, so every member skips it */
+    bool awaited;                        /* a local request is waiting for the result */
+    uint64_t request;                    /* the ID of that request, or of a local membership change; otherwise 0 */
     struct entry_identity identity;      /* who proposed the entry */
-    const struct configuration *members; /* the new members if the entry changes them, else NULL */
+    const struct configuration *members; /* the new configuration if this is a membership change, otherwise NULL */
     /* Output. If `apply` sets a nonzero value, the response is deferred until commands.is_complete returns true for that
        value, and is then delivered through `respond`. */
     uint64_t waits_for;
@@ -76,10 +73,10 @@ struct replog_entry {
 struct replog_response {
     uint64_t request;
     enum error error;
-    raft_index index; /* of the wanted snapshot */
-    int64_t position; /* the machine's position in that snapshot, as its header says */
-    /* Set if the request's command may still be applied: its identity, and the only term in which it can be in the log.
-       Else all zero. */
+    raft_index index; /* REPLOG_WANT_SNAPSHOT: the snapshot's index */
+    int64_t position; /* REPLOG_WANT_SNAPSHOT: snapshot_header.position */
+    /* Set if the command's outcome is unknown: its identity, and the only term in which it can have been appended.
+       Otherwise all zero. */
     struct entry_identity given_up;
     raft_term term;
 };
@@ -205,32 +202,34 @@ struct replog_machine {
 struct replog_config {
     struct raft_config raft;
     uint64_t cluster_id;
-    uint64_t incarnation;            /* of this member's commands; see replog_incarnation */
-    uint64_t snapshot_log_bytes_min; /* a snapshot is due if the log since the last one is longer than this, */
-    uint32_t snapshot_state_percent; /* and longer than this percentage of the state's size */
+    uint64_t incarnation;            /* identifies this member's commands; see replog_incarnation */
+    uint64_t snapshot_log_bytes_min; /* a snapshot is due once the log since the last one exceeds this size */
+    uint32_t snapshot_state_percent; /* and also exceeds this percentage of the state's size */
     /* The approximate work that is applied between two ticks, in the units of commands.cost; at least 1. */
     uint64_t apply_work_max;
     uint64_t offer; /* see replog_min_memory_budget */
-    /* Leadership moves to the voter with the highest priority that has been healthy and up to date for steady_time. It
-       does so at most once in priority_pause. */
+    /* Leadership moves to the voter with the highest priority that has been healthy and caught up for steady_time, at
+       most once per priority_pause. */
     uint32_t priority;
     time_ns priority_pause;
-    /* The limit for commands under way, and also for reads. At most REPLOG_REQUESTS_LIMIT. Both are divided among the
-       owners of the requests (base/shares.h). A command whose bytes or work take up a larger part of their limits
-       counts as more than one. The limits are unapplied_bytes_max, and apply_work_max times REPLOG_QUEUE_ITERATIONS.
-       Requests above their share get ERR_OVERLOADED. */
+    /* The limit on commands in flight, and separately on reads; at most REPLOG_REQUESTS_LIMIT. Each is divided among
+       the owners of the requests (base/shares.h), and a request that exceeds its owner's share gets ERR_OVERLOADED. A
+       large or expensive command counts as several, in proportion to its part of unapplied_bytes_max and of
+       apply_work_max * REPLOG_QUEUE_ITERATIONS. */
     uint32_t requests_max;
     time_ns request_timeout; /* for a request without a deadline */
-    time_ns forward_timeout; /* for the leader's answer to a forwarded command; 0: until the command's deadline */
-    /* The other fields are for changes of the members (membership_change.h), and are used while this member leads. */
+    time_ns forward_timeout; /* for a command that was forwarded to the leader; 0: until the command's deadline */
+    /* The remaining fields govern membership changes (membership_change.h), and apply while this member is the
+       leader. */
     uint32_t learners_max;
-    uint32_t release; /* of this member's program (base/release.h) */
-    /* How long all members must have run this release before the leader finishes the upgrade; 0: an operator has to. */
+    uint32_t release; /* of this member's binary (base/release.h) */
+    /* How long all members must run this release before the leader finishes the upgrade. 0 leaves that to an
+       operator. */
     time_ns upgrade_wait;
     time_ns upgrade_waited; /* the part of it that has passed; see replog_upgrade_waited */
     bool lenient;           /* treat all changes as forced */
-    /* The quorum that remains after a change must consist of members that have been connected for at least this
-       long. */
+    /* A change is accepted only if the members that have been connected for at least this long form a quorum of the new
+       configuration. */
     time_ns steady_time;
 };
 
@@ -287,46 +286,48 @@ struct replog_event {
 
 struct replog_effects {
     struct raft_effects raft; /* messages, write, save, log_reads, snapshot_peers: see raft.h */
-    bool snapshot_due;        /* the host should make a snapshot now (replog_snapshot_*), but doesn't have to */
-    bool snapshot_chunk; /* the host must store the PEER_SNAPSHOT message that was just stepped: its sender leads */
+    bool snapshot_due;        /* advisory: the host should create a snapshot now (replog_snapshot_*) */
+    bool snapshot_chunk; /* the PEER_SNAPSHOT that was just stepped is from the leader, so the host must store it */
 };
 
 void replog_effects_clear(struct replog_effects *effects);
 void replog_effects_free(struct replog_effects *effects);
 
-/* ---- recovery: new, [snapshot], boot, entries and commits in order, then events ---- */
+/* ---- startup, in this order: replog_new, load the snapshot if any, replog_boot, replay the log, step events ---- */
 
-/* The machine and the logger are borrowed for the lifetime of the log, and config->raft.members until replog_boot. The
-   rest of the config is copied. */
+/* `functions`, `machine` and `logger` are borrowed for the lifetime of the log, and config->raft.members until
+   replog_boot. The rest of the config is copied. */
 struct replog *replog_new(const struct replog_config *config, const struct replog_machine *functions, void *machine,
                           struct logger *logger);
 void replog_free(struct replog *replog);
 
 /*
- * Loads a snapshot, at recovery or, from a leader, while serving. The caller passes the chunks in order, without END.
- * The old state serves until the load is finished. `header` is borrowed. Errors: ERR_CORRUPT_FILE, ERR_BAD_VERSION,
- * ERR_WRONG_CLUSTER; after an error, call replog_load_abort.
+ * Loads a snapshot, either at startup or from the leader while serving. The caller passes the chunks in order, except
+ * END. The old state continues to serve until the load finishes. `header` is borrowed. Errors: ERR_CORRUPT_FILE,
+ * ERR_BAD_VERSION, ERR_WRONG_CLUSTER; after an error, call replog_load_abort.
  */
 enum error replog_load_begin(struct replog *replog, const struct snapshot_header *header);
 enum error replog_load_chunk(struct replog *replog, uint8_t type, struct bytes payload);
 void replog_load_abort(struct replog *replog);
-/* Ends the load at recovery. Call it before replog_boot. */
+/* Validates the loaded snapshot and replaces the state with it; on error, aborts the load. The host calls this only at
+   startup, before replog_boot. */
 enum error replog_load_finish(struct replog *replog);
 /* Returns the chain value of the last entry that the snapshot being loaded covers. */
 uint32_t replog_loaded_chain(const struct replog *replog);
-/* Begins to install the loaded snapshot while serving, before the log is reset. Returns false if the snapshot isn't
-   needed any more because the log has caught up; then nothing has changed. Otherwise the log takes no append and issues
-   no write until replog_install_finish. */
+/* Begins to install the loaded snapshot while serving; call it before resetting the WAL. Returns false, and changes
+   nothing, if the log has caught up and the snapshot is no longer needed. Otherwise the log accepts no append and
+   issues no write until replog_install_finish. */
 bool replog_install_prepare(struct replog *replog);
-/* Ends the installation while serving: the loaded state replaces the old one, and the log begins anew after it. Waiting
-   requests whose outcome the snapshot hides fail with ERR_TIMEOUT. After an error the host has to end. */
+/* Completes the installation: the loaded state replaces the old one, and the log restarts after the snapshot's index.
+   Pending commands that the snapshot covers fail with ERR_TIMEOUT, because their results are unknown. An error is fatal
+   to the host. */
 enum error replog_install_finish(struct replog *replog, time_ns now, struct replog_effects *effects);
 
-/* Starts consensus from `boot`, after the snapshot was loaded, if there is one. This function fills in the snapshot
-   fields of `boot`. */
+/* Starts Raft, after any snapshot is loaded. The snapshot fields of `boot` are ignored and derived from the loaded
+   state. */
 void replog_boot(struct replog *replog, const struct raft_boot *boot);
-/* Pass on the recovered log. The entries are moved. Committed entries are applied at once, so that memory use stays
-   bounded. `file_bytes` is the size on the disk of the entries since the last call. */
+/* Replay the log at startup. Entries are moved. Committed entries are applied immediately, which bounds memory use.
+   `file_bytes` is the size on disk of the entries replayed since the previous call. */
 void replog_recover_entry(struct replog *replog, struct entry *entry);
 void replog_recover_commit(struct replog *replog, raft_index commit, uint64_t file_bytes);
 void replog_set_recovering(struct replog *replog, const struct raft_uncertainty *uncertainty);
@@ -334,56 +335,57 @@ void replog_set_recovering(struct replog *replog, const struct raft_uncertainty 
 void replog_step(struct replog *replog, const struct replog_event *event, struct replog_effects *effects);
 time_ns replog_deadline(const struct replog *replog);
 
-/* ---- making a snapshot, in slices, while serving ---- */
+/* ---- creating a snapshot in steps, while serving ---- */
 
-/* Pins the state at the last applied index, which must be locally durable (contract rule 5), and fills in the header.
-   Returns ERR_NOT_READY if the applied index isn't durable on this member, if a snapshot is under way, or if nothing is
-   new. */
+/* Pins the state at the applied index, and fills in the header. Returns ERR_NOT_READY if that index isn't durable
+   locally (contract rule 5), if the last snapshot already covers it, if a snapshot is being created or loaded, or if
+   this member is recovering or has diverged. */
 enum error replog_snapshot_begin(struct replog *replog, uint64_t snapshot_id, struct snapshot_header *header);
-/* Tells the log that its current snapshot is lost or damaged, so that the next one may have the same index. */
+/* Reports that the current snapshot is missing or corrupt, so that the next one may have the same index. */
 void replog_snapshot_lost(struct replog *replog);
 /* Appends chunks. Sets *done with the last one before END. */
 void replog_snapshot_next(struct replog *replog, struct snapshot_writer *writer, struct buffer *out, bool *done);
-/* Releases the pin. Call it also to give up early. */
+/* Releases the pin. Also aborts an incomplete snapshot. */
 void replog_snapshot_end(struct replog *replog);
 
 /* ---- for the host of a witness (witness.c) ---- */
 
-/* Lets the log begin after this committed entry, unless the snapshot reaches further. Call it before replog_boot. */
+/* Starts the log after this committed entry, unless the snapshot is newer. Call it before replog_boot. */
 void replog_skip_to(struct replog *replog, struct log_position base);
-/* These return what a leader said last: up to which index all data members have the committed log on their disks, and if
-   nodes may join that no operator has added. */
+/* Return the leader's latest report: the index up to which the committed log is durable on all data members, and
+   whether nodes may join without being added by an operator. */
 raft_index replog_held_by_data_members(const struct replog *replog);
 bool replog_join_is_open(const struct replog *replog);
 
 struct snapshot_demand {
-    raft_index index; /* the snapshot must reach at least this far; 0 if none is wanted */
-    bool urgent;      /* the leader makes one if it has none */
+    raft_index index; /* the minimum index of the snapshot; 0 if none is needed */
+    bool urgent;      /* the leader must create a snapshot if it has no suitable one */
 };
-/* Asks leaders for a snapshot, until the next call. */
+/* Sets the snapshot that this witness requests from the leader, until the next call. */
 void replog_fetch_snapshot(struct replog *replog, struct snapshot_demand demand);
 
-/* ---- for the machine ---- */
+/* ---- for the state machine ---- */
 
 /* Both pointers are valid for the lifetime of the log. */
 const struct replog_current *replog_current(const struct replog *replog);
 const struct replog_config *replog_settings(const struct replog *replog);
-/* Proposes a command of the machine itself, for which no request waits. The entry is moved. Returns ERR_NO_LEADER or
-   ERR_OVERLOADED on failure. On success, effects->raft.proposed_index has the command's index. The command takes effect
-   there if this member still leads by then. */
+/* Proposes a command on behalf of the state machine; there is no response. The entry is moved. Errors include
+   ERR_NO_LEADER and ERR_OVERLOADED. On success, effects->raft.proposed_index is the command's index, at which it is
+   applied unless this member loses leadership first. */
 enum error replog_propose_own(struct replog *replog, struct entry *entry, struct replog_effects *effects);
-/* Asks whether this member leads. The machine's `confirmed` gets the answer. There is no answer after the deadline. */
+/* Checks with a quorum that this member is the leader, and reports the result to requests.leadership_checked. No result
+   is reported after the deadline. */
 void replog_check_leadership(struct replog *replog, uint64_t request, time_ns deadline);
-/* Members send a number to the leader with their acknowledgements: replog_config.offer. Returns the smallest of these
-   numbers, or 0 if the leader hasn't heard from every member since it began to lead. */
+/* Each member reports its memory budget (replog_config.offer) to the leader in its acknowledgments. Returns the
+   smallest budget of any data member, or 0 if one of them hasn't reported to this leader yet. */
 uint64_t replog_min_memory_budget(const struct replog *replog);
 /* Works like raft_status. */
 void replog_consensus(const struct replog *replog, struct raft_status *out);
-/* A replicated number that belongs to the machine and is stored with the window of repeats. The number is 0 in a new
-   cluster. Only `apply` may change it. */
+/* A replicated value that the state machine owns and the log stores with the sessions. It is 0 in a new cluster. After
+   hooks.attach, only `apply` may change it. */
 uint64_t replog_machine_number(const struct replog *replog);
 void replog_set_machine_number(struct replog *replog, uint64_t number);
-/* Returns the digest of the window of repeats and of that number, for comparison between members
+/* Returns a digest of the sessions and of replog_machine_number, for comparison between members
    (command_sessions.h). */
 uint64_t replog_sessions_digest(const struct replog *replog);
 
@@ -391,42 +393,43 @@ uint64_t replog_sessions_digest(const struct replog *replog);
 
 void replog_identity(const struct replog *replog, uint64_t *cluster_id, member_id *self, raft_term *term);
 /*
- * Returns the incarnation that this member's commands have, or will have once it is saved. The host saves the
- * incarnation with each save, and reports it with RAFT_STATE_SAVED. The incarnation grows if the member learns, from
- * an applied entry or from other members, that it once had a later one. In that case its disk was wiped or is an old
- * copy, and its commands would count as repeats.
+ * Returns the incarnation that this member's commands carry, or will carry once it is saved. The host includes it in
+ * every save, and reports it with RAFT_STATE_SAVED. It increases if an applied entry or a peer shows that this member
+ * once had a higher one. That means that its disk was wiped or rolled back, and its commands would otherwise be dropped
+ * as duplicates.
  */
 uint64_t replog_incarnation(const struct replog *replog);
-/* Returns how much of upgrade_wait has passed. The host saves it now and then, for the config of the next start. */
+/* Returns how much of upgrade_wait has elapsed. The host persists it periodically, and restores it at the next
+   start. */
 time_ns replog_upgrade_waited(const struct replog *replog);
 /* These work like raft_own_incarnation_record and raft_peer_incarnation_record. */
 struct incarnation_record replog_own_incarnation_record(const struct replog *replog);
 struct incarnation_record replog_peer_incarnation_record(const struct replog *replog, member_id peer);
 /* Returns the chain value of the last applied entry. */
 uint32_t replog_applied_chain(const struct replog *replog);
-/* For checkers. Works like raft_entry_at. */
+/* For the simulator's checkers; see raft_entry_at. */
 bool replog_entry_at(const struct replog *replog, raft_index index, raft_term *term, uint32_t *chain);
-/* Returns true if the command was applied, also within a snapshot, or if it is too old to tell. Such a command won't be
-   applied from now on. */
+/* Returns true if the command was applied, possibly as part of a snapshot, or is older than the deduplication window.
+   In either case it won't be applied in the future. */
 bool replog_may_have_applied(const struct replog *replog, const struct entry_identity *identity);
 
 struct replog_status {
     struct raft_status raft;
     uint64_t cluster_id;
     member_id self;
-    const struct configuration *members; /* the newest known to be committed; valid until the log's next event */
+    const struct configuration *members; /* the latest committed configuration; valid until the next event */
     uint64_t apply_hash;                 /* after raft.applied */
     raft_index snapshot_index;
-    bool diverged; /* this member's state differs from the majority's, so it doesn't serve */
+    bool diverged; /* this member's state differs from the majority's, so it serves no requests */
     bool disk_full;
-    /* Pending proposals are under way or wait for a leader. */
+    /* Pending proposals are in flight or waiting for a leader. */
     uint64_t proposals_applied, proposals_failed, proposals_pending;
-    uint64_t entries_skipped; /* since the start, because no member can read them (apply_committed.c) */
+    uint64_t entries_skipped; /* invalid entries since startup (apply_committed.c) */
     uint64_t leader_changes;
     uint64_t reads, read_rounds;
 };
 void replog_status(const struct replog *replog, struct replog_status *out);
-/* Returns the members that are in effect, committed or not. Valid until the next event. */
+/* Returns the effective configuration, which may be uncommitted. Valid until the next event. */
 const struct configuration *replog_members(const struct replog *replog);
 /* Works like raft_peers. */
 uint32_t replog_peers(const struct replog *replog, struct raft_peer_status *out);

@@ -1,16 +1,16 @@
-/* replog_snapshot.c - writes the state as a snapshot's chunks, and loads it from them. Format:
-   replog/snapshot/snapshot_format.h. */
+/* replog_snapshot.c - decides when a snapshot is due, writes the state as snapshot chunks, and loads it from them. The
+   format is in snapshot/snapshot.h. */
 #include "replog/replog_internal.h"
 
 #include "base/probe.h"
 
-/* ---- making ---- */
+/* ---- creating ---- */
 
 enum error replog_snapshot_begin(struct replog *replog, uint64_t snapshot_id, struct snapshot_header *header)
 {
     struct raft_status status = raft_status(replog->raft);
     const struct replog_current *current = &replog->current;
-    CHECK(!replog->config.raft.witness); /* its empty state must never reach anybody */
+    CHECK(!replog->config.raft.witness); /* its empty state must never reach another member */
     /* Contract rule 5: the index of a snapshot is locally durable. */
     bool durable = current->applied <= status.durable_index;
     if (!durable || replog->snapshot_active || replog->loading) return ERR_NOT_READY;
@@ -57,8 +57,6 @@ void replog_snapshot_end(struct replog *replog)
     replog->snapshot_active = false;
     buffer_free(&replog->snapshot_sessions);
 }
-
-/* ---- requested ---- */
 
 /* ---- loading ---- */
 
@@ -142,7 +140,8 @@ bool replog_install_prepare(struct replog *replog)
     CHECK(replog->loading);
     const struct snapshot_header *header = &replog->load_header;
     struct raft_status status = raft_status(replog->raft);
-    /* If the log has caught up in the meantime, its entries after the snapshot may be acknowledged, and must stay. */
+    /* If the log has caught up in the meantime, entries after the snapshot may have been acknowledged and must be
+       kept. */
     bool in_log = raft_term_at(replog->raft, header->index) == header->term;
     if (status.commit >= header->index || in_log) PROBE(SNAPSHOT_NOT_NEEDED);
     if (status.commit >= header->index || in_log) return false;

@@ -1,4 +1,4 @@
-/* replog_state.c - the log's status, and functions on its state that all files use. */
+/* replog_state.c - the status of the replicated log, and helpers that its other files share. */
 #include "replog/replog_internal.h"
 
 void replog_effects_clear(struct replog_effects *effects)

@@ -1,9 +1,9 @@
-/* replog_step.c - starts the log, and hands each event to the files that handle it. */
+/* replog_step.c - starts the replicated log, dispatches its events, and installs snapshots from the leader. */
 #include "replog/replog_internal.h"
 
 #include "base/probe.h"
 
-/* ---- life ---- */
+/* ---- startup ---- */
 
 struct replog *replog_new(const struct replog_config *config, const struct replog_machine *functions, void *machine,
                           struct logger *logger)
@@ -19,7 +19,7 @@ struct replog *replog_new(const struct replog_config *config, const struct replo
     sessions_init(&replog->forwards_accepted, 0);
     sessions_init(&replog->forwards_rejected, 0);
     replog->writes = mem_alloc_zero(REQUEST_SLOTS * sizeof replog->writes[0]);
-    replog->apply_left = UINT64_MAX; /* no time limit during recovery */
+    replog->apply_left = UINT64_MAX; /* replay at startup has no budget */
     replog->next_sequence = 1;
     replog->oldest_sequence = 1;
     replog->waiting_proposals.retry_at = TIME_NS_NEVER;
@@ -53,8 +53,8 @@ void replog_boot(struct replog *replog, const struct raft_boot *boot)
     raft_boot.snapshot_index = replog->current.applied;
     raft_boot.snapshot_term = replog->current.applied_term;
     raft_boot.snapshot_chain = replog->applied_chain;
-    /* The members in a snapshot may be newer or older than the ones that are known otherwise. As long as the founders
-       are the members, the config knows them best. */
+    /* Use the snapshot's configuration only if it is at least as new as the one in the config. At index 0, prefer the
+       config, which has the current details of the initial members. */
     if (replog->members.index > 0 && replog->members.index >= replog->config.raft.members->index)
         replog->config.raft.members = &replog->members;
     replog->raft = raft_new(&replog->config.raft, &raft_boot, replog->logger);
@@ -123,8 +123,8 @@ static void replog_on_message(struct replog *replog, const struct peer_message *
 }
 
 /*
- * This member is stepped at least this often while it hears nothing from the leader, or from its followers. If the next
- * event comes much later, the others weren't silent: this member wasn't running.
+ * Returns the time by which the next event is due; replog_deadline ensures one. If it comes much later, this process
+ * was paused, and the silence of its peers proves nothing.
  */
 static time_ns replog_next_expected_event(const struct replog *replog)
 {
@@ -193,8 +193,8 @@ static void replog_begin_incarnation(struct replog *replog, uint64_t incarnation
     replog_step_raft(replog, &(struct raft_event){.type = RAFT_SAVE_STATE}, effects);
 }
 
-/* Begins a later life if the log knows a newer incarnation of this member than its own. Commands of the older
-   incarnation would count as repeats (command_sessions.h). */
+/* Starts a new incarnation if the sessions record a higher one for this member. Otherwise its commands would be dropped
+   as duplicates (command_sessions.h). */
 static void replog_check_incarnation(struct replog *replog, const struct raft_status *status,
                                      struct replog_effects *effects)
 {
@@ -291,7 +291,8 @@ static void replog_dispatch_event(struct replog *replog, const struct replog_eve
         replog_on_snapshot_saved(replog, event->snapshot_index);
         break;
     case REPLOG_SNAPSHOT_FAILED:
-        /* Don't try again at once: the log has to grow by a quarter of its size since the last snapshot first. */
+        /* Back off: discount a quarter of the log since the last snapshot, so that it has to grow before the next
+           attempt. */
         replog->log_bytes_since_snapshot -= replog->log_bytes_since_snapshot / 4;
         replog->log_bytes_at_begin = 0;
         snapshot_waiters_fail(replog, ERR_NOT_READY);
@@ -327,8 +328,8 @@ static void replog_track_leader(struct replog *replog, member_id leader, member_
     leadership_reset(replog);
 }
 
-/* Returns true for requests that are only gathered until the flush. These commit nothing, and change neither the leader
-   nor the members. */
+/* Returns true for requests that are only queued until the flush. They commit nothing, and change neither the leader
+   nor the configuration. */
 static bool replog_event_only_queues(const struct replog_event *event)
 {
     return event->type == REPLOG_READ ||
@@ -343,7 +344,7 @@ void replog_step(struct replog *replog, const struct replog_event *event, struct
         replog_flush(replog, effects);
         return;
     }
-    bool only_queues = replog_event_only_queues(event); /* before the entry is moved by `take` */
+    bool only_queues = replog_event_only_queues(event); /* must precede the dispatch, which moves the entry */
     replog_dispatch_event(replog, event, effects);
     if (only_queues) return;
     apply_committed(replog, effects);
@@ -356,7 +357,7 @@ void replog_step(struct replog *replog, const struct replog_event *event, struct
         replog_sync_peer_views(replog);
         promotion_continue(replog, effects);
     }
-    finish_upgrade(replog, effects); /* not only in ticks, which a follower doesn't need */
+    finish_upgrade(replog, effects); /* not only on ticks, which a follower may not get */
     bool is_connect = event->type == REPLOG_RAFT && event->raft.type == RAFT_PEER_CONNECTED;
     replog_track_leader(replog, status.leader, is_connect ? event->raft.connected.peer : 0, effects);
     leadership_complete_move(replog);
@@ -364,7 +365,7 @@ void replog_step(struct replog *replog, const struct replog_event *event, struct
 
 time_ns replog_deadline(const struct replog *replog)
 {
-    /* Entries still have to be applied, and no event will come for them, so the next turn is due now. */
+    /* Committed entries are waiting for the next tick, and no other event will trigger it. */
     if (replog->apply_waits) return replog->current.now;
     const struct replog_hooks *hooks = &replog->functions->hooks;
     const time_ns deadlines[] = {replog_next_expected_event(replog), proposals_deadline(replog), reads_deadline(replog),

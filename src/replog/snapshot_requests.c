@@ -1,4 +1,4 @@
-/* snapshot_requests.c - when a snapshot is due, and who waits for one. */
+/* ---- scheduling, and requests that wait for a snapshot ---- */
 #include "replog/replog_internal.h"
 
 void snapshot_check_due(struct replog *replog, struct replog_effects *effects)
@@ -29,7 +29,7 @@ void snapshot_waiter_add(struct replog *replog, uint64_t request)
         return;
     }
     struct raft_status status = raft_status(replog->raft);
-    if (status.recovering) { /* a recovering member makes no snapshots */
+    if (status.recovering) { /* a recovering member creates no snapshots */
         replog_respond(replog, request, ERR_NOT_READY);
         return;
     }

@@ -1,21 +1,23 @@
 /*
- * witness.c - a full voter whose state machine is empty (configuration.h, 'Witnesses').
+ * witness.c - a voter whose state machine is empty (cluster/configuration.h).
  *
- * A witness takes, syncs and acknowledges entries like every member, so Raft's rules and those for recovering members hold
- * unchanged. This file has what differs above raft: the empty machine, how far the witness may drop its log, and how it
- * gets a leader's snapshot. raft/election.c says when it campaigns, and raft/leader_replication.c when it hands over.
+ * A witness stores, syncs and acknowledges entries like any member, so the rules of Raft and of recovery apply
+ * unchanged. This file has the differences above Raft: the empty state machine, how far the witness may compact its
+ * log, and how it obtains a snapshot. raft/election.c decides when it campaigns, and raft/leader_replication.c when it
+ * transfers leadership.
  *
- * The leader tells the witness up to where all data members have the committed log on their disks. The witness may drop
- * these entries. It has no state that could stand for them, so it only notes the last one, its base (witness_files.h).
+ * The leader reports the index up to which the committed log is durable on all data members. The witness may discard
+ * the entries up to there. It has no state to snapshot, so it records only the last discarded entry, called its base
+ * (member.c).
  *
- * While a data member is away, nothing can be dropped that way. Then the witness asks for a snapshot. The leader sends its
- * next one, which the witness keeps as a file. So the witness always has everything that a data member lacks, unless this
- * member has lost something that it had acknowledged.
+ * While a data member is down, that index doesn't advance. The witness then requests the leader's next snapshot, and
+ * stores it as a file. So the witness always has everything that a data member lacks, unless that member has lost
+ * entries that it acknowledged.
  */
 #include "base/probe.h"
 #include "replog/replog_internal.h"
 
-/* ---- the empty machine ---- */
+/* ---- the empty state machine ---- */
 
 static uint64_t empty_apply(void *machine, struct replog_entry *entry)
 {
@@ -101,7 +103,7 @@ void replog_fetch_snapshot(struct replog *replog, struct snapshot_demand demand)
 
 /* ---- between the leader and the witness ---- */
 
-/* Returns the index up to which these members have this leader's log, or `held` if that is lower. Witnesses don't count. */
+/* Returns the minimum of `held` and the match indexes of the other data members in this configuration. */
 static raft_index held_among(const struct replog *replog, const struct configuration *members, raft_index held)
 {
     for (uint32_t i = 0; i < members->count; i++) {
@@ -112,9 +114,9 @@ static raft_index held_among(const struct replog *replog, const struct configura
     return held;
 }
 
-/* Returns the index up to which this leader and all other data members have the committed log on their disks. Learners and
-   joining members count, too, since they may vote later. A member counts until its removal is committed: if the removal is
-   lost with this leader, the member may be the only one with data that is left. */
+/* Returns the index up to which the committed log is durable on all data members, including this leader. Learners and
+   joining members count, because they may become voters. A member counts until its removal is committed: if the removal
+   is lost with this leader, it may be the only data member left. */
 static raft_index held_by_data_members(const struct replog *replog)
 {
     struct raft_status status = raft_status(replog->raft);
@@ -154,7 +156,7 @@ void witness_send_snapshots(struct replog *replog, struct replog_effects *effect
 {
     if (replog->current.now < replog->witness_snapshot_after) return;
     replog->witness_snapshot_after =
-        replog->current.now + replog->config.raft.heartbeat_interval; /* as often as raft asks for snapshots */
+        replog->current.now + replog->config.raft.heartbeat_interval; /* the rate at which Raft requests snapshots */
     replog->witness_waits = false;
     if (replog->current.leader != replog->config.raft.self || replog->config.raft.witness) return;
     for (uint32_t i = 0; i < replog->peer_view_count; i++) {

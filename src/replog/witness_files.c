@@ -17,7 +17,8 @@ bool witness_files_are_complete(const struct witness_files *files, const struct 
     return snapshot > 0 && snapshot + 1 >= status.first_index;
 }
 
-/* `oldest_end` is the last entry of the oldest segment, or 0 if that segment can't be dropped yet. */
+/* Returns the snapshot that the witness needs. `oldest_end` is the last index of the oldest segment, or 0 if that
+   segment can't be removed yet. */
 static struct snapshot_demand witness_snapshot_demand(const struct witness_files *files, const struct replog *replog,
                                                       raft_index oldest_end)
 {
@@ -30,7 +31,7 @@ static struct snapshot_demand witness_snapshot_demand(const struct witness_files
     if (wal_corrupt_segments(files->wal, &corrupt_until) > 0 && corrupt_until > covered) {
         return (struct snapshot_demand){corrupt_until, .urgent = true};
     }
-    /* If the data members have these entries, the base is about to pass them. */
+    /* No snapshot is needed if the data members have these entries, because the base will soon advance past them. */
     if (oldest_end <= covered || oldest_end <= replog_held_by_data_members(replog)) return (struct snapshot_demand){0};
     uint64_t bytes = wal_bytes(files->wal);
     bool is_full = replog_current(replog)->disk_full,
@@ -38,8 +39,8 @@ static struct snapshot_demand witness_snapshot_demand(const struct witness_files
     return (struct snapshot_demand){is_full || is_long ? oldest_end : 0, .urgent = is_full};
 }
 
-/* Returns true if the base has moved. Term and chain are known only of the entry that was applied last. So this entry is
-   noted, and becomes the base later. */
+/* Returns true if the base has advanced. Term and chain value are known only for the last applied entry, so that entry
+   is recorded as the next base, and takes effect once all data members have it. */
 static bool witness_advance_base(struct witness_files *files, const struct replog *replog, raft_index oldest_end)
 {
     struct replog_status status;
@@ -51,7 +52,7 @@ static bool witness_advance_base(struct witness_files *files, const struct replo
     }
     if (files->next.index > replog_held_by_data_members(replog) || files->next.index > status.raft.durable_index)
         return false;
-    /* The raft state must have the members of the entries that go. */
+    /* The Raft state file must already hold any configuration from the entries that will be discarded. */
     if (files->state->members.index < status.members->index) return false;
     PROBE(WITNESS_DROPPED_LOG);
     files->state->base = files->next;

@@ -1,15 +1,14 @@
 /*
- * witness_files.h - decides which part of its log a witness drops, and when it asks for a snapshot (witness.c).
+ * Log compaction on a witness (witness.c). A witness removes entire segments, up to the later of two entries:
  *
- * A witness drops whole segments, up to the later one of two entries:
+ *    base       A committed entry that is durable on all data members. It is saved in the Raft state file before any
+ *               segment is removed, and replay at startup begins after it.
+ *    snapshot   A snapshot from the leader that is durable and verified (contract rule 5). Once the log no longer
+ *               reaches back to it, it is useless, and is kept only until it is replaced.
  *
- *   its base       An entry that is committed, and that all data members have on their disks. It is saved in the raft state
- *                  before anything is dropped, and a start reads the log from there on.
- *   its snapshot   A leader's, which counts (contract rule 5). It is useless once the log doesn't reach back to it any more,
- *                  and then only waits to be replaced.
- *
- * A witness asks for a snapshot if its log is longer than a limit and than its last snapshot. The leader sends the next one
- * that it makes anyway. If a file is damaged or the disk is full, the leader is asked to make one at once.
+ * A witness requests a snapshot once its log exceeds both log_bytes_max and the size of its last snapshot, and the
+ * leader sends the next one that it creates. If a file is corrupt or the disk is full, the request is urgent, and the
+ * leader creates one immediately.
  */
 #ifndef CORACLE_REPLOG_WITNESS_FILES_H
 #define CORACLE_REPLOG_WITNESS_FILES_H
@@ -23,7 +22,7 @@ struct witness_files {
     struct wal *wal;
     struct snapshot_store *snapshots;
     struct state_file *state_file;
-    struct raft_state *state; /* its base is changed here */
+    struct raft_state *state; /* compaction updates state->base */
     uint64_t log_bytes_max;
 
     struct log_position next; /* becomes the base once all data members have it */
@@ -31,11 +30,10 @@ struct witness_files {
 
 enum witness_action { WITNESS_NOTHING, WITNESS_SAVE_STATE, WITNESS_REMOVE_LOG };
 
-/* Returns what must be done next. Call it at the end of a turn. */
 enum witness_action witness_files_next(struct witness_files *files, struct replog *replog);
-/* Returns the last entry that may be dropped. For other members than witnesses, this is the snapshot's last one. */
+/* Returns the last index that may be removed from the log. On a data member, that is the snapshot's index. */
 raft_index witness_files_covered(const struct witness_files *files);
-/* Returns true if the snapshot and the log together have everything. Only then may the snapshot be sent. */
+/* Returns true if there is no gap between the snapshot and the log. Only then may the snapshot be sent. */
 bool witness_files_are_complete(const struct witness_files *files, const struct replog *replog);
 
 #endif

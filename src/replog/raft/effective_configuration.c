@@ -1,15 +1,16 @@
 /*
- * effective_configuration.c - which configuration is in effect (dissertation §4.1).
+ * effective_configuration.c - the effective configuration (dissertation §4.1), and the replication progress of its
+ * members.
  *
- * A configuration is in effect as soon as it is in the log, and is removed with its entry if the log is cut. So raft
- * keeps the newest one that is known to be committed, and all later ones.
+ * A configuration takes effect as soon as it is appended, and is rolled back if its entry is truncated. So Raft keeps
+ * the latest committed configuration and all later ones.
  *
- * `peers` has a record for every other member, and for guests: members of a configuration that this log doesn't have
- * yet, or no longer has. A guest may lead and may ask for votes, but its own votes and acknowledgements don't count
- * here.
+ * `peers` has a progress record for every other member, and for guests: members of a configuration that this log
+ * doesn't have yet, or no longer has. A guest may be the leader and may request votes, but its own votes and
+ * acknowledgments don't count here.
  *
- * Entries are appended, cut off and committed here (raft_append, raft_truncate, raft_commit_up_to), because each of
- * these may change the configuration in effect.
+ * Entries are appended, truncated and committed here (raft_append, raft_truncate, raft_commit_up_to), because each of
+ * these can change a configuration.
  */
 #include "base/probe.h"
 #include "replog/raft/raft_internal.h"
@@ -110,7 +111,8 @@ void raft_members_free(struct raft *raft)
 
 static void raft_adopt_configuration(struct raft *raft, const struct entry *entry)
 {
-    /* The committed members may be the copy in the raft state, which lacks most URLs. Their entry has all of them. */
+    /* An entry at the committed configuration's own index is adopted too: the copy from the Raft state file lacks most
+       URLs. */
     if (entry_type_of(entry) != ENTRY_MEMBERSHIP || entry_index(entry) < raft_committed_members(raft)->index) return;
     struct configuration *members = mem_alloc(sizeof *members);
     if (configuration_of_entry(entry, members)) {

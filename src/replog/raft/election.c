@@ -1,16 +1,16 @@
-/* election.c - decides which candidate gets this member's vote (Voter), campaigns (LeaderElectionAlgorithm), and
-   decides when to campaign (LeaderElectionManager). */
+/* election.c - leader election: when to campaign, how to count votes, and whether to grant a vote or pre-vote. */
 #include "replog/raft/raft_internal.h"
 
 #include "base/probe.h"
 
 /* After the leader's process has crashed, a member waits at most this long before it campaigns. */
 #define QUICK_WAIT_MAX (20 * TIME_NS_PER_MS)
-/* The shortest wait between quick tries. A member that has granted a PreVote waits at least this long, too. */
+/* The minimum wait between quick retries of a campaign. A member that has granted a pre-vote also waits at least this
+   long. */
 #define QUICK_RETRY (30 * TIME_NS_PER_MS)
 #define QUICK_TRIES_MAX 10u
 
-/* Returns true if this member has just started and only listens. */
+/* Returns true while this member neither votes nor campaigns after startup (raft_config.listen_time). */
 static bool election_in_startup_wait(const struct raft *raft)
 {
     if (raft->now >= raft->listen_until) return false;
@@ -131,9 +131,8 @@ void election_tally_votes(struct raft *raft, struct raft_effects *effects)
     }
 }
 
-/* Returns true if this member's vote is needed. A member that the newest configuration removes still votes until that
-   configuration is committed, because it may be the only one that has the configuration's entry (dissertation
-   §4.2.2). */
+/* Returns true if this member is a voter. A removed member remains one until its removal is committed, because it may
+   hold the only copy of that entry (dissertation §4.2.2). */
 static bool election_is_voter(const struct raft *raft)
 {
     const struct configuration *newest = raft_members(raft);
@@ -141,9 +140,10 @@ static bool election_is_voter(const struct raft *raft)
     return configuration_is_voter(newest, raft->config.self);
 }
 
-/* Returns true if there may be no leader without this learner. A voter that has an entry that gives this member a vote
-   may depend on it, although a later leader has replaced that entry here. If this member's log is longer, the voter
-   can't win its vote. But this member can win the votes of the others, which are a quorum by its own log. */
+/* Returns true if the cluster may be unable to elect a leader unless this learner campaigns. Suppose that a voter has
+   an entry that promotes this learner, but a later leader has overwritten that entry here. That voter may need the
+   learner's vote, and can't get it if the learner's log is more up-to-date. The learner, however, can win the votes of
+   the others, which are a quorum in its own configuration. */
 static bool learner_must_campaign(const struct raft *raft)
 {
     return raft->number < MEMBERS_MAX && raft->idle_timeouts >= LEARNER_CAMPAIGN_TIMEOUTS;
@@ -216,8 +216,8 @@ static void election_reply(struct raft *raft, const struct peer_message *request
     raft_send(raft, &message, effects);
 }
 
-/* A candidate whose log is behind can't get the vote of a witness. If no other data member is left, only the witness can
-   give it the entries that it lacks. */
+/* A witness denies its vote to a candidate whose log is behind. If no other data member is left, only the witness can
+   supply the missing entries, so it must campaign itself. */
 static void witness_check_candidate(struct raft *raft, const struct peer_message *message)
 {
     if (!raft->config.witness || raft->is_ahead || election_is_sticky(raft)) return;
@@ -236,8 +236,7 @@ void election_on_prevote(struct raft *raft, const struct peer_message *message, 
     if (!granted) raft_trace_vote_denial(raft, message, decision);
     if (!granted && election_is_sticky(raft)) PROBE(PREVOTE_REJECTED_LEADER_LIVES);
     if (granted && raft->leader_crashed && raft->election_deadline < raft->now + QUICK_RETRY) {
-        /* Two members that campaign at the same time split the vote. So this member waits, and lets the first one
-           continue. */
+        /* Delay this member's own campaign, so that it doesn't split the vote with the one just granted. */
         raft->election_deadline = raft->now + raft_random_time(raft, QUICK_RETRY, 2 * QUICK_RETRY);
     }
     election_reply(raft, message, PEER_PREVOTE_REPLY, granted ? message->term : raft->term, !granted, effects);
@@ -303,8 +302,8 @@ void election_peer_lost(struct raft *raft, member_id peer, bool crashed)
 
 void election_on_resume(struct raft *raft)
 {
-    /* If nothing has come from the leader since the last pause, the timer isn't extended again. Then this member asks
-       the others, which know if there is a leader. */
+    /* Extend the timer only if the leader has been in contact since the last pause. Otherwise let the pre-vote find out
+       whether there is still a leader. */
     if (raft->role != RAFT_FOLLOWER || raft->leader == 0 || raft->leader_crashed || !raft->leader_heard_lately) return;
     raft->leader_heard_lately = false;
     raft->leader_heard = raft->now;

@@ -1,5 +1,5 @@
 /*
- * follower_progress.c - a leader's view of the other members: what each of them has, and what is on the way to it.
+ * ---- replication progress: what each peer has acknowledged, and what is in flight to it ----
  */
 #include "replog/raft/raft_internal.h"
 
@@ -65,7 +65,7 @@ void progress_free_inflight(struct progress *peer, raft_index acked)
 
 bool progress_window_is_open(const struct raft *raft, const struct progress *peer)
 {
-    /* A witness has little memory, and holds each entry twice until its disk has it. */
+    /* A witness has little memory, and keeps two copies of each entry until it is durable. */
     const struct configuration *members = raft->configurations[raft->configuration_count - 1];
     if (peer->inflight_bytes > raft->config.inflight_bytes_max / 4 && configuration_is_witness(members, peer->id))
         return false;

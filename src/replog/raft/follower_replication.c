@@ -1,16 +1,15 @@
 /*
- * follower_replication.c - a follower takes entries from its leader, cuts a conflicting end of its own log, and
- * acknowledges what it holds (EntryReplicationController).
+ * follower_replication.c - a follower appends the leader's entries, truncates a conflicting suffix of its log, and
+ * acknowledges. A follower that lost entries or votes recovers here.
  *
- * An acknowledgement is cumulative: it has the smaller one of the last index that the follower verified against this
- * leader's log and its last durable index. So one acknowledgement for each disk write is enough, and a late or repeated
- * one does no harm.
+ * An acknowledgment is cumulative: it carries the lower of the last index known to match the leader's log and the last
+ * durable index. So one acknowledgment per write is enough, and a late or duplicated one is harmless.
  */
 #include "base/probe.h"
 #include "replog/raft/raft_internal.h"
 
-/* Notes that the leader has another entry at `index`, and that this member can't replace its own: it is committed here,
-   or has the same term. */
+/* Records that the leader's log conflicts at `index` with an entry that this member must not replace: it is committed
+   here, or has the same term as the leader's. */
 static void follower_record_contradiction(struct raft *raft, raft_index index)
 {
     if (raft->contradicted_index != 0) return;
@@ -31,15 +30,15 @@ static void follower_reject_append(struct raft *raft, const struct peer_message 
     reply.rejected = true;
     reply.index = message->index;
     reply.recovering = raft->recovering;
-    /* The last entry that may match the leader's log: not after the refused entry, and not of a newer term than that
-       one. */
+    /* The hint is the last entry that can match the leader's log: neither its index nor its term exceeds those in the
+       append. */
     reply.hint_index = raft_log_last_at_most(&raft->log, message->index, message->log_term);
     reply.hint_term = raft_log_term(&raft->log, reply.hint_index);
     raft->last_ack_at = ACK_AT_ONCE;
     raft_send(raft, &reply, effects);
 }
 
-/* Appends the entries after `previous`. Returns false if they can't be right. */
+/* Appends the entries that follow index `previous`. Returns false if they are inconsistent with this log. */
 static bool follower_append_entries(struct raft *raft, raft_index previous, const struct peer_message *message)
 {
     struct raft_log *log = &raft->log;
@@ -69,14 +68,15 @@ static bool follower_append_entries(struct raft *raft, raft_index previous, cons
     return true;
 }
 
-/* Returns true if too many committed entries wait to be applied. Then new entries aren't acknowledged, so the leader
-   stops sending. If the entries weren't committed, commits could stop. */
+/* Backpressure: returns true if too many bytes wait to be applied. New entries then aren't acknowledged, so the leader
+   stops sending. This requires a committed entry to be waiting, because withholding acknowledgments could otherwise
+   stall commits. */
 static bool follower_apply_is_backlogged(const struct raft *raft)
 {
     return raft->applied < raft->commit && raft->unapplied_bytes > raft->config.unapplied_bytes_max;
 }
 
-/* Returns true if an acknowledgement is needed. An idle follower needn't answer every heartbeat, only often enough for
+/* Returns true if an acknowledgment is needed. An idle follower acknowledges heartbeats only often enough for
    CheckQuorum. */
 static bool follower_ack_is_needed(const struct raft *raft)
 {
@@ -90,8 +90,8 @@ void follower_on_append(struct raft *raft, const struct peer_message *message, s
     struct raft_log *log = &raft->log;
     raft_index previous = message->index;
     if (raft->installing) {
-        /* The follower accepts no entries, but confirms that the leader leads, because installing a large snapshot
-           takes longer than an election timeout. */
+        /* Accept no entries, but still acknowledge, because installing a large snapshot takes longer than an election
+           timeout. */
         if (message->context > raft->ack_context) raft->ack_context = message->context;
         raft->ack_due = true;
         return;
@@ -122,7 +122,7 @@ void follower_on_append(struct raft *raft, const struct peer_message *message, s
 void follower_acknowledge(struct raft *raft, struct raft_effects *effects)
 {
     bool waits = follower_apply_is_backlogged(raft);
-    raft->ack_due = waits; /* a later turn acknowledges the rest */
+    raft->ack_due = waits; /* a later flush acknowledges the rest */
     if (raft->role != RAFT_FOLLOWER || raft->leader == 0) return;
     struct peer_message reply = raft_message_to(raft, PEER_APPEND_REPLY, raft->leader);
     reply.index = raft_acknowledged(raft);

@@ -1,6 +1,6 @@
 /*
- * leader_replication.c - a leader sends its entries to each follower, counts who holds them, and commits them
- * (EntryReplicationController, LeaderHeartbeatController). Appends are pipelined.
+ * leader_replication.c - the leader replicates its entries with pipelined appends, advances the commit index, sends
+ * heartbeats, runs CheckQuorum, and transfers leadership.
  */
 #include "base/probe.h"
 #include "replog/raft/raft_internal.h"
@@ -128,13 +128,13 @@ void leader_log_read(struct raft *raft, const struct raft_event *event, struct r
         progress_probe(peer);
         peer->probe_sent = true; /* until the next heartbeat */
         if (event->log_read.retry) return;
-        /* The entries are removed or damaged, so the follower needs a snapshot. */
+        /* The entries were compacted away or are corrupt, so the follower needs a snapshot. */
         peer->state = PROGRESS_SNAPSHOT;
         peer->next = raft->log.first_index - 1; /* as if the follower needed entries from before the log */
         raft_effects_add_snapshot_peer(effects, peer->id);
         return;
     }
-    /* The answer may belong to a request from before a reconnect, or from an earlier leadership. */
+    /* The read may have been issued before a reconnect, or in an earlier term. */
     if (entry_index(event->log_read.entries[0]) != peer->next) return;
     uint64_t bytes = 0;
     uint32_t count = 0;
@@ -148,8 +148,8 @@ void leader_log_read(struct raft *raft, const struct raft_event *event, struct r
     if (count > 0) send_append(raft, peer, event->log_read.entries, count, bytes, effects);
 }
 
-/* Tells the follower the new commit index if no append has carried it. Otherwise the follower would apply the entries,
-   and tell its watchers, only after the next heartbeat. */
+/* Sends the new commit index if no append has carried it. Otherwise the follower would apply the entries, and notify
+   its watchers, only after the next heartbeat. */
 static void announce_commit(struct raft *raft, struct progress *peer, struct raft_effects *effects)
 {
     if (!peer->connected || peer->state != PROGRESS_REPLICATE) return;
@@ -167,7 +167,7 @@ void leader_flush(struct raft *raft, struct raft_effects *effects)
     }
 }
 
-/* ---- handing leadership over ---- */
+/* ---- leadership transfer ---- */
 
 static void leader_finish_transfer(struct raft *raft, struct raft_effects *effects)
 {
@@ -208,7 +208,7 @@ void leader_transfer(struct raft *raft, member_id target, struct raft_effects *e
 
 /* ---- time ---- */
 
-/* Returns this member and all others that were heard after `time` and aren't recovering. */
+/* Returns the set of this member and all peers that have responded after `time` and aren't recovering. */
 static member_set heard_after(const struct raft *raft, time_ns time)
 {
     member_set heard = 1u << raft->number;
@@ -240,8 +240,8 @@ void leader_on_resume(struct raft *raft)
     raft->quorum_deadline = raft->now + raft->config.election_timeout;
 }
 
-/* Hands leadership over if this leader is a witness, a learner that helped out, or a member that was removed. The last one
-   leads until its removal is committed (dissertation §4.2.2). */
+/* Transfers leadership if this leader is a witness, a learner, or a removed member. A removed member leads until its
+   removal is committed (dissertation §4.2.2). */
 static void leader_transfer_if_ineligible(struct raft *raft, struct raft_effects *effects)
 {
     if (configuration_may_lead(raft_committed_members(raft), raft->config.self) ||
@@ -266,7 +266,7 @@ void leader_tick(struct raft *raft, struct raft_effects *effects)
         struct progress *peer = &raft->peers[i];
         peer->caught_up = progress_has_caught_up(raft, peer);
         peer->probe_sent = false;
-        /* A connection doesn't lose messages, but a follower that was installing a snapshot ignored the appends. */
+        /* A connection doesn't lose messages, but a follower drops appends while it installs a snapshot. */
         bool stalled = peer->inflight_count > 0 && raft->now >= peer->last_advanced + 2 * raft->config.election_timeout;
         if (peer->state == PROGRESS_REPLICATE && stalled) {
             progress_probe(peer);
@@ -282,12 +282,12 @@ void leader_tick(struct raft *raft, struct raft_effects *effects)
     leader_transfer_if_ineligible(raft, effects);
 }
 
-/* ---- acknowledgements ---- */
+/* ---- acknowledgments ---- */
 
 void leader_advance_commit(struct raft *raft)
 {
     if (raft->role != RAFT_LEADER) return;
-    raft_index match[MEMBERS_MAX + 1] = {0};       /* the last element is shared by all that aren't members */
+    raft_index match[MEMBERS_MAX + 1] = {0};       /* the extra element is a dummy for non-members */
     match[raft->number] = raft->log.durable_index; /* contract rule 3 */
     for (uint32_t i = 0; i < raft->peer_count; i++) {
         match[raft->peers[i].number] = raft->peers[i].recovering ? 0 : raft->peers[i].match;
@@ -311,10 +311,9 @@ static void leader_on_rejection(struct raft *raft, struct progress *peer, const 
     if (message->index <= peer->match) return; /* a late reply */
     if (peer->state == PROGRESS_SNAPSHOT) return;
     /*
-     * Each append that was in flight behind a lost one is refused, and a single new try answers all refusals. So during
-     * a probe, only the refusal of the probe counts. Later, a refusal that is older than the follower's last
-     * acknowledgement doesn't count. Otherwise each refusal would cause all following entries to be sent again, and to
-     * be refused as often again.
+     * Every append in flight behind a lost one is rejected, and one probe resolves all of these rejections. So while
+     * probing, ignore all rejections but the probe's own. Afterward, ignore those that predate the follower's last
+     * acknowledgment. Otherwise each rejection would resend all following entries, and multiply the rejections.
      */
     if (peer->state == PROGRESS_PROBE && message->index != peer->next - 1) return;
     if (message->hint_index < peer->match) return;
@@ -347,8 +346,7 @@ void leader_on_append_reply(struct raft *raft, const struct peer_message *messag
                      (unsigned long long)message->index, (unsigned long long)raft->log.last_index);
         return;
     }
-    /* A recovering member confirms nothing. Once it has recovered, it sends the same context again, which then
-       counts. */
+    /* A recovering member can't confirm a read barrier. Once it has recovered, it sends the same context again. */
     if (!message->recovering && message->context > peer->read_round && message->context <= raft->read_round) {
         peer->read_round = message->context;
         read_index_acked(raft, effects);
@@ -371,7 +369,8 @@ void leader_on_append_reply(struct raft *raft, const struct peer_message *messag
     if (advanced || was_recovering != peer->recovering) {
         leader_advance_commit(raft);
         leader_finish_transfer(raft, effects);
-        if (raft->config.witness) leader_transfer_if_ineligible(raft, effects); /* writes wait for this */
+        /* don't wait for a tick: writes are blocked */
+        if (raft->config.witness) leader_transfer_if_ineligible(raft, effects);
     }
 }
 
@@ -379,7 +378,7 @@ void leader_snapshot_sent(struct raft *raft, const struct raft_event *event)
 {
     struct progress *peer = raft_peer(raft, event->snapshot_sent.peer);
     if (raft->role != RAFT_LEADER || peer == NULL || peer->state != PROGRESS_SNAPSHOT) return;
-    if (event->snapshot_sent.rejected) return; /* the host is asked again at the next heartbeat */
+    if (event->snapshot_sent.rejected) return; /* the snapshot is requested again at the next heartbeat */
     progress_probe(peer);
     if (event->snapshot_sent.index + 1 > peer->next) peer->next = event->snapshot_sent.index + 1;
     if (peer->next > raft->log.last_index + 1) peer->next = raft->log.last_index + 1;
@@ -395,10 +394,10 @@ void leader_peer_connected(struct raft *raft, const struct raft_event *event)
     bool restarted = peer->incarnation_record.incarnation != event->connected.incarnation;
     if (restarted) peer->incarnation_record = (struct incarnation_record){.incarnation = event->connected.incarnation};
     if (event->connected.peer == raft->leader)
-        raft->last_ack_at = ACK_AT_ONCE; /* the leader probes, and needs an answer */
+        raft->last_ack_at = ACK_AT_ONCE; /* the leader will probe, and needs a reply */
     if (raft->role != RAFT_LEADER) return;
     read_index_forget(raft, event->connected.peer);
-    /* Messages in flight are lost. A new incarnation may have lost more, so the leader finds out again what it has. */
+    /* Messages in flight are lost. A restarted peer may also have lost entries, so its match index is reset. */
     if (restarted) peer->match = 0;
     if (peer->match > 0) peer->next = peer->match + 1;
     if (peer->next > raft->log.last_index + 1) peer->next = raft->log.last_index + 1;

@@ -1,85 +1,82 @@
 /*
- * raft.h - the consensus algorithm as a pure state machine. (Voter, LeaderElectionAlgorithm,
- * LeaderElectionManager, LeaderHeartbeatController, EntryReplicationController, RaftStateManager)
+ * raft.h - the Raft consensus algorithm as a pure state machine.
  *
- * raft_step takes one event and adds to a list of effects. The function makes no system call and reads no clock: time
- * is in the event. Random numbers come only from the seed in the configuration.
+ * raft_step consumes one event and appends to a list of effects. It makes no system call and reads no clock: the caller
+ * passes the time. Random numbers come only from raft_config.seed.
  *
- * Sources: Ongaro's dissertation, figure 3.1 (the rules), §3.8 (timing), §3.10 (transfer), §4.2.3
- * (stickiness), §6.4 (linearizable reads), §9.6 (PreVote), §10.2 (pipelining, the leader's parallel write).
+ * Source: Ongaro's dissertation, figure 3.1 (the rules), §3.8 (timing), §3.10 (transfer), §4.2.3 (stickiness), §6.4
+ * (linearizable reads), §9.6 (PreVote), §10.2 (pipelining, the leader's parallel write).
  *
- * ---- Persist before you speak ----
+ * ---- Persist before you send ----
  *
- * The contract's numbers, cited by code and tests:
+ * Code and tests cite the rules of this contract by number:
  *
- *   1. A vote, or a step into a new term, is durable before any message that reveals it is sent.
- *   2. A follower acknowledges index i after entry i and all entries before it are durable.
- *   3. The leader counts itself for index i after its own write of i is durable, not before.
- *   4. A client is told of success after its entry is committed, and applied on the member to which it is connected.
- *   5. A snapshot counts after its file and directory are synced and it was read back. Only then may the log that it
- *      covers be removed.
- *   6. A completion names the write that it completes by the write's own number.
- *   7. After a failed write or sync, this process sends no vote, acknowledgement or success any more, and no further
- *      write or snapshot counts.
+ * 1. A vote or a new term is durable before any message that reveals it is sent.
+ * 2. A follower acknowledges index i only after all entries up to i are durable.
+ * 3. The leader counts itself toward the quorum for index i only after its own write of i is durable.
+ * 4. A client gets a success response only after its entry is committed, and applied on the member to which it is
+ *    connected.
+ * 5. A snapshot is valid only after its file and directory are synced and it was read back. Only then may the log that
+ *    it covers be removed.
+ * 6. A completion identifies its write by that write's number.
+ * 7. After a failed write or sync, this process sends no more votes, acknowledgments or success responses, and treats
+ *    no later write or snapshot as durable.
  *
- * Raft itself ensures 1, 2, 3 and 6: a message that depends on a save or a write isn't handed out until the host
- * reports that save or write by its number (RAFT_STATE_SAVED, RAFT_LOG_WRITTEN). At most one save and one write are
- * running at a time. Changes that come meanwhile go into the next one.
+ * Raft itself enforces 1, 2, 3 and 6: it withholds a message that depends on a save (of term and vote) or a write (of
+ * entries) until the host reports completion by number (RAFT_STATE_SAVED, RAFT_LOG_WRITTEN). At most one save and one
+ * write are in flight at a time. Changes that arrive meanwhile go into the next one.
  *
- * ---- Turns ----
+ * ---- Batching ----
  *
- * Proposals, reads and messages only change state. At the end of a turn of its loop, the host steps RAFT_FLUSH. Then
- * raft sends and writes once for all of them: one append to each follower, one log write, one read barrier round.
+ * Proposals, reads and appends are only queued. At the end of each loop iteration, the host steps RAFT_FLUSH, which
+ * handles all of them with one append per follower, one log write and one read barrier round.
  *
  * ---- Recovering ----
  *
- * A member whose log is damaged, or whose disk was wiped, is recovering: entries that it acknowledged may be missing.
+ * A member whose log is corrupt, or whose disk was wiped, is recovering: it may have lost entries that it acknowledged.
  * A recovering member
- *   - never campaigns. The member votes only for a candidate whose log is at least as up-to-date as the last entry that
- *     the member is known to have had. If it isn't known how far its log reached (extent unknown, or wiped), the member
- *     doesn't vote at all.
- *   - marks its acknowledgements `recovering`. Such acknowledgements count for no quorum: neither for commit, nor for
- *     the read index, nor for CheckQuorum.
+ * - never campaigns. It votes only for a candidate whose log is at least as up-to-date as the last entry that it is
+ *   known to have had. If that entry is unknown, as after a wipe, it doesn't vote at all.
+ * - flags its acknowledgments as `recovering`. They count toward no quorum: not for commit, not for the read index, and
+ *   not for CheckQuorum.
  *
- * The member stops recovering when it durably holds everything up to a read index that a leader confirmed after the
- * member came back, with a quorum that doesn't count the member. By leader completeness, every committed entry that the
- * member can have acknowledged is at or before that index.
+ * Recovery ends when the member's log is durable up to a read index that a leader confirmed after the member restarted,
+ * with a quorum that excludes the member. By leader completeness, every committed entry that the member can have
+ * acknowledged is at or before that index.
  *
- * A wiped member has also lost its term and its votes. So it asks for the read index only once it has heard the term of
- * every other member since its start, and first steps into the highest of these terms. Every member that it voted for
- * or followed has been in the term of that vote, or in a later one, ever since. When a wiped member stops recovering,
- * it votes only in later terms.
+ * A wiped member has also lost its term and its votes. So it requests the read index only after it has received the
+ * term of every other member since its start, and has adopted the highest one. Any member that it voted for or followed
+ * has been in that term or a later one ever since. After its recovery, a wiped member votes only in later terms.
  *
- * A member whose disk is older than what the member has said is in the same position (RAFT_STALE_DISK). Only another member
- * can tell it so. Therefore, after a start, a member votes and campaigns only once it has heard from every other member
- * or has listened for a while (raft_config.listen_time).
+ * A member with a stale disk, which was rolled back and lacks state that peers have seen, is treated as wiped
+ * (RAFT_STALE_DISK). Only a peer can detect that. So after a start, a member votes and campaigns only once every other
+ * member has contacted it, or raft_config.listen_time has passed.
  *
  * ---- Members ----
  *
- * A configuration is an entry of the log, and is in effect as soon as it is in the log (effective_configuration.c). A
- * new configuration is proposed as an entry of type ENTRY_MEMBERSHIP. Raft accepts it only once the previous
- * configuration and an entry of the leader's own term are committed (dissertation §4.1, with the correction of 2015).
- * The host ensures that the new configuration differs from the previous one by at most one voter. A leader that the new
- * configuration removes leads until that configuration is committed, and then hands over (§4.2.2). A learner campaigns
- * only after a long time without a leader (election.c, learner_must_campaign), and hands over at once.
+ * A configuration is a log entry of type ENTRY_MEMBERSHIP, and takes effect as soon as it is appended
+ * (effective_configuration.c). The leader accepts a new one only after the previous one and an entry of its own term
+ * are committed (dissertation §4.1, with the correction of 2015). The host ensures that consecutive configurations
+ * differ by at most one voter. A leader that is removed continues to lead until its removal is committed, and then
+ * transfers leadership (§4.2.2). A learner campaigns only after a long time without a leader (learner_must_campaign in
+ * election.c), and transfers leadership immediately.
  *
  * ---- A witness ----
  *
- * A witness (configuration.h) votes and acknowledges like every member. It leads only if it may be the only one that has
- * the newest entries: it campaigns after it has refused a data member whose log is behind its own. It hands over as soon as
- * a data member has its whole log. Nobody hands leadership to a witness.
+ * A witness (configuration.h) votes and acknowledges like any member. It leads only if it may hold the only copy of the
+ * newest entries: it campaigns after it has denied its vote to a data member whose log is behind its own. It transfers
+ * leadership as soon as a data member has its entire log. Leadership is never transferred to a witness.
  *
  * ---- Contradicted ----
  *
- * If the leader has another entry where this member has a committed one, then either this member is wrong or it is the
- * only one that still has the right entry. The member can't tell which, so it accepts no more entries, and reports this
- * (raft_status.contradicted_index).
+ * If the leader's log conflicts with an entry that is committed here, then either this member is wrong, or it holds the
+ * only correct copy. It can't determine which, so it accepts no more entries, and sets raft_status.contradicted_index.
  *
  * ---- Memory ----
  *
- * Entries stay in memory until they are durable, committed and applied. After that they stay for peers that lack them,
- * up to a budget. If a follower needs older entries, raft asks the host for them (raft_effects.log_reads). If it needs
- * entries from before the first index, it is sent a snapshot.
+ * Entries stay in memory until they are durable, committed and applied. After that they are cached for lagging peers,
+ * up to a budget. If a follower needs older entries, Raft requests them from the host (raft_effects.log_reads). If it
+ * needs entries that were compacted away, it is sent a snapshot.
  */
 #ifndef CORACLE_REPLOG_RAFT_RAFT_H
 #define CORACLE_REPLOG_RAFT_RAFT_H
@@ -97,20 +94,21 @@ enum raft_role { RAFT_FOLLOWER, RAFT_PRE_CANDIDATE, RAFT_CANDIDATE, RAFT_LEADER 
 
 struct raft_config {
     member_id self;
-    const struct configuration *members; /* the newest ones that are known to be committed, including `self`; copied */
+    const struct configuration *members; /* the latest committed configuration, which includes `self`; copied */
     bool witness;                        /* see 'A witness' */
     time_ns election_timeout;            /* a follower waits for 1 to 1.6 times this */
     time_ns heartbeat_interval;
-    /* A member that starts asks for votes soon, not only after an election timeout. PreVote keeps it from disturbing a
-       leader that it hasn't heard from yet. */
+    /* Start the first pre-vote shortly after startup, instead of after an election timeout. PreVote prevents this from
+       disrupting an existing leader. */
     bool quick_start;
-    /* After a start: how long this member waits at most to hear from every other member before it votes. */
+    /* The longest time after startup that this member waits for contact with all peers before it votes. */
     time_ns listen_time;
-    uint64_t seed;               /* for the randomised timeouts */
-    uint64_t append_bytes_max;   /* of records in one append message, unless a single one is longer */
-    uint64_t inflight_bytes_max; /* of records sent to a follower and not acknowledged; a quarter for a witness */
-    uint64_t cache_bytes_max;    /* of records that a leader keeps in memory for peers */
-    /* Proposals are refused (ERR_OVERLOADED) while more bytes than this aren't applied, or aren't durable here. */
+    uint64_t seed;               /* for the randomized timeouts */
+    uint64_t append_bytes_max;   /* record bytes per append; a single record may exceed it */
+    uint64_t inflight_bytes_max; /* unacknowledged record bytes per follower; a quarter of this for a witness */
+    uint64_t cache_bytes_max;    /* record bytes that a leader caches for lagging peers */
+    /* Proposals are rejected with ERR_OVERLOADED while more than this many bytes are unapplied, or not yet durable
+       locally. */
     uint64_t unapplied_bytes_max;
 };
 
@@ -201,7 +199,7 @@ struct raft_event {
     };
 };
 
-/* Bytes of records in one write, unless a single one is longer. */
+/* The limit on record bytes per write; a single record may exceed it. */
 #define RAFT_WRITE_BYTES_MAX (4ull * 1024 * 1024)
 
 /* One write of the log: `entry_count` entries from first_index on, which may replace entries at and after
@@ -224,10 +222,10 @@ struct raft_save {
     bool recovering;
 };
 
-/* Answers a RAFT_READ. */
+/* The result of a RAFT_READ. */
 struct raft_read_result {
     uint64_t context;
-    raft_index index; /* the read may be answered once this index is applied */
+    raft_index index; /* the read index: the read may be served once it is applied */
     enum error error; /* ERR_OK, ERR_NO_LEADER, ERR_LEADER_CHANGED */
 };
 
@@ -255,8 +253,8 @@ struct raft_effects {
     raft_index proposed_index;
 };
 
-/* Adds a message (moved) that needn't wait for a save, because it reveals no term or vote. For replog's own
-   messages. */
+/* Adds a message (moved) without waiting for a save. Only for messages that reveal no term or vote that isn't
+   durable. */
 void raft_effects_add_message(struct raft_effects *effects, struct peer_message *message);
 void raft_effects_add_snapshot_peer(struct raft_effects *effects, member_id peer);
 void raft_effects_clear(struct raft_effects *effects);
@@ -268,8 +266,8 @@ struct raft;
 struct raft *raft_new(const struct raft_config *config, const struct raft_boot *boot, struct logger *logger);
 void raft_free(struct raft *raft);
 
-/* During recovery, before the first event: add recovered entries (moved), which may cut the log and count as durable,
-   and set what is known to be committed. */
+/* Replay at startup, before the first event. An entry (moved) is treated as durable, and truncates the log if its index
+   is already in use. */
 void raft_recover_entry(struct raft *raft, struct entry *entry);
 void raft_recover_commit(struct raft *raft, raft_index commit);
 void raft_set_recovering(struct raft *raft, const struct raft_uncertainty *uncertainty);
@@ -295,11 +293,11 @@ struct raft_status {
     raft_index durable_index;
     raft_index first_index; /* index of the first entry that the log still has */
     bool recovering;
-    raft_term no_vote_before_term; /* this member lost the votes that it gave in earlier terms; 0 if it lost none */
-    /* A leader has another entry at this index, but this member can't replace its own; 0 if there is none. */
+    raft_term no_vote_before_term; /* this member lost the votes that it cast before this term; 0 if it lost none */
+    /* The index at which the leader's log conflicts with an entry that this member must keep; 0 if there is none. */
     raft_index contradicted_index;
     bool may_serve;      /* true for a leader with a committed entry of its own term */
-    member_id handed_to; /* the member that this leader has told to campaign; 0 if there is none */
+    member_id handed_to; /* the member that this leader sent PEER_TIMEOUT_NOW to; 0 if there is none */
     uint64_t unapplied_bytes;
     uint64_t cached_bytes;
     uint64_t undurable_bytes; /* of the entries after durable_index */
@@ -308,42 +306,41 @@ struct raft_status {
 raft_term raft_current_term(const struct raft *raft);
 struct raft_status raft_status(const struct raft *raft);
 
-/* Return the configuration that is in effect, and the newest one that is known to be committed. Both are valid until
-   the next event. */
+/* Return the effective configuration, and the latest committed one. Both are valid until the next event. */
 const struct configuration *raft_members(const struct raft *raft);
 const struct configuration *raft_committed_members(const struct raft *raft);
 /* Returns true if this member leads and would accept a new configuration now. */
 bool raft_may_change_members(const struct raft *raft);
 
-/* A leader's view of another member. Members that don't lead know only `awaited` and `connected_since`. */
+/* The leader's view of a peer. On other members, only `awaited` and `connected_since` are meaningful. */
 struct raft_peer_status {
     member_id id;
     raft_index match;
     raft_index next;
-    bool recently_active;    /* heard from within an election timeout */
+    bool recently_active;    /* responded within the last election timeout */
     bool caught_up;          /* has all entries that were in the log one to two election timeouts ago */
     time_ns connected_since; /* TIME_NS_NEVER if it isn't connected */
     bool needs_snapshot;
     bool recovering;
-    bool awaited; /* this member was wiped, and stays recovering until it has heard the term of that peer */
+    bool awaited; /* this member was wiped, and can't finish recovering until it receives this peer's term */
 };
-/* Fills `out`, which has room for MEMBERS_MAX. Returns the number of peers. */
+/* Fills `out`, an array of MEMBERS_MAX elements. Returns the number of peers. */
 uint32_t raft_peers(const struct raft *raft, struct raft_peer_status *out);
 /* Returns the status of one peer; its id is 0 if it isn't a member. */
 struct raft_peer_status raft_peer_status(const struct raft *raft, member_id id);
 
-/* Returns this member's term and last entry. The incarnation isn't set. Includes what a recovering member may have had
-   and lost. */
+/* Returns this member's term and last entry; the incarnation isn't set. For a recovering member, these are upper bounds
+   that include what it may have lost. */
 struct incarnation_record raft_own_incarnation_record(const struct raft *raft);
-/* Returns what this member knows about another member's present life: the highest durable term that it heard, and the
-   last entry that was acknowledged to it in that term. */
+/* Returns what this member knows about a peer's current incarnation: its highest durable term, and the last entry that
+   it acknowledged to this member in that term. */
 struct incarnation_record raft_peer_incarnation_record(const struct raft *raft, member_id id);
 
-/* Returns the term of the entry at `index`, or 0 if the log doesn't reach there. */
+/* Returns the term of the entry at `index`, or 0 if the index is outside the log. */
 raft_term raft_term_at(const struct raft *raft, raft_index index);
 
-/* For checkers: gets term and chain value (replog/log/entry.h) of an entry that is in memory, or of the one before the
-   first of these. Returns false for any other index. */
+/* For the simulator's checkers: gets the term and chain value (replog/log/entry.h) of a cached entry, or of the one
+   just before the cache. Returns false for any other index. */
 bool raft_entry_at(const struct raft *raft, raft_index index, raft_term *term, uint32_t *chain);
 
 const char *raft_role_name(enum raft_role role);

@@ -4,7 +4,7 @@
 
 /* ---- copies ---- */
 
-/* Returns a copy of an array that has room for `capacity` items and holds `count`. */
+/* Returns a copy of an array with `capacity` slots, of which `count` are in use. */
 static void *copy_array(const void *items, size_t count, size_t capacity, size_t item_bytes)
 {
     if (capacity == 0) return NULL;
@@ -37,7 +37,7 @@ struct raft *raft_copy(const struct raft *raft)
     return copy;
 }
 
-/* ---- digests. A field is left out while raft will set it before it reads it again ---- */
+/* ---- digests: a field is omitted while Raft is certain to overwrite it before reading it ---- */
 
 uint64_t raft_message_digest(const struct peer_message *message, const member_id *names)
 {

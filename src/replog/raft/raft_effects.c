@@ -1,4 +1,5 @@
-/* raft_effects.c - what the host must do: messages, which wait until term and vote are durable, saves and writes. */
+/* raft_effects.c - builds the effects for the host: saves, writes, and messages, which wait until term and vote are
+   durable. */
 #include "replog/raft/raft_internal.h"
 
 void raft_effects_add_message(struct raft_effects *effects, struct peer_message *message)

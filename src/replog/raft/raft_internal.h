@@ -1,18 +1,17 @@
 /*
- * raft_internal.h - the state of the consensus algorithm, shared by the files of this folder only. Each file calls only
- * those below it:
+ * raft_internal.h - the state of the Raft algorithm, private to this directory. Each file calls only those below it:
  *
- *     raft_digest.c               copies and digests, for exploring; each field below must be considered there
- *     raft_step.c                 start, events, status
- *     election.c                  PreVote, votes, timeouts
- *     leader_replication.c        a leader sends entries, commits them, and hands leadership over
- *     follower_replication.c      a follower takes entries, repairs its log, and acknowledges
- *     recovering.c                a member that lost something catches up before it counts again
- *     term_and_role.c             terms, and who leads in them
- *     read_index.c                heartbeats, and the read barriers that they confirm
- *     effective_configuration.c   the configuration that is in effect
- *     follower_progress.c         what each of the others has
- *     raft_effects.c              messages, writes and saves that the host carries out
+ *      raft_step.c                 startup, event dispatch, status
+ *      election.c                  pre-votes, votes, election timeouts
+ *      leader_replication.c        the leader replicates and commits entries, and transfers leadership
+ *      follower_replication.c      a follower appends and acknowledges entries, and recovers lost ones
+ *      term_and_role.c             term changes and stepping down
+ *      read_index.c                read barriers, and the heartbeats that confirm them
+ *      effective_configuration.c   the effective configuration, and the replication progress of its members
+ *      raft_effects.c              messages, writes and saves for the host to execute
+ *      raft_log.c                  the log in memory
+ *
+ * When you add a field, consider it in test/explore/raft_digest.c, which copies and hashes this state.
  */
 #ifndef CORACLE_REPLOG_RAFT_RAFT_INTERNAL_H
 #define CORACLE_REPLOG_RAFT_RAFT_INTERNAL_H
@@ -26,7 +25,7 @@
 enum progress_state {
     PROGRESS_PROBE,     /* one append at a time, to find where the logs match */
     PROGRESS_REPLICATE, /* pipelined */
-    PROGRESS_SNAPSHOT,  /* the log doesn't reach back far enough */
+    PROGRESS_SNAPSHOT,  /* the entries that the peer needs were compacted away */
 };
 
 #define PROGRESS_INFLIGHT_MAX 256
@@ -44,25 +43,26 @@ struct progress {
     member_id id;
     uint32_t number; /* position in the configuration, or MEMBERS_MAX for a guest */
     enum progress_state state;
-    raft_index match; /* entries up to here are durable there and equal to this log */
+    raft_index match; /* the peer's log is durable and matches the leader's up to this index */
     raft_index next;
-    raft_index sent_commit; /* the commit index that the peer knows once it has everything that was sent */
-    /* Index of the configuration that removed the peer, or 0. The peer is still told that this entry is committed. */
+    raft_index sent_commit; /* the commit index that the peer will know once it has received all sent messages */
+    /* Index of the configuration that removed the peer, or 0. The peer is served until it has been sent that commit
+       index. */
     raft_index removal_index;
     bool connected;
     time_ns connected_since; /* TIME_NS_NEVER if it isn't connected */
-    bool caught_up;          /* it had caught up at the last heartbeat, or since */
-    bool probe_sent;         /* PROBE: an append was sent; SNAPSHOT: the host was asked for one */
-    /* PROBE: that append has entries, so a reply that acknowledges none of them doesn't answer it. */
+    bool caught_up;          /* progress_has_caught_up was true at the last heartbeat, or since */
+    bool probe_sent;         /* PROBE: an append was sent; SNAPSHOT: a snapshot was requested from the host */
+    /* PROBE: that append has entries, so only an acknowledgment that covers one of them completes the probe. */
     bool probe_has_entries;
     bool log_read_pending;  /* the host is reading entries for the peer */
-    bool recovering;        /* its acknowledgements count for no quorum */
-    bool granted, rejected; /* the peer's answer in the current campaign */
-    bool heard;             /* the peer's term was heard since this member started; heard_term is the first one */
+    bool recovering;        /* its acknowledgments count toward no quorum */
+    bool granted, rejected; /* the peer's vote in the current campaign */
+    bool heard;             /* the peer's term was received since startup; heard_term is the first value */
     raft_term heard_term;
-    struct incarnation_record incarnation_record; /* what the peer has said in its present life */
+    struct incarnation_record incarnation_record; /* what the peer has reported in its current incarnation */
     time_ns last_heard;
-    time_ns last_advanced; /* when an acknowledgement last freed entries in flight, or when there last were none */
+    time_ns last_advanced; /* when `match` last advanced, or the window was last empty */
     uint64_t read_round;   /* the last read barrier round that the peer confirmed */
     struct inflight inflight[PROGRESS_INFLIGHT_MAX];
     uint32_t inflight_head, inflight_count;
@@ -94,7 +94,7 @@ enum append_rejection {
     APPEND_REJECTED_TERM_MISMATCH, /* the preceding entry has a different term here */
 };
 
-/* A read barrier that was asked for. `from` is the follower that asked, or 0 for this member. */
+/* A pending read barrier. `from` is the follower that requested it, or 0 for this member. */
 struct pending_read {
     member_id from;
     uint64_t context;
@@ -117,7 +117,7 @@ struct raft {
     uint64_t unapplied_bytes;
 
     /* Durability of term and vote. */
-    bool begun; /* an event has come after recovery, so saves are issued */
+    bool begun; /* replay is finished, so saves may be issued */
     bool state_dirty;
     bool save_pending;
     uint64_t save_number; /* of the last save issued */
@@ -132,27 +132,27 @@ struct raft {
     raft_term no_vote_before_term;
     time_ns listen_until;
     raft_index contradicted_index;
-    bool recovery_read_requested;       /* a read index was asked for, to end the recovery */
-    time_ns recovery_read_requested_at; /* the request is repeated later, since it or its answer may get lost */
+    bool recovery_read_requested;       /* the read index that ends recovery was requested */
+    time_ns recovery_read_requested_at; /* for the retry, in case the request or its reply is lost */
     raft_index recovery_read_index;     /* 0 if none is confirmed yet */
 
     /* Elections. */
     time_ns election_deadline;
-    time_ns leader_heard;     /* when this member last heard from a leader; 0 if never */
-    bool leader_heard_lately; /* a leader was heard since this member last stood still */
+    time_ns leader_heard;     /* time of the last message from a leader; 0 if there was none */
+    bool leader_heard_lately; /* a leader's message has arrived since the last RAFT_RESUMED */
     bool leader_crashed;      /* the leader's connection was reset, or there is no leader yet: campaign soon */
     uint32_t quick_tries;
-    uint32_t idle_timeouts; /* election timeouts in a row without a leader, of a member that doesn't campaign */
+    uint32_t idle_timeouts; /* consecutive election timeouts in which this member couldn't campaign */
     bool transfer_campaign;
-    bool is_ahead;      /* this member has refused a data member whose log is behind, and has heard no leader since */
+    bool is_ahead;      /* this witness saw a candidate whose log is behind its own, and no leader since */
     bool must_not_lead; /* this member must not lead, after RAFT_STEP_DOWN */
 
     /* Follower. */
-    raft_index verified; /* the log equals the current leader's log up to this index */
+    raft_index verified; /* the log is known to match the current leader's up to this index */
     bool ack_due;
     uint64_t ack_context;
     bool installing;       /* a snapshot is replacing the log */
-    raft_index last_acked; /* the index in the last acknowledgement */
+    raft_index last_acked; /* the index in the last acknowledgment */
     uint64_t last_acked_context;
     time_ns last_ack_at;
 
@@ -161,19 +161,19 @@ struct raft {
     uint32_t peer_count;
     /* This member's position in the configuration, or MEMBERS_MAX if it isn't in it. */
     uint32_t number;
-    /* The newest one that is known to be committed, and those that the log has from its index on. */
+    /* The latest committed configuration, followed by all later ones in the log. */
     struct configuration **configurations;
     uint32_t configuration_count, configuration_capacity;
     uint64_t members_version;
-    /* The ends of the log when this round of catching up began, and the one before (dissertation §4.2.1). */
+    /* The last log index at the start of the current and of the previous catch-up round (dissertation §4.2.1). */
     raft_index round_index, previous_round_index;
     time_ns round_ends;
     time_ns heartbeat_deadline;
     time_ns quorum_deadline;     /* CheckQuorum */
-    time_ns quorum_postponed_at; /* when CheckQuorum was last postponed, because this member had stood still */
+    time_ns quorum_postponed_at; /* when RAFT_RESUMED last postponed CheckQuorum */
     raft_index term_first_index; /* index of this leader's first entry */
     member_id transfer_target;
-    member_id transfer_failed; /* the last target that was told to campaign, and didn't */
+    member_id transfer_failed; /* the last target that was sent PEER_TIMEOUT_NOW and didn't take over */
     time_ns transfer_deadline;
     bool transfer_sent;
 
@@ -182,7 +182,7 @@ struct raft {
     uint32_t read_count, read_capacity;
     uint32_t round_reads;
     uint64_t read_round;
-    time_ns round_deadline;         /* when all members are asked, if only some were; else TIME_NS_NEVER */
+    time_ns round_deadline;         /* when a round sent to only a quorum is widened to all; else TIME_NS_NEVER */
     struct pending_read *forwarded; /* sent to the leader; only `context` is used */
     uint32_t forwarded_count, forwarded_capacity;
 };
@@ -190,10 +190,10 @@ struct raft {
 /* After this many election timeouts without a leader, a learner campaigns. */
 #define LEARNER_CAMPAIGN_TIMEOUTS 10u
 
-/* A value for last_ack_at: the next heartbeat is answered in any case. */
+/* A value for last_ack_at that forces an acknowledgment of the next heartbeat. */
 #define ACK_AT_ONCE (-TIME_NS_NEVER / 2)
 
-/* The context of the read that raft itself asks for, to end the recovery of this member. */
+/* The context of the read barrier that Raft itself requests to end this member's recovery. */
 #define READ_CONTEXT_RECOVERY UINT64_MAX
 
 static inline time_ns raft_random_time(struct raft *raft, time_ns low, time_ns high)
@@ -215,44 +215,42 @@ void raft_set_vote(struct raft *raft, raft_term term, member_id vote);
 struct peer_message raft_message_to(const struct raft *raft, enum peer_message_type type, member_id to);
 /* Sends the message (moved) once term and vote are durable (contract rule 1). */
 void raft_send(struct raft *raft, struct peer_message *message, struct raft_effects *effects);
-/* Drops votes that wait for a save and that the peer asked for in an earlier incarnation. In its new one, the peer may
-   have another log and campaign in the same term again: it has forgotten the first campaign if its disk was wiped or is
-   an old one. */
+/* Drops vote replies to the peer that are still waiting for a save. Called when the peer has a new incarnation: if its
+   disk was wiped or rolled back, it may campaign again in the same term with a different log. */
 void raft_forget_votes(struct raft *raft, member_id peer);
 /* Saves term and vote if they have changed. */
 void raft_issue_save(struct raft *raft, struct raft_effects *effects);
 /* Sends the messages that waited for this save. */
 void raft_state_saved(struct raft *raft, uint64_t number, struct raft_effects *effects);
-/* Writes the entries that aren't in any write yet. */
+/* Issues a write for the entries that aren't part of one yet, unless a write is in flight. */
 void raft_issue_write(struct raft *raft, struct raft_effects *effects);
 
-/* ---- follower_progress.c ---- */
+/* ---- effective_configuration.c ---- */
 static inline bool progress_is_member(const struct progress *peer)
 {
     return peer->number < MEMBERS_MAX;
 }
 struct progress *raft_peer(struct raft *raft, member_id id);
-/* Begins to replicate to the peer, if this member leads. */
+/* Resets the peer's replication progress, to start probing at the end of the log. */
 void progress_begin(const struct raft *raft, struct progress *peer);
 void progress_probe(struct progress *peer);
-/* Returns true if the leader sends to this peer: the peer is a member, or hasn't been told yet that its removal is
-   committed. */
+/* Returns true if the leader replicates to this peer: it is a member, or hasn't yet been sent the commit of its
+   removal. */
 bool progress_is_served(const struct progress *peer);
-/* Returns true if this learner may get a vote. Under load, a member is always some entries behind. If it has to catch
-   up with what it lacks, this takes about as long as an election (dissertation §4.2.1). */
+/* Returns true if the peer is close enough to be promoted. Under load every member lags a little, so it needs only the
+   entries from before the previous round; the rest takes about as long as an election (dissertation §4.2.1). */
 bool progress_has_caught_up(const struct raft *raft, const struct progress *peer);
 /* Returns true if more entries may be sent before the peer acknowledges the last ones. */
 bool progress_window_is_open(const struct raft *raft, const struct progress *peer);
 void progress_add_inflight(struct progress *peer, raft_index last_index, uint64_t bytes, time_ns now);
 void progress_free_inflight(struct progress *peer, raft_index acked);
 void progress_clear_inflight(struct progress *peer);
-/* Notes the commit index that the follower knows once it has everything that was sent to it, up to `last_index`. */
+/* Records the commit index that the follower will know once it has received the entries up to `last_index`. */
 void progress_record_sent_commit(const struct raft *raft, struct progress *peer, raft_index last_index);
-/* Notes what the follower has acknowledged so far, before a leader forgets its progress. */
+/* Copies the follower's last acknowledged entry into its incarnation record, which outlives this leadership. */
 void progress_record_acknowledged(const struct raft *raft, struct progress *peer);
 
-/* ---- effective_configuration.c ---- */
-/* Adds a record for a guest, which isn't in the configuration. Returns NULL if there is no room. */
+/* Adds a record for a guest: a peer that isn't in the configuration. Returns NULL if all slots are in use. */
 struct progress *raft_add_guest(struct raft *raft, member_id id);
 void raft_members_init(struct raft *raft, const struct configuration *members);
 void raft_members_free(struct raft *raft);
@@ -262,30 +260,29 @@ void raft_members_truncate(struct raft *raft, raft_index index);
 void raft_append(struct raft *raft, struct entry *entry);
 /* Removes the entries from `index` on. */
 void raft_truncate(struct raft *raft, raft_index index);
-/* Moves the commit index. */
+/* Advances the commit index, and the committed configuration with it. */
 void raft_commit_up_to(struct raft *raft, raft_index index);
-/* Takes in the leader's commit index, from an append or a reply to a follower. */
+/* On a follower, advances the commit index to the leader's, as far as the logs are known to match. */
 void raft_update_commit(struct raft *raft, raft_index commit);
-/* Notes that these members are committed, even if the log doesn't reach that entry. */
+/* Adopts a configuration as committed, even if its entry isn't in this log yet. */
 void raft_learn_members(struct raft *raft, const struct configuration *members);
 
 /* ---- read_index.c ---- */
-/* Sends a heartbeat to the members in `to`. With MEMBERS_ALL, guests that must still hear of their removal get one,
-   too. */
+/* Sends a heartbeat to the members in `to`. MEMBERS_ALL includes removed members that don't know of their removal
+   yet. */
 void heartbeat_send_all(struct raft *raft, member_set to, struct raft_effects *effects);
 void heartbeat_send(struct raft *raft, struct progress *peer, uint64_t read_round, struct raft_effects *effects);
 void read_index_request(struct raft *raft, member_id from, uint64_t context, struct raft_effects *effects);
 void read_index_flush(struct raft *raft, struct raft_effects *effects);
 void read_index_acked(struct raft *raft, struct raft_effects *effects);
 void read_index_tick(struct raft *raft, struct raft_effects *effects);
-/* Returns false if the sender doesn't lead any more. */
+/* Returns false if the reply shows that its sender is no longer the leader. */
 bool read_index_on_reply(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
 /* Fails all waiting reads, because leadership or the leader is lost. */
 void read_index_fail_all(struct raft *raft, struct raft_effects *effects);
-/* Drops the reads that a member asked for over an earlier connection. The member may use the same context again for a
-   later read. */
+/* Drops the reads that a member requested over an earlier connection, because it may reuse their contexts. */
 void read_index_forget(struct raft *raft, member_id from);
-/* Forgets that the leader was asked for this read. */
+/* Drops the record of a read that was forwarded to the leader. */
 void read_index_forget_forwarded(struct raft *raft, uint64_t context);
 
 /* ---- term_and_role.c ---- */
@@ -294,31 +291,31 @@ void raft_trace_vote_denial(const struct raft *raft, const struct peer_message *
 void raft_trace_append_rejection(const struct raft *raft, const struct peer_message *append,
                                  enum append_rejection reason);
 void election_reset_timer(struct raft *raft);
-/* Returns true if vote requests are ignored because a leader was heard recently (dissertation §4.2.3). */
+/* Returns true if vote requests are ignored because the leader was active recently (dissertation §4.2.3). */
 bool election_is_sticky(const struct raft *raft);
-/* Steps into `term`, which is at least the current one, as a follower of `leader` (0 if unknown). */
+/* Becomes a follower of `leader` (0 if unknown) in `term`, which must not be lower than the current term. */
 void raft_become_follower(struct raft *raft, raft_term term, member_id leader, struct raft_effects *effects);
-/* Notes that the peer was durably in `term` after this member had started. */
+/* Records a term that the peer has durably reached, as received since this member started. */
 void raft_record_peer_term(struct raft *raft, member_id id, raft_term term);
-/* Returns true if no election can have reached this term yet. */
+/* Returns true, and logs an error, if the term is higher than elections can have reached (TERM_LEAP_MAX). */
 bool raft_term_is_implausible(const struct raft *raft, member_id from, raft_term term);
-/* Handles the message's term. Returns false if the message needs no further handling. */
+/* Adopts a newer term from the message, or rejects a stale one. Returns false if the message must not be processed
+   further. */
 bool raft_handle_term(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
-/* Handles the sender of a message that only the leader of the current term sends. Returns false if this member leads in
-   that term itself, which is an error. */
+/* Accepts the sender of an append or snapshot as the leader, and resets the election timer. Returns false, and logs an
+   error, if this member is itself the leader of that term. */
 bool raft_accept_leader(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
 
-/* ---- recovering.c ---- */
-/* Continues the recovery of this member: asks for a read index, and ends the recovery once the log is held up to it. */
+/* ---- follower_replication.c ---- */
+/* Advances this member's recovery: requests a read index, and finishes once the log is durable up to it. */
 void recovering_continue(struct raft *raft, struct raft_effects *effects);
-/* Returns true if this member was wiped and must hear the peer's term before it can stop recovering. */
+/* Returns true if this member was wiped and needs the peer's term before it can finish recovering. */
 bool recovering_awaits(const struct raft *raft, const struct progress *peer);
 /* Handles RAFT_STALE_DISK. */
 void recovering_on_stale_disk(struct raft *raft, struct raft_effects *effects);
 
-/* ---- follower_replication.c ---- */
 void follower_on_append(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
-/* Acknowledges what this member holds. */
+/* Sends a cumulative acknowledgment to the leader. */
 void follower_acknowledge(struct raft *raft, struct raft_effects *effects);
 
 /* ---- leader_replication.c ---- */
@@ -329,7 +326,7 @@ void leader_flush(struct raft *raft, struct raft_effects *effects);
 void leader_on_resume(struct raft *raft);
 void leader_on_append_reply(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
 void leader_advance_commit(struct raft *raft);
-/* Returns the index up to which every peer has the log to which the leader sends it. */
+/* Returns the lowest match index among the peers that the leader replicates to. */
 raft_index leader_held_by_all(const struct raft *raft);
 void leader_log_read(struct raft *raft, const struct raft_event *event, struct raft_effects *effects);
 void leader_snapshot_sent(struct raft *raft, const struct raft_event *event);
@@ -337,7 +334,7 @@ void leader_peer_connected(struct raft *raft, const struct raft_event *event);
 void leader_transfer(struct raft *raft, member_id target, struct raft_effects *effects);
 
 /* ---- election.c ---- */
-/* Starts the first timer after the member's start. */
+/* Starts the first election timer after startup. */
 void election_start_timer(struct raft *raft);
 void election_tick(struct raft *raft, struct raft_effects *effects);
 void election_campaign(struct raft *raft, bool transfer, struct raft_effects *effects);

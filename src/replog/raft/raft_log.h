@@ -1,12 +1,11 @@
 /*
- * raft_log.h - the log as the consensus algorithm sees it: which entries exist, which are in memory, and which are
- * durable.
+ * The log as Raft sees it: which entries exist, which are cached in memory, and which are durable.
  *
- *        first_index        cache_first            durable      last_index
- *     …  |  on disk only    |  on disk and in memory  |  in memory  |
+ *         first_index        cache_first            durable      last_index
+ *      …  |  on disk only    |  on disk and in memory  |  in memory  |
  *
- * Invariants: first_index <= cache_first <= last_index + 1; durable_index <= last_index; every entry after
- * min(applied, durable) is in memory. Terms are known from first_index - 1 on, as runs.
+ * Invariants: first_index <= cache_first <= last_index + 1; durable_index <= last_index; every entry after min(applied,
+ * durable) is in memory. Terms are run-length encoded, and known from first_index - 1 on.
  */
 #ifndef CORACLE_REPLOG_RAFT_RAFT_LOG_H
 #define CORACLE_REPLOG_RAFT_RAFT_LOG_H
@@ -41,14 +40,14 @@ struct raft_log {
     raft_index write_last; /* the last entry that the pending write makes durable; a truncation lowers it */
 };
 
-/* Makes an empty log after the entry (index, term, chain), which isn't in the log. All zero for a new log. */
+/* Initializes an empty log that follows the entry (index, term, chain). All three are 0 for a new cluster. */
 void raft_log_init(struct raft_log *log, raft_index index, raft_term term, uint32_t chain);
 void raft_log_free(struct raft_log *log);
-/* Removes all entries, and begins anew after (index, term, chain). The completion of a pending write has no effect any
-   more. */
+/* Removes all entries, and restarts the log after (index, term, chain). The completion of a pending write is
+   ignored. */
 void raft_log_reset(struct raft_log *log, raft_index index, raft_term term, uint32_t chain);
 
-/* Notes that all entries are durable, since they were read from the disk. */
+/* Marks all entries as durable, because they were read from disk. */
 void raft_log_recovered(struct raft_log *log);
 
 /* Returns the term of the entry at `index`, which may be first_index - 1, or 0 outside of the log. */
@@ -72,7 +71,7 @@ uint32_t raft_log_count_that_fits(const struct raft_log *log, raft_index first, 
 void raft_log_append(struct raft_log *log, struct entry *entry);
 /* Removes all entries from `index` on, which must be in memory. */
 void raft_log_truncate(struct raft_log *log, raft_index index);
-/* Drops entries from memory, oldest first, until they take at most `bytes_max`. Keeps all entries after `limit`. */
+/* Evicts entries from memory, oldest first, until they use at most `bytes_max`. Never evicts an entry after `limit`. */
 void raft_log_evict(struct raft_log *log, raft_index limit, uint64_t bytes_max);
 /* Removes all entries before `index`. */
 void raft_log_remove_before(struct raft_log *log, raft_index index);

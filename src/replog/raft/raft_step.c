@@ -1,9 +1,10 @@
-/* raft_step.c - starts consensus, and hands each event to the file that handles it. */
+/* raft_step.c - starts Raft, dispatches its events, and reports its status. */
 #include "replog/raft/raft_internal.h"
 
 #include "base/probe.h"
 
-/* A follower divides the cache budget by this: its entries in memory serve other members only if it becomes leader. */
+/* A follower uses only this fraction (1/n) of the cache budget, because its cache is useful only if it becomes
+   leader. */
 #define FOLLOWERS_CACHE_PART 8u
 
 const char *raft_role_name(enum raft_role role)
@@ -12,8 +13,8 @@ const char *raft_role_name(enum raft_role role)
     return names[role];
 }
 
-/* Raises the term to the one of an entry in the log. A crash may have come before the term was saved, or the saved term
-   is lost. */
+/* Raises the term to that of a recovered entry. The member may have crashed before saving the term, or lost its state
+   file. */
 static void recover_term(struct raft *raft, raft_term term)
 {
     if (term <= raft->term) return;
@@ -107,13 +108,13 @@ static void raft_on_message(struct raft *raft, const struct peer_message *messag
         }
         break;
     case PEER_READ:
-        /* The follower's acknowledgements will say when it has recovered. Only then do they count again. */
+        /* Exclude the follower from quorums until an acknowledgment shows that it has recovered. */
         if (message->recovering) raft_peer(raft, message->from)->recovering = true;
         read_index_request(raft, message->from, message->context, effects);
         break;
     case PEER_READ_REPLY:
         if (!read_index_on_reply(raft, message, effects)) {
-            /* No member leads any more in this term. Another request would be refused again. */
+            /* The leader has stepped down, so this term has none, and a retry would be rejected too. */
             raft_become_follower(raft, raft->term, 0, effects);
         } else if (message->context == READ_CONTEXT_RECOVERY && raft->recovery_read_index != 0) {
             recovering_continue(raft, effects);
@@ -164,8 +165,8 @@ static void raft_on_applied(struct raft *raft, raft_index index)
     evict_entries(raft);
 }
 
-/* Fails the read barriers that the leader was asked for. These barriers may be lost with the connection, or there was
-   none when they were asked for. */
+/* If the peer is the leader, fails the read barriers that were sent to it, because they may be lost with the
+   connection. */
 static void raft_fail_forwarded_reads(struct raft *raft, member_id peer, struct raft_effects *effects)
 {
     if (peer != raft->leader) return;
@@ -200,7 +201,8 @@ static void raft_on_peer_lost(struct raft *raft, const struct raft_event *event,
 static void raft_on_installed(struct raft *raft, const struct raft_event *event)
 {
     CHECK(event->installed.index > raft->commit);
-    /* Otherwise, entries after it in the log would be lost although they may be acknowledged. */
+    /* If the log contained the snapshot's last entry, the reset would discard later entries that may have been
+       acknowledged. */
     bool in_log = raft_log_term(&raft->log, event->installed.index) == event->installed.term;
     CHECK(!in_log);
     raft->installing = false;
@@ -302,7 +304,7 @@ void raft_step(struct raft *raft, time_ns now, const struct raft_event *event, s
         raft->state_dirty = true;
         break;
     }
-    /* Recovery already applies committed entries, when there is no host yet that could save anything. */
+    /* RAFT_APPLIED also occurs during replay, when the host can't execute a save yet. */
     raft->begun |= event->type != RAFT_APPLIED;
     if (raft->begun) raft_issue_save(raft, effects);
 }

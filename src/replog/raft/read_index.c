@@ -1,15 +1,15 @@
 /*
  * read_index.c - linearizable reads without log entries (dissertation §6.4).
  *
- * A leader takes its commit index as the read index of all reads that arrived since the last round began. Then it
- * confirms by a round of heartbeats that it still leads. Only one round is running at a time. A confirmation is never
- * used for a read that arrived after the round had begun.
+ * The leader uses its commit index as the read index of all reads that arrived since the last round began. It then
+ * confirms with a round of heartbeats that it is still the leader. Only one round is in flight at a time. A round never
+ * confirms a read that arrived after it began.
  */
 #include "replog/raft/raft_internal.h"
 
 #include "base/probe.h"
 
-/* How long a round waits for the members that were asked, before it asks all of them. */
+/* How long a round waits for the chosen quorum before it is sent to all members. */
 #define ROUND_WIDEN_DELAY (2 * TIME_NS_PER_MS)
 
 static void pending_read_push(struct pending_read **array, uint32_t *count, uint32_t *capacity,
@@ -59,8 +59,8 @@ void read_index_request(struct raft *raft, member_id from, uint64_t context, str
 }
 
 /*
- * Begins a round. Asks only as many members as a quorum needs, from those that confirmed the last round, because an
- * answer costs a member more than a read costs the leader. If they don't answer soon, read_index_tick asks all members.
+ * Begins a round. It goes only to a quorum of the members that confirmed the last round, because a reply costs a
+ * follower more than a read costs the leader. If they don't reply in time, read_index_tick sends it to all members.
  */
 static void read_index_begin_round(struct raft *raft, struct raft_effects *effects)
 {
@@ -78,7 +78,7 @@ static void read_index_begin_round(struct raft *raft, struct raft_effects *effec
 
 void read_index_flush(struct raft *raft, struct raft_effects *effects)
 {
-    /* The other members may have been removed since the round began. Then no answer will come. */
+    /* The other members may have been removed since the round began, in which case no reply will come. */
     read_index_acked(raft, effects);
     if (raft->role != RAFT_LEADER || raft->round_reads > 0 || raft->read_count == 0) return;
     if (raft->commit < raft->term_first_index) {
@@ -131,7 +131,8 @@ bool read_index_on_reply(struct raft *raft, const struct peer_message *message, 
         raft_update_commit(raft, message->commit);
         if (read.context == READ_CONTEXT_RECOVERY) {
             raft->recovery_read_requested = false;
-            /* The index is never 0, which would mean "none": a leader answers once it has committed an entry. */
+            /* The index is never 0, which means "none", because a leader replies only after it has committed an
+               entry. */
             raft->recovery_read_index = message->index;
             return true;
         }
@@ -180,7 +181,7 @@ void read_index_forget_forwarded(struct raft *raft, uint64_t context)
 void heartbeat_send(struct raft *raft, struct progress *peer, uint64_t read_round, struct raft_effects *effects)
 {
     struct peer_message message = raft_message_to(raft, PEER_APPEND, peer->id);
-    /* The follower certainly has this entry, so it never refuses the heartbeat. */
+    /* The follower is known to have this entry, so it never rejects the heartbeat. */
     message.index = peer->match + 1 < raft->log.first_index ? 0 : peer->match;
     message.log_term = message.index == 0 ? 0 : raft_log_term(&raft->log, message.index);
     message.commit = raft->commit;

@@ -1,5 +1,5 @@
 /*
- * recovering.c - a member that lost entries or votes catches up before it counts for a quorum (raft.h, 'Recovering').
+ * ---- recovery of lost entries and votes (raft.h, 'Recovering') ----
  */
 #include "base/probe.h"
 #include "replog/raft/raft_internal.h"
@@ -12,8 +12,8 @@ void raft_set_recovering(struct raft *raft, const struct raft_uncertainty *uncer
     raft->known_last_term = uncertainty->known_last_term;
 }
 
-/* The member's terms and votes may be as old as its log. The member must hear every other one
-   again, because it continues as another life. */
+/* The term and vote on a stale disk may be as outdated as its log. The member continues as a new incarnation, so it
+   must receive every peer's term again. */
 void recovering_on_stale_disk(struct raft *raft, struct raft_effects *effects)
 {
     PROBE(OLD_DISK);
@@ -32,8 +32,8 @@ static bool is_wiped(const struct raft *raft)
     return !raft->extent_known && raft->no_vote_before_term > 0;
 }
 
-/* Returns true if a wiped member must hear from the peer, since it may have voted for it. A member without a name has
-   never taken part, and gets a vote only later (membership_change.c). */
+/* Returns true if a wiped member still needs this peer's term, because it may have voted for the peer. A member without
+   a name has never started, and can't have been a candidate (membership_change.c). */
 static bool must_be_heard(const struct raft *raft, const struct progress *peer)
 {
     return !peer->heard && progress_is_member(peer) && raft_members(raft)->items[peer->number].node_id[0] != 0;
@@ -45,9 +45,9 @@ bool recovering_awaits(const struct raft *raft, const struct progress *peer)
 }
 
 /*
- * Finds a term that is at least as high as every term in which a wiped member can have voted or acknowledged anything.
- * Every candidate that it voted for, and the leader that it followed, was durably in that term before. If it voted for
- * itself in a later term, that vote ended with its campaign. Returns false until all other members were heard.
+ * Finds an upper bound on the terms in which a wiped member can have voted or acknowledged. Every candidate that it
+ * voted for, and the leader that it followed, had durably reached that term. A vote for itself in a later term is
+ * irrelevant, because that campaign is over. Returns false until the terms of all other members are known.
  */
 static bool find_term_before_wipe(const struct raft *raft, raft_term *out)
 {

@@ -1,12 +1,12 @@
 /*
- * term_and_role.c - steps into newer terms, and follows the leader of a term (RaftStateManager).
+ * term_and_role.c - adopts newer terms, rejects stale ones, and follows the leader of a term.
  */
 #include <inttypes.h>
 
 #include "base/probe.h"
 #include "replog/raft/raft_internal.h"
 
-/* The upper bound leaves enough time for the election itself to end within two election timeouts. */
+/* The upper bound leaves enough time to complete the election within two election timeouts. */
 void election_reset_timer(struct raft *raft)
 {
     time_ns timeout = raft->config.election_timeout;
@@ -22,7 +22,7 @@ bool election_is_sticky(const struct raft *raft)
 void raft_become_follower(struct raft *raft, raft_term term, member_id leader, struct raft_effects *effects)
 {
     CHECK(term >= raft->term);
-    /* In a new term, even the same leader may have cut its log since it last led. */
+    /* In a new term, even the same leader may have truncated its log since it last led. */
     bool new_term = term > raft->term;
     if (raft->role == RAFT_LEADER) {
         for (uint32_t i = 0; i < raft->peer_count; i++) progress_record_acknowledged(raft, &raft->peers[i]);
@@ -38,7 +38,7 @@ void raft_become_follower(struct raft *raft, raft_term term, member_id leader, s
                 logger_info(raft->logger, "stepped down", "term=%llu leader=none", (unsigned long long)term);
             }
         }
-        /* A candidate that was refused keeps its short timer, so that it tries again soon. */
+        /* A candidate that lost keeps its short timer, so that it retries soon. */
         if (raft->role == RAFT_LEADER || leader != 0) election_reset_timer(raft);
         effects->role_changed = true;
     }
@@ -123,9 +123,8 @@ static void reject_old_term(struct raft *raft, const struct peer_message *messag
 }
 
 /*
- * The largest step to a higher term that is accepted. Elections raise terms one by one, so no correct member is further
- * ahead. A member that stepped into such a term would have few or no terms left to campaign in, and a single message
- * could end all elections forever.
+ * The largest accepted increase of the term. Elections raise terms one at a time, so no correct member is further
+ * ahead. Without a limit, a single message could exhaust the range of terms and prevent all future elections.
  */
 #define TERM_LEAP_MAX ((raft_term)1 << 40)
 
@@ -142,7 +141,7 @@ bool raft_handle_term(struct raft *raft, const struct peer_message *message, str
 {
     enum peer_message_type type = message->type;
     if (type == PEER_PREVOTE || type == PEER_FORWARD || type == PEER_DIVERGED) return true;
-    if (type == PEER_SNAPSHOT_REPLY) return true; /* the receiver's term may not be durable yet */
+    if (type == PEER_SNAPSHOT_REPLY) return true; /* the sender's term may not be durable yet */
     if (type == PEER_PREVOTE_REPLY && (!message->rejected || message->term <= raft->term)) return true;
     raft_record_peer_term(raft, message->from, message->term);
     if (message->term < raft->term) {

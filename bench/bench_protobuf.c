@@ -80,7 +80,7 @@ static void bench_unpack(const char *what, const ProtobufCMessageDescriptor *typ
     char line[80];
     double begin = cpu_seconds();
     for (long i = 0; i < rounds; i++) {
-        CHECK(protobuf_check(type, message, PROTOBUF_MEMORY_BYTES_MAX, NULL, NULL) == PROTOBUF_GOOD);
+        CHECK(protobuf_check(type, message, PROTOBUF_MEMORY_BYTES_MAX, NULL, NULL) == PROTOBUF_OK);
     }
     snprintf(line, sizeof line, "%s: checked", what);
     report(line, cpu_seconds() - begin, rounds);
@@ -88,7 +88,7 @@ static void bench_unpack(const char *what, const ProtobufCMessageDescriptor *typ
     begin = cpu_seconds();
     for (long i = 0; i < rounds; i++) {
         ProtobufCMessage *unpacked;
-        CHECK(protobuf_unpack(type, message, PROTOBUF_MEMORY_BYTES_MAX, &arena, &unpacked, NULL) == PROTOBUF_GOOD);
+        CHECK(protobuf_unpack(type, message, PROTOBUF_MEMORY_BYTES_MAX, &arena, &unpacked, NULL) == PROTOBUF_OK);
         arena_reset(&arena);
     }
     snprintf(line, sizeof line, "%s: checked and unpacked by protobuf-c", what);
@@ -128,7 +128,7 @@ static void append_key_value(struct buffer *out, struct bytes value, uint64_t re
                   protobuf_size_number(3, revision) + protobuf_size_number(4, 1) + protobuf_size_bytes(5, value.size);
     size_t whole = protobuf_size_message(2, size);
     buffer_reserve(out, whole);
-    uint8_t *at = protobuf_put_message_head(out->data + out->size, 2, size);
+    uint8_t *at = protobuf_put_message_header(out->data + out->size, 2, size);
     at = protobuf_put_bytes(at, 1, key);
     at = protobuf_put_number(at, 2, revision);
     at = protobuf_put_number(at, 3, revision);

@@ -74,7 +74,7 @@ bool member_report_decode(struct bytes data, struct member_report *out)
     ProtobufCMessage *message;
     *out = (struct member_report){0};
     bool good = protobuf_unpack(&coracle__member_report__descriptor, data, PROTOBUF_MEMORY_BYTES_MAX, &arena, &message,
-                                NULL) == PROTOBUF_GOOD;
+                                NULL) == PROTOBUF_OK;
     if (good) copy_member_report((const Coracle__MemberReport *)message, out);
     arena_free(&arena);
     return good;

@@ -82,9 +82,9 @@ static enum api_wait write_error_response(const struct api_call *call, enum erro
         .allow = allow,
         .closes = error_scope_of(error) == SCOPE_CONNECTION,
         .retry_after_s = status == 503 || status == 429 ? 1 : 0,
-        .asks_for = status != 401          ? NULL
-                    : call->is_from_script ? HTTP_ASKS_FOR_TOKEN
-                                           : HTTP_ASKS_FOR_USER,
+        .challenge = status != 401          ? NULL
+                     : call->is_from_script ? HTTP_CHALLENGE_BEARER
+                                            : HTTP_CHALLENGE_BASIC,
     };
     struct buffer body = {0};
     json_append_format(&body, "{'error':{'code':%s,'message':", error_code(error));

@@ -61,7 +61,7 @@ static void fetch_next_page(struct key_pages *pages)
     if (pages->failed) return;
     /* Copy the response, since it is valid only until the session's next request. */
     struct buffer packed = {0};
-    client_pack(&response->base, &packed);
+    protobuf_pack(&response->base, &packed);
     arena_reset(&pages->arena);
     pages->page = (const void *)client_unpack(response->base.descriptor, buffer_bytes(&packed), &pages->arena);
     pages->at = 0;

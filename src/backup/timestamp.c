@@ -115,7 +115,7 @@ static bool parse_time(const char *text, struct typed_time *out)
     snprintf(as_utc, sizeof as_utc, "%.10sT%02d:%02d:%02dZ", out->has_date ? text : "1970-01-01",
              parse_match_digits(text, groups[HOUR]), parse_match_digits(text, groups[MINUTE]),
              parse_match_digits(text, groups[SECOND]));
-    return calendar_read(bytes_of_string(as_utc), 0, &out->wall_s);
+    return calendar_parse(bytes_of_string(as_utc), 0, &out->wall_s);
 }
 
 /* ---- resolving local times ---- */
@@ -162,7 +162,7 @@ static bool reject_timestamp(const char *text, struct buffer *problem)
 bool timestamp_parse(const char *text, int64_t now_s, int64_t *out, struct buffer *problem)
 {
     struct typed_time typed;
-    if (text[0] == '-') return calendar_read(bytes_of_string(text), now_s, out) || reject_timestamp(text, problem);
+    if (text[0] == '-') return calendar_parse(bytes_of_string(text), now_s, out) || reject_timestamp(text, problem);
     if (!parse_time(text, &typed)) return reject_timestamp(text, problem);
     if (!typed.has_offset && !check_zone(problem)) return false;
 

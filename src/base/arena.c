@@ -16,7 +16,7 @@ struct arena_adopted {
     void (*release)(void *object);
 };
 
-static struct arena_chunk *chunk_new(size_t size_bytes)
+static struct arena_chunk *arena_chunk_new(size_t size_bytes)
 {
     struct arena_chunk *chunk = mem_alloc(sizeof *chunk + size_bytes);
     chunk->size_bytes = size_bytes;
@@ -35,12 +35,12 @@ void *arena_alloc(struct arena *arena, size_t size_bytes)
     }
     /* A large piece gets a chunk behind the chunk in use, whose rest can then still be used. */
     if (rounded > ARENA_CHUNK_BYTES / 4 && arena->chunks != NULL) {
-        struct arena_chunk *chunk = chunk_new(rounded);
+        struct arena_chunk *chunk = arena_chunk_new(rounded);
         chunk->next = arena->chunks->next;
         arena->chunks->next = chunk;
         return chunk->data;
     }
-    struct arena_chunk *chunk = chunk_new(rounded > ARENA_CHUNK_BYTES ? rounded : ARENA_CHUNK_BYTES);
+    struct arena_chunk *chunk = arena_chunk_new(rounded > ARENA_CHUNK_BYTES ? rounded : ARENA_CHUNK_BYTES);
     chunk->next = arena->chunks;
     arena->chunks = chunk;
     arena->at = chunk->data + rounded;
@@ -55,7 +55,7 @@ void arena_adopt(struct arena *arena, void *object, void (*release)(void *object
     arena->adopted = adopted;
 }
 
-static void release_adopted(const struct arena *arena)
+static void arena_release_adopted(const struct arena *arena)
 {
     for (const struct arena_adopted *item = arena->adopted; item != NULL; item = item->next)
         item->release(item->object);
@@ -63,7 +63,7 @@ static void release_adopted(const struct arena *arena)
 
 void arena_reset(struct arena *arena)
 {
-    release_adopted(arena);
+    arena_release_adopted(arena);
     struct arena_chunk *kept = NULL;
     for (struct arena_chunk *chunk = arena->chunks; chunk != NULL;) {
         struct arena_chunk *next = chunk->next;
@@ -84,7 +84,7 @@ void arena_reset(struct arena *arena)
 
 void arena_free(struct arena *arena)
 {
-    release_adopted(arena);
+    arena_release_adopted(arena);
     for (struct arena_chunk *chunk = arena->chunks; chunk != NULL;) {
         struct arena_chunk *next = chunk->next;
         mem_free(chunk);

@@ -14,7 +14,7 @@
 /* Longer strings are compared in parts, so that only the bytes that were compared count as work. */
 #define COMPARED_BYTES_MAX 4096u
 
-static int compare_long(const uint8_t *a, const uint8_t *b, size_t size)
+static int bytes_compare_long(const uint8_t *a, const uint8_t *b, size_t size)
 {
     int order = 0;
     for (size_t at = 0; at < size && order == 0; at += COMPARED_BYTES_MAX) {
@@ -30,7 +30,7 @@ int bytes_compare(struct bytes a, struct bytes b)
     size_t common = a.size < b.size ? a.size : b.size;
     int order = common == 0                    ? 0
                 : common <= COMPARED_BYTES_MAX ? memcmp(a.data, b.data, common)
-                                               : compare_long(a.data, b.data, common);
+                                               : bytes_compare_long(a.data, b.data, common);
     if (order != 0) return order;
     return (a.size > b.size) - (a.size < b.size);
 }
@@ -85,12 +85,12 @@ void buffer_append_vformat(struct buffer *buffer, const char *format, va_list ar
 {
     /* The reserved room is larger than the text, since vsnprintf also writes a zero. */
     buffer_reserve(buffer, BUFFER_CAPACITY_MIN);
-    size_t room = buffer->capacity - buffer->size;
+    size_t available = buffer->capacity - buffer->size;
     va_list again;
     va_copy(again, arguments);
-    int length = vsnprintf((char *)buffer->data + buffer->size, room, format, arguments);
+    int length = vsnprintf((char *)buffer->data + buffer->size, available, format, arguments);
     CHECK(length >= 0);
-    if ((size_t)length >= room) {
+    if ((size_t)length >= available) {
         buffer_reserve(buffer, (size_t)length + 1);
         vsnprintf((char *)buffer->data + buffer->size, (size_t)length + 1, format, again);
     }
@@ -174,7 +174,7 @@ void buffer_append_u64(struct buffer *buffer, uint64_t value)
 }
 
 /* Skips `size` bytes and returns where they begin. If fewer are left, returns NULL and sets `failed`. */
-static const uint8_t *reader_take(struct reader *reader, size_t size)
+static const uint8_t *reader_advance(struct reader *reader, size_t size)
 {
     if (reader->failed || size > reader_left(reader)) {
         reader->failed = true;
@@ -187,24 +187,24 @@ static const uint8_t *reader_take(struct reader *reader, size_t size)
 
 uint16_t reader_u16(struct reader *reader)
 {
-    const uint8_t *at = reader_take(reader, 2);
+    const uint8_t *at = reader_advance(reader, 2);
     return at != NULL ? get_u16(at) : 0;
 }
 
 uint32_t reader_u32(struct reader *reader)
 {
-    const uint8_t *at = reader_take(reader, 4);
+    const uint8_t *at = reader_advance(reader, 4);
     return at != NULL ? get_u32(at) : 0;
 }
 
 uint64_t reader_u64(struct reader *reader)
 {
-    const uint8_t *at = reader_take(reader, 8);
+    const uint8_t *at = reader_advance(reader, 8);
     return at != NULL ? get_u64(at) : 0;
 }
 
 struct bytes reader_bytes(struct reader *reader, size_t size)
 {
-    const uint8_t *at = reader_take(reader, size);
+    const uint8_t *at = reader_advance(reader, size);
     return at != NULL ? bytes_of(at, size) : bytes_of(NULL, 0);
 }

@@ -15,7 +15,7 @@
    lists them (TZ=right/UTC), so two machines could read the same text as different times. */
 static const struct tm epoch = {.tm_year = 70, .tm_mday = 1};
 
-static void format_seconds(int64_t seconds, const char *format, char out[static CALENDAR_TEXT_BYTES])
+static void format_unix_time(int64_t seconds, const char *format, char out[static CALENDAR_TEXT_BYTES])
 {
     struct tm fields = epoch;
     CHECK(OPENSSL_gmtime_adj(&fields, 0, MAX(0, MIN(seconds, CALENDAR_SECONDS_MAX))) == 1);
@@ -24,27 +24,27 @@ static void format_seconds(int64_t seconds, const char *format, char out[static 
 
 const char *calendar_format(int64_t seconds, char out[static CALENDAR_TEXT_BYTES])
 {
-    format_seconds(seconds, "%Y-%m-%dT%H:%M:%SZ", out);
+    format_unix_time(seconds, "%Y-%m-%dT%H:%M:%SZ", out);
     return out;
 }
 
 /* ---- reading ---- */
 
 /* Takes the next byte if it is one of `choices`, and returns it. Otherwise returns 0. */
-static uint8_t take(struct reader *reader, const char *choices)
+static uint8_t accept_char(struct reader *reader, const char *choices)
 {
     if (reader_left(reader) == 0 || *reader->at == 0 || strchr(choices, *reader->at) == NULL) return 0;
     return *reader->at++;
 }
 
-static uint8_t take_digit(struct reader *reader)
+static uint8_t accept_digit(struct reader *reader)
 {
-    return take(reader, "0123456789");
+    return accept_char(reader, "0123456789");
 }
 
 /* Reads `size` bytes in a format of strptime, and returns the seconds that they stand for. strptime also accepts spaces,
    missing zeros and February 30, so the result must format as the same text. */
-static int64_t read_fields(struct reader *reader, const char *format, size_t size)
+static int64_t parse_time_fields(struct reader *reader, const char *format, size_t size)
 {
     char text[CALENDAR_TEXT_BYTES] = "", again[CALENDAR_TEXT_BYTES];
     struct bytes given = reader_bytes(reader, size);
@@ -56,55 +56,55 @@ static int64_t read_fields(struct reader *reader, const char *format, size_t siz
     bool is_valid =
         strptime(text, format, &fields) != NULL && OPENSSL_gmtime_diff(&days, &rest_s, &epoch, &fields) == 1;
     int64_t seconds = (int64_t)days * DAY_S + rest_s;
-    format_seconds(seconds, format, again);
+    format_unix_time(seconds, format, again);
     reader->failed = !is_valid || !bytes_equal(given, bytes_of_string(again));
     return seconds;
 }
 
 /* Returns -1, or fails the reader, if the text is malformed. */
-static int64_t read_rfc_3339(struct reader *reader)
+static int64_t parse_rfc_3339(struct reader *reader)
 {
-    int64_t seconds = read_fields(reader, "%Y-%m-%d", strlen("2026-12-25"));
-    if (take(reader, "Tt ") == 0) return -1;
-    seconds += read_fields(reader, "%H:%M:", strlen("14:02:"));
-    if (take(reader, "6") != 0) { /* a leap second */
-        if (take(reader, "0") == 0) return -1;
+    int64_t seconds = parse_time_fields(reader, "%Y-%m-%d", strlen("2026-12-25"));
+    if (accept_char(reader, "Tt ") == 0) return -1;
+    seconds += parse_time_fields(reader, "%H:%M:", strlen("14:02:"));
+    if (accept_char(reader, "6") != 0) { /* a leap second */
+        if (accept_char(reader, "0") == 0) return -1;
         seconds += MINUTE_S;
     } else {
-        seconds += read_fields(reader, "%S", strlen("17"));
+        seconds += parse_time_fields(reader, "%S", strlen("17"));
     }
-    if (take(reader, ".") != 0) {
-        if (take_digit(reader) == 0) return -1;
-        while (take_digit(reader) != 0) {}
+    if (accept_char(reader, ".") != 0) {
+        if (accept_digit(reader) == 0) return -1;
+        while (accept_digit(reader) != 0) {}
     }
-    if (take(reader, "Zz") != 0) return seconds;
+    if (accept_char(reader, "Zz") != 0) return seconds;
 
     /* A '+' in a query that wasn't encoded arrives as a space. */
-    uint8_t sign = take(reader, "+ -");
+    uint8_t sign = accept_char(reader, "+ -");
     if (sign == 0) return -1;
-    int64_t offset_s = read_fields(reader, "%H:%M", strlen("01:00"));
+    int64_t offset_s = parse_time_fields(reader, "%H:%M", strlen("01:00"));
     return sign == '-' ? seconds + offset_s : seconds - offset_s;
 }
 
-static int64_t read_duration(struct reader *reader)
+static int64_t parse_relative_time(struct reader *reader)
 {
     int64_t seconds = 0;
     do {
         const uint8_t *begin = reader->at;
         int64_t number = 0;
-        for (uint8_t digit; number <= INT32_MAX && (digit = take_digit(reader)) != 0;) {
+        for (uint8_t digit; number <= INT32_MAX && (digit = accept_digit(reader)) != 0;) {
             number = number * 10 + (digit - '0');
         }
-        uint8_t unit = reader->at != begin ? take(reader, "smhd") : 0;
+        uint8_t unit = reader->at != begin ? accept_char(reader, "smhd") : 0;
         if (unit == 0) reader->failed = true;
         seconds += number * (unit == 'd' ? DAY_S : unit == 'h' ? HOUR_S : unit == 'm' ? MINUTE_S : 1);
     } while (!reader->failed && reader_left(reader) > 0 && seconds <= CALENDAR_SECONDS_MAX);
     return seconds;
 }
 
-bool calendar_read(struct bytes text, int64_t now_s, int64_t *out)
+bool calendar_parse(struct bytes text, int64_t now_s, int64_t *out)
 {
     struct reader reader = reader_of(text);
-    *out = take(&reader, "-") != 0 ? now_s - read_duration(&reader) : read_rfc_3339(&reader);
+    *out = accept_char(&reader, "-") != 0 ? now_s - parse_relative_time(&reader) : parse_rfc_3339(&reader);
     return !reader.failed && reader_left(&reader) == 0 && *out >= 0 && *out <= CALENDAR_SECONDS_MAX;
 }

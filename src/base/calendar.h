@@ -14,7 +14,7 @@
  * dropped. Also reads a time before `now_s`, such as "-10m" or "-1h30m", with the units s, m, h and d. Returns false for
  * anything else, and for times before 1970.
  */
-bool calendar_read(struct bytes text, int64_t now_s, int64_t *out);
+bool calendar_parse(struct bytes text, int64_t now_s, int64_t *out);
 
 /* Writes a time as "2026-12-25T14:02:17Z", clamped to 0 … CALENDAR_SECONDS_MAX. Returns `out`. */
 #define CALENDAR_TEXT_BYTES 32

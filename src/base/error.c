@@ -15,7 +15,7 @@ struct error_row {
 static const struct error_row rows[ERROR_COUNT] = {ERROR_TABLE(ERROR_ROW)};
 #undef ERROR_ROW
 
-static const struct error_row *row_of(enum error error)
+static const struct error_row *error_row_of(enum error error)
 {
     CHECK((unsigned)error < ERROR_COUNT);
     return &rows[error];
@@ -23,30 +23,30 @@ static const struct error_row *row_of(enum error error)
 
 const char *error_code(enum error error)
 {
-    return row_of(error)->code;
+    return error_row_of(error)->code;
 }
 
 const char *error_text(enum error error)
 {
-    return row_of(error)->text;
+    return error_row_of(error)->text;
 }
 
 int error_http_status(enum error error)
 {
-    return row_of(error)->http_status;
+    return error_row_of(error)->http_status;
 }
 
 int error_grpc_code(enum error error)
 {
-    return row_of(error)->grpc_code;
+    return error_row_of(error)->grpc_code;
 }
 
 bool error_may_retry(enum error error)
 {
-    return row_of(error)->may_retry;
+    return error_row_of(error)->may_retry;
 }
 
 enum error_scope error_scope_of(enum error error)
 {
-    return row_of(error)->scope;
+    return error_row_of(error)->scope;
 }

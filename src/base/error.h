@@ -69,8 +69,8 @@
     /* members */                                                                                                                                              \
     X(ERR_NO_MEMBER,              "member_not_found",       "there is no such member",                            404,  5, false, SCOPE_REQUEST)               \
     X(ERR_MEMBER_EXISTS,          "member_exists",          "there is a member of that id already",               409,  9, false, SCOPE_REQUEST)               \
-    X(ERR_NAME_TAKEN,             "name_taken",             "a member that runs has that name already",           409,  9, false, SCOPE_REQUEST)               \
-    X(ERR_URL_TAKEN,              "url_taken",              "another member has that peer URL already",           409,  9, false, SCOPE_REQUEST)               \
+    X(ERR_NAME_IN_USE,             "name_taken",             "a member that runs has that name already",           409,  9, false, SCOPE_REQUEST)               \
+    X(ERR_URL_IN_USE,              "url_taken",              "another member has that peer URL already",           409,  9, false, SCOPE_REQUEST)               \
     X(ERR_SUCCESSOR_EXISTS,       "successor_exists",       "another new member is already set to replace that member; remove the new one first if it will never start", 409,  9, false, SCOPE_REQUEST) \
     X(ERR_NOT_A_LEARNER,          "not_a_learner",          "the member votes already",                           409,  9, false, SCOPE_REQUEST)               \
     X(ERR_LEARNER_BEHIND,         "learner_behind",         "the learner hasn't caught up with the leader yet",   409,  9, true,  SCOPE_REQUEST)               \
@@ -88,14 +88,14 @@
     X(ERR_OLD_MEMBERS,            "old_members",            "a member is away, or runs an older release: see `coracle status`", 409,  9, false, SCOPE_REQUEST) \
     /* users */                                                                                                                                                \
     X(ERR_ANONYMOUS,              "no_user",                "authentication is on, but the request names no user", 401,  3, false, SCOPE_REQUEST)              \
-    X(ERR_BAD_TOKEN,              "bad_token",              "the token is invalid, or no longer valid",           401, 16, false, SCOPE_REQUEST)               \
-    X(ERR_OLD_TOKEN,              "old_token",              "users or roles changed after the token was made",    401,  3, false, SCOPE_REQUEST)               \
+    X(ERR_BAD_AUTH_TOKEN,              "bad_token",              "the token is invalid, or no longer valid",           401, 16, false, SCOPE_REQUEST)               \
+    X(ERR_STALE_AUTH_TOKEN,              "old_token",              "users or roles changed after the token was made",    401,  3, false, SCOPE_REQUEST)               \
     X(ERR_BAD_PASSWORD,           "bad_password",           "the user doesn't exist, or the password is wrong",   401,  3, false, SCOPE_REQUEST)               \
     X(ERR_DENIED,                 "permission_denied",      "the user may not do this",                           403,  7, false, SCOPE_REQUEST)               \
-    X(ERR_AUTH_IS_OFF,            "authentication_is_off",  "authentication isn't on",                            409,  9, false, SCOPE_REQUEST)               \
+    X(ERR_AUTH_DISABLED,            "authentication_is_off",  "authentication isn't on",                            409,  9, false, SCOPE_REQUEST)               \
     X(ERR_NO_ROOT_USER,           "no_root_user",           "authentication needs a user with the name root",     409,  9, false, SCOPE_REQUEST)               \
     X(ERR_NO_ROOT_ROLE,           "no_root_role",           "authentication needs the role root for the user root", 409,  9, false, SCOPE_REQUEST)             \
-    X(ERR_BAD_PERMISSIONS,             "bad_change_of_rights",   "root would lose its rights, or the permission has no keys", 400,  3, false, SCOPE_REQUEST)        \
+    X(ERR_INVALID_AUTH_CHANGE,             "bad_change_of_rights",   "root would lose its rights, or the permission has no keys", 400,  3, false, SCOPE_REQUEST)        \
     X(ERR_NO_USER_NAME,           "no_user_name",           "the user's name is missing",                         400,  3, false, SCOPE_REQUEST)               \
     X(ERR_USER_EXISTS,            "user_exists",            "there is a user of that name already",               409,  9, false, SCOPE_REQUEST)               \
     X(ERR_USER_NOT_FOUND,         "user_not_found",         "there is no such user",                              404,  9, false, SCOPE_REQUEST)               \
@@ -106,7 +106,7 @@
     X(ERR_PERMISSION_NOT_GRANTED, "permission_not_granted", "the role has no permission for exactly this range",  409,  9, false, SCOPE_REQUEST)               \
     /* certificates */                                                                                                                                         \
     X(ERR_UNTRUSTED,              "untrusted",              "the peer's certificate isn't for its address",       403,  7, false, SCOPE_CONNECTION)           \
-    X(ERR_UNPROVEN,               "unproven",               "the node hasn't proven that it belongs to the cluster", 403, 7, false, SCOPE_CONNECTION)                      \
+    X(ERR_PEER_UNAUTHENTICATED,               "unproven",               "the node hasn't proven that it belongs to the cluster", 403, 7, false, SCOPE_CONNECTION)                      \
     /* budgets */                                                                                                                                              \
     X(ERR_TOO_MANY_LEASES,        "too_many_leases",        "this client has used up its share of the cluster's leases; revoke some", 507,  8, false, SCOPE_REQUEST) \
     /* witnesses */                                                                                                                                            \

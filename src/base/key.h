@@ -25,7 +25,7 @@ struct key_pair {
     struct public_key public;
 };
 
-static inline bool public_key_is(const struct public_key *a, const struct public_key *b)
+static inline bool public_key_equal(const struct public_key *a, const struct public_key *b)
 {
     return memcmp(a->bytes, b->bytes, KEY_BYTES) == 0;
 }
@@ -33,7 +33,7 @@ static inline bool public_key_is(const struct public_key *a, const struct public
 static inline bool public_key_is_none(const struct public_key *key)
 {
     static const struct public_key none;
-    return public_key_is(key, &none);
+    return public_key_equal(key, &none);
 }
 
 /* The first half of a public key, for where space is tight. Finding another key pair with the same id is as hard as

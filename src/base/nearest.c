@@ -4,7 +4,7 @@
 #include <string.h>
 
 /* Makes letters equal if people mix them up without a typing mistake: capitals and small letters, '-' and '_'. */
-static char plain(char letter)
+static char normalize_letter(char letter)
 {
     if (letter >= 'A' && letter <= 'Z') return (char)(letter - 'A' + 'a');
     return letter == '-' ? '_' : letter;
@@ -21,13 +21,14 @@ unsigned nearest_distance(const char *a, size_t a_size, const char *b, size_t b_
     for (size_t i = 1; i <= a_size; i++) {
         unsigned *row = rows[i % 3];
         const unsigned *above = rows[(i - 1) % 3];
-        char letter = plain(a[i - 1]);
+        char letter = normalize_letter(a[i - 1]);
         row[0] = (unsigned)i;
         for (size_t j = 1; j <= b_size; j++) {
-            unsigned best = above[j - 1] + (letter != plain(b[j - 1]));
+            unsigned best = above[j - 1] + (letter != normalize_letter(b[j - 1]));
             if (above[j] + 1 < best) best = above[j] + 1;
             if (row[j - 1] + 1 < best) best = row[j - 1] + 1;
-            bool swapped = i > 1 && j > 1 && letter == plain(b[j - 2]) && plain(a[i - 2]) == plain(b[j - 1]);
+            bool swapped = i > 1 && j > 1 && letter == normalize_letter(b[j - 2]) &&
+                           normalize_letter(a[i - 2]) == normalize_letter(b[j - 1]);
             if (swapped && rows[(i - 2) % 3][j - 2] + 1 < best) best = rows[(i - 2) % 3][j - 2] + 1;
             row[j] = best;
         }

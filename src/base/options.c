@@ -3,16 +3,16 @@
 #include "base/nearest.h"
 #include "base/types.h"
 
-static bool is_name(const char *candidate, const char *name, size_t size)
+static bool flag_name_equals(const char *candidate, const char *name, size_t size)
 {
     return candidate != NULL && strlen(candidate) == size && memcmp(candidate, name, size) == 0;
 }
 
-static const struct option_row *find_row(const struct option_table *table, const char *name, size_t size)
+static const struct option_row *find_option(const struct option_table *table, const char *name, size_t size)
 {
     for (size_t i = 0; i < table->row_count; i++) {
         const struct option_row *row = &table->rows[i];
-        if (is_name(row->name, name, size) || is_name(row->second_name, name, size)) return row;
+        if (flag_name_equals(row->name, name, size) || flag_name_equals(row->second_name, name, size)) return row;
     }
     return NULL;
 }
@@ -30,7 +30,7 @@ static const char *nearest_flag(const struct option_table *table, const char *na
     return nearest.best;
 }
 
-static bool parse_number(const char *text, bool with_unit, uint64_t *out)
+static bool parse_option_number(const char *text, bool with_unit, uint64_t *out)
 {
     static const struct {
         const char *suffix;
@@ -49,16 +49,16 @@ static bool parse_number(const char *text, bool with_unit, uint64_t *out)
     return false;
 }
 
-bool options_read_number(const char *text, uint64_t *out)
+bool options_parse_number(const char *text, uint64_t *out)
 {
-    return parse_number(text, false, out);
+    return parse_option_number(text, false, out);
 }
 
-static void set_number(const struct option_row *row, const char *text, struct buffer *problems)
+static void set_number_option(const struct option_row *row, const char *text, struct buffer *problems)
 {
     uint64_t value;
     bool size = row->kind == OPTION_SIZE;
-    if (!parse_number(text, size, &value)) {
+    if (!parse_option_number(text, size, &value)) {
         buffer_append_format(problems, "--%s: is not a whole number (\"%s\"); give %s\n", row->name, text,
                              size ? "bytes, or KiB, MiB, GiB" : "digits only");
     } else if (value < row->low || (row->high != 0 && value > row->high)) {
@@ -74,7 +74,7 @@ static void set_number(const struct option_row *row, const char *text, struct bu
     }
 }
 
-static void set_switch(const struct option_row *row, const char *text, struct buffer *problems)
+static void set_switch_option(const struct option_row *row, const char *text, struct buffer *problems)
 {
     if (text == NULL || strcmp(text, "true") == 0 || strcmp(text, "1") == 0) {
         *(bool *)row->value = true;
@@ -109,20 +109,20 @@ static const struct option_row *find_letter(const struct option_table *table, ch
 }
 
 /* An argument that is a flag, taken apart. */
-struct flag {
+struct parsed_flag {
     const char *name; /* without dashes */
     size_t size;
     const char *value;            /* NULL if it has none; it may be the next argument */
     const struct option_row *row; /* NULL if there is no such flag */
 };
 
-static bool take_apart(const struct option_table *table, const char *argument, struct flag *out)
+static bool split_flag(const struct option_table *table, const char *argument, struct parsed_flag *out)
 {
     if (argument[0] != '-') return false;
     const struct option_row *row = find_letter(table, argument[1]);
     if (row != NULL) {
         const char *value = argument + 2 + (argument[2] == '=');
-        *out = (struct flag){row->name, strlen(row->name), *value != '\0' ? value : NULL, row};
+        *out = (struct parsed_flag){row->name, strlen(row->name), *value != '\0' ? value : NULL, row};
         return true;
     }
     /* A word after a single dash is a mistake: as an argument, it would be taken for a key or a value. */
@@ -130,21 +130,21 @@ static bool take_apart(const struct option_table *table, const char *argument, s
     if (argument[1] != '-' && !is_mistaken) return false;
     const char *name = argument + (is_mistaken ? 1 : 2);
     size_t size = strcspn(name, "=");
-    *out = (struct flag){name, size, name[size] == '=' ? name + size + 1 : NULL,
-                         is_mistaken ? NULL : find_row(table, name, size)};
+    *out = (struct parsed_flag){name, size, name[size] == '=' ? name + size + 1 : NULL,
+                                is_mistaken ? NULL : find_option(table, name, size)};
     return true;
 }
 
 /* Returns the flag's value if the next argument is one, or else NULL. */
-static const char *separate_value(const struct flag *flag, int count, char **arguments, int i)
+static const char *separate_value(const struct parsed_flag *flag, int count, char **arguments, int i)
 {
     bool needs_one = flag->row->kind != OPTION_SWITCH && flag->row->implied == NULL && flag->value == NULL;
     return needs_one && i + 1 < count && strncmp(arguments[i + 1], "--", 2) != 0 ? arguments[i + 1] : NULL;
 }
 
 /* Reads the flag at arguments[*i]. Increments *i if the flag's value is the next argument. */
-static void read_flag(const struct option_table *table, const struct flag *flag, int count, char **arguments, int *i,
-                      struct buffer *problems)
+static void parse_flag(const struct option_table *table, const struct parsed_flag *flag, int count, char **arguments,
+                       int *i, struct buffer *problems)
 {
     const char *name = flag->name;
     size_t size = flag->size;
@@ -164,7 +164,7 @@ static void read_flag(const struct option_table *table, const struct flag *flag,
         return;
     }
     if (row->kind == OPTION_SWITCH) {
-        set_switch(row, value, problems);
+        set_switch_option(row, value, problems);
         return;
     }
     if (value == NULL) value = row->implied;
@@ -174,11 +174,11 @@ static void read_flag(const struct option_table *table, const struct flag *flag,
     } else if (row->kind == OPTION_TEXT) {
         *(const char **)row->value = value;
     } else {
-        set_number(row, value, problems);
+        set_number_option(row, value, problems);
     }
 }
 
-static void append_default(const struct option_row *row, struct buffer *out)
+static void append_option_default(const struct option_row *row, struct buffer *out)
 {
     if (row->kind == OPTION_TEXT && *(const char **)row->value != NULL) {
         buffer_append_format(out, "   [%s]", *(const char **)row->value);
@@ -188,7 +188,7 @@ static void append_default(const struct option_row *row, struct buffer *out)
 }
 
 /* Appends `text` in lines of at most 100 columns, each indented. */
-static void append_wrapped(const char *text, struct buffer *out)
+static void append_wrapped_help(const char *text, struct buffer *out)
 {
     enum { INDENT = 6, COLUMNS = 100 };
     size_t column = 0;
@@ -214,13 +214,13 @@ void options_describe(const struct option_row *rows, size_t row_count, struct bu
         buffer_append_format(out, "--%s", row->name);
         if (row->placeholder != NULL) buffer_append_format(out, "=%s", row->placeholder);
         if (row->second_name != NULL) buffer_append_format(out, " (also --%s)", row->second_name);
-        append_default(row, out);
+        append_option_default(row, out);
         buffer_append_byte(out, '\n');
-        append_wrapped(row->help, out);
+        append_wrapped_help(row->help, out);
     }
 }
 
-static void append_help(const struct option_table *table, struct buffer *out)
+static void append_command_help(const struct option_table *table, struct buffer *out)
 {
     struct buffer flags = {0};
     for (size_t i = 0; i < table->row_count; i++) {
@@ -236,14 +236,14 @@ static void append_help(const struct option_table *table, struct buffer *out)
 }
 
 /* Returns the number of arguments before the words of the command that is run. */
-static int own_count(const struct option_table *table, int count, char **arguments)
+static int count_own_arguments(const struct option_table *table, int count, char **arguments)
 {
     size_t positional_count = 0;
-    struct flag flag;
+    struct parsed_flag flag;
     if (table->command == NULL) return count;
     for (int i = 0; i < count; i++) {
         if (strcmp(arguments[i], "--") == 0) return i;
-        if (!take_apart(table, arguments[i], &flag)) {
+        if (!split_flag(table, arguments[i], &flag)) {
             if (positional_count++ == table->positional_max) return i;
         } else if (flag.row != NULL && separate_value(&flag, count, arguments, i) != NULL) {
             i++;
@@ -252,7 +252,7 @@ static int own_count(const struct option_table *table, int count, char **argumen
     return count;
 }
 
-static void read_command(const struct option_table *table, int count, char **arguments, struct buffer *problems)
+static void set_child_command(const struct option_table *table, int count, char **arguments, struct buffer *problems)
 {
     bool marked = count > 0 && strcmp(arguments[0], "--") == 0;
     *table->command = count > marked ? arguments + marked : NULL;
@@ -264,38 +264,38 @@ static struct bytes name_of_argument(const char *usage, size_t number)
 {
     for (const char *word = usage; *word != '\0'; word += strspn(word, " ")) {
         size_t size = strcspn(word, " ");
-        bool is_name = (*word >= 'A' && *word <= 'Z') || memchr(word, '|', size) != NULL;
-        if (is_name && number-- == 0)
+        bool flag_name_equals = (*word >= 'A' && *word <= 'Z') || memchr(word, '|', size) != NULL;
+        if (flag_name_equals && number-- == 0)
             return bytes_of(word, strspn(word, "ABCDEFGHIJKLMNOPQRSTUVWXYZ:|abcdefghijklmnopqrstuvwxyz"));
         word += size;
     }
     return bytes_of_string("an argument");
 }
 
-enum options_outcome options_read(const struct option_table *table, int argument_count, char **arguments,
-                                  const char **positional, size_t *positional_count, struct buffer *problems,
-                                  struct buffer *help)
+enum options_outcome options_parse(const struct option_table *table, int argument_count, char **arguments,
+                                   const char **positional, size_t *positional_count, struct buffer *problems,
+                                   struct buffer *help)
 {
     size_t problems_before = problems->size;
     bool flags_ended = false;
-    struct flag flag;
-    int own = own_count(table, argument_count, arguments);
+    struct parsed_flag flag;
+    int own = count_own_arguments(table, argument_count, arguments);
     size_t ignored;
     if (positional_count == NULL) positional_count = &ignored;
-    if (table->command != NULL) read_command(table, argument_count - own, arguments + own, problems);
+    if (table->command != NULL) set_child_command(table, argument_count - own, arguments + own, problems);
     *positional_count = 0;
     /* --help comes first, so that it shows the defaults and not the values of other flags. */
     for (int i = 0; i < own && strcmp(arguments[i], "--") != 0; i++) {
         if (strcmp(arguments[i], "--help") != 0 && strcmp(arguments[i], "-h") != 0) continue;
-        append_help(table, help);
+        append_command_help(table, help);
         return OPTIONS_HELP;
     }
     for (int i = 0; i < own; i++) {
         const char *argument = arguments[i];
         if (!flags_ended && strcmp(argument, "--") == 0) {
             flags_ended = true;
-        } else if (!flags_ended && take_apart(table, argument, &flag)) {
-            read_flag(table, &flag, own, arguments, &i, problems);
+        } else if (!flags_ended && split_flag(table, argument, &flag)) {
+            parse_flag(table, &flag, own, arguments, &i, problems);
         } else if (*positional_count < table->positional_max) {
             positional[(*positional_count)++] = argument;
         } else {

@@ -36,13 +36,13 @@ struct option_row {
  *     OPT_SWITCH("once", &once, "Renew it once, and exit."),
  *     OPT_NUMBER("ttl", &ttl_s, "SECONDS", "How long others have to wait.", .low = 1),
  */
-#define OPT_SWITCH(flag, place, text, ...)                                                                             \
+#define OPT_SWITCH(flag, variable, text, ...)                                                                          \
     {                                                                                                                  \
-        .name = (flag), .kind = OPTION_SWITCH, .value = (place), .help = (text), ##__VA_ARGS__                         \
+        .name = (flag), .kind = OPTION_SWITCH, .value = (variable), .help = (text), ##__VA_ARGS__                      \
     }
-#define OPT_WITH_VALUE(type, flag, place, word, text, ...)                                                             \
+#define OPT_WITH_VALUE(type, flag, variable, word, text, ...)                                                          \
     {                                                                                                                  \
-        .name = (flag), .kind = (type), .value = (place), .placeholder = (word), .help = (text), ##__VA_ARGS__         \
+        .name = (flag), .kind = (type), .value = (variable), .placeholder = (word), .help = (text), ##__VA_ARGS__      \
     }
 #define OPT_TEXT(...) OPT_WITH_VALUE(OPTION_TEXT, __VA_ARGS__)
 #define OPT_NUMBER(...) OPT_WITH_VALUE(OPTION_NUMBER, __VA_ARGS__)
@@ -72,14 +72,14 @@ enum options_outcome {
  * their number in *positional_count, which may be NULL. Appends one line for each problem to `problems`. Appends the
  * text of --help to `help` if that was asked for.
  */
-enum options_outcome options_read(const struct option_table *table, int argument_count, char **arguments,
-                                  const char **positional, size_t *positional_count, struct buffer *problems,
-                                  struct buffer *help);
+enum options_outcome options_parse(const struct option_table *table, int argument_count, char **arguments,
+                                   const char **positional, size_t *positional_count, struct buffer *problems,
+                                   struct buffer *help);
 
 /* Appends a paragraph for each flag, as --help shows it. */
 void options_describe(const struct option_row *rows, size_t row_count, struct buffer *out);
 
 /* Accepts digits only. */
-bool options_read_number(const char *text, uint64_t *out);
+bool options_parse_number(const char *text, uint64_t *out);
 
 #endif

@@ -3,7 +3,7 @@
 /* Tags and lengths have 32 bits. Longer encodings of them exist, but no encoder uses them. */
 #define VARINT32_BYTES_MAX 5u
 
-static bool fail(struct protobuf_reader *reader)
+static bool protobuf_reader_fail(struct protobuf_reader *reader)
 {
     reader->failed = true;
     reader->at = reader->end;
@@ -25,7 +25,7 @@ static bool read_varint_slowly(struct protobuf_reader *reader, size_t bytes_max,
             return true;
         }
     }
-    return fail(reader);
+    return protobuf_reader_fail(reader);
 }
 
 static inline bool read_varint(struct protobuf_reader *reader, size_t bytes_max, uint64_t *out)
@@ -37,9 +37,9 @@ static inline bool read_varint(struct protobuf_reader *reader, size_t bytes_max,
     return read_varint_slowly(reader, bytes_max, out);
 }
 
-static bool take(struct protobuf_reader *reader, size_t size, struct bytes *out)
+static bool protobuf_read_bytes(struct protobuf_reader *reader, size_t size, struct bytes *out)
 {
-    if (size > (size_t)(reader->end - reader->at)) return fail(reader);
+    if (size > (size_t)(reader->end - reader->at)) return protobuf_reader_fail(reader);
     *out = bytes_of(reader->at, size);
     reader->at += size;
     return true;
@@ -50,7 +50,7 @@ bool protobuf_next(struct protobuf_reader *reader, struct protobuf_field *out)
     if (reader->at == reader->end) return false;
     uint64_t tag;
     if (!read_varint(reader, VARINT32_BYTES_MAX, &tag)) return false;
-    if (tag > UINT32_MAX || tag >> 3 == 0) return fail(reader);
+    if (tag > UINT32_MAX || tag >> 3 == 0) return protobuf_reader_fail(reader);
     *out = (struct protobuf_field){.tag = (uint32_t)tag};
 
     uint64_t size;
@@ -59,17 +59,17 @@ bool protobuf_next(struct protobuf_reader *reader, struct protobuf_field *out)
     case PROTOBUF_VARINT:
         return read_varint(reader, PROTOBUF_VARINT_BYTES_MAX, &out->value);
     case PROTOBUF_BYTES:
-        return read_varint(reader, VARINT32_BYTES_MAX, &size) && take(reader, size, &out->bytes);
+        return read_varint(reader, VARINT32_BYTES_MAX, &size) && protobuf_read_bytes(reader, size, &out->bytes);
     case PROTOBUF_FIXED64:
-        if (!take(reader, 8, &fixed)) return false;
+        if (!protobuf_read_bytes(reader, 8, &fixed)) return false;
         out->value = get_u64(fixed.data);
         return true;
     case PROTOBUF_FIXED32:
-        if (!take(reader, 4, &fixed)) return false;
+        if (!protobuf_read_bytes(reader, 4, &fixed)) return false;
         out->value = get_u32(fixed.data);
         return true;
     default:
-        return fail(reader);
+        return protobuf_reader_fail(reader);
     }
 }
 
@@ -109,22 +109,22 @@ bool protobuf_next_packed(struct protobuf_reader *reader, uint64_t *out)
 /* ---- writing into a buffer ---- */
 
 /* Two varints, the first of which is a tag. */
-#define HEAD_BYTES_MAX (VARINT32_BYTES_MAX + PROTOBUF_VARINT_BYTES_MAX)
+#define FIELD_HEADER_BYTES_MAX (VARINT32_BYTES_MAX + PROTOBUF_VARINT_BYTES_MAX)
 
-static uint8_t *room(struct buffer *out, size_t size)
+static uint8_t *reserve_tail(struct buffer *out, size_t size)
 {
     buffer_reserve(out, size);
     return out->data + out->size;
 }
 
-static void end_at(struct buffer *out, const uint8_t *at)
+static void commit_tail(struct buffer *out, const uint8_t *at)
 {
     out->size = (size_t)(at - out->data);
 }
 
 void protobuf_append_number_present(struct buffer *out, uint32_t number, uint64_t value)
 {
-    end_at(out, protobuf_put_number_present(room(out, HEAD_BYTES_MAX), number, value));
+    commit_tail(out, protobuf_put_number_present(reserve_tail(out, FIELD_HEADER_BYTES_MAX), number, value));
 }
 
 void protobuf_append_number(struct buffer *out, uint32_t number, uint64_t value)
@@ -134,7 +134,7 @@ void protobuf_append_number(struct buffer *out, uint32_t number, uint64_t value)
 
 void protobuf_append_bytes_present(struct buffer *out, uint32_t number, struct bytes bytes)
 {
-    end_at(out, protobuf_put_bytes_present(room(out, HEAD_BYTES_MAX + bytes.size), number, bytes));
+    commit_tail(out, protobuf_put_bytes_present(reserve_tail(out, FIELD_HEADER_BYTES_MAX + bytes.size), number, bytes));
 }
 
 void protobuf_append_bytes(struct buffer *out, uint32_t number, struct bytes bytes)
@@ -142,7 +142,7 @@ void protobuf_append_bytes(struct buffer *out, uint32_t number, struct bytes byt
     if (bytes.size > 0) protobuf_append_bytes_present(out, number, bytes);
 }
 
-void protobuf_append_message_head(struct buffer *out, uint32_t number, size_t size)
+void protobuf_append_message_header(struct buffer *out, uint32_t number, size_t size)
 {
-    end_at(out, protobuf_put_message_head(room(out, HEAD_BYTES_MAX), number, size));
+    commit_tail(out, protobuf_put_message_header(reserve_tail(out, FIELD_HEADER_BYTES_MAX), number, size));
 }

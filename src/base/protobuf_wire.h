@@ -143,7 +143,7 @@ static inline uint8_t *protobuf_put_number(uint8_t *at, uint32_t number, uint64_
 }
 
 /* Writes the head of a submessage. The caller writes its `size` bytes next. */
-static inline uint8_t *protobuf_put_message_head(uint8_t *at, uint32_t number, size_t size)
+static inline uint8_t *protobuf_put_message_header(uint8_t *at, uint32_t number, size_t size)
 {
     at = protobuf_put_varint(at, PROTOBUF_TAG(number, PROTOBUF_BYTES));
     return protobuf_put_varint(at, size);
@@ -151,7 +151,7 @@ static inline uint8_t *protobuf_put_message_head(uint8_t *at, uint32_t number, s
 
 static inline uint8_t *protobuf_put_bytes_present(uint8_t *at, uint32_t number, struct bytes bytes)
 {
-    at = protobuf_put_message_head(at, number, bytes.size);
+    at = protobuf_put_message_header(at, number, bytes.size);
     if (bytes.size > 0) memcpy(at, bytes.data, bytes.size);
     return at + bytes.size;
 }
@@ -165,6 +165,6 @@ void protobuf_append_number(struct buffer *out, uint32_t number, uint64_t value)
 void protobuf_append_number_present(struct buffer *out, uint32_t number, uint64_t value);
 void protobuf_append_bytes(struct buffer *out, uint32_t number, struct bytes bytes);
 void protobuf_append_bytes_present(struct buffer *out, uint32_t number, struct bytes bytes);
-void protobuf_append_message_head(struct buffer *out, uint32_t number, size_t size);
+void protobuf_append_message_header(struct buffer *out, uint32_t number, size_t size);
 
 #endif

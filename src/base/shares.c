@@ -13,7 +13,7 @@ void shares_free(struct shares *shares)
 }
 
 /* Returns the owner's place, or the free place where it belongs. */
-static struct share *place_of(const struct shares *shares, uint64_t owner)
+static struct share *shares_find_slot(const struct shares *shares, uint64_t owner)
 {
     uint64_t at = random_mix(owner);
     while (true) {
@@ -23,7 +23,7 @@ static struct share *place_of(const struct shares *shares, uint64_t owner)
 }
 
 /* Makes a new table, without the owners that have given everything back. */
-static void renew(struct shares *shares)
+static void shares_rehash(struct shares *shares)
 {
     struct share *before = shares->items;
     uint32_t before_capacity = shares->capacity, count = 0;
@@ -33,14 +33,14 @@ static void renew(struct shares *shares)
     shares->items = mem_alloc_zero(shares->capacity * sizeof shares->items[0]);
     shares->count = count;
     for (uint32_t i = 0; i < before_capacity; i++) {
-        if (before[i].taken > 0) *place_of(shares, before[i].owner) = before[i];
+        if (before[i].taken > 0) *shares_find_slot(shares, before[i].owner) = before[i];
     }
     mem_free(before);
 }
 
 uint64_t shares_of(const struct shares *shares, uint64_t owner)
 {
-    return owner == 0 || shares->count == 0 ? 0 : place_of(shares, owner)->taken;
+    return owner == 0 || shares->count == 0 ? 0 : shares_find_slot(shares, owner)->taken;
 }
 
 bool shares_allow(const struct shares *shares, uint64_t owner, uint64_t amount, uint64_t max)
@@ -50,32 +50,32 @@ bool shares_allow(const struct shares *shares, uint64_t owner, uint64_t amount, 
     return own == 0 || (all <= max && own + amount <= max - all);
 }
 
-void shares_take(struct shares *shares, uint64_t owner, uint64_t amount)
+void shares_charge(struct shares *shares, uint64_t owner, uint64_t amount)
 {
     shares->taken += amount;
     if (owner == 0 || amount == 0) return;
-    if (2 * shares->count >= shares->capacity) renew(shares);
-    struct share *share = place_of(shares, owner);
+    if (2 * shares->count >= shares->capacity) shares_rehash(shares);
+    struct share *share = shares_find_slot(shares, owner);
     if (share->owner == 0) shares->count++;
     share->owner = owner;
     share->taken += amount;
 }
 
-void shares_give_back(struct shares *shares, uint64_t owner, uint64_t amount)
+void shares_release(struct shares *shares, uint64_t owner, uint64_t amount)
 {
     CHECK(amount <= shares->taken);
     shares->taken -= amount;
     if (owner == 0 || amount == 0) return;
-    struct share *share = place_of(shares, owner);
+    struct share *share = shares_find_slot(shares, owner);
     CHECK(amount <= share->taken);
     share->taken -= amount;
 }
 
-uint64_t shares_greediest(const struct shares *shares)
+uint64_t shares_largest_owner(const struct shares *shares)
 {
-    struct share greediest = {.owner = 0};
+    struct share largest = {.owner = 0};
     for (uint32_t i = 0; i < shares->capacity; i++) {
-        if (shares->items[i].taken > greediest.taken) greediest = shares->items[i];
+        if (shares->items[i].taken > largest.taken) largest = shares->items[i];
     }
-    return greediest.owner;
+    return largest.owner;
 }

@@ -28,12 +28,12 @@ void shares_free(struct shares *shares);
 /* Returns true if the owner may take this amount out of a budget of `max`. */
 bool shares_allow(const struct shares *shares, uint64_t owner, uint64_t amount, uint64_t max);
 /* Counts the amount, whether it is allowed or not. */
-void shares_take(struct shares *shares, uint64_t owner, uint64_t amount);
+void shares_charge(struct shares *shares, uint64_t owner, uint64_t amount);
 /* The owner must have taken the amount before. */
-void shares_give_back(struct shares *shares, uint64_t owner, uint64_t amount);
+void shares_release(struct shares *shares, uint64_t owner, uint64_t amount);
 /* Returns the amount that the owner has taken. Always 0 for owner 0. */
 uint64_t shares_of(const struct shares *shares, uint64_t owner);
 /* Returns the owner that has taken the most, or 0 if there is none. O(n). */
-uint64_t shares_greediest(const struct shares *shares);
+uint64_t shares_largest_owner(const struct shares *shares);
 
 #endif

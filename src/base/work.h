@@ -53,9 +53,9 @@ static inline void work_add(uint64_t units)
     work_counter += units;
 }
 
-static inline void work_add_key_visits(uint64_t looks)
+static inline void work_add_key_visits(uint64_t visit_count)
 {
-    work_counter += looks * WORK_KEY_VISIT;
+    work_counter += visit_count * WORK_KEY_VISIT;
 }
 
 /* For bytes that are compared or copied. */

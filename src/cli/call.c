@@ -108,7 +108,7 @@ bool call_print_response(struct call_run *run, enum client_method method, const 
     if (call_prints_text(run)) return false;
     if (!run->as_etcdctl) {
         struct buffer packed = {0};
-        client_pack(response, &packed);
+        protobuf_pack(response, &packed);
         if (client_to_json(client_method_row(method)->response, buffer_bytes(&packed), &out)) {
             buffer_append_byte(&out, '\n');
         } else {
@@ -118,7 +118,7 @@ bool call_print_response(struct call_run *run, enum client_method method, const 
     } else if (ctl_lacks_format(method, run->format)) {
         run->exit_code = cli_fail(CTL_BAD_FORMAT, "%s not supported as output format", call_format_names[run->format]);
     } else if (run->format == CALL_PROTOBUF) {
-        client_pack(response, &out);
+        protobuf_pack(response, &out);
     } else if (run->format == CALL_JSON) {
         bool about_members = strstr(client_method_row(method)->path, "Cluster/") != NULL;
         response_text_json(response, run->hex && about_members, &out);

@@ -121,7 +121,7 @@ enum options_outcome cli_read_options(const struct option_table *table, int argu
 {
     struct buffer problems = {0}, help = {0};
     enum options_outcome outcome =
-        options_read(table, argument_count, arguments, positional, positional_count, &problems, &help);
+        options_parse(table, argument_count, arguments, positional, positional_count, &problems, &help);
     cli_print_and_free(&help);
     cli_print_error(buffer_bytes(&problems));
     buffer_free(&problems);

@@ -45,7 +45,7 @@ const char *cli_version(void);
    doesn't tell the path. */
 char *cli_executable_path(void);
 
-/* Calls options_read, and prints the help or all problems. If the outcome isn't OPTIONS_OK, the command ends with
+/* Calls options_parse, and prints the help or all problems. If the outcome isn't OPTIONS_OK, the command ends with
    cli_exit_of_options. */
 enum options_outcome cli_read_options(const struct option_table *table, int argument_count, char **arguments,
                                       const char **positional, size_t *positional_count);

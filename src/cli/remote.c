@@ -87,7 +87,7 @@ static struct os_tls_settings tls_settings(const struct remote_tls *given, const
     return (struct os_tls_settings){
         .certificate_file = given->certificate,
         .key_file = given->key != NULL ? given->key : given->certificate, /* one file may have both */
-        .authorities_file = given->ca_file,
+        .ca_file = given->ca_file,
         .skips_verification = given->skips_verification,
         .protocols = protocol,
     };

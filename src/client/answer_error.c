@@ -24,13 +24,13 @@ static const struct {
     {"etcdserver: rpc not supported for learner", ERR_LEARNER}, /* a voting member can serve the call */
     {"coracle: a witness serves no clients", ERR_WITNESS},
     {"etcdserver: user name is empty", ERR_ANONYMOUS}, /* of the caller, or of a user that is to be added */
-    {"etcdserver: invalid auth token", ERR_BAD_TOKEN},
-    {"etcdserver: revision of auth store is old", ERR_OLD_TOKEN},
+    {"etcdserver: invalid auth token", ERR_BAD_AUTH_TOKEN},
+    {"etcdserver: revision of auth store is old", ERR_STALE_AUTH_TOKEN},
     {"etcdserver: authentication failed, invalid user ID or password", ERR_BAD_PASSWORD},
     {"etcdserver: permission denied", ERR_DENIED},
     {"auth: permission denied", ERR_DENIED}, /* from etcd 3.4, for a snapshot */
-    {"etcdserver: authentication is not enabled", ERR_AUTH_IS_OFF},
-    {"etcdserver: invalid auth management", ERR_BAD_PERMISSIONS},
+    {"etcdserver: authentication is not enabled", ERR_AUTH_DISABLED},
+    {"etcdserver: invalid auth management", ERR_INVALID_AUTH_CHANGE},
     {"etcdserver: user name already exists", ERR_USER_EXISTS},
     {"etcdserver: user name not found", ERR_USER_NOT_FOUND},
     {"etcdserver: role name already exists", ERR_ROLE_EXISTS},
@@ -98,8 +98,8 @@ struct bytes client_cancel_reason(const char *cancel_reason)
     return bytes_of_string(description != NULL ? description + strlen(before) : cancel_reason);
 }
 
-bool client_wants_token(struct bytes text)
+bool client_needs_auth_token(struct bytes text)
 {
     enum error error = client_call_error(GRPC_UNKNOWN, text);
-    return error == ERR_ANONYMOUS || error == ERR_BAD_TOKEN || error == ERR_OLD_TOKEN;
+    return error == ERR_ANONYMOUS || error == ERR_BAD_AUTH_TOKEN || error == ERR_STALE_AUTH_TOKEN;
 }

@@ -24,6 +24,6 @@ struct bytes client_cancel_reason(const char *cancel_reason);
 
 /* Returns true if the server did nothing because it no longer accepts the call's token, or because the call had
    none. */
-bool client_wants_token(struct bytes text);
+bool client_needs_auth_token(struct bytes text);
 
 #endif

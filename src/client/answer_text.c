@@ -12,7 +12,7 @@
 
 /* Returns the number of values of a field, and sets *at to the first one; the others follow it. A message that is
    absent has no value. A number that is absent is 0. */
-static size_t values_of(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, const uint8_t **at)
+static size_t field_values(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, const uint8_t **at)
 {
     const uint8_t *base = (const uint8_t *)message;
     *at = base + field->offset;
@@ -51,7 +51,7 @@ static struct bytes text_at(const ProtobufCFieldDescriptor *field, const uint8_t
     return proto_bytes(binary);
 }
 
-static bool is_text(const ProtobufCFieldDescriptor *field)
+static bool is_text_field(const ProtobufCFieldDescriptor *field)
 {
     return field->type == PROTOBUF_C_TYPE_STRING || field->type == PROTOBUF_C_TYPE_BYTES;
 }
@@ -68,7 +68,7 @@ static int64_t number_at(const ProtobufCFieldDescriptor *field, const uint8_t *a
     return field->type == PROTOBUF_C_TYPE_UINT32 ? (int64_t)(uint32_t)small : small;
 }
 
-static void append_number(const ProtobufCFieldDescriptor *field, int64_t number, struct buffer *out)
+static void append_field_number(const ProtobufCFieldDescriptor *field, int64_t number, struct buffer *out)
 {
     if (field->type == PROTOBUF_C_TYPE_BOOL) {
         buffer_append_string(out, number != 0 ? "true" : "false");
@@ -77,14 +77,14 @@ static void append_number(const ProtobufCFieldDescriptor *field, int64_t number,
     }
 }
 
-static bool is_zero(const ProtobufCFieldDescriptor *field, const uint8_t *at)
+static bool is_zero_field(const ProtobufCFieldDescriptor *field, const uint8_t *at)
 {
     if (field->type == PROTOBUF_C_TYPE_MESSAGE) return false;
-    return is_text(field) ? text_at(field, at).size == 0 : number_at(field, at) == 0;
+    return is_text_field(field) ? text_at(field, at).size == 0 : number_at(field, at) == 0;
 }
 
 /* Returns true if the field is the id of a member or a cluster. Ids of leases don't count, since they are signed. */
-static bool is_id(const ProtobufCFieldDescriptor *field)
+static bool is_id_field(const ProtobufCFieldDescriptor *field)
 {
     static const char *const names[] = {"cluster_id", "member_id", "ID", "memberID"};
     for (size_t i = 0; i < ARRAY_COUNT(names) && field->type == PROTOBUF_C_TYPE_UINT64; i++) {
@@ -107,10 +107,10 @@ static void json_value(const ProtobufCFieldDescriptor *field, const uint8_t *at,
         buffer_append_byte(out, '"');
         base64_encode(text_at(field, at), out);
         buffer_append_byte(out, '"');
-    } else if (hex_ids && is_id(field)) {
+    } else if (hex_ids && is_id_field(field)) {
         buffer_append_format(out, "\"%" PRIx64 "\"", number_at(field, at));
     } else {
-        append_number(field, number_at(field, at), out);
+        append_field_number(field, number_at(field, at), out);
     }
 }
 
@@ -131,8 +131,8 @@ static void json_fields(const ProtobufCMessage *message, bool hex_ids, bool firs
     for (unsigned i = 0; i < type->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &type->fields[i];
         const uint8_t *at;
-        size_t count = values_of(message, field, &at);
-        if (count == 0 || (!protobuf_is_repeated(field) && is_zero(field, at))) continue;
+        size_t count = field_values(message, field, &at);
+        if (count == 0 || (!protobuf_is_repeated(field) && is_zero_field(field, at))) continue;
         buffer_append_format(out, "%s\"%s\":", first ? "" : ",", field->name);
         first = false;
         if (protobuf_is_repeated(field)) {
@@ -293,7 +293,7 @@ static const struct {
 
 static void fields_value(const ProtobufCFieldDescriptor *field, const uint8_t *at, bool hex_ids, struct buffer *out)
 {
-    if (is_text(field)) {
+    if (is_text_field(field)) {
         response_text_quote(text_at(field, at), out);
         return;
     }
@@ -303,10 +303,10 @@ static void fields_value(const ProtobufCFieldDescriptor *field, const uint8_t *a
     if (field->type == PROTOBUF_C_TYPE_ENUM) {
         const ProtobufCEnumValue *value = protobuf_c_enum_descriptor_get_value(field->descriptor, (int)number);
         buffer_append_string(out, value != NULL ? value->name : "UNKNOWN");
-    } else if (hex_ids && (is_lease || is_id(field))) {
+    } else if (hex_ids && (is_lease || is_id_field(field))) {
         buffer_append_format(out, is_lease ? "%016" PRIx64 : "%" PRIx64, number);
     } else {
-        append_number(field, number, out);
+        append_field_number(field, number, out);
     }
 }
 
@@ -336,8 +336,8 @@ static void fields_list(const char *text, const ProtobufCFieldDescriptor *field,
     buffer_append_string(out, quoted ? "\n" : "]\n");
 }
 
-static void fields_of(const ProtobufCMessage *message, const char *prefix, const char *endpoint, bool hex_ids,
-                      struct buffer *out)
+static void append_message_fields(const ProtobufCMessage *message, const char *prefix, const char *endpoint,
+                                  bool hex_ids, struct buffer *out)
 {
     for (size_t i = 0; i < ARRAY_COUNT(field_rows); i++) {
         const char *text = field_rows[i].text;
@@ -350,14 +350,14 @@ static void fields_of(const ProtobufCMessage *message, const char *prefix, const
             protobuf_c_message_descriptor_get_field_by_name(message->descriptor, field_rows[i].name);
         if (field == NULL) continue;
         const uint8_t *at;
-        size_t count = values_of(message, field, &at);
+        size_t count = field_values(message, field, &at);
         if (form == FORM_LIST || form == FORM_ROW) {
             fields_list(text, field, at, count, form == FORM_ROW, out);
             continue;
         }
         for (size_t j = 0; j < count; j++, at += protobuf_value_bytes(field)) {
             if (form == FORM_PART) {
-                fields_of(message_at(at), text, NULL, hex_ids, out);
+                append_message_fields(message_at(at), text, NULL, hex_ids, out);
             } else if (form != FORM_POSITIVE || number_at(field, at) > 0) {
                 fields_line(prefix, text, field, at, hex_ids, out);
             }
@@ -370,7 +370,7 @@ static void fields_of(const ProtobufCMessage *message, const char *prefix, const
 
 void response_text_fields(const ProtobufCMessage *response, const char *endpoint, bool hex_ids, struct buffer *out)
 {
-    fields_of(response, "", endpoint, hex_ids, out);
+    append_message_fields(response, "", endpoint, hex_ids, out);
 }
 
 /* ---- quoted text ---- */

@@ -21,15 +21,15 @@
 
 /* A connection to one endpoint. The client's `current` connection takes new calls. Other connections stay open until
    their last call has ended. */
-struct connection {
+struct client_connection {
     struct client *client;
-    LIST_ENTRY(connection) in_left;
+    LIST_ENTRY(client_connection) in_draining;
     struct http2 *http2;
     struct net_stream *stream;
     uint32_t endpoint;
-    bool connected, greeted;
-    time_ns heard;  /* when bytes last arrived, or when it began to connect */
-    time_ns pinged; /* 0 if there was no ping since `heard` */
+    bool connected, got_preface;
+    time_ns last_received_at; /* when bytes last arrived, or when it began to connect */
+    time_ns pinged_at;        /* 0 if there was no ping since `heard` */
 };
 
 TAILQ_HEAD(call_list, client_call);
@@ -43,14 +43,14 @@ struct client_call {
     const char *method; /* of a plain request; NULL for a call of the etcd interface */
     const char *path;   /* owned by a plain request, static for a call */
     time_ns deadline;
-    uint32_t failures_max;               /* the request ends after this number of failed endpoints in a row */
-    struct connection *connection;       /* NULL if it waits for one */
-    struct http2_stream *http2;          /* likewise */
-    const struct client_endpoint *asked; /* the endpoint to which it was last sent; NULL before that */
-    struct buffer messages;              /* copies to be sent again, each after its size; until an answer arrives */
+    uint32_t failures_max;                       /* the request ends after this number of failed endpoints in a row */
+    struct client_connection *connection;        /* NULL if it waits for one */
+    struct http2_stream *http2;                  /* likewise */
+    const struct client_endpoint *last_endpoint; /* the endpoint to which it was last sent; NULL before that */
+    struct buffer messages; /* copies to be sent again, each after its size; until an answer arrives */
     bool idempotent, has_leader;
     bool ended;
-    bool answered;         /* a message has arrived */
+    bool responded;        /* a message has arrived */
     bool in_doubt;         /* an attempt may have carried it out */
     uint32_t token_number; /* number of the token with which it was sent */
     unsigned new_tokens;   /* how often it was sent again with a new token */
@@ -62,24 +62,24 @@ struct client_call {
 };
 
 enum token_state {
-    TOKEN_GOOD, /* valid as far as is known, or not needed */
-    TOKEN_WANTED,
-    TOKEN_ASKED_FOR,
+    TOKEN_VALID, /* valid as far as is known, or not needed */
+    TOKEN_NEEDED,
+    TOKEN_REQUESTED,
 };
 
 struct client {
     struct net *net;
     struct loop *loop;
     struct client_endpoints endpoints;
-    struct connection *current;
-    LIST_HEAD(, connection) left; /* connections that get no new calls */
-    struct call_list timed;       /* by deadline */
+    struct client_connection *current;
+    LIST_HEAD(, client_connection) draining; /* connections that get no new calls */
+    struct call_list timed;                  /* by deadline */
     struct call_list untimed;
     struct call_list waiting;
     struct buffer out;
     time_ns resume_at; /* nothing is sent before this time */
     bool due;          /* the next turn has something to do */
-    bool held;
+    bool paused;
 
     const struct client_credential_source *source; /* NULL if there is none */
     void *source_user;
@@ -99,7 +99,7 @@ struct client {
 
 /* ---- lists ---- */
 
-static struct call_list *list_of(struct client_call *call)
+static struct call_list *deadline_list_of(struct client_call *call)
 {
     return call->deadline == TIME_NS_NEVER ? &call->client->untimed : &call->client->timed;
 }
@@ -107,7 +107,7 @@ static struct call_list *list_of(struct client_call *call)
 /* The search begins at the end, because most calls have the same timeout, and belong there. */
 static void insert_by_deadline(struct client_call *call)
 {
-    struct call_list *list = list_of(call);
+    struct call_list *list = deadline_list_of(call);
     struct client_call *previous = TAILQ_LAST(list, call_list);
     while (previous != NULL && previous->deadline > call->deadline) previous = TAILQ_PREV(previous, call_list, in_all);
     if (previous != NULL) {
@@ -119,7 +119,7 @@ static void insert_by_deadline(struct client_call *call)
 
 /* ---- calls ---- */
 
-static void free_call(struct client_call *call)
+static void client_free_call(struct client_call *call)
 {
     if (call->method != NULL) mem_free((char *)call->path);
     buffer_free(&call->messages);
@@ -128,13 +128,13 @@ static void free_call(struct client_call *call)
 }
 
 /* Ends all callbacks of the call. Its memory is freed when the connection no longer knows the call. */
-static void detach(struct client_call *call)
+static void detach_call(struct client_call *call)
 {
-    TAILQ_REMOVE(list_of(call), call, in_all);
+    TAILQ_REMOVE(deadline_list_of(call), call, in_all);
     call->handler = NULL;
     if (call->http2 == NULL) {
         TAILQ_REMOVE(&call->client->waiting, call, in_waiting);
-        free_call(call);
+        client_free_call(call);
     } else {
         http2_client_cancel(call->http2);
         call->client->due = true;
@@ -149,13 +149,13 @@ static void wait_for_connection(struct client_call *call)
     call->client->due = true;
 }
 
-static void note_trouble(const struct connection *connection, enum client_trouble trouble)
+static void record_endpoint_failure(const struct client_connection *connection, enum client_failure trouble)
 {
-    client_endpoints_note(&connection->client->endpoints, connection->endpoint, trouble);
+    client_endpoints_record_failure(&connection->client->endpoints, connection->endpoint, trouble);
 }
 
 /* A call that was never sent may have waited for a token. Then the failure of the login is the reason. */
-static void take_reason_of_login(struct client_call *call)
+static void inherit_login_error(struct client_call *call)
 {
     const struct client_call *login = call->client->token_call;
     if (login == NULL || call->method != NULL || call->http2 != NULL || call->error != ERR_NETWORK ||
@@ -163,25 +163,25 @@ static void take_reason_of_login(struct client_call *call)
         return;
     call->error = login->error;
     call->status = login->status;
-    call->asked = login->asked;
+    call->last_endpoint = login->last_endpoint;
     buffer_append(&call->text, login->text.data, login->text.size);
 }
 
 /* Returns true if a server may have read the call. */
-static bool is_under_way(const struct client_call *call)
+static bool is_call_in_flight(const struct client_call *call)
 {
-    return call->http2 != NULL && call->connection->greeted;
+    return call->http2 != NULL && call->connection->got_preface;
 }
 
-static void time_out(struct client_call *call)
+static void time_out_call(struct client_call *call)
 {
     struct client *client = call->client;
-    take_reason_of_login(call);
-    struct connection *current = client->current;
-    if (current != NULL && !current->greeted) {
-        note_trouble(current, current->connected ? CLIENT_SILENT : CLIENT_UNREACHABLE);
+    inherit_login_error(call);
+    struct client_connection *current = client->current;
+    if (current != NULL && !current->got_preface) {
+        record_endpoint_failure(current, current->connected ? CLIENT_SILENT : CLIENT_UNREACHABLE);
     }
-    if (!is_under_way(call) && call->error == ERR_NETWORK) {
+    if (!is_call_in_flight(call) && call->error == ERR_NETWORK) {
         buffer_clear(&call->text);
         client_endpoints_explain(&client->endpoints, &call->text);
         if (client->untrusted_until != 0) call->status = GRPC_UNAUTHENTICATED;
@@ -193,23 +193,24 @@ static void time_out(struct client_call *call)
         .error = call->error,
         .status = call->status,
         .text = buffer_bytes(&text),
-        .endpoint = call->asked != NULL ? call->asked : &client->endpoints.list[client->endpoints.current],
+        .endpoint =
+            call->last_endpoint != NULL ? call->last_endpoint : &client->endpoints.list[client->endpoints.current],
     };
-    if (is_under_way(call)) {
+    if (is_call_in_flight(call)) {
         outcome.error = ERR_TIMEOUT;
         outcome.status = GRPC_DEADLINE_EXCEEDED;
         outcome.text = bytes_of_string("no answer in time");
     }
     call->text = (struct buffer){0};
-    detach(call);
+    detach_call(call);
     handler->closed(user, &outcome);
     buffer_free(&text);
 }
 
 /* Makes a waiting call end in the next turn, with the outcome that it has so far. */
-static void end_soon(struct client_call *call)
+static void expire_call_soon(struct client_call *call)
 {
-    TAILQ_REMOVE(list_of(call), call, in_all);
+    TAILQ_REMOVE(deadline_list_of(call), call, in_all);
     call->deadline = loop_now(call->client->loop);
     insert_by_deadline(call);
 }
@@ -219,21 +220,21 @@ static void time_out_calls(struct client *client)
     time_ns now = loop_now(client->loop);
     struct client_call *call;
     TAILQ_FOREACH (call, &client->waiting, in_waiting) {
-        if (client->endpoints.failures >= call->failures_max) end_soon(call);
+        if (client->endpoints.failures >= call->failures_max) expire_call_soon(call);
     }
     while (!TAILQ_EMPTY(&client->timed) && TAILQ_FIRST(&client->timed)->deadline <= now)
-        time_out(TAILQ_FIRST(&client->timed));
+        time_out_call(TAILQ_FIRST(&client->timed));
 }
 
 /* ---- the token ---- */
 
-static void set_password(struct client *client, const char *password)
+static void client_store_password(struct client *client, const char *password)
 {
     Etcdserverpb__AuthenticateRequest request = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
     request.name = client->user_name;
     request.password = (char *)password;
     buffer_clear(&client->login);
-    client_pack(&request.base, &client->login);
+    protobuf_pack(&request.base, &client->login);
     buffer_clear(&client->authorization);
     client_write_basic(client->user_name, password, &client->authorization);
 }
@@ -243,7 +244,7 @@ static void reload_password(struct client *client)
     if (client->source == NULL || client->user_name == NULL) return;
     const char *password = client->source->password(client->source_user);
     client->password_can_change = password != NULL;
-    if (password != NULL) set_password(client, password);
+    if (password != NULL) client_store_password(client, password);
 }
 
 /* Starts the grace period that ends at `*until`, unless it has started. Returns true if it is over. */
@@ -267,15 +268,15 @@ static void client_token_message(void *user, struct bytes message)
 }
 
 /* Gives all waiting calls this outcome. They end with it in the next turn if `at_once`, otherwise if they time out. */
-static void fail_waiting(struct client *client, const struct client_outcome *outcome, bool at_once)
+static void fail_waiting_calls(struct client *client, const struct client_outcome *outcome, bool at_once)
 {
     struct client_call *call;
     TAILQ_FOREACH (call, &client->waiting, in_waiting) {
-        if (at_once) end_soon(call);
+        if (at_once) expire_call_soon(call);
         if (call->in_doubt) continue; /* its outcome stays unknown */
         call->error = outcome->error;
         call->status = outcome->status;
-        call->asked = outcome->endpoint;
+        call->last_endpoint = outcome->endpoint;
         buffer_clear(&call->text);
         buffer_append(&call->text, outcome->text.data, outcome->text.size);
     }
@@ -284,13 +285,13 @@ static void fail_waiting(struct client *client, const struct client_outcome *out
 static void client_token_closed(void *user, const struct client_outcome *outcome)
 {
     struct client *client = user;
-    bool is_off = outcome->error == ERR_AUTH_IS_OFF || outcome->status == GRPC_UNIMPLEMENTED;
+    bool is_off = outcome->error == ERR_AUTH_DISABLED || outcome->status == GRPC_UNIMPLEMENTED;
     client->token_call = NULL;
     client->token_number++;
     client->due = true;
     if (is_off) buffer_clear(&client->token);
     if (outcome->error == ERR_OK || is_off) {
-        client->token_state = TOKEN_GOOD;
+        client->token_state = TOKEN_VALID;
         client->has_logged_in = true;
         client->login_until = 0;
         return;
@@ -300,11 +301,11 @@ static void client_token_closed(void *user, const struct client_outcome *outcome
     bool may_be_rotating = outcome->error == ERR_BAD_PASSWORD && client->has_logged_in && client->password_can_change &&
                            !grace_is_over(client, &client->login_until);
     if (may_be_rotating) client->resume_at = loop_now(client->loop) + LOGIN_PAUSE;
-    client->token_state = TOKEN_WANTED;
-    fail_waiting(client, outcome, !may_be_rotating);
+    client->token_state = TOKEN_NEEDED;
+    fail_waiting_calls(client, outcome, !may_be_rotating);
 }
 
-static void ask_for_token(struct client *client)
+static void request_auth_token(struct client *client)
 {
     static const struct client_handler handler = {.message = client_token_message, .closed = client_token_closed};
     struct client_request request = {
@@ -316,7 +317,7 @@ static void ask_for_token(struct client *client)
         .has_leader = true,
     };
     reload_password(client);
-    client->token_state = TOKEN_ASKED_FOR;
+    client->token_state = TOKEN_REQUESTED;
     client->token_call = client_open(client, &request);
     client_send(client->token_call, buffer_bytes(&client->login));
     client_end(client->token_call);
@@ -326,19 +327,19 @@ static void ask_for_token(struct client *client)
 static bool needs_new_token(struct client_call *call, struct bytes text)
 {
     struct client *client = call->client;
-    if (client->login.size == 0 || call->new_tokens == NEW_TOKENS_MAX || !client_wants_token(text)) return false;
+    if (client->login.size == 0 || call->new_tokens == NEW_TOKENS_MAX || !client_needs_auth_token(text)) return false;
     call->new_tokens++;
     /* Another call may have asked for a new token already. */
-    if (call->token_number == client->token_number) client_renew_token(client);
+    if (call->token_number == client->token_number) client_renew_auth_token(client);
     return true;
 }
 
 /* ---- endpoints ---- */
 
 /* Makes the current connection take no new calls. */
-static void leave_current(struct client *client)
+static void drain_current_connection(struct client *client)
 {
-    LIST_INSERT_HEAD(&client->left, client->current, in_left);
+    LIST_INSERT_HEAD(&client->draining, client->current, in_draining);
     client->current = NULL;
 }
 
@@ -347,38 +348,39 @@ static void leave_current(struct client *client)
 static void fail_endpoint(struct client *client)
 {
     if (client_endpoints_count_failure(&client->endpoints)) {
-        client->resume_at = loop_now(client->loop) + client_endpoints_pause(&client->endpoints);
+        client->resume_at = loop_now(client->loop) + client_endpoints_backoff(&client->endpoints);
         if (!client_endpoints_are_mostly_untrusted(&client->endpoints)) {
             client->untrusted_until = 0;
         } else if (grace_is_over(client, &client->untrusted_until) ||
-                   client_endpoints_are_hopeless(&client->endpoints)) {
+                   client_endpoints_never_trusted(&client->endpoints)) {
             const struct client_outcome outcome = {.error = ERR_NETWORK, .status = GRPC_UNAUTHENTICATED};
-            fail_waiting(client, &outcome, true);
+            fail_waiting_calls(client, &outcome, true);
         }
     }
     client_endpoints_next(&client->endpoints);
-    if (client->current != NULL && client->current->endpoint != client->endpoints.current) leave_current(client);
+    if (client->current != NULL && client->current->endpoint != client->endpoints.current)
+        drain_current_connection(client);
 }
 
-static void forget(struct connection *connection)
+static void unlink_connection(struct client_connection *connection)
 {
     struct client *client = connection->client;
     if (client->current == connection) {
         client->current = NULL;
     } else {
-        LIST_REMOVE(connection, in_left);
+        LIST_REMOVE(connection, in_draining);
     }
 }
 
 /* Ends a connection. Its calls are sent again on another one, or are closed. An endpoint that never answered has
    failed, even if all calls have timed out before. But a server may end a connection that is idle. */
-static void end_connection(struct connection *connection)
+static void client_close_connection(struct client_connection *connection)
 {
     struct client *client = connection->client;
     bool was_idle = TAILQ_EMPTY(&client->waiting) && http2_stream_count(connection->http2) == 0;
     bool was_current = client->current == connection;
-    forget(connection);
-    if (was_current && (!connection->greeted || !was_idle)) fail_endpoint(client);
+    unlink_connection(connection);
+    if (was_current && (!connection->got_preface || !was_idle)) fail_endpoint(client);
     client->due = true;
     if (connection->stream != NULL) net_abort(client->net, connection->stream);
     connection->stream = NULL;
@@ -393,7 +395,7 @@ static void client_call_message(void *user, struct http2_stream *http2_call, str
     (void)user;
     struct client_call *call = http2_stream_user(http2_call);
     if (call->handler == NULL) return;
-    call->answered = true;
+    call->responded = true;
     call->client->endpoints.failures = 0;
     buffer_free(&call->messages);
     call->handler->message(call->user, message);
@@ -401,7 +403,7 @@ static void client_call_message(void *user, struct http2_stream *http2_call, str
 
 /* Stores the result of this attempt, in case the call times out before the next one. The result of an earlier attempt
    without an answer isn't replaced, since the server may have carried out the call. */
-static void note_attempt(struct client_call *call, enum error error, enum grpc_status status, struct bytes text)
+static void record_attempt(struct client_call *call, enum error error, enum grpc_status status, struct bytes text)
 {
     if (call->in_doubt) return;
     if (error == ERR_WITNESS && call->error != ERR_NETWORK) return; /* what another member said tells more */
@@ -412,15 +414,15 @@ static void note_attempt(struct client_call *call, enum error error, enum grpc_s
 }
 
 /* Returns the outcome of an attempt. `message` gets the text of a plain answer. */
-static struct client_outcome outcome_of(const struct connection *connection, const struct http2_client_outcome *http2,
-                                        struct buffer *message)
+static struct client_outcome attempt_outcome(const struct client_connection *connection,
+                                             const struct http2_client_outcome *http2, struct buffer *message)
 {
     struct client_outcome outcome = {
         .status = http2->status,
         .text = http2->text,
         .endpoint = &connection->client->endpoints.list[connection->endpoint],
     };
-    if (http2->unprocessed || !connection->greeted) {
+    if (http2->unprocessed || !connection->got_preface) {
         outcome.error = ERR_NETWORK;
     } else if (http2->http_status == 0) {
         outcome.error = client_call_error(http2->status, http2->text);
@@ -433,24 +435,25 @@ static struct client_outcome outcome_of(const struct connection *connection, con
 
 static void client_call_closed(void *user, struct http2_stream *http2_call, const struct http2_client_outcome *http2)
 {
-    struct connection *connection = user;
+    struct client_connection *connection = user;
     struct client *client = connection->client;
     struct client_call *call = http2_stream_user(http2_call);
     if (http2->http_status == 200) client_call_message(user, http2_call, http2->text);
     if (call->handler == NULL) {
-        free_call(call);
+        client_free_call(call);
         return;
     }
     struct buffer message = {0};
-    struct client_outcome outcome = outcome_of(connection, http2, &message);
+    struct client_outcome outcome = attempt_outcome(connection, http2, &message);
     bool again = error_may_retry(outcome.error) || (call->idempotent && outcome.status == GRPC_UNAVAILABLE);
     if (outcome.error == ERR_WITNESS && client->endpoints.count == 1) again = false; /* it stays a witness */
-    bool new_token = !call->answered && needs_new_token(call, outcome.text);
-    if ((again || new_token) && !call->answered) {
+    bool new_token = !call->responded && needs_new_token(call, outcome.text);
+    if ((again || new_token) && !call->responded) {
         if (new_token) {
-            note_attempt(call, ERR_TIMEOUT, GRPC_DEADLINE_EXCEEDED, bytes_of_string("no answer to the login in time"));
+            record_attempt(call, ERR_TIMEOUT, GRPC_DEADLINE_EXCEEDED,
+                           bytes_of_string("no answer to the login in time"));
         } else {
-            note_attempt(call, outcome.error, outcome.status, outcome.text);
+            record_attempt(call, outcome.error, outcome.status, outcome.text);
             call->in_doubt |= !error_may_retry(outcome.error);
         }
         wait_for_connection(call);
@@ -458,10 +461,10 @@ static void client_call_closed(void *user, struct http2_stream *http2_call, cons
         buffer_free(&message);
         return;
     }
-    if (http2->answered) client->endpoints.failures = 0;
-    TAILQ_REMOVE(list_of(call), call, in_all);
+    if (http2->responded) client->endpoints.failures = 0;
+    TAILQ_REMOVE(deadline_list_of(call), call, in_all);
     call->handler->closed(call->user, &outcome);
-    free_call(call);
+    client_free_call(call);
     buffer_free(&message);
 }
 
@@ -472,34 +475,35 @@ static const struct http2_client_handler http2_handler = {
 
 static void client_stream_received(void *user, struct bytes bytes)
 {
-    struct connection *connection = user;
+    struct client_connection *connection = user;
     /* An HTTP/2 server begins with SETTINGS (RFC 9113 §3.4, §4.1). */
-    if (!connection->greeted && bytes.size > 3 && bytes.data[3] != 4) {
-        note_trouble(connection, client_trouble_of_bytes(bytes));
-        end_connection(connection);
+    if (!connection->got_preface && bytes.size > 3 && bytes.data[3] != 4) {
+        record_endpoint_failure(connection, client_failure_of_bytes(bytes));
+        client_close_connection(connection);
         return;
     }
-    if (!connection->greeted) note_trouble(connection, CLIENT_UNTRIED);
-    connection->greeted = connection->client->endpoints.answered = true;
+    if (!connection->got_preface) record_endpoint_failure(connection, CLIENT_UNTRIED);
+    connection->got_preface = connection->client->endpoints.responded = true;
     connection->client->untrusted_until = 0;
-    connection->heard = loop_now(connection->client->loop);
-    connection->pinged = 0;
+    connection->last_received_at = loop_now(connection->client->loop);
+    connection->pinged_at = 0;
     http2_feed(connection->http2, bytes, UINT64_MAX, 0);
 }
 
 static void client_stream_closed(void *user, enum net_close_reason reason)
 {
-    struct connection *connection = user;
+    struct client_connection *connection = user;
     connection->stream = NULL;
     struct client *client = connection->client;
-    if (!connection->greeted) client_endpoints_note_end(&client->endpoints, connection->endpoint, reason, client->net);
-    end_connection(connection);
+    if (!connection->got_preface)
+        client_endpoints_record_close(&client->endpoints, connection->endpoint, reason, client->net);
+    client_close_connection(connection);
 }
 
 /* The rest is done at the end of the turn. */
 static void client_stream_connected(void *user)
 {
-    struct connection *connection = user;
+    struct client_connection *connection = user;
     connection->connected = true;
 }
 
@@ -522,10 +526,10 @@ static void connect_current(struct client *client)
     const struct client_endpoint *endpoint = &client->endpoints.list[client->endpoints.current];
     char authority[CLIENT_ENDPOINT_TEXT_BYTES];
     client_endpoint_authority(endpoint, authority);
-    struct connection *connection = mem_alloc_zero(sizeof *connection);
+    struct client_connection *connection = mem_alloc_zero(sizeof *connection);
     connection->client = client;
     connection->endpoint = client->endpoints.current;
-    connection->heard = loop_now(client->loop);
+    connection->last_received_at = loop_now(client->loop);
     connection->http2 =
         http2_client_new(authority, client->net->secured, CLIENT_MESSAGE_BYTES_MAX, &http2_handler, connection);
     client->current = connection;
@@ -534,19 +538,19 @@ static void connect_current(struct client *client)
     connection->stream = net_connect(client->net, endpoint->host, endpoint->port, &stream_handler, connection);
 }
 
-static void open_call(struct client_call *call, struct connection *connection)
+static void send_call(struct client_call *call, struct client_connection *connection)
 {
     struct client *client = call->client;
     struct reader messages = reader_of(buffer_bytes(&call->messages));
     TAILQ_REMOVE(&client->waiting, call, in_waiting);
     call->connection = connection;
-    call->asked = &client->endpoints.list[connection->endpoint];
+    call->last_endpoint = &client->endpoints.list[connection->endpoint];
     if (call->method != NULL) {
         struct bytes body = {0};
         reload_password(client);
         if (reader_left(&messages) > 0) body = reader_bytes(&messages, reader_u32(&messages));
-        call->http2 = http2_client_ask(connection->http2, call->method, bytes_of_string(call->path),
-                                       buffer_bytes(&client->authorization), body, call);
+        call->http2 = http2_client_request(connection->http2, call->method, bytes_of_string(call->path),
+                                           buffer_bytes(&client->authorization), body, call);
         return;
     }
     struct http2_field metadata[2];
@@ -570,32 +574,32 @@ static void open_call(struct client_call *call, struct connection *connection)
 
 /* Returns true if the call can be sent now. A node that waits for the other members greets only clients that send a plain
    request, so one that changes nothing is sent before the greeting. */
-static bool may_open(const struct client_call *call, const struct connection *connection)
+static bool may_send_call(const struct client_call *call, const struct client_connection *connection)
 {
     const struct client *client = call->client;
     bool changes_nothing = call->method != NULL && strcmp(call->method, "GET") == 0;
-    if (call->method != NULL) return connection->greeted || (connection->connected && changes_nothing);
-    return connection->greeted && (client->token_state == TOKEN_GOOD || call == client->token_call);
+    if (call->method != NULL) return connection->got_preface || (connection->connected && changes_nothing);
+    return connection->got_preface && (client->token_state == TOKEN_VALID || call == client->token_call);
 }
 
-static void open_waiting(struct client *client)
+static void send_waiting_calls(struct client *client)
 {
     if (TAILQ_EMPTY(&client->waiting)) return;
     if (client->current != NULL && http2_client_is_draining(client->current->http2)) {
-        leave_current(client);
+        drain_current_connection(client);
         fail_endpoint(client);
     }
     if (loop_now(client->loop) < client->resume_at) return;
     if (client->current == NULL) connect_current(client);
     for (struct client_call *call = TAILQ_FIRST(&client->waiting), *next; call != NULL; call = next) {
-        bool needs_token = call->method == NULL && client->token_state == TOKEN_WANTED;
-        if (needs_token && client->current->greeted) ask_for_token(client);
+        bool needs_token = call->method == NULL && client->token_state == TOKEN_NEEDED;
+        if (needs_token && client->current->got_preface) request_auth_token(client);
         next = TAILQ_NEXT(call, in_waiting);
-        if (may_open(call, client->current)) open_call(call, client->current);
+        if (may_send_call(call, client->current)) send_call(call, client->current);
     }
 }
 
-static void send_out(struct connection *connection)
+static void flush_client_connection(struct client_connection *connection)
 {
     struct client *client = connection->client;
     for (bool more = true; more && net_queued_bytes(client->net, connection->stream) < OUT_BYTES_MAX;) {
@@ -608,34 +612,35 @@ static void send_out(struct connection *connection)
 }
 
 /* Returns the latest time at which the connection must be looked after. */
-static time_ns connection_deadline(const struct connection *connection)
+static time_ns connection_deadline(const struct client_connection *connection)
 {
     const struct client *client = connection->client;
-    if (client->held) return TIME_NS_NEVER;
-    if (!connection->greeted) {
+    if (client->paused) return TIME_NS_NEVER;
+    if (!connection->got_preface) {
         /* The server may have lost power since it accepted the connection. */
-        time_ns patience = CLIENT_KEEPALIVE_TIME + CLIENT_KEEPALIVE_TIMEOUT;
-        return connection->heard + (client->endpoints.count > 1 ? CLIENT_CONNECT_TIMEOUT : patience);
+        time_ns timeout = CLIENT_KEEPALIVE_TIME + CLIENT_KEEPALIVE_TIMEOUT;
+        return connection->last_received_at + (client->endpoints.count > 1 ? CLIENT_CONNECT_TIMEOUT : timeout);
     }
     if (http2_stream_count(connection->http2) == 0) return TIME_NS_NEVER;
-    if (connection->pinged != 0) return connection->pinged + CLIENT_KEEPALIVE_TIMEOUT;
-    return connection->heard + CLIENT_KEEPALIVE_TIME;
+    if (connection->pinged_at != 0) return connection->pinged_at + CLIENT_KEEPALIVE_TIMEOUT;
+    return connection->last_received_at + CLIENT_KEEPALIVE_TIME;
 }
 
 /* Sends what waits, and pings a silent server. Returns false if the connection must end. */
-static bool look_after(struct connection *connection)
+static bool service_connection(struct client_connection *connection)
 {
     struct client *client = connection->client;
-    send_out(connection);
-    bool left = connection != client->current && http2_stream_count(connection->http2) == 0;
-    if (left || http2_client_done(connection->http2)) return false;
+    flush_client_connection(connection);
+    bool draining = connection != client->current && http2_stream_count(connection->http2) == 0;
+    if (draining || http2_client_done(connection->http2)) return false;
     time_ns now = loop_now(client->loop);
     if (now < connection_deadline(connection)) return true;
-    if (!connection->greeted) note_trouble(connection, connection->connected ? CLIENT_SILENT : CLIENT_UNREACHABLE);
-    if (!connection->greeted || connection->pinged != 0) return false;
-    connection->pinged = now;
+    if (!connection->got_preface)
+        record_endpoint_failure(connection, connection->connected ? CLIENT_SILENT : CLIENT_UNREACHABLE);
+    if (!connection->got_preface || connection->pinged_at != 0) return false;
+    connection->pinged_at = now;
     http2_client_ping(connection->http2);
-    send_out(connection);
+    flush_client_connection(connection);
     return true;
 }
 
@@ -644,16 +649,17 @@ static time_ns earlier(time_ns a, time_ns b)
     return a < b ? a : b;
 }
 
-time_ns client_turn(struct client *client)
+time_ns client_process(struct client *client)
 {
     do {
         client->due = false;
         time_out_calls(client);
-        open_waiting(client);
-        if (client->current != NULL && !look_after(client->current)) end_connection(client->current);
-        for (struct connection *connection = LIST_FIRST(&client->left), *next; connection != NULL; connection = next) {
-            next = LIST_NEXT(connection, in_left);
-            if (!look_after(connection)) end_connection(connection);
+        send_waiting_calls(client);
+        if (client->current != NULL && !service_connection(client->current)) client_close_connection(client->current);
+        for (struct client_connection *connection = LIST_FIRST(&client->draining), *next; connection != NULL;
+             connection = next) {
+            next = LIST_NEXT(connection, in_draining);
+            if (!service_connection(connection)) client_close_connection(connection);
         }
     } while (client->due);
 
@@ -662,8 +668,8 @@ time_ns client_turn(struct client *client)
         deadline = earlier(deadline, client->resume_at);
     }
     if (client->current != NULL) deadline = earlier(deadline, connection_deadline(client->current));
-    const struct connection *connection;
-    LIST_FOREACH (connection, &client->left, in_left) {
+    const struct client_connection *connection;
+    LIST_FOREACH (connection, &client->draining, in_draining) {
         deadline = earlier(deadline, connection_deadline(connection));
     }
     return deadline;
@@ -687,10 +693,10 @@ struct client *client_new(struct net *net, struct loop *loop, const struct clien
 void client_free(struct client *client)
 {
     if (client == NULL) return;
-    while (!TAILQ_EMPTY(&client->timed)) detach(TAILQ_FIRST(&client->timed));
-    while (!TAILQ_EMPTY(&client->untimed)) detach(TAILQ_FIRST(&client->untimed));
-    if (client->current != NULL) end_connection(client->current);
-    while (!LIST_EMPTY(&client->left)) end_connection(LIST_FIRST(&client->left));
+    while (!TAILQ_EMPTY(&client->timed)) detach_call(TAILQ_FIRST(&client->timed));
+    while (!TAILQ_EMPTY(&client->untimed)) detach_call(TAILQ_FIRST(&client->untimed));
+    if (client->current != NULL) client_close_connection(client->current);
+    while (!LIST_EMPTY(&client->draining)) client_close_connection(LIST_FIRST(&client->draining));
     buffer_free(&client->out);
     mem_free(client->user_name);
     buffer_free(&client->login);
@@ -712,8 +718,8 @@ void client_set_user(struct client *client, const char *name, const char *passwo
 {
     mem_free(client->user_name);
     client->user_name = mem_copy_string(name);
-    set_password(client, password);
-    client->token_state = TOKEN_WANTED;
+    client_store_password(client, password);
+    client->token_state = TOKEN_NEEDED;
 }
 
 void client_set_credential_source(struct client *client, const struct client_credential_source *source, void *user)
@@ -722,26 +728,26 @@ void client_set_credential_source(struct client *client, const struct client_cre
     client->source_user = user;
 }
 
-void client_set_token(struct client *client, const char *token)
+void client_set_auth_token(struct client *client, const char *token)
 {
     mem_free(client->user_name);
     client->user_name = NULL;
     buffer_clear(&client->login);
     buffer_clear(&client->token);
     buffer_append_string(&client->token, token);
-    client->token_state = TOKEN_GOOD;
+    client->token_state = TOKEN_VALID;
     buffer_clear(&client->authorization);
     buffer_append_format(&client->authorization, "Bearer %s", token);
 }
 
-struct bytes client_token(const struct client *client)
+struct bytes client_auth_token(const struct client *client)
 {
     return buffer_bytes(&client->token);
 }
 
-void client_renew_token(struct client *client)
+void client_renew_auth_token(struct client *client)
 {
-    if (client->login.size > 0 && client->token_state == TOKEN_GOOD) client->token_state = TOKEN_WANTED;
+    if (client->login.size > 0 && client->token_state == TOKEN_VALID) client->token_state = TOKEN_NEEDED;
     client->due = true;
 }
 
@@ -756,20 +762,20 @@ void client_next_endpoint(struct client *client)
     client->due = true;
 }
 
-static void hold_connection(struct connection *connection)
+static void apply_pause(struct client_connection *connection)
 {
     struct client *client = connection->client;
-    if (connection->stream != NULL) net_pause(client->net, connection->stream, client->held);
-    connection->heard = loop_now(client->loop);
-    connection->pinged = 0;
+    if (connection->stream != NULL) net_pause(client->net, connection->stream, client->paused);
+    connection->last_received_at = loop_now(client->loop);
+    connection->pinged_at = 0;
 }
 
-void client_hold(struct client *client, bool hold)
+void client_pause(struct client *client, bool paused)
 {
-    client->held = hold;
-    if (client->current != NULL) hold_connection(client->current);
-    struct connection *left;
-    LIST_FOREACH (left, &client->left, in_left) hold_connection(left);
+    client->paused = paused;
+    if (client->current != NULL) apply_pause(client->current);
+    struct client_connection *draining;
+    LIST_FOREACH (draining, &client->draining, in_draining) apply_pause(draining);
 }
 
 struct client_call *client_open(struct client *client, const struct client_request *request)
@@ -798,7 +804,7 @@ struct client_call *client_open(struct client *client, const struct client_reque
 void client_send(struct client_call *call, struct bytes message)
 {
     CHECK(!call->ended && message.size <= UINT32_MAX);
-    if (!call->answered) {
+    if (!call->responded) {
         buffer_append_u32(&call->messages, (uint32_t)message.size);
         buffer_append(&call->messages, message.data, message.size);
     }
@@ -815,5 +821,5 @@ void client_end(struct client_call *call)
 
 void client_cancel(struct client_call *call)
 {
-    detach(call);
+    detach_call(call);
 }

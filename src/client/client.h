@@ -3,8 +3,8 @@
  * the ports of network and time, so commands and the simulator share it.
  *
  * The client has a list of endpoints, and keeps one connection to the endpoint that it uses. This connection carries
- * any number of calls, including streams. client_turn sends all calls and messages of one turn of the loop in one
- * write. Callbacks are called by client_turn or by the network, never within another function here.
+ * any number of calls, including streams. client_process sends all calls and messages of one turn of the loop in one
+ * write. Callbacks are called by client_process or by the network, never within another function here.
  *
  * One rule decides when a request is sent again:
  *
@@ -107,19 +107,19 @@ void client_set_credential_source(struct client *client, const struct client_cre
 /* Appends the value of the header "authorization" that names the user of a plain request (RFC 7617). */
 void client_write_basic(const char *name, const char *password, struct buffer *out);
 /* Sets a token that the owner already has. The client can't replace this token with a new one. */
-void client_set_token(struct client *client, const char *token);
+void client_set_auth_token(struct client *client, const char *token);
 /* Returns the token that calls have now, or an empty view if they have none. The view lives until the next turn. */
-struct bytes client_token(const struct client *client);
+struct bytes client_auth_token(const struct client *client);
 /* Makes the client ask for a new token before the next call. For a stream whose messages say that the server no longer
    accepts the old one. */
-void client_renew_token(struct client *client);
+void client_renew_auth_token(struct client *client);
 
 /*
  * Does everything that is due: connects, sends, and ends calls that have timed out. The owner calls it at the end of
  * each turn of the loop, and after it has opened calls outside of a turn. Returns the latest time of the next call of
  * this function, or TIME_NS_NEVER.
  */
-time_ns client_turn(struct client *client);
+time_ns client_process(struct client *client);
 
 /* Returns how many connections the client has begun. While it stays the same, all new calls go to one server process. */
 uint64_t client_connection_number(const struct client *client);
@@ -129,7 +129,7 @@ void client_next_endpoint(struct client *client);
 
 /* While `hold` is true, nothing is delivered, and the server soon has to stop sending. For an owner that is busy with
    earlier messages. */
-void client_hold(struct client *client, bool hold);
+void client_pause(struct client *client, bool paused);
 
 struct client_call *client_open(struct client *client, const struct client_request *request);
 /* Sends a copy of the message. Another copy is kept until the first answer, in case the call is sent again. */

@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 
-static bool parse_port(const char *text, size_t size, uint16_t *port)
+static bool parse_endpoint_port(const char *text, size_t size, uint16_t *port)
 {
     unsigned value = 0;
     if (size == 0 || size > 5) return false;
@@ -18,7 +18,7 @@ static bool parse_port(const char *text, size_t size, uint16_t *port)
 }
 
 /* Removes the scheme from the beginning, whatever its case. Returns false if the text has another one, or none. */
-static bool take_scheme(struct bytes *text, const char *scheme)
+static bool strip_scheme(struct bytes *text, const char *scheme)
 {
     size_t size = strlen(scheme);
     if (text->size < size || strncasecmp((const char *)text->data, scheme, size) != 0) return false;
@@ -40,9 +40,9 @@ static bool parse_socket(struct bytes path, struct client_endpoint *out)
 /* The port is 0 if there is none. Ignores a user before the host of a URL, as etcd's clients do. */
 static bool parse_endpoint(struct bytes endpoint, struct client_endpoint *out)
 {
-    if (take_scheme(&endpoint, "unix://")) return parse_socket(endpoint, out);
+    if (strip_scheme(&endpoint, "unix://")) return parse_socket(endpoint, out);
     const char *text = (const char *)endpoint.data;
-    if (take_scheme(&endpoint, "http://") || take_scheme(&endpoint, "https://")) {
+    if (strip_scheme(&endpoint, "http://") || strip_scheme(&endpoint, "https://")) {
         const char *at = memrchr(endpoint.data, '@', endpoint.size);
         text = at != NULL ? at + 1 : (const char *)endpoint.data;
     }
@@ -68,10 +68,10 @@ static bool parse_endpoint(struct bytes endpoint, struct client_endpoint *out)
     out->host[host_size] = '\0';
     out->port = 0;
     size_t rest_size = size - (size_t)(rest - text);
-    return rest_size == 0 || (rest[0] == ':' && parse_port(rest + 1, rest_size - 1, &out->port));
+    return rest_size == 0 || (rest[0] == ':' && parse_endpoint_port(rest + 1, rest_size - 1, &out->port));
 }
 
-bool client_endpoints_take(const char **list, struct bytes *out)
+bool client_endpoints_split_next(const char **list, struct bytes *out)
 {
     static const char space[] = " \t\r\n";
     *list += strspn(*list, ", \t\r\n");
@@ -84,8 +84,8 @@ bool client_endpoints_take(const char **list, struct bytes *out)
 bool client_endpoints_have_scheme(const char *text, const char *scheme)
 {
     struct bytes endpoint;
-    while (client_endpoints_take(&text, &endpoint)) {
-        if (take_scheme(&endpoint, scheme)) return true;
+    while (client_endpoints_split_next(&text, &endpoint)) {
+        if (strip_scheme(&endpoint, scheme)) return true;
     }
     return false;
 }
@@ -99,7 +99,7 @@ uint32_t client_endpoints_parse(const char *text, uint16_t default_port, struct 
         buffer_append_string(problem, "some begin with http://, and some with https://; use one of them for all");
         return 0;
     }
-    while (client_endpoints_take(&text, &endpoint)) {
+    while (client_endpoints_split_next(&text, &endpoint)) {
         if (count == CLIENT_ENDPOINTS_MAX) {
             buffer_append_format(problem, "there are more than %u endpoints", CLIENT_ENDPOINTS_MAX);
             return 0;
@@ -140,21 +140,21 @@ bool client_endpoints_count_failure(struct client_endpoints *endpoints)
     return ++endpoints->failures % endpoints->count == 0;
 }
 
-bool client_endpoints_are_hopeless(const struct client_endpoints *endpoints)
+bool client_endpoints_never_trusted(const struct client_endpoints *endpoints)
 {
-    bool hopeless = !endpoints->answered;
-    for (uint32_t i = 0; i < endpoints->count; i++) hopeless &= endpoints->troubles[i] == CLIENT_UNTRUSTED;
-    return hopeless;
+    bool never_trusted = !endpoints->responded;
+    for (uint32_t i = 0; i < endpoints->count; i++) never_trusted &= endpoints->last_failures[i] == CLIENT_UNTRUSTED;
+    return never_trusted;
 }
 
 bool client_endpoints_are_mostly_untrusted(const struct client_endpoints *endpoints)
 {
     uint32_t count = 0;
-    for (uint32_t i = 0; i < endpoints->count; i++) count += endpoints->troubles[i] == CLIENT_UNTRUSTED;
+    for (uint32_t i = 0; i < endpoints->count; i++) count += endpoints->last_failures[i] == CLIENT_UNTRUSTED;
     return 2 * count > endpoints->count;
 }
 
-time_ns client_endpoints_pause(const struct client_endpoints *endpoints)
+time_ns client_endpoints_backoff(const struct client_endpoints *endpoints)
 {
     time_ns pause = (1 + endpoints->failures / endpoints->count / 8) * CLIENT_RETRY_PAUSE;
     return pause < CLIENT_RETRY_PAUSE_MAX ? pause : CLIENT_RETRY_PAUSE_MAX;
@@ -162,13 +162,13 @@ time_ns client_endpoints_pause(const struct client_endpoints *endpoints)
 
 /* ---- why endpoints have failed ---- */
 
-enum client_trouble client_trouble_of_end(enum net_close_reason reason)
+enum client_failure client_failure_of_close(enum net_close_reason reason)
 {
     switch (reason) {
     case NET_NO_ADDRESS:
         return CLIENT_NO_ADDRESS;
     case NET_CONNECTION_REFUSED:
-        return CLIENT_REJECTED;
+        return CLIENT_CONNECTION_REFUSED;
     case NET_CONNECT_FAILED:
         return CLIENT_UNREACHABLE;
     case NET_TLS_FAILED:
@@ -176,21 +176,21 @@ enum client_trouble client_trouble_of_end(enum net_close_reason reason)
     case NET_UNTRUSTED:
         return CLIENT_UNTRUSTED;
     default:
-        return CLIENT_HUNG_UP;
+        return CLIENT_CLOSED_BY_PEER;
     }
 }
 
-void client_endpoints_note(struct client_endpoints *endpoints, uint32_t number, enum client_trouble trouble)
+void client_endpoints_record_failure(struct client_endpoints *endpoints, uint32_t number, enum client_failure failure)
 {
-    bool is_silence = trouble == CLIENT_UNREACHABLE || trouble == CLIENT_SILENT;
-    if (is_silence && endpoints->troubles[number] >= CLIENT_UNSECURED) return;
-    endpoints->troubles[number] = trouble;
+    bool is_silence = failure == CLIENT_UNREACHABLE || failure == CLIENT_SILENT;
+    if (is_silence && endpoints->last_failures[number] >= CLIENT_UNSECURED) return;
+    endpoints->last_failures[number] = failure;
 }
 
-void client_endpoints_note_end(struct client_endpoints *endpoints, uint32_t number, enum net_close_reason reason,
-                               const struct net *net)
+void client_endpoints_record_close(struct client_endpoints *endpoints, uint32_t number, enum net_close_reason reason,
+                                   const struct net *net)
 {
-    client_endpoints_note(endpoints, number, client_trouble_of_end(reason));
+    client_endpoints_record_failure(endpoints, number, client_failure_of_close(reason));
     if (!net_close_has_error_text(reason)) return;
     size_t size = strnlen(net->error_text, CLIENT_UNTRUSTED_BYTES - 1);
     memcpy(endpoints->untrusted[number], net->error_text, size);
@@ -198,40 +198,41 @@ void client_endpoints_note_end(struct client_endpoints *endpoints, uint32_t numb
 }
 
 /* A port with TLS answers an alert (RFC 8446 §6), or a sentence over HTTP. */
-static bool wants_tls(struct bytes first)
+static bool response_requires_tls(struct bytes first)
 {
     bool is_alert = first.size > 2 && first.data[0] == 21 && first.data[1] == 3;
     return is_alert || memmem(first.data, first.size, "TLS", 3) != NULL ||
            memmem(first.data, first.size, "HTTPS", 5) != NULL;
 }
 
-enum client_trouble client_trouble_of_bytes(struct bytes first)
+enum client_failure client_failure_of_bytes(struct bytes first)
 {
-    if (memmem(first.data, first.size, "(rpc_port)", strlen("(rpc_port)")) != NULL) return CLIENT_MEMBERS_PORT;
-    return wants_tls(first) ? CLIENT_WANTS_TLS : CLIENT_STRANGER;
+    if (memmem(first.data, first.size, "(rpc_port)", strlen("(rpc_port)")) != NULL) return CLIENT_PEER_PORT;
+    return response_requires_tls(first) ? CLIENT_TLS_REQUIRED : CLIENT_UNKNOWN_PROTOCOL;
 }
 
 void client_endpoints_explain(const struct client_endpoints *endpoints, struct buffer *out)
 {
     static const char *const texts[] = {
         [CLIENT_NO_ADDRESS] = "the name has no address; check how it is written, and DNS",
-        [CLIENT_REJECTED] = "it refuses connections; is a node running there, and is that its port for clients?",
+        [CLIENT_CONNECTION_REFUSED] =
+            "it refuses connections; is a node running there, and is that its port for clients?",
         [CLIENT_UNREACHABLE] = "connections to it fail; the machine is down, or a firewall or route blocks them",
         [CLIENT_SILENT] = "it takes connections but doesn't answer; it waits for a leader (see `coracle status`), "
                           "hangs, or isn't a node",
-        [CLIENT_HUNG_UP] = "it ends connections without an answer; is it a node, and not one that is stopping?",
-        [CLIENT_MEMBERS_PORT] = "this port is for the other members (rpc_port); clients use api_port",
-        [CLIENT_STRANGER] = "another program answers there; check the port",
-        [CLIENT_WANTS_TLS] = "this port wants TLS; write https:// before the address",
+        [CLIENT_CLOSED_BY_PEER] = "it ends connections without an answer; is it a node, and not one that is stopping?",
+        [CLIENT_PEER_PORT] = "this port is for the other members (rpc_port); clients use api_port",
+        [CLIENT_UNKNOWN_PROTOCOL] = "another program answers there; check the port",
+        [CLIENT_TLS_REQUIRED] = "this port wants TLS; write https:// before the address",
     };
     const char *separator = "";
     for (uint32_t i = 0; i < endpoints->count; i++) {
         char address[CLIENT_ENDPOINT_TEXT_BYTES];
-        if (endpoints->troubles[i] == CLIENT_UNTRIED) continue;
+        if (endpoints->last_failures[i] == CLIENT_UNTRIED) continue;
         client_endpoint_text(&endpoints->list[i], address);
-        bool untrusted = endpoints->troubles[i] >= CLIENT_UNSECURED;
+        bool untrusted = endpoints->last_failures[i] >= CLIENT_UNSECURED;
         buffer_append_format(out, "%s%s: %s", separator, address,
-                             untrusted ? endpoints->untrusted[i] : texts[endpoints->troubles[i]]);
+                             untrusted ? endpoints->untrusted[i] : texts[endpoints->last_failures[i]]);
         separator = " | ";
     }
 }

@@ -43,22 +43,22 @@ static inline void client_endpoint_authority(const struct client_endpoint *endpo
 }
 
 /* Takes the next endpoint from the beginning of a list, without the space around it. Returns false if there is none. */
-bool client_endpoints_take(const char **list, struct bytes *out);
+bool client_endpoints_split_next(const char **list, struct bytes *out);
 
 /* Returns true if an endpoint in the list begins with `scheme`, for example "https://". */
 bool client_endpoints_have_scheme(const char *text, const char *scheme);
 
 /* Why an endpoint failed. Each reason needs another remedy, so people are told the reason. */
-enum client_trouble {
+enum client_failure {
     CLIENT_UNTRIED,
-    CLIENT_NO_ADDRESS,   /* the name has no address */
-    CLIENT_REJECTED,     /* nothing listens on the port */
-    CLIENT_UNREACHABLE,  /* no connection in time, or no route */
-    CLIENT_SILENT,       /* it accepts connections, but doesn't answer */
-    CLIENT_HUNG_UP,      /* it ended the connection without an answer */
-    CLIENT_MEMBERS_PORT, /* it uses the protocol between members */
-    CLIENT_STRANGER,     /* another program answers */
-    CLIENT_WANTS_TLS,    /* it answers only clients that use TLS */
+    CLIENT_NO_ADDRESS,         /* the name has no address */
+    CLIENT_CONNECTION_REFUSED, /* nothing listens on the port */
+    CLIENT_UNREACHABLE,        /* no connection in time, or no route */
+    CLIENT_SILENT,             /* it accepts connections, but doesn't answer */
+    CLIENT_CLOSED_BY_PEER,     /* it ended the connection without an answer */
+    CLIENT_PEER_PORT,          /* it uses the protocol between members */
+    CLIENT_UNKNOWN_PROTOCOL,   /* another program answers */
+    CLIENT_TLS_REQUIRED,       /* it answers only clients that use TLS */
     /* There is no encrypted connection, and client_endpoints.untrusted has the reason: */
     CLIENT_UNSECURED, /* it hung up, or has no TLS */
     CLIENT_UNTRUSTED, /* one end refuses the other's certificate */
@@ -77,10 +77,10 @@ struct client_endpoints {
     struct client_endpoint list[CLIENT_ENDPOINTS_MAX];
     uint32_t count;
     uint32_t current;
-    uint32_t failures;                                  /* in a row; the owner sets it to 0 after a success */
-    enum client_trouble troubles[CLIENT_ENDPOINTS_MAX]; /* the last one of each endpoint; the owner notes them */
+    uint32_t failures;                                       /* in a row; the owner sets it to 0 after a success */
+    enum client_failure last_failures[CLIENT_ENDPOINTS_MAX]; /* the last one of each endpoint; the owner notes them */
     char untrusted[CLIENT_ENDPOINTS_MAX][CLIENT_UNTRUSTED_BYTES];
-    bool answered; /* one of them has ever answered; set by the owner */
+    bool responded; /* one of them has ever answered; set by the owner */
 };
 
 /* `count` is 1 to CLIENT_ENDPOINTS_MAX. `first` is taken modulo `count`. */
@@ -91,23 +91,23 @@ void client_endpoints_next(struct client_endpoints *endpoints);
 bool client_endpoints_count_failure(struct client_endpoints *endpoints);
 /* Returns true if it is useless to try again: certificates are refused at each endpoint, and no endpoint has ever
    answered. A client that was answered before goes on, since its certificate may be accepted again. */
-bool client_endpoints_are_hopeless(const struct client_endpoints *endpoints);
+bool client_endpoints_never_trusted(const struct client_endpoints *endpoints);
 /* Returns true if a certificate is rejected at more than half of the endpoints. A member that is down must not hide
    that a certificate has expired. */
 bool client_endpoints_are_mostly_untrusted(const struct client_endpoints *endpoints);
 /* Returns the pause before the next round, which grows by CLIENT_RETRY_PAUSE after every eighth round that failed, so
    that a short outage is hardly prolonged. */
-time_ns client_endpoints_pause(const struct client_endpoints *endpoints);
+time_ns client_endpoints_backoff(const struct client_endpoints *endpoints);
 
 /* Returns the reason for which an endpoint that didn't answer has failed, by the way in which its stream ended. */
-enum client_trouble client_trouble_of_end(enum net_close_reason reason);
+enum client_failure client_failure_of_close(enum net_close_reason reason);
 /* Notes why the endpoint with this number has failed. If the endpoint gave a reason, silence doesn't replace it. */
-void client_endpoints_note(struct client_endpoints *endpoints, uint32_t number, enum client_trouble trouble);
+void client_endpoints_record_failure(struct client_endpoints *endpoints, uint32_t number, enum client_failure failure);
 /* Does the same for the end of a stream. `net` is the port that had the stream. */
-void client_endpoints_note_end(struct client_endpoints *endpoints, uint32_t number, enum net_close_reason reason,
-                               const struct net *net);
+void client_endpoints_record_close(struct client_endpoints *endpoints, uint32_t number, enum net_close_reason reason,
+                                   const struct net *net);
 /* Returns which kind of program answers on the port, by the first bytes that it sent. */
-enum client_trouble client_trouble_of_bytes(struct bytes first);
+enum client_failure client_failure_of_bytes(struct bytes first);
 /* Appends a text for people: for each endpoint that has failed, the reason and what to check. */
 void client_endpoints_explain(const struct client_endpoints *endpoints, struct buffer *out);
 

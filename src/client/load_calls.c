@@ -11,14 +11,14 @@
 struct load_calls {
     struct http2 *http2;
     const char *token; /* NULL if there is none */
-    load_answered *answered;
+    load_response_callback *on_response;
     void *user;
-    bool ending;
+    bool closing;
 };
 
 /* ---- requests ---- */
 
-static void open_call(struct load_calls *calls, struct load_caller *caller, enum client_method method)
+static void load_open_call(struct load_calls *calls, struct load_caller *caller, enum client_method method)
 {
     struct bytes path = bytes_of_string(client_method_row(method)->path);
     caller->method = method;
@@ -31,15 +31,15 @@ static void open_call(struct load_calls *calls, struct load_caller *caller, enum
 static void send_on_stream(struct load_calls *calls, struct load_caller *caller, enum client_method method,
                            const ProtobufCMessage *request)
 {
-    if (caller->call == NULL) open_call(calls, caller, method);
-    client_pack(request, grpc_message_begin(caller->call));
+    if (caller->call == NULL) load_open_call(calls, caller, method);
+    protobuf_pack(request, grpc_message_begin(caller->call));
     grpc_message_end(caller->call);
 }
 
 static void send_unary(struct load_calls *calls, struct load_caller *caller, enum client_method method,
                        const ProtobufCMessage *request)
 {
-    open_call(calls, caller, method);
+    load_open_call(calls, caller, method);
     send_on_stream(calls, caller, method, request);
     http2_finish(caller->call, NULL, 0);
 }
@@ -147,7 +147,8 @@ static uint64_t lease_in(struct bytes message)
 }
 
 /* Reads a WatchResponse: a watcher was created or cancelled, or there are events. */
-static void take_watched(struct load_caller *caller, struct bytes message, load_answered *answered, void *user)
+static void handle_watch_response(struct load_caller *caller, struct bytes message, load_response_callback *on_response,
+                                  void *user)
 {
     enum { CREATED = 3, CANCELED = 4, EVENTS = 11, EVENT_KV = 2 };
     struct protobuf_reader reader = protobuf_reader_of(message);
@@ -159,14 +160,15 @@ static void take_watched(struct load_caller *caller, struct bytes message, load_
         if (number == CREATED) response.created = true;
         if (number == CANCELED) response.status = GRPC_CANCELLED;
         if (number == EVENTS) response.value = protobuf_bytes_in(protobuf_bytes_in(field.bytes, EVENT_KV), 5);
-        answered(user, caller, &response);
+        on_response(user, caller, &response);
     }
 }
 
-void load_caller_take_response(struct load_caller *caller, struct bytes message, load_answered *answered, void *user)
+void load_caller_handle_response(struct load_caller *caller, struct bytes message, load_response_callback *on_response,
+                                 void *user)
 {
     if (caller->method == ETCD_WATCH) {
-        take_watched(caller, message, answered, user);
+        handle_watch_response(caller, message, on_response, user);
         return;
     }
     struct load_response response = {0};
@@ -178,7 +180,7 @@ void load_caller_take_response(struct load_caller *caller, struct bytes message,
         response.updated = protobuf_number_in(message, 2) != 0;
         response.revision = revision_in(message, response.updated);
     }
-    answered(user, caller, &response);
+    on_response(user, caller, &response);
 }
 
 /* For a unary call, the status that follows a message is always OK. */
@@ -186,7 +188,7 @@ static void load_calls_on_message(void *user, struct http2_stream *call, struct 
 {
     struct load_calls *calls = user;
     struct load_caller *caller = http2_stream_user(call);
-    if (caller->call == call) load_caller_take_response(caller, message, calls->answered, calls->user);
+    if (caller->call == call) load_caller_handle_response(caller, message, calls->on_response, calls->user);
 }
 
 static void load_calls_on_closed(void *user, struct http2_stream *call, const struct http2_client_outcome *outcome)
@@ -196,19 +198,19 @@ static void load_calls_on_closed(void *user, struct http2_stream *call, const st
     if (caller->call != call) return;
     caller->call = NULL;
     struct load_response response = {.status = outcome->status != GRPC_OK ? (int)outcome->status : GRPC_INTERNAL};
-    if (!calls->ending) calls->answered(calls->user, caller, &response);
+    if (!calls->closing) calls->on_response(calls->user, caller, &response);
 }
 
 /* ---- the connection ---- */
 
-struct load_calls *load_calls_new(const char *authority, bool secured, const char *token, load_answered *answered,
-                                  void *user)
+struct load_calls *load_calls_new(const char *authority, bool secured, const char *token,
+                                  load_response_callback *on_response, void *user)
 {
     static const struct http2_client_handler handler = {.message = load_calls_on_message,
                                                         .closed = load_calls_on_closed};
     struct load_calls *calls = mem_alloc_zero(sizeof *calls);
     calls->token = token;
-    calls->answered = answered;
+    calls->on_response = on_response;
     calls->user = user;
     calls->http2 = http2_client_new(authority, secured, MESSAGE_BYTES_MAX, &handler, calls);
     return calls;
@@ -217,7 +219,7 @@ struct load_calls *load_calls_new(const char *authority, bool secured, const cha
 void load_calls_free(struct load_calls *calls)
 {
     if (calls == NULL) return;
-    calls->ending = true;
+    calls->closing = true;
     http2_client_free(calls->http2);
     mem_free(calls);
 }
@@ -228,7 +230,7 @@ bool load_calls_feed(struct load_calls *calls, struct bytes bytes)
     return !http2_client_done(calls->http2);
 }
 
-bool load_calls_are_ending(const struct load_calls *calls)
+bool load_calls_is_draining(const struct load_calls *calls)
 {
     return http2_client_is_draining(calls->http2);
 }

@@ -34,21 +34,22 @@ struct load_response {
 };
 
 /* Called in load_calls_feed and load_calls_out. The callback may begin the caller's next call. */
-typedef void load_answered(void *user, struct load_caller *caller, const struct load_response *response);
+typedef void load_response_callback(void *user, struct load_caller *caller, const struct load_response *response);
 
 /* Reads one response to the caller's method, and calls `answered` once, or once for each event of a watch. This is the
    part of load_calls_feed that test/fuzz/fuzz_kv_responses.c compares with protobuf-c. */
-void load_caller_take_response(struct load_caller *caller, struct bytes message, load_answered *answered, void *user);
+void load_caller_handle_response(struct load_caller *caller, struct bytes message, load_response_callback *on_response,
+                                 void *user);
 
 /* `secured` is as in http2_client_new. `token` identifies the user, and is borrowed. NULL means no user. */
-struct load_calls *load_calls_new(const char *authority, bool secured, const char *token, load_answered *answered,
-                                  void *user);
+struct load_calls *load_calls_new(const char *authority, bool secured, const char *token,
+                                  load_response_callback *on_response, void *user);
 /* Current calls get no answer. */
 void load_calls_free(struct load_calls *calls);
 /* Returns false if the connection must be closed. */
 bool load_calls_feed(struct load_calls *calls, struct bytes bytes);
 /* Returns true if no further call may begin, because the server is stopping. The connection is then closed soon. */
-bool load_calls_are_ending(const struct load_calls *calls);
+bool load_calls_is_draining(const struct load_calls *calls);
 /* Appends the bytes to send. */
 void load_calls_out(struct load_calls *calls, struct buffer *out);
 

@@ -14,17 +14,12 @@ const struct client_method_row *client_method_row(enum client_method method)
     return &rows[method];
 }
 
-void client_pack(const ProtobufCMessage *message, struct buffer *out)
-{
-    protobuf_pack(message, out);
-}
-
 ProtobufCMessage *client_unpack(const ProtobufCMessageDescriptor *type, struct bytes message, struct arena *arena)
 {
     ProtobufCMessage *unpacked;
     /* There is no limit, since the caller has asked for the answer. */
     enum protobuf_verdict verdict = protobuf_unpack(type, message, SIZE_MAX, arena, &unpacked, NULL);
-    return verdict == PROTOBUF_GOOD ? unpacked : NULL;
+    return verdict == PROTOBUF_OK ? unpacked : NULL;
 }
 
 bool client_to_json(const ProtobufCMessageDescriptor *type, struct bytes message, struct buffer *out)

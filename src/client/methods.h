@@ -8,6 +8,7 @@
 
 #include "base/arena.h"
 #include "base/bytes.h"
+#include "codec/protobuf_message.h"
 #include "proto/binary.h"
 #include "proto/etcd/rpc.pb-c.h"
 #include "proto/etcd/v3election.pb-c.h"
@@ -98,7 +99,6 @@ struct client_method_row {
 /* Returns static data. */
 const struct client_method_row *client_method_row(enum client_method method);
 
-void client_pack(const ProtobufCMessage *message, struct buffer *out);
 /* Returns a struct of `type`, which is entirely in `arena`. Returns NULL if the bytes are malformed. */
 ProtobufCMessage *client_unpack(const ProtobufCMessageDescriptor *type, struct bytes message, struct arena *arena);
 

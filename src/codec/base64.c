@@ -28,7 +28,7 @@ static bool decode_groups(const uint8_t *digits, size_t count, uint8_t *out)
     return memchr(digits, '=', count) == NULL && EVP_DecodeBlock(out, digits, (int)count) == (int)(count / 4 * 3);
 }
 
-static bool decode(struct bytes text, bool allows_unused_bits, uint8_t *out)
+static bool decode_padded(struct bytes text, bool allows_unused_bits, uint8_t *out)
 {
     size_t size = base64_decoded_bytes(text), groups = size / 3, rest = size % 3;
     CHECK(size != SIZE_MAX);
@@ -45,7 +45,7 @@ static bool decode(struct bytes text, bool allows_unused_bits, uint8_t *out)
 
 bool base64_decode(struct bytes text, uint8_t *out)
 {
-    return decode(text, false, out);
+    return decode_padded(text, false, out);
 }
 
 bool base64_decode_any(struct bytes text, struct buffer *out)
@@ -65,7 +65,7 @@ bool base64_decode_any(struct bytes text, struct buffer *out)
     size_t size = base64_decoded_bytes(buffer_bytes(&standard));
     bool good = size != SIZE_MAX && !(has_standard && has_url_safe) && (is_padded || !has_padding);
     buffer_reserve(out, standard.size + 1);
-    good = good && decode(buffer_bytes(&standard), true, out->data + out->size);
+    good = good && decode_padded(buffer_bytes(&standard), true, out->data + out->size);
     if (good) out->size += size;
     buffer_free(&standard);
     return good;

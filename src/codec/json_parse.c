@@ -30,7 +30,7 @@ static uint8_t next_outside_strings(struct reader *reader)
 }
 
 /* Moves behind the first object or array, and counts its values. Returns NULL, or the limit that it exceeds. */
-static const char *measure(struct reader *reader, size_t *value_count)
+static const char *check_json_limits(struct reader *reader, size_t *value_count)
 {
     uint16_t name_counts[JSON_DEPTH_MAX];
     size_t depth = 0;
@@ -54,7 +54,7 @@ size_t json_count_values(struct bytes text)
     struct reader reader = reader_of(text);
     size_t count = 0;
     work_add(text.size * WORK_JSON_BYTE);
-    while (!reader.failed && measure(&reader, &count) == NULL) continue;
+    while (!reader.failed && check_json_limits(&reader, &count) == NULL) continue;
     return count;
 }
 
@@ -66,7 +66,7 @@ static bool is_in_number(uint8_t byte)
 }
 
 /* Multiplies *value by a power of ten. Returns false on overflow. */
-static bool scale(uint64_t *value, int64_t power)
+static bool multiply_by_power_of_ten(uint64_t *value, int64_t power)
 {
     for (; power > 0 && *value != 0; power--) {
         if (__builtin_mul_overflow(*value, 10u, value)) return false;
@@ -86,7 +86,9 @@ static bool to_integer(struct bytes number, bool *negative, uint64_t *magnitude)
         } else if (*at == '0') {
             zeros++;
         } else {
-            if (!scale(magnitude, zeros + 1) || __builtin_add_overflow(*magnitude, *at - '0', magnitude)) return false;
+            if (!multiply_by_power_of_ten(magnitude, zeros + 1) ||
+                __builtin_add_overflow(*magnitude, *at - '0', magnitude))
+                return false;
             zeros = 0;
         }
     }
@@ -98,7 +100,8 @@ static bool to_integer(struct bytes number, bool *negative, uint64_t *magnitude)
     *negative = number.data[0] == '-' && *magnitude != 0;
 
     /* No 64-bit number has more than 20 digits. protojson has the same limit, also for numbers like 0.00…1e25. */
-    return *magnitude == 0 || (exponent <= 20 && power + exponent >= 0 && scale(magnitude, power + exponent));
+    return *magnitude == 0 ||
+           (exponent <= 20 && power + exponent >= 0 && multiply_by_power_of_ten(magnitude, power + exponent));
 }
 
 bool json_integer_of_text(struct bytes text, bool *negative, uint64_t *magnitude)
@@ -114,7 +117,7 @@ bool json_integer_of_text(struct bytes text, bool *negative, uint64_t *magnitude
 }
 
 /* Returns a new value for the next number in a valid text. */
-static json_t *next_number(struct reader *reader)
+static json_t *next_exact_number(struct reader *reader)
 {
     for (uint8_t byte = 0; byte != '-' && (byte < '0' || byte > '9');) {
         byte = next_outside_strings(reader);
@@ -138,33 +141,33 @@ static json_t *next_number(struct reader *reader)
 }
 
 /* Returns a new reference to `value` with exact numbers. The tree has its numbers in the same order as the text. */
-static json_t *make_exact(json_t *value, struct reader *text)
+static json_t *restore_exact_numbers(json_t *value, struct reader *text)
 {
-    if (json_is_real(value)) return next_number(text);
+    if (json_is_real(value)) return next_exact_number(text);
 
     for (size_t i = 0; i < json_array_size(value); i++) {
-        json_array_set_new(value, i, make_exact(json_array_get(value, i), text));
+        json_array_set_new(value, i, restore_exact_numbers(json_array_get(value, i), text));
     }
     for (void *member = json_object_iter(value); member != NULL; member = json_object_iter_next(value, member)) {
-        json_object_iter_set_new(value, member, make_exact(json_object_iter_value(member), text));
+        json_object_iter_set_new(value, member, restore_exact_numbers(json_object_iter_value(member), text));
     }
     return json_incref(value);
 }
 
 /* ---- parsing ---- */
 
-static void release(void *tree)
+static void release_json_tree(void *tree)
 {
     json_decref(tree);
 }
 
-static json_t *parse(struct bytes text, size_t flags, size_t values_max, size_t *used_bytes, struct arena *arena,
-                     struct buffer *problem)
+static json_t *parse_within_limits(struct bytes text, size_t flags, size_t values_max, size_t *used_bytes,
+                                   struct arena *arena, struct buffer *problem)
 {
     if (text.size == 0) text = bytes_of_string(""); /* jansson rejects NULL as a wrong argument */
     struct reader reader = reader_of(text);
     size_t value_count = 0;
-    const char *rejection = measure(&reader, &value_count);
+    const char *rejection = check_json_limits(&reader, &value_count);
     if (used_bytes != NULL) text.size = *used_bytes = text.size - reader_left(&reader);
     work_add(text.size * WORK_JSON_BYTE);
     if (value_count > values_max) rejection = "the JSON has too many values";
@@ -189,20 +192,20 @@ static json_t *parse(struct bytes text, size_t flags, size_t values_max, size_t 
     }
 
     reader = reader_of(text);
-    json_t *tree = make_exact(rounded, &reader);
+    json_t *tree = restore_exact_numbers(rounded, &reader);
     json_decref(rounded);
-    arena_adopt(arena, tree, release);
+    arena_adopt(arena, tree, release_json_tree);
     return tree;
 }
 
 json_t *json_parse(struct bytes text, struct arena *arena, struct buffer *problem)
 {
-    return parse(text, 0, SIZE_MAX, NULL, arena, problem);
+    return parse_within_limits(text, 0, SIZE_MAX, NULL, arena, problem);
 }
 
 json_t *json_parse_request(struct bytes text, size_t *used_bytes, struct arena *arena, struct buffer *problem)
 {
-    return parse(text, JSON_ALLOW_NUL, JSON_REQUEST_VALUES_MAX, used_bytes, arena, problem);
+    return parse_within_limits(text, JSON_ALLOW_NUL, JSON_REQUEST_VALUES_MAX, used_bytes, arena, problem);
 }
 
 /* ---- reading the tree ---- */
@@ -241,7 +244,7 @@ bool json_get_flag(const json_t *object, const char *name)
 }
 
 /* JSON allows DEL and the control characters U+0080 to U+009F in strings, but a terminal would obey them. */
-static void append_string(struct buffer *out, struct bytes text)
+static void append_terminal_safe_string(struct buffer *out, struct bytes text)
 {
     struct buffer quoted = {0};
     json_write_string(&quoted, text);
@@ -264,7 +267,7 @@ void json_append_value(struct buffer *out, const json_t *value, const char *spac
         for (size_t i = 0; member != NULL || i < json_array_size(value); i++) {
             if (i > 0) buffer_append_format(out, ",%s", space);
             if (member != NULL) {
-                append_string(out, bytes_of_string(json_object_iter_key(member)));
+                append_terminal_safe_string(out, bytes_of_string(json_object_iter_key(member)));
                 buffer_append_format(out, ":%s", space);
             }
             json_append_value(out, member != NULL ? json_object_iter_value(member) : json_array_get(value, i), space);
@@ -276,7 +279,7 @@ void json_append_value(struct buffer *out, const json_t *value, const char *spac
     } else if (json_number_text(value) != NULL) {
         buffer_append_string(out, json_number_text(value));
     } else if (json_is_string(value)) {
-        append_string(out, json_bytes(value));
+        append_terminal_safe_string(out, json_bytes(value));
     } else {
         buffer_append_string(out, json_is_true(value) ? "true" : json_is_false(value) ? "false" : "null");
     }

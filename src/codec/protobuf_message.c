@@ -13,20 +13,20 @@
 #define SLAB_RECORD_BYTES 32u
 #define SLAB_RECORDS_ON_STACK 16u
 
-struct checker {
+struct validator {
     size_t memory_bytes;
     size_t memory_bytes_max;
     bool allows_zero_bytes; /* in strings */
     struct buffer *problem;
 };
 
-static size_t rounded(size_t size)
+static size_t arena_rounded_size(size_t size)
 {
     return (size + ARENA_ALIGNMENT - 1) / ARENA_ALIGNMENT * ARENA_ALIGNMENT;
 }
 
 __attribute__((format(printf, 3, 4))) static enum protobuf_verdict
-reject(struct buffer *problem, enum protobuf_verdict verdict, const char *format, ...)
+reject_protobuf(struct buffer *problem, enum protobuf_verdict verdict, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -36,87 +36,89 @@ reject(struct buffer *problem, enum protobuf_verdict verdict, const char *format
 }
 
 /* Counts the memory of a field's value, without that of a submessage. Returns NULL, or what is wrong with it. */
-static const char *check_field(struct checker *checker, const ProtobufCFieldDescriptor *field,
-                               const struct protobuf_field *read, bool again)
+static const char *check_protobuf_field(struct validator *validator, const ProtobufCFieldDescriptor *field,
+                                        const struct protobuf_field *read, bool again)
 {
     bool repeated = protobuf_is_repeated(field);
-    if (repeated && !again) checker->memory_bytes += ARENA_ALIGNMENT; /* the most that rounding up the array takes */
+    if (repeated && !again) validator->memory_bytes += ARENA_ALIGNMENT; /* the most that rounding up the array takes */
     if (protobuf_field_type(read) == PROTOBUF_BYTES && repeated && protobuf_is_number(field)) {
         struct protobuf_reader packed = protobuf_reader_of(read->bytes);
-        for (uint64_t n; protobuf_next_packed(&packed, &n);) checker->memory_bytes += protobuf_value_bytes(field);
+        for (uint64_t n; protobuf_next_packed(&packed, &n);) validator->memory_bytes += protobuf_value_bytes(field);
         return packed.failed ? "has malformed numbers" : NULL;
     }
     if (protobuf_field_type(read) != (protobuf_is_number(field) ? PROTOBUF_VARINT : PROTOBUF_BYTES)) {
         return "has another wire type";
     }
-    if (repeated) checker->memory_bytes += protobuf_value_bytes(field);
+    if (repeated) validator->memory_bytes += protobuf_value_bytes(field);
     if (field->type == PROTOBUF_C_TYPE_MESSAGE) return again && !repeated ? "comes twice" : NULL;
 
     bool is_string = field->type == PROTOBUF_C_TYPE_STRING;
-    checker->memory_bytes += rounded(read->bytes.size + is_string);
+    validator->memory_bytes += arena_rounded_size(read->bytes.size + is_string);
     if (!is_string || read->bytes.size == 0) return NULL;
     if (!utf8_valid(read->bytes)) return "is not valid UTF-8";
-    bool is_cut = !checker->allows_zero_bytes && memchr(read->bytes.data, 0, read->bytes.size) != NULL;
-    return is_cut ? "has a zero byte in it" : NULL;
+    bool is_truncated = !validator->allows_zero_bytes && memchr(read->bytes.data, 0, read->bytes.size) != NULL;
+    return is_truncated ? "has a zero byte in it" : NULL;
 }
 
-static enum protobuf_verdict check_message(struct checker *checker, const ProtobufCMessageDescriptor *type,
-                                           struct bytes message, unsigned depth)
+static enum protobuf_verdict check_protobuf_message(struct validator *validator, const ProtobufCMessageDescriptor *type,
+                                                    struct bytes message, unsigned depth)
 {
-    struct buffer *problem = checker->problem;
+    struct buffer *problem = validator->problem;
     if (depth > PROTOBUF_DEPTH_MAX) {
-        return reject(problem, PROTOBUF_TOO_DEEP, "the message nests deeper than %u levels", PROTOBUF_DEPTH_MAX);
+        return reject_protobuf(problem, PROTOBUF_TOO_DEEP, "the message nests deeper than %u levels",
+                               PROTOBUF_DEPTH_MAX);
     }
     CHECK(type->n_fields <= 64);
-    checker->memory_bytes += rounded(type->sizeof_message);
+    validator->memory_bytes += arena_rounded_size(type->sizeof_message);
 
     uint64_t seen = 0; /* one bit for each field of the type */
     size_t slab_records = SLAB_RECORDS_ON_STACK, free_records = slab_records;
     struct protobuf_reader reader = protobuf_reader_of(message);
     struct protobuf_field read;
-    while (checker->memory_bytes <= checker->memory_bytes_max && protobuf_next(&reader, &read)) {
+    while (validator->memory_bytes <= validator->memory_bytes_max && protobuf_next(&reader, &read)) {
         if (free_records == 0) {
             free_records = slab_records *= 2;
-            checker->memory_bytes += slab_records * SLAB_RECORD_BYTES;
+            validator->memory_bytes += slab_records * SLAB_RECORD_BYTES;
         }
         free_records--;
         const ProtobufCFieldDescriptor *field =
             protobuf_c_message_descriptor_get_field(type, protobuf_field_number(&read));
         if (field == NULL) {
             /* A value takes at most ten bytes, unless it is PROTOBUF_BYTES. Then its length counts, too. */
-            checker->memory_bytes += sizeof(ProtobufCMessageUnknownField) + rounded(read.bytes.size + 16);
+            validator->memory_bytes += sizeof(ProtobufCMessageUnknownField) + arena_rounded_size(read.bytes.size + 16);
             continue;
         }
 
         uint64_t bit = (uint64_t)1 << (field - type->fields);
-        const char *why = check_field(checker, field, &read, (seen & bit) != 0);
+        const char *why = check_protobuf_field(validator, field, &read, (seen & bit) != 0);
         if (why != NULL)
-            return reject(problem, PROTOBUF_MALFORMED, "the field %s of a %s %s", field->name, type->name, why);
+            return reject_protobuf(problem, PROTOBUF_MALFORMED, "the field %s of a %s %s", field->name, type->name,
+                                   why);
         seen |= bit;
         if (field->type != PROTOBUF_C_TYPE_MESSAGE) continue;
-        enum protobuf_verdict verdict = check_message(checker, field->descriptor, read.bytes, depth + 1);
-        if (verdict != PROTOBUF_GOOD) return verdict;
+        enum protobuf_verdict verdict = check_protobuf_message(validator, field->descriptor, read.bytes, depth + 1);
+        if (verdict != PROTOBUF_OK) return verdict;
     }
-    if (reader.failed) return reject(problem, PROTOBUF_MALFORMED, "malformed protobuf in a %s", type->name);
-    if (checker->memory_bytes <= checker->memory_bytes_max) return PROTOBUF_GOOD;
-    return reject(problem, PROTOBUF_TOO_LARGE,
-                  "the message has too many fields: it would take more than %zu bytes of memory",
-                  checker->memory_bytes_max);
+    if (reader.failed) return reject_protobuf(problem, PROTOBUF_MALFORMED, "malformed protobuf in a %s", type->name);
+    if (validator->memory_bytes <= validator->memory_bytes_max) return PROTOBUF_OK;
+    return reject_protobuf(problem, PROTOBUF_TOO_LARGE,
+                           "the message has too many fields: it would take more than %zu bytes of memory",
+                           validator->memory_bytes_max);
 }
 
 enum protobuf_verdict protobuf_check(const ProtobufCMessageDescriptor *type, struct bytes message,
                                      size_t memory_bytes_max, size_t *memory_bytes, struct buffer *problem)
 {
-    struct checker checker = {.memory_bytes_max = memory_bytes_max, .problem = problem};
-    enum protobuf_verdict verdict = check_message(&checker, type, message, 1);
-    if (memory_bytes != NULL) *memory_bytes = checker.memory_bytes;
+    struct validator validator = {.memory_bytes_max = memory_bytes_max, .problem = problem};
+    enum protobuf_verdict verdict = check_protobuf_message(&validator, type, message, 1);
+    if (memory_bytes != NULL) *memory_bytes = validator.memory_bytes;
     return verdict;
 }
 
 bool protobuf_is_well_formed(const ProtobufCMessageDescriptor *type, struct bytes message, struct buffer *problem)
 {
-    struct checker checker = {.memory_bytes_max = SIZE_MAX, .allows_zero_bytes = true, .problem = problem};
-    return check_message(&checker, type, message, 1) == PROTOBUF_GOOD;
+    struct validator validator = {.memory_bytes_max = SIZE_MAX, .allows_zero_bytes = true, .problem = problem};
+    return check_protobuf_message(&validator, type, message, 1) == PROTOBUF_OK;
 }
 
 /* ---- unpacking and packing ---- */
@@ -139,12 +141,13 @@ enum protobuf_verdict protobuf_unpack(const ProtobufCMessageDescriptor *type, st
     *out = NULL;
     work_add(message.size * WORK_PROTOBUF_BYTE);
     enum protobuf_verdict verdict = protobuf_check(type, message, memory_bytes_max, NULL, problem);
-    if (verdict != PROTOBUF_GOOD) return verdict;
+    if (verdict != PROTOBUF_OK) return verdict;
     ProtobufCAllocator allocator = {.alloc = unpack_alloc, .free = unpack_free, .allocator_data = arena};
     *out = protobuf_c_message_unpack(type, &allocator, message.size, message.data);
     /* The check is stricter than protobuf-c, as fuzz_protobuf shows. But a message's bytes can't be trusted, so this is
        an error and not an assertion. */
-    return *out != NULL ? PROTOBUF_GOOD : reject(problem, PROTOBUF_MALFORMED, "malformed protobuf in a %s", type->name);
+    return *out != NULL ? PROTOBUF_OK
+                        : reject_protobuf(problem, PROTOBUF_MALFORMED, "malformed protobuf in a %s", type->name);
 }
 
 void protobuf_pack(const ProtobufCMessage *message, struct buffer *out)

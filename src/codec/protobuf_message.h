@@ -30,7 +30,7 @@
 #define PROTOBUF_MEMORY_BYTES_MAX (64u << 20)
 
 enum protobuf_verdict {
-    PROTOBUF_GOOD,
+    PROTOBUF_OK,
     PROTOBUF_MALFORMED,
     PROTOBUF_TOO_DEEP,  /* more than PROTOBUF_DEPTH_MAX levels; deeper ones weren't checked */
     PROTOBUF_TOO_LARGE, /* the message would take more memory than allowed */

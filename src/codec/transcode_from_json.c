@@ -8,29 +8,29 @@
 
 /* The length of a submessage comes before its content, but is known only after it. So its head is kept aside, and all
    heads are merged in at the end. Each byte is then copied once, however deep it lies. */
-struct head {
+struct submessage_header {
     size_t offset; /* in `content` */
     uint32_t field_number;
     size_t size; /* of the submessage, with the heads in it */
 };
 
-struct encoder {
+struct json_transcoder {
     struct buffer content; /* the message without the heads of submessages */
-    struct head *heads;
-    size_t head_count, head_capacity;
-    size_t head_bytes;     /* the encoded size of the heads whose submessages are complete */
+    struct submessage_header *headers;
+    size_t header_count, header_capacity;
+    size_t header_bytes;   /* the encoded size of the heads whose submessages are complete */
     struct buffer decoded; /* the last value in base64 */
     struct buffer *problem;
 };
 
-static bool reject(struct encoder *encoder, const ProtobufCFieldDescriptor *field, const char *what)
+static bool reject_json_field(struct json_transcoder *encoder, const ProtobufCFieldDescriptor *field, const char *what)
 {
     if (encoder->problem != NULL) buffer_append_format(encoder->problem, "the field %s %s", field->name, what);
     return false;
 }
 
 /* Reads a number, or a string with a number in it. Returns false unless it fits the field's type exactly. */
-static bool read_integer(const ProtobufCFieldDescriptor *field, const json_t *value, uint64_t *out)
+static bool read_json_integer(const ProtobufCFieldDescriptor *field, const json_t *value, uint64_t *out)
 {
     *out = (uint64_t)json_integer_value(value);
     bool negative = json_integer_value(value) < 0;
@@ -47,45 +47,46 @@ static bool read_integer(const ProtobufCFieldDescriptor *field, const json_t *va
     return is_unsigned ? !negative && magnitude <= max : magnitude - negative <= max / 2;
 }
 
-static bool encode_message(struct encoder *encoder, const ProtobufCMessageDescriptor *type, json_t *object);
+static bool encode_json_object(struct json_transcoder *encoder, const ProtobufCMessageDescriptor *type, json_t *object);
 
-static bool encode_submessage(struct encoder *encoder, const ProtobufCFieldDescriptor *field, json_t *object)
+static bool encode_submessage(struct json_transcoder *encoder, const ProtobufCFieldDescriptor *field, json_t *object)
 {
-    if (!json_is_object(object)) return reject(encoder, field, "is not an object");
-    MEM_GROW(encoder->heads, encoder->head_count, encoder->head_capacity);
-    size_t index = encoder->head_count++, offset = encoder->content.size, begin = offset + encoder->head_bytes;
-    if (!encode_message(encoder, field->descriptor, object)) return false;
+    if (!json_is_object(object)) return reject_json_field(encoder, field, "is not an object");
+    MEM_GROW(encoder->headers, encoder->header_count, encoder->header_capacity);
+    size_t index = encoder->header_count++, offset = encoder->content.size, begin = offset + encoder->header_bytes;
+    if (!encode_json_object(encoder, field->descriptor, object)) return false;
 
-    size_t size = encoder->content.size + encoder->head_bytes - begin;
-    encoder->heads[index] = (struct head){.offset = offset, .field_number = field->id, .size = size};
-    encoder->head_bytes += protobuf_size_message(field->id, size) - size;
+    size_t size = encoder->content.size + encoder->header_bytes - begin;
+    encoder->headers[index] = (struct submessage_header){.offset = offset, .field_number = field->id, .size = size};
+    encoder->header_bytes += protobuf_size_message(field->id, size) - size;
     return true;
 }
 
 /* Encodes a singular field, or one item of a list. */
-static bool encode_value(struct encoder *encoder, const ProtobufCFieldDescriptor *field, json_t *value)
+static bool encode_json_value(struct json_transcoder *encoder, const ProtobufCFieldDescriptor *field, json_t *value)
 {
     struct bytes text = json_bytes(value);
     uint64_t number = json_is_true(value);
     if (field->type == PROTOBUF_C_TYPE_MESSAGE) return encode_submessage(encoder, field, value);
     if (field->type == PROTOBUF_C_TYPE_STRING) {
-        if (text.data == NULL) return reject(encoder, field, "is not a string");
+        if (text.data == NULL) return reject_json_field(encoder, field, "is not a string");
     } else if (field->type == PROTOBUF_C_TYPE_BYTES) {
-        if (text.data == NULL) return reject(encoder, field, "is not a string with base64");
+        if (text.data == NULL) return reject_json_field(encoder, field, "is not a string with base64");
         buffer_clear(&encoder->decoded);
-        if (!base64_decode_any(text, &encoder->decoded)) return reject(encoder, field, "is not valid base64");
+        if (!base64_decode_any(text, &encoder->decoded))
+            return reject_json_field(encoder, field, "is not valid base64");
         text = buffer_bytes(&encoder->decoded);
     } else if (field->type == PROTOBUF_C_TYPE_BOOL) {
-        if (!json_is_boolean(value)) return reject(encoder, field, "is neither true nor false");
+        if (!json_is_boolean(value)) return reject_json_field(encoder, field, "is neither true nor false");
     } else if (field->type == PROTOBUF_C_TYPE_ENUM && text.data != NULL) {
         const ProtobufCEnumValue *named =
             protobuf_c_enum_descriptor_get_value_by_name(field->descriptor, json_text(value));
         if (named == NULL || strlen(named->name) != text.size) return true; /* an unknown name counts as absent */
         number = (uint64_t)(int64_t)named->value;
-    } else if (!read_integer(field, value, &number)) {
+    } else if (!read_json_integer(field, value, &number)) {
         bool is_enum = field->type == PROTOBUF_C_TYPE_ENUM;
-        return reject(encoder, field,
-                      is_enum ? "is neither a name nor a number of its enum" : "is not an integer of its size");
+        return reject_json_field(
+            encoder, field, is_enum ? "is neither a name nor a number of its enum" : "is not an integer of its size");
     }
 
     bool keeps_default = protobuf_is_repeated(field) || protobuf_is_oneof(field);
@@ -99,7 +100,7 @@ static bool encode_value(struct encoder *encoder, const ProtobufCFieldDescriptor
 
 /* Returns true if `name` is `field_name`, or the same in camelCase: without underscores, and the letter after each in
    upper case. */
-static bool is_named(const char *field_name, const char *name)
+static bool matches_field_name(const char *field_name, const char *name)
 {
     if (strcmp(name, field_name) == 0) return true;
     for (const char *c = field_name; *c != '\0'; c++) {
@@ -109,7 +110,7 @@ static bool is_named(const char *field_name, const char *name)
     return *name == '\0';
 }
 
-static bool encode_message(struct encoder *encoder, const ProtobufCMessageDescriptor *type, json_t *object)
+static bool encode_json_object(struct json_transcoder *encoder, const ProtobufCMessageDescriptor *type, json_t *object)
 {
     CHECK(type->n_fields <= 64);
     uint64_t seen = 0, excluded = 0; /* one bit for each field */
@@ -117,23 +118,23 @@ static bool encode_message(struct encoder *encoder, const ProtobufCMessageDescri
     json_t *value;
     json_object_foreach (object, name, value) {
         unsigned index = 0;
-        while (index < type->n_fields && !is_named(type->fields[index].name, name)) index++;
+        while (index < type->n_fields && !matches_field_name(type->fields[index].name, name)) index++;
         if (index == type->n_fields) continue;
 
         const ProtobufCFieldDescriptor *field = &type->fields[index];
-        if (seen >> index & 1) return reject(encoder, field, "comes twice");
+        if (seen >> index & 1) return reject_json_field(encoder, field, "comes twice");
         seen |= (uint64_t)1 << index;
         if (json_is_null(value)) continue;
-        if (excluded >> index & 1) return reject(encoder, field, "excludes another one that is there");
+        if (excluded >> index & 1) return reject_json_field(encoder, field, "excludes another one that is there");
         excluded |= protobuf_oneof_members(type, field);
 
         if (!protobuf_is_repeated(field)) {
-            if (!encode_value(encoder, field, value)) return false;
+            if (!encode_json_value(encoder, field, value)) return false;
             continue;
         }
-        if (!json_is_array(value)) return reject(encoder, field, "is not an array");
+        if (!json_is_array(value)) return reject_json_field(encoder, field, "is not an array");
         for (size_t i = 0; i < json_array_size(value); i++) {
-            if (!encode_value(encoder, field, json_array_get(value, i))) return false;
+            if (!encode_json_value(encoder, field, json_array_get(value, i))) return false;
         }
     }
     return true;
@@ -143,22 +144,23 @@ bool transcode_from_json(const ProtobufCMessageDescriptor *type, struct bytes te
                          struct buffer *out, struct buffer *problem)
 {
     struct arena arena = {0};
-    struct encoder encoder = {.problem = problem};
+    struct json_transcoder encoder = {.problem = problem};
     json_t *root = json_parse_request(text, used_bytes, &arena, problem);
     if (root != NULL && !json_is_object(root) && problem != NULL)
         buffer_append_string(problem, "an object is expected");
-    bool good = json_is_object(root) && encode_message(&encoder, type, root);
+    bool good = json_is_object(root) && encode_json_object(&encoder, type, root);
     arena_free(&arena);
 
-    for (size_t i = 0, offset = 0; good && i <= encoder.head_count; i++) {
-        const struct head *head = i < encoder.head_count ? &encoder.heads[i] : NULL;
-        size_t end = head != NULL ? head->offset : encoder.content.size;
+    for (size_t i = 0, offset = 0; good && i <= encoder.header_count; i++) {
+        const struct submessage_header *submessage_header = i < encoder.header_count ? &encoder.headers[i] : NULL;
+        size_t end = submessage_header != NULL ? submessage_header->offset : encoder.content.size;
         if (end > offset) buffer_append(out, encoder.content.data + offset, end - offset);
-        if (head != NULL) protobuf_append_message_head(out, head->field_number, head->size);
+        if (submessage_header != NULL)
+            protobuf_append_message_header(out, submessage_header->field_number, submessage_header->size);
         offset = end;
     }
     buffer_free(&encoder.content);
     buffer_free(&encoder.decoded);
-    mem_free(encoder.heads);
+    mem_free(encoder.headers);
     return good;
 }

@@ -9,14 +9,14 @@
 
 #define FIELDS_MAX 32u
 
-static void write_quoted(struct buffer *out, const char *name)
+static void write_json_name(struct buffer *out, const char *name)
 {
     buffer_append_byte(out, '"');
     buffer_append_string(out, name);
     buffer_append_byte(out, '"');
 }
 
-static void write_number(struct buffer *out, const ProtobufCFieldDescriptor *field, uint64_t value)
+static void write_json_number(struct buffer *out, const ProtobufCFieldDescriptor *field, uint64_t value)
 {
     bool is_64 = protobuf_value_bytes(field) == sizeof(uint64_t);
     if (!is_64) value = field->type == PROTOBUF_C_TYPE_UINT32 ? (uint32_t)value : (uint64_t)(int32_t)value;
@@ -27,7 +27,7 @@ static void write_number(struct buffer *out, const ProtobufCFieldDescriptor *fie
     if (is_64) buffer_append_byte(out, '"');
 }
 
-static bool is_default(const ProtobufCFieldDescriptor *field, const struct protobuf_field *read)
+static bool is_default_value(const ProtobufCFieldDescriptor *field, const struct protobuf_field *read)
 {
     if (field->type == PROTOBUF_C_TYPE_MESSAGE || protobuf_is_oneof(field)) return false;
     if (!protobuf_is_number(field)) return read->bytes.size == 0;
@@ -36,31 +36,31 @@ static bool is_default(const ProtobufCFieldDescriptor *field, const struct proto
 }
 
 /* Writes what comes before a value: a comma within the open list, or else the field's name. */
-static void begin_value(struct buffer *out, struct transcode_parts *object, const ProtobufCFieldDescriptor *field)
+static void begin_json_value(struct buffer *out, struct transcode_parts *object, const ProtobufCFieldDescriptor *field)
 {
     if (object->list != NULL && object->list != field) buffer_append_byte(out, ']');
     buffer_append_byte(out, object->begun ? ',' : '{');
     if (object->list == field) return;
 
-    write_quoted(out, field->name);
+    write_json_name(out, field->name);
     buffer_append_string(out, protobuf_is_repeated(field) ? ":[" : ":");
     *object = (struct transcode_parts){.begun = true, .list = protobuf_is_repeated(field) ? field : NULL};
 }
 
-static void write_fields(struct buffer *out, struct transcode_parts *object, const ProtobufCMessageDescriptor *type,
-                         struct bytes message);
+static void write_json_fields(struct buffer *out, struct transcode_parts *object,
+                              const ProtobufCMessageDescriptor *type, struct bytes message);
 
-static void write_value(struct buffer *out, struct transcode_parts *object, const ProtobufCFieldDescriptor *field,
-                        const struct protobuf_field *read)
+static void write_json_value(struct buffer *out, struct transcode_parts *object, const ProtobufCFieldDescriptor *field,
+                             const struct protobuf_field *read)
 {
     const ProtobufCEnumValue *named = NULL;
     if (field->type == PROTOBUF_C_TYPE_ENUM) {
         named = protobuf_c_enum_descriptor_get_value(field->descriptor, (int32_t)read->value);
     }
-    begin_value(out, object, field);
+    begin_json_value(out, object, field);
     if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
         struct transcode_parts inner = {0};
-        write_fields(out, &inner, field->descriptor, read->bytes);
+        write_json_fields(out, &inner, field->descriptor, read->bytes);
         transcode_parts_end(&inner, out);
     } else if (field->type == PROTOBUF_C_TYPE_STRING) {
         json_write_string(out, read->bytes);
@@ -71,29 +71,29 @@ static void write_value(struct buffer *out, struct transcode_parts *object, cons
     } else if (field->type == PROTOBUF_C_TYPE_BOOL) {
         buffer_append_string(out, read->value != 0 ? "true" : "false");
     } else if (named != NULL) {
-        write_quoted(out, named->name);
+        write_json_name(out, named->name);
     } else {
-        write_number(out, field, read->value);
+        write_json_number(out, field, read->value);
     }
 }
 
-static void write_list(struct buffer *out, struct transcode_parts *object, const ProtobufCFieldDescriptor *field,
-                       struct bytes message)
+static void write_json_array(struct buffer *out, struct transcode_parts *object, const ProtobufCFieldDescriptor *field,
+                             struct bytes message)
 {
     struct protobuf_field read;
     for (struct protobuf_reader reader = protobuf_reader_of(message); protobuf_next(&reader, &read);) {
         if (protobuf_field_number(&read) != field->id) continue;
         struct protobuf_reader packed = protobuf_reader_of(read.bytes);
         bool is_packed = protobuf_is_number(field) && protobuf_field_type(&read) == PROTOBUF_BYTES;
-        while (is_packed && protobuf_next_packed(&packed, &read.value)) write_value(out, object, field, &read);
-        if (!is_packed) write_value(out, object, field, &read);
+        while (is_packed && protobuf_next_packed(&packed, &read.value)) write_json_value(out, object, field, &read);
+        if (!is_packed) write_json_value(out, object, field, &read);
     }
 }
 
 /* Writes the fields in the order of their numbers, whatever their order in the message is. Only the last value of a
    singular field counts, and only the last member of a oneof. */
-static void write_fields(struct buffer *out, struct transcode_parts *object, const ProtobufCMessageDescriptor *type,
-                         struct bytes message)
+static void write_json_fields(struct buffer *out, struct transcode_parts *object,
+                              const ProtobufCMessageDescriptor *type, struct bytes message)
 {
     CHECK(type->n_fields <= FIELDS_MAX);
     struct protobuf_field read, last[FIELDS_MAX];
@@ -110,9 +110,9 @@ static void write_fields(struct buffer *out, struct transcode_parts *object, con
         const ProtobufCFieldDescriptor *field = &type->fields[i];
         if ((present >> i & 1) == 0) continue;
         if (protobuf_is_repeated(field)) {
-            write_list(out, object, field, message);
-        } else if (!is_default(field, &last[i])) {
-            write_value(out, object, field, &last[i]);
+            write_json_array(out, object, field, message);
+        } else if (!is_default_value(field, &last[i])) {
+            write_json_value(out, object, field, &last[i]);
         }
     }
 }
@@ -122,7 +122,7 @@ bool transcode_part_to_json(const ProtobufCMessageDescriptor *type, struct trans
 {
     work_add(part.size * WORK_JSON_BYTE);
     if (!protobuf_is_well_formed(type, part, problem)) return false;
-    write_fields(out, parts, type, part);
+    write_json_fields(out, parts, type, part);
     return true;
 }
 

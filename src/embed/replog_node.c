@@ -553,7 +553,7 @@ struct replog_node *replog_open(const struct replog_options *options, const stru
         return NULL;
     }
     if (!embed_open_ports(node)) {
-        snprintf(text, REPLOG_TEXT_BYTES, "%s", OS_THREADS_REJECTED);
+        snprintf(text, REPLOG_TEXT_BYTES, "%s", OS_THREAD_START_FAILED);
         replog_close(node);
         return NULL;
     }

@@ -113,7 +113,7 @@ static const void *import_unpack(struct etcd_db_importer *importer, const Protob
     arena_reset(&importer->unpacked);
     enum protobuf_verdict verdict =
         protobuf_unpack(type, message, PROTOBUF_MEMORY_BYTES_MAX + message.size, &importer->unpacked, &unpacked, NULL);
-    return verdict == PROTOBUF_GOOD ? unpacked : NULL;
+    return verdict == PROTOBUF_OK ? unpacked : NULL;
 }
 
 /* ---- giving chunks out ---- */

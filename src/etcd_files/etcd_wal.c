@@ -25,7 +25,7 @@ static const void *etcd_wal_unpack(const ProtobufCMessageDescriptor *type, struc
 {
     ProtobufCMessage *unpacked;
     size_t memory_bytes_max = PROTOBUF_MEMORY_BYTES_MAX + message.size;
-    return protobuf_unpack(type, message, memory_bytes_max, arena, &unpacked, NULL) == PROTOBUF_GOOD ? unpacked : NULL;
+    return protobuf_unpack(type, message, memory_bytes_max, arena, &unpacked, NULL) == PROTOBUF_OK ? unpacked : NULL;
 }
 
 static enum error etcd_wal_add_entry(struct etcd_wal *wal, const EtcdFiles__Entry *message, size_t offset, char *text)

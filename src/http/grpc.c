@@ -12,7 +12,7 @@ struct grpc_call {
     size_t buffer_counted;
 
     struct grpc_frame frame;
-    struct buffer held;   /* data that arrived while the call was held */
+    struct buffer paused; /* data that arrived while the call was held */
     bool delivering;      /* `deliver` is running, and goes on with the messages if the call is released */
     bool half_closed_due; /* the client's side ended while the call was held */
     bool hidden;          /* the owner doesn't know the call */
@@ -24,18 +24,18 @@ struct grpc_call {
     struct http1_request *head; /* of a plain request, without its body */
     size_t head_bytes;
     struct buffer body;
-    size_t asked; /* size of the body for which bytes were asked for, if its length isn't known */
+    size_t expected_bytes; /* size of the body for which bytes were asked for, if its length isn't known */
 };
 
-static void count_buffers(struct grpc_call *call)
+static void account_call_buffers(struct grpc_call *call)
 {
-    size_t bytes = call->frame.partial.capacity + call->held.capacity + call->body.capacity + call->head_bytes +
+    size_t bytes = call->frame.partial.capacity + call->paused.capacity + call->body.capacity + call->head_bytes +
                    call->status_text.capacity;
     call->stream->http2->memory_bytes += bytes - call->buffer_counted;
     call->buffer_counted = bytes;
 }
 
-static struct grpc_call *call_new(struct http2_stream *stream)
+static struct grpc_call *grpc_call_new(struct http2_stream *stream)
 {
     struct grpc_call *call = http2_alloc(stream->http2, sizeof *call);
     *call = (struct grpc_call){.stream = stream};
@@ -44,23 +44,23 @@ static struct grpc_call *call_new(struct http2_stream *stream)
 }
 
 /* Discards the incomplete request, and returns its share of the connection's budgets. */
-static void free_buffers(struct grpc_call *call)
+static void free_call_buffers(struct grpc_call *call)
 {
     grpc_frame_free(&call->frame);
-    buffer_free(&call->held);
+    buffer_free(&call->paused);
     buffer_free(&call->body);
     mem_free(call->head);
     call->head = NULL;
     call->head_bytes = 0;
     http2_stream_set_buffered(call->stream, 0);
     if (call->stream->grant_state != GRANT_NONE) http2_stream_expect(call->stream, 0);
-    count_buffers(call);
+    account_call_buffers(call);
 }
 
-static void call_free(struct grpc_call *call)
+static void grpc_call_free(struct grpc_call *call)
 {
     buffer_free(&call->status_text);
-    free_buffers(call);
+    free_call_buffers(call);
     http2_release(call->stream->http2, call);
 }
 
@@ -72,7 +72,7 @@ static const char status_numbers[][3] = {"0", "1",  "2",  "3",  "4",  "5",  "6",
                                          "9", "10", "11", "12", "13", "14", "15", "16"};
 
 /* Ends the stream: with trailers if headers were sent, and otherwise with headers alone, which have `http_status`. */
-static void end_with(struct http2_stream *stream, int http_status, enum grpc_status status, struct bytes text)
+static void finish_with_status(struct http2_stream *stream, int http_status, enum grpc_status status, struct bytes text)
 {
     CHECK((size_t)status < ARRAY_COUNT(status_numbers));
     if (http2_stream_finished(stream)) return;
@@ -84,7 +84,7 @@ static void end_with(struct http2_stream *stream, int http_status, enum grpc_sta
     if (text.size > 0) {
         grpc_text_encode(text, &call->status_text);
         work_add_key_visits(call->status_text.size); /* the text may quote a large header */
-        count_buffers(call);
+        account_call_buffers(call);
         call->trailers[count++] =
             (struct http2_field){bytes_of_string("grpc-message"), buffer_bytes(&call->status_text), false};
     }
@@ -104,10 +104,10 @@ void grpc_begin(struct http2_stream *stream)
 
 struct buffer *grpc_message_begin(struct http2_stream *stream)
 {
-    static const uint8_t room[GRPC_PREFIX_BYTES];
+    static const uint8_t prefix[GRPC_PREFIX_BYTES];
     grpc_begin(stream);
     struct buffer *buffer = http2_send_buffer(stream);
-    if (stream->message_left == 0) buffer_append(buffer, room, sizeof room);
+    if (stream->message_left == 0) buffer_append(buffer, prefix, sizeof prefix);
     return buffer;
 }
 
@@ -144,7 +144,7 @@ void grpc_send(struct http2_stream *stream, struct bytes message)
 
 void grpc_finish(struct http2_stream *stream, enum grpc_status status, struct bytes text)
 {
-    end_with(stream, 200, status, text);
+    finish_with_status(stream, 200, status, text);
 }
 
 /* ---- messages of a call ---- */
@@ -155,7 +155,7 @@ enum error grpc_rejection(const struct http2_stream *stream)
     return call != NULL ? call->rejection : ERR_OK;
 }
 
-static void reject_frame(struct grpc_call *call, enum grpc_frame_result result)
+static void reject_grpc_frame(struct grpc_call *call, enum grpc_frame_result result)
 {
     struct buffer text = {0};
     enum grpc_status status = GRPC_INTERNAL;
@@ -174,17 +174,17 @@ static void reject_frame(struct grpc_call *call, enum grpc_frame_result result)
 }
 
 /* Delivers the messages in `bytes` until the call is held or finished, and buffers the rest. */
-static void deliver(struct grpc_call *call, struct bytes bytes)
+static void deliver_grpc_messages(struct grpc_call *call, struct bytes bytes)
 {
     const struct http2 *http2 = call->stream->http2;
     struct http2_stream *stream = call->stream;
     call->delivering = true;
-    while (!stream->held && !stream->finished) {
+    while (!stream->paused && !stream->finished) {
         struct bytes message;
         enum grpc_frame_result result =
             grpc_frame_next(&call->frame, &bytes, http2->limits.message_bytes_max, &message);
         if (result != GRPC_FRAME_MESSAGE) {
-            if (result != GRPC_FRAME_MORE) reject_frame(call, result);
+            if (result != GRPC_FRAME_MORE) reject_grpc_frame(call, result);
             break;
         }
         if (stream->grant_state != GRANT_NONE) http2_stream_expect(stream, 0);
@@ -194,18 +194,18 @@ static void deliver(struct grpc_call *call, struct bytes bytes)
     call->delivering = false;
 
     if (call->frame.delivered) grpc_frame_free(&call->frame);
-    if (bytes.size > 0 && !stream->finished) buffer_append(&call->held, bytes.data, bytes.size);
-    if (!http2_stream_set_buffered(stream, call->frame.partial.size + call->held.size)) {
+    if (bytes.size > 0 && !stream->finished) buffer_append(&call->paused, bytes.data, bytes.size);
+    if (!http2_stream_set_buffered(stream, call->frame.partial.size + call->paused.size)) {
         grpc_finish(stream, GRPC_RESOURCE_EXHAUSTED,
                     bytes_of_string("grpc: too many incomplete messages on this connection"));
     }
     size_t missing_bytes = grpc_frame_missing_bytes(&call->frame);
     if (stream->finished) {
-        free_buffers(call);
-    } else if (missing_bytes > 0 && !stream->held && stream->grant_state == GRANT_NONE) {
+        free_call_buffers(call);
+    } else if (missing_bytes > 0 && !stream->paused && stream->grant_state == GRANT_NONE) {
         http2_stream_expect(stream, missing_bytes);
     }
-    count_buffers(call);
+    account_call_buffers(call);
 }
 
 static void half_close(struct grpc_call *call)
@@ -215,23 +215,23 @@ static void half_close(struct grpc_call *call)
         call->stream->http2->grpc_handler->half_closed(call->stream->http2->user, call->stream);
 }
 
-void grpc_hold(struct http2_stream *stream)
+void grpc_pause(struct http2_stream *stream)
 {
-    stream->held = true;
+    stream->paused = true;
 }
 
-void grpc_release(struct http2_stream *stream)
+void grpc_resume(struct http2_stream *stream)
 {
     struct grpc_call *call = stream->grpc_state;
-    if (!stream->held) return;
-    stream->held = false;
+    if (!stream->paused) return;
+    stream->paused = false;
     stream->buffered_since = stream->http2->now;
     if (call->delivering || http2_stream_finished(call->stream)) return;
-    struct buffer held = call->held;
-    call->held = (struct buffer){0};
-    if (held.size > 0) deliver(call, buffer_bytes(&held));
-    buffer_free(&held);
-    if (call->half_closed_due && !stream->held) {
+    struct buffer paused = call->paused;
+    call->paused = (struct buffer){0};
+    if (paused.size > 0) deliver_grpc_messages(call, buffer_bytes(&paused));
+    buffer_free(&paused);
+    if (call->half_closed_due && !stream->paused) {
         call->half_closed_due = false;
         half_close(call);
     }
@@ -251,13 +251,13 @@ static struct http1_request plain_request(const struct http2_request *request)
 }
 
 /* Gives a plain request to the owner, who owns the stream from then on. */
-static void hand_out(struct grpc_call *call)
+static void dispatch_plain_request(struct grpc_call *call)
 {
     const struct http2 *http2 = call->stream->http2;
     call->head->body = buffer_bytes(&call->body);
     call->stream->grpc_state = NULL;
     http2->grpc_handler->http_request(http2->user, call->stream, call->head);
-    call_free(call);
+    grpc_call_free(call);
 }
 
 static void reject_plain(struct grpc_call *call, enum error error)
@@ -268,21 +268,21 @@ static void reject_plain(struct grpc_call *call, enum error error)
         .status = error_http_status(error), .content_type = "text/plain; charset=utf-8", .body_bytes = text.size};
     http2_respond(call->stream, &response, text);
     call->hidden = true;
-    free_buffers(call);
+    free_call_buffers(call);
 }
 
 /* Asks for more of a body whose length isn't known, so that it can become twice as large. */
-static void ask_for_body(struct grpc_call *call)
+static void request_body_window(struct grpc_call *call)
 {
-    if (call->body.size < call->asked) return;
+    if (call->body.size < call->expected_bytes) return;
     size_t more = call->body.size > 0 ? call->body.size : call->stream->http2->limits.stream_window_bytes;
-    call->asked = call->body.size + more;
+    call->expected_bytes = call->body.size + more;
     http2_stream_expect(call->stream, more);
 }
 
-static void keep_plain(struct grpc_call *call)
+static void account_plain_request(struct grpc_call *call)
 {
-    count_buffers(call);
+    account_call_buffers(call);
     if (!http2_stream_set_buffered(call->stream, call->head_bytes + call->body.size))
         reject_plain(call, ERR_OVERLOADED);
 }
@@ -294,8 +294,8 @@ static void plain_data(struct grpc_call *call, struct bytes data)
         return;
     }
     buffer_append(&call->body, data.data, data.size);
-    keep_plain(call);
-    if (!call->hidden) ask_for_body(call);
+    account_plain_request(call);
+    if (!call->hidden) request_body_window(call);
 }
 
 /* ---- callbacks of the HTTP/2 connection ---- */
@@ -308,7 +308,7 @@ struct call_headers {
     bool has_leader;
 };
 
-static void read_headers(const struct http2_request *request, struct call_headers *out)
+static void read_grpc_headers(const struct http2_request *request, struct call_headers *out)
 {
     for (uint32_t i = 0; i < request->header_count; i++) {
         struct bytes name = request->headers[i].name, value = request->headers[i].value;
@@ -322,39 +322,40 @@ static void read_headers(const struct http2_request *request, struct call_header
 }
 
 /* Answers a request that doesn't become a call. `quoted` is added in quotes after `before`. */
-static void reject_call(struct grpc_call *call, int http_status, enum grpc_status status, const char *before,
-                        struct bytes quoted, const char *after)
+static void reject_grpc_call(struct grpc_call *call, int http_status, enum grpc_status status, const char *before,
+                             struct bytes quoted, const char *after)
 {
     http2_report_rejected(call->stream->http2, ERR_BAD_REQUEST);
     call->hidden = true;
     struct buffer text = {0};
     buffer_append_format(&text, "%s\"%.*s\"%s", before, (int)quoted.size, (const char *)quoted.data, after);
-    end_with(call->stream, http_status, status, buffer_bytes(&text));
+    finish_with_status(call->stream, http_status, status, buffer_bytes(&text));
     buffer_free(&text);
 }
 
-static void begin_call(struct grpc_call *call, const struct http2_request *http, const struct call_headers *headers)
+static void begin_grpc_call(struct grpc_call *call, const struct http2_request *http,
+                            const struct call_headers *headers)
 {
     const struct http2 *http2 = call->stream->http2;
     struct bytes type = headers->content_type;
     size_t prefix = sizeof GRPC_CONTENT_TYPE - 1;
     if (type.size > prefix && type.data[prefix] != '+' && type.data[prefix] != ';') {
-        reject_call(call, 415, GRPC_INVALID_ARGUMENT, "invalid gRPC request content-type ", type, "");
+        reject_grpc_call(call, 415, GRPC_INVALID_ARGUMENT, "invalid gRPC request content-type ", type, "");
         return;
     }
     time_ns timeout = TIME_NS_NEVER;
     if (headers->timeout.data != NULL && !grpc_timeout_parse(headers->timeout, &timeout)) {
-        reject_call(call, 400, GRPC_INTERNAL, "malformed grpc-timeout: ", headers->timeout, "");
+        reject_grpc_call(call, 400, GRPC_INTERNAL, "malformed grpc-timeout: ", headers->timeout, "");
         return;
     }
     if (!BYTES_ARE(http->method, "POST")) {
-        reject_call(call, 405, GRPC_INTERNAL, "Received a HEADERS frame with :method ", http->method,
-                    " which should be POST");
+        reject_grpc_call(call, 405, GRPC_INTERNAL, "Received a HEADERS frame with :method ", http->method,
+                         " which should be POST");
         return;
     }
     if (headers->encoding.size > 0 && !BYTES_ARE(headers->encoding, "identity")) {
-        reject_call(call, 200, GRPC_UNIMPLEMENTED, "grpc: Decompressor is not installed for grpc-encoding ",
-                    headers->encoding, "");
+        reject_grpc_call(call, 200, GRPC_UNIMPLEMENTED, "grpc: Decompressor is not installed for grpc-encoding ",
+                         headers->encoding, "");
         return;
     }
     struct grpc_request request = {
@@ -371,10 +372,10 @@ static void grpc_on_request(void *user, struct http2_stream *stream, const struc
 {
     const struct http2 *http2 = stream->http2;
     struct call_headers headers = {0};
-    read_headers(request, &headers);
+    read_grpc_headers(request, &headers);
     size_t prefix = sizeof GRPC_CONTENT_TYPE - 1;
     if (headers.content_type.size >= prefix && memcmp(headers.content_type.data, GRPC_CONTENT_TYPE, prefix) == 0) {
-        begin_call(call_new(stream), request, &headers);
+        begin_grpc_call(grpc_call_new(stream), request, &headers);
         return;
     }
     struct http1_request plain = plain_request(request);
@@ -382,7 +383,7 @@ static void grpc_on_request(void *user, struct http2_stream *stream, const struc
         http2->grpc_handler->http_request(user, stream, &plain);
         return;
     }
-    struct grpc_call *call = call_new(stream);
+    struct grpc_call *call = grpc_call_new(stream);
     uint64_t length = request->content_length != HTTP2_LENGTH_UNKNOWN ? request->content_length : 0;
     call->plain = true;
     if (length > http2->limits.http_body_bytes_max) {
@@ -392,13 +393,13 @@ static void grpc_on_request(void *user, struct http2_stream *stream, const struc
     if (http2->grpc_handler->http_head != NULL) http2->grpc_handler->http_head(http2->user, &plain);
     call->head = http1_request_copy(&plain);
     call->head_bytes = http1_request_bytes(&plain);
-    keep_plain(call);
+    account_plain_request(call);
     if (call->hidden) return;
     if (length > 0) {
-        call->asked = (size_t)length;
+        call->expected_bytes = (size_t)length;
         http2_stream_expect(stream, (size_t)length);
     } else {
-        ask_for_body(call);
+        request_body_window(call);
     }
 }
 
@@ -410,7 +411,7 @@ static void grpc_on_data(void *user, struct http2_stream *stream, struct bytes d
     if (call->plain) {
         plain_data(call, data);
     } else {
-        deliver(call, data);
+        deliver_grpc_messages(call, data);
     }
 }
 
@@ -420,8 +421,8 @@ static void grpc_on_end(void *user, struct http2_stream *stream)
     struct grpc_call *call = stream->grpc_state;
     if (call == NULL || call->hidden) return; /* NULL for a plain request without a body */
     if (call->plain) {
-        hand_out(call);
-    } else if (stream->held) {
+        dispatch_plain_request(call);
+    } else if (stream->paused) {
         call->half_closed_due = true;
     } else {
         half_close(call);
@@ -432,7 +433,7 @@ static void grpc_on_closed(void *user, struct http2_stream *stream, uint32_t err
 {
     struct grpc_call *call = stream->grpc_state;
     if (call == NULL || (!call->plain && !call->hidden)) stream->http2->grpc_handler->closed(user, stream, error);
-    if (call != NULL) call_free(call);
+    if (call != NULL) grpc_call_free(call);
 }
 
 struct http2 *grpc_new(const struct http2_limits *limits, const struct grpc_handler *handler, void *user, time_ns now)

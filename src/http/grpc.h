@@ -51,7 +51,7 @@ struct grpc_request {
     const struct http2_request *http;
 };
 
-/* The rules of struct http2_handler apply; `message` and `half_closed` also run inside grpc_release. Only http_head
+/* The rules of struct http2_handler apply; `message` and `half_closed` also run inside grpc_resume. Only http_head
    and `rejected` may be NULL. */
 struct grpc_handler {
     /* A call has begun. Set its user pointer here. The call may also be answered here. */
@@ -111,10 +111,10 @@ enum error grpc_rejection(const struct http2_stream *stream);
 
 /*
  * Back-pressure for requests: while a call is held, no message is delivered, and the client can send at most one
- * window. grpc_release delivers the data that has arrived meanwhile, and then calls half_closed if it is due. If a
+ * window. grpc_resume delivers the data that has arrived meanwhile, and then calls half_closed if it is due. If a
  * callback holds the call again, the rest waits.
  */
-void grpc_hold(struct http2_stream *stream);
-void grpc_release(struct http2_stream *stream);
+void grpc_pause(struct http2_stream *stream);
+void grpc_resume(struct http2_stream *stream);
 
 #endif

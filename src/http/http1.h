@@ -42,7 +42,7 @@ struct http1_request {
     const struct http1_header *headers;
     size_t header_count;
     bool keep_alive;
-    bool takes_chunks; /* the client uses HTTP/1.1, so an answer may be chunked */
+    bool accepts_chunked; /* the client uses HTTP/1.1, so an answer may be chunked */
 };
 
 /* A request may take one more second for each HTTP_BYTES_PER_SECOND_MIN bytes, so that a large one can be sent over a
@@ -110,8 +110,8 @@ struct bytes http1_query_parameter(struct bytes query, const char *name);
 
 /* A browser shows its own dialog for "Basic", also if a script of a page has sent the request. A page that asks for the
    password itself needs the other one (RFC 6750). */
-#define HTTP_ASKS_FOR_USER "Basic realm=\"coracle\""
-#define HTTP_ASKS_FOR_TOKEN "Bearer realm=\"coracle\""
+#define HTTP_CHALLENGE_BASIC "Basic realm=\"coracle\""
+#define HTTP_CHALLENGE_BEARER "Bearer realm=\"coracle\""
 
 /* The head of a complete response, for HTTP/1.1 (http1_response_head) and HTTP/2 (http2_respond). (RFC 9110) */
 struct http_response {
@@ -124,7 +124,7 @@ struct http_response {
     bool no_store;                /* caches must not store the response */
     bool no_sniff;                /* browsers must not guess another content type */
     uint32_t retry_after_s;       /* 0 if it isn't sent */
-    const char *asks_for;         /* HTTP_ASKS_FOR_…, if the client may try again with credentials; or NULL */
+    const char *challenge;        /* HTTP_ASKS_FOR_…, if the client may try again with credentials; or NULL */
     const char *location;         /* where to go instead; NULL if it isn't sent */
     const char *content_encoding; /* of the body, such as "gzip"; NULL if there is none */
     const char *security_policy;  /* Content-Security-Policy; NULL if it isn't sent */

@@ -16,11 +16,11 @@
 #define CHUNK_DIGITS_MAX 16u
 #define CHUNK_LINE_BYTES_MAX 512u /* with extensions and CRLF */
 
-enum stage { REQUEST_LINE, HEADERS, LENGTH_BODY, CHUNK_LINE, CHUNK_DATA, CHUNK_END, TRAILERS, COMPLETE };
+enum parse_stage { REQUEST_LINE, HEADERS, LENGTH_BODY, CHUNK_LINE, CHUNK_DATA, CHUNK_END, TRAILERS, COMPLETE };
 
 /* All that is known about the current request. All zero before its first byte. */
-struct message {
-    enum stage stage;
+struct incoming {
+    enum parse_stage parse_stage;
     struct buffer head;           /* the target and the header lines, each followed by LF */
     struct buffer body;           /* without chunk framing */
     struct http1_header *headers; /* views into `head`, made when it has stopped growing */
@@ -39,24 +39,24 @@ struct http1_parser {
     struct buffer input;
     size_t parsed_bytes;   /* at the front of `input` */
     size_t searched_bytes; /* after those, known to have no LF; so a line that trickles in takes linear time */
-    struct message message;
+    struct incoming incoming;
 };
 
 /* ---- characters (RFC 9110 §5.5, §5.6) ---- */
 
 /* A field name is a token like a method, but nghttp2's check of names is for HTTP/2, and rejects uppercase. */
-static bool is_token(struct bytes text)
+static bool is_http_token(struct bytes text)
 {
     return nghttp2_check_method(text.data, text.size);
 }
 
 /* Rejects NUL, CR and all other control characters except the tab. */
-static bool is_value(struct bytes text)
+static bool is_field_value(struct bytes text)
 {
     return nghttp2_check_header_value(text.data, text.size);
 }
 
-static bool is_blank(uint8_t byte)
+static bool is_optional_whitespace(uint8_t byte)
 {
     return byte == ' ' || byte == '\t';
 }
@@ -81,7 +81,7 @@ static void drop_parsed(struct http1_parser *parser)
 }
 
 /* Takes the next line, which may have `bytes_max` bytes with its CRLF. *line is without the CRLF. */
-static enum error take_line(struct http1_parser *parser, size_t bytes_max, struct bytes *line)
+static enum error read_crlf_line(struct http1_parser *parser, size_t bytes_max, struct bytes *line)
 {
     struct bytes rest = unparsed(parser);
     struct bytes fresh = http_skip(rest, parser->searched_bytes);
@@ -99,7 +99,7 @@ static enum error take_line(struct http1_parser *parser, size_t bytes_max, struc
 
 /* ---- the request line ---- */
 
-static enum error check_version(struct bytes version)
+static enum error check_http_version(struct bytes version)
 {
     if (version.size != 8 || memcmp(version.data, "HTTP/", 5) != 0 || version.data[6] != '.') return ERR_BAD_REQUEST;
     uint8_t major = (uint8_t)(version.data[5] - '0');
@@ -110,37 +110,37 @@ static enum error check_version(struct bytes version)
 
 static enum error read_request_line(struct http1_parser *parser)
 {
-    struct message *message = &parser->message;
+    struct incoming *incoming = &parser->incoming;
     /* TLS and other protocols may never send a line, so a first byte that can't begin a method is rejected at once. */
     struct bytes rest = unparsed(parser);
-    if (rest.size > 0 && rest.data[0] != '\r' && !is_token(bytes_of(rest.data, 1))) return ERR_BAD_REQUEST;
+    if (rest.size > 0 && rest.data[0] != '\r' && !is_http_token(bytes_of(rest.data, 1))) return ERR_BAD_REQUEST;
 
     struct bytes line;
-    enum error error = take_line(parser, HTTP1_REQUEST_LINE_BYTES_MAX, &line);
+    enum error error = read_crlf_line(parser, HTTP1_REQUEST_LINE_BYTES_MAX, &line);
     if (error != ERR_OK) return error == ERR_HEADERS_TOO_LARGE ? ERR_URI_TOO_LONG : error;
     /* Old clients send empty lines after a body (RFC 9112 §2.2). */
-    if (line.size == 0) return ++message->empty_line_count > HTTP1_EMPTY_LINES_MAX ? ERR_BAD_REQUEST : ERR_OK;
+    if (line.size == 0) return ++incoming->empty_line_count > HTTP1_EMPTY_LINES_MAX ? ERR_BAD_REQUEST : ERR_OK;
 
     struct bytes method = http_split(&line, ' ');
     struct bytes target = http_split(&line, ' ');
     /* Other parsers take the bytes after the head of a CONNECT for a tunnel, whatever its headers say. */
-    if (!is_token(method) || bytes_equal(method, bytes_of_string("CONNECT"))) return ERR_BAD_REQUEST;
+    if (!is_http_token(method) || bytes_equal(method, bytes_of_string("CONNECT"))) return ERR_BAD_REQUEST;
     /* A target may have the characters that a person types into a path, but no fragment: clients never send one. */
     if (target.size == 0 || !nghttp2_check_path(target.data, target.size)) return ERR_BAD_REQUEST;
     if (memchr(target.data, '#', target.size) != NULL) return ERR_BAD_REQUEST;
-    error = check_version(line);
+    error = check_http_version(line);
     if (error != ERR_OK) return error;
 
-    message->request.method = http_method_of(method);
-    message->version_1_0 = bytes_equal(line, bytes_of_string("HTTP/1.0"));
-    buffer_append(&message->head, target.data, target.size);
-    buffer_append_byte(&message->head, '\n');
-    message->stage = HEADERS;
+    incoming->request.method = http_method_of(method);
+    incoming->version_1_0 = bytes_equal(line, bytes_of_string("HTTP/1.0"));
+    buffer_append(&incoming->head, target.data, target.size);
+    buffer_append_byte(&incoming->head, '\n');
+    incoming->parse_stage = HEADERS;
     return ERR_OK;
 }
 
 /* Checks a host and port (RFC 3986 §3.2.2). With user information or a list, two parsers could see different hosts. */
-static bool is_host(struct bytes host)
+static bool is_valid_host(struct bytes host)
 {
     return nghttp2_check_authority(host.data, host.size) && memchr(host.data, '@', host.size) == NULL &&
            memchr(host.data, ',', host.size) == NULL;
@@ -161,30 +161,30 @@ static bool read_target(struct bytes target, struct http1_request *request)
     if (http_split(&rest, '/').size > 0) return false;
     struct bytes host = http_split(&rest, '/');
     request->path = rest.data != NULL ? bytes_of(rest.data - 1, rest.size + 1) : bytes_of_string("/");
-    return host.size > 0 && is_host(host);
+    return host.size > 0 && is_valid_host(host);
 }
 
 /* ---- header and trailer fields ---- */
 
-static struct bytes trimmed(struct bytes text)
+static struct bytes trim_whitespace(struct bytes text)
 {
-    while (text.size > 0 && is_blank(text.data[0])) text = http_skip(text, 1);
-    while (text.size > 0 && is_blank(text.data[text.size - 1])) text.size--;
+    while (text.size > 0 && is_optional_whitespace(text.data[0])) text = http_skip(text, 1);
+    while (text.size > 0 && is_optional_whitespace(text.data[text.size - 1])) text.size--;
     return text;
 }
 
 /* Takes a valid field line, or the empty line after the last one. */
-static enum error take_field_line(struct http1_parser *parser, struct bytes *line)
+static enum error read_field_line(struct http1_parser *parser, struct bytes *line)
 {
-    enum error error = take_line(parser, HTTP1_HEADERS_BYTES_MAX - parser->message.header_bytes, line);
+    enum error error = read_crlf_line(parser, HTTP1_HEADERS_BYTES_MAX - parser->incoming.header_bytes, line);
     if (error != ERR_OK) return error;
-    parser->message.header_bytes += line->size + 2;
+    parser->incoming.header_bytes += line->size + 2;
     if (line->size == 0) return ERR_OK;
 
     /* The name must be a token, so folded lines and white space before the colon are rejected too. */
     struct bytes value = *line;
     struct bytes name = http_split(&value, ':');
-    return is_token(name) && value.data != NULL && is_value(value) ? ERR_OK : ERR_BAD_REQUEST;
+    return is_http_token(name) && value.data != NULL && is_field_value(value) ? ERR_OK : ERR_BAD_REQUEST;
 }
 
 /* Returns how many headers have the name. *value is that of the last one. */
@@ -200,12 +200,12 @@ static size_t count_headers(const struct http1_request *request, const char *nam
 }
 
 /* Returns true if any Connection header has the option "close" (RFC 9112 §9.3). */
-static bool asks_to_close(const struct http1_request *request)
+static bool has_connection_close(const struct http1_request *request)
 {
     for (size_t i = 0; i < request->header_count; i++) {
         if (!http1_equals(request->headers[i].name, "connection")) continue;
         for (struct bytes options = request->headers[i].value; options.size > 0;) {
-            if (http1_equals(trimmed(http_split(&options, ',')), "close")) return true;
+            if (http1_equals(trim_whitespace(http_split(&options, ',')), "close")) return true;
         }
     }
     return false;
@@ -215,60 +215,60 @@ static bool asks_to_close(const struct http1_request *request)
    the other one. */
 static enum error begin_body(struct http1_parser *parser)
 {
-    struct message *message = &parser->message;
+    struct incoming *incoming = &parser->incoming;
     struct bytes length = bytes_of_string("0"), coding = {0};
-    size_t coding_count = count_headers(&message->request, "transfer-encoding", &coding);
-    if (coding_count + count_headers(&message->request, "content-length", &length) > 1) return ERR_BAD_REQUEST;
+    size_t coding_count = count_headers(&incoming->request, "transfer-encoding", &coding);
+    if (coding_count + count_headers(&incoming->request, "content-length", &length) > 1) return ERR_BAD_REQUEST;
 
     if (coding_count > 0) {
-        if (message->version_1_0) return ERR_BAD_REQUEST;
-        message->stage = CHUNK_LINE;
+        if (incoming->version_1_0) return ERR_BAD_REQUEST;
+        incoming->parse_stage = CHUNK_LINE;
         return http1_equals(coding, "chunked") ? ERR_OK : ERR_UNSUPPORTED;
     }
-    if (!http_length_of(length, &message->missing_bytes)) return ERR_BAD_REQUEST;
-    message->stage = LENGTH_BODY;
-    return message->missing_bytes <= parser->body_bytes_max ? ERR_OK : ERR_TOO_LARGE;
+    if (!http_length_of(length, &incoming->missing_bytes)) return ERR_BAD_REQUEST;
+    incoming->parse_stage = LENGTH_BODY;
+    return incoming->missing_bytes <= parser->body_bytes_max ? ERR_OK : ERR_TOO_LARGE;
 }
 
 /* Makes the request from the complete head. */
 static enum error end_head(struct http1_parser *parser)
 {
-    struct message *message = &parser->message;
-    struct http1_request *request = &message->request;
-    work_add(message->header_bytes);
+    struct incoming *incoming = &parser->incoming;
+    struct http1_request *request = &incoming->request;
+    work_add(incoming->header_bytes);
 
-    struct bytes lines = buffer_bytes(&message->head);
+    struct bytes lines = buffer_bytes(&incoming->head);
     if (!read_target(http_split(&lines, '\n'), request)) return ERR_BAD_REQUEST;
-    request->headers = message->headers = mem_alloc(request->header_count * sizeof *message->headers);
+    request->headers = incoming->headers = mem_alloc(request->header_count * sizeof *incoming->headers);
     for (size_t i = 0; i < request->header_count; i++) {
-        message->headers[i].name = http_split(&lines, ':');
-        message->headers[i].value = trimmed(http_split(&lines, '\n'));
+        incoming->headers[i].name = http_split(&lines, ':');
+        incoming->headers[i].value = trim_whitespace(http_split(&lines, '\n'));
     }
 
     /* Only HTTP/1.0 may omit the host (RFC 9112 §3.2). */
     struct bytes host = bytes_of_string("");
     size_t host_count = count_headers(request, "host", &host);
-    if (host_count > 1 || (host_count == 0 && !message->version_1_0) || !is_host(host)) return ERR_BAD_REQUEST;
+    if (host_count > 1 || (host_count == 0 && !incoming->version_1_0) || !is_valid_host(host)) return ERR_BAD_REQUEST;
 
-    if (!message->version_1_0) {
-        request->takes_chunks = true;
-        request->keep_alive = !asks_to_close(request);
-        message->expects_continue = http1_equals(http1_request_header(request, "expect"), "100-continue");
+    if (!incoming->version_1_0) {
+        request->accepts_chunked = true;
+        request->keep_alive = !has_connection_close(request);
+        incoming->expects_continue = http1_equals(http1_request_header(request, "expect"), "100-continue");
     }
     return begin_body(parser);
 }
 
-static enum error read_header(struct http1_parser *parser)
+static enum error parse_header_line(struct http1_parser *parser)
 {
-    struct message *message = &parser->message;
+    struct incoming *incoming = &parser->incoming;
     struct bytes line;
-    enum error error = take_field_line(parser, &line);
+    enum error error = read_field_line(parser, &line);
     if (error != ERR_OK) return error;
     if (line.size == 0) return end_head(parser);
 
-    if (++message->request.header_count > HTTP1_HEADER_COUNT_MAX) return ERR_HEADERS_TOO_LARGE;
-    buffer_append(&message->head, line.data, line.size);
-    buffer_append_byte(&message->head, '\n');
+    if (++incoming->request.header_count > HTTP1_HEADER_COUNT_MAX) return ERR_HEADERS_TOO_LARGE;
+    buffer_append(&incoming->head, line.data, line.size);
+    buffer_append_byte(&incoming->head, '\n');
     return ERR_OK;
 }
 
@@ -276,9 +276,9 @@ static enum error read_header(struct http1_parser *parser)
 static enum error read_trailer(struct http1_parser *parser)
 {
     struct bytes line;
-    enum error error = take_field_line(parser, &line);
+    enum error error = read_field_line(parser, &line);
     if (error != ERR_OK) return error;
-    if (line.size == 0) parser->message.stage = COMPLETE;
+    if (line.size == 0) parser->incoming.parse_stage = COMPLETE;
 
     struct bytes name = http_split(&line, ':');
     return http1_equals(name, "content-length") || http1_equals(name, "transfer-encoding") ? ERR_BAD_REQUEST : ERR_OK;
@@ -287,25 +287,26 @@ static enum error read_trailer(struct http1_parser *parser)
 /* ---- the body ---- */
 
 /* Moves the missing bytes to the body, as far as they have arrived. After the last one, `next` is the stage. */
-static enum error read_data(struct http1_parser *parser, enum stage next)
+static enum error read_body_data(struct http1_parser *parser, enum parse_stage next)
 {
-    struct message *message = &parser->message;
-    struct buffer *body = &message->body;
+    struct incoming *incoming = &parser->incoming;
+    struct buffer *body = &incoming->body;
     struct bytes data = unparsed(parser);
-    if (data.size > message->missing_bytes) data.size = (size_t)message->missing_bytes;
+    if (data.size > incoming->missing_bytes) data.size = (size_t)incoming->missing_bytes;
 
     /* The capacity doubles as data arrives, but never exceeds a Content-Length. */
-    size_t length = body->size + (size_t)message->missing_bytes;
-    if (message->stage == LENGTH_BODY && data.size > body->capacity - body->size && 2 * body->capacity > length) {
+    size_t length = body->size + (size_t)incoming->missing_bytes;
+    if (incoming->parse_stage == LENGTH_BODY && data.size > body->capacity - body->size &&
+        2 * body->capacity > length) {
         body->data = mem_realloc(body->data, length);
         body->capacity = length;
     }
     buffer_append(body, data.data, data.size);
     parser->parsed_bytes += data.size;
-    message->missing_bytes -= data.size;
-    if (message->missing_bytes > 0) return ERR_NOT_READY;
+    incoming->missing_bytes -= data.size;
+    if (incoming->missing_bytes > 0) return ERR_NOT_READY;
 
-    message->stage = next;
+    incoming->parse_stage = next;
     return ERR_OK;
 }
 
@@ -313,9 +314,9 @@ static enum error read_data(struct http1_parser *parser, enum stage next)
    quote would read on into the chunk. */
 static bool is_chunk_extension(struct bytes text)
 {
-    if (!is_token(http_split(&text, '='))) return false;
-    if (text.data == NULL || is_token(text)) return true;
-    if (text.size < 2 || text.data[0] != '"' || !is_value(text)) return false;
+    if (!is_http_token(http_split(&text, '='))) return false;
+    if (text.data == NULL || is_http_token(text)) return true;
+    if (text.size < 2 || text.data[0] != '"' || !is_field_value(text)) return false;
     return memchr(text.data + 1, '"', text.size - 1) == &text.data[text.size - 1] &&
            memchr(text.data, '\\', text.size) == NULL;
 }
@@ -323,9 +324,9 @@ static bool is_chunk_extension(struct bytes text)
 /* Reads the size of a chunk. Extensions are ignored, but count toward the limit of the headers. */
 static enum error read_chunk_line(struct http1_parser *parser)
 {
-    struct message *message = &parser->message;
+    struct incoming *incoming = &parser->incoming;
     struct bytes line;
-    enum error error = take_line(parser, CHUNK_LINE_BYTES_MAX, &line);
+    enum error error = read_crlf_line(parser, CHUNK_LINE_BYTES_MAX, &line);
     if (error != ERR_OK) return error;
 
     struct bytes digits = http_split(&line, ';');
@@ -337,15 +338,15 @@ static enum error read_chunk_line(struct http1_parser *parser)
         size = size << 4 | (uint64_t)digit;
     }
 
-    message->header_bytes += line.size;
-    if (message->header_bytes > HTTP1_HEADERS_BYTES_MAX) return ERR_HEADERS_TOO_LARGE;
+    incoming->header_bytes += line.size;
+    if (incoming->header_bytes > HTTP1_HEADERS_BYTES_MAX) return ERR_HEADERS_TOO_LARGE;
     while (line.data != NULL) {
         if (!is_chunk_extension(http_split(&line, ';'))) return ERR_BAD_REQUEST;
     }
 
-    if (size > parser->body_bytes_max - message->body.size) return ERR_TOO_LARGE;
-    message->missing_bytes = size;
-    message->stage = size > 0 ? CHUNK_DATA : TRAILERS;
+    if (size > parser->body_bytes_max - incoming->body.size) return ERR_TOO_LARGE;
+    incoming->missing_bytes = size;
+    incoming->parse_stage = size > 0 ? CHUNK_DATA : TRAILERS;
     return ERR_OK;
 }
 
@@ -355,40 +356,40 @@ static enum error read_chunk_end(struct http1_parser *parser)
     if ((rest.size >= 1 && rest.data[0] != '\r') || (rest.size >= 2 && rest.data[1] != '\n')) return ERR_BAD_REQUEST;
     if (rest.size < 2) return ERR_NOT_READY;
     parser->parsed_bytes += 2;
-    parser->message.stage = CHUNK_LINE;
+    parser->incoming.parse_stage = CHUNK_LINE;
     return ERR_OK;
 }
 
 /* ---- the parser ---- */
 
 /* Reads one line, or one run of data. Returns ERR_OK if it made progress. */
-static enum error step(struct http1_parser *parser)
+static enum error parse_next_part(struct http1_parser *parser)
 {
-    switch (parser->message.stage) {
+    switch (parser->incoming.parse_stage) {
     case REQUEST_LINE:
         return read_request_line(parser);
     case HEADERS:
-        return read_header(parser);
+        return parse_header_line(parser);
     case LENGTH_BODY:
-        return read_data(parser, COMPLETE);
+        return read_body_data(parser, COMPLETE);
     case CHUNK_LINE:
         return read_chunk_line(parser);
     case CHUNK_DATA:
-        return read_data(parser, CHUNK_END);
+        return read_body_data(parser, CHUNK_END);
     case CHUNK_END:
         return read_chunk_end(parser);
     default:
-        CHECK(parser->message.stage == TRAILERS);
+        CHECK(parser->incoming.parse_stage == TRAILERS);
         return read_trailer(parser);
     }
 }
 
-static void reset_message(struct message *message)
+static void reset_message(struct incoming *incoming)
 {
-    buffer_free(&message->head);
-    buffer_free(&message->body);
-    mem_free(message->headers);
-    *message = (struct message){0};
+    buffer_free(&incoming->head);
+    buffer_free(&incoming->body);
+    mem_free(incoming->headers);
+    *incoming = (struct incoming){0};
 }
 
 struct http1_parser *http1_parser_new(size_t body_bytes_max)
@@ -401,7 +402,7 @@ struct http1_parser *http1_parser_new(size_t body_bytes_max)
 void http1_parser_free(struct http1_parser *parser)
 {
     if (parser == NULL) return;
-    reset_message(&parser->message);
+    reset_message(&parser->incoming);
     buffer_free(&parser->input);
     mem_free(parser);
 }
@@ -415,63 +416,65 @@ void http1_parser_feed(struct http1_parser *parser, struct bytes bytes)
 
 enum error http1_parser_next(struct http1_parser *parser, struct http1_request *out)
 {
-    struct message *message = &parser->message;
+    struct incoming *incoming = &parser->incoming;
     if (parser->error != ERR_OK) return parser->error;
-    if (message->stage == COMPLETE) reset_message(message);
+    if (incoming->parse_stage == COMPLETE) reset_message(incoming);
 
     enum error error = ERR_OK;
-    while (error == ERR_OK && message->stage != COMPLETE) error = step(parser);
+    while (error == ERR_OK && incoming->parse_stage != COMPLETE) error = parse_next_part(parser);
     if (error != ERR_OK && error != ERR_NOT_READY) {
         parser->error = error;
         parser->parsed_bytes = parser->input.size;
-        reset_message(message);
+        reset_message(incoming);
     }
     /* Not between pipelined requests, where each would copy all that follow it. */
     if (error != ERR_OK || unparsed(parser).size == 0) drop_parsed(parser);
     if (error != ERR_OK) return error;
 
-    *out = message->request;
-    out->body = message->body.size > 0 ? buffer_bytes(&message->body) : bytes_of_string("");
+    *out = incoming->request;
+    out->body = incoming->body.size > 0 ? buffer_bytes(&incoming->body) : bytes_of_string("");
     return ERR_OK;
 }
 
 bool http1_parser_head(struct http1_parser *parser, struct http1_request *out)
 {
-    struct message *message = &parser->message;
-    if (message->stage <= HEADERS || message->stage == COMPLETE || message->head_was_read) return false;
-    message->head_was_read = true;
-    *out = message->request;
+    struct incoming *incoming = &parser->incoming;
+    if (incoming->parse_stage <= HEADERS || incoming->parse_stage == COMPLETE || incoming->head_was_read) return false;
+    incoming->head_was_read = true;
+    *out = incoming->request;
     return true;
 }
 
 bool http1_parser_wants_continue(struct http1_parser *parser)
 {
-    struct message *message = &parser->message;
-    if (!message->expects_continue || (message->stage != LENGTH_BODY && message->stage != CHUNK_LINE)) return false;
-    message->expects_continue = false;
-    return message->body.size == 0 && unparsed(parser).size == 0;
+    struct incoming *incoming = &parser->incoming;
+    if (!incoming->expects_continue || (incoming->parse_stage != LENGTH_BODY && incoming->parse_stage != CHUNK_LINE))
+        return false;
+    incoming->expects_continue = false;
+    return incoming->body.size == 0 && unparsed(parser).size == 0;
 }
 
 bool http1_parser_full(const struct http1_parser *parser)
 {
-    return parser->message.stage == COMPLETE && unparsed(parser).size >= HTTP1_AHEAD_BYTES_MAX;
+    return parser->incoming.parse_stage == COMPLETE && unparsed(parser).size >= HTTP1_AHEAD_BYTES_MAX;
 }
 
 bool http1_parser_idle(const struct http1_parser *parser)
 {
-    return (parser->message.stage == REQUEST_LINE || parser->message.stage == COMPLETE) && unparsed(parser).size == 0;
+    return (parser->incoming.parse_stage == REQUEST_LINE || parser->incoming.parse_stage == COMPLETE) &&
+           unparsed(parser).size == 0;
 }
 
 size_t http1_parser_memory_bytes(const struct http1_parser *parser)
 {
-    const struct message *message = &parser->message;
-    return sizeof *parser + parser->input.capacity + message->head.capacity + message->body.capacity +
-           message->request.header_count * sizeof *message->headers;
+    const struct incoming *incoming = &parser->incoming;
+    return sizeof *parser + parser->input.capacity + incoming->head.capacity + incoming->body.capacity +
+           incoming->request.header_count * sizeof *incoming->headers;
 }
 
 /* ---- copies ---- */
 
-static struct bytes copy_to(uint8_t **at, struct bytes bytes)
+static struct bytes copy_view(uint8_t **at, struct bytes bytes)
 {
     if (bytes.size == 0) return bytes;
     struct bytes copy = bytes_of(memcpy(*at, bytes.data, bytes.size), bytes.size);
@@ -496,12 +499,12 @@ struct http1_request *http1_request_copy(const struct http1_request *request)
     uint8_t *at = (uint8_t *)(headers + request->header_count);
     *copy = *request;
     copy->headers = headers;
-    copy->path = copy_to(&at, request->path);
-    copy->query = copy_to(&at, request->query);
-    copy->body = copy_to(&at, request->body);
+    copy->path = copy_view(&at, request->path);
+    copy->query = copy_view(&at, request->query);
+    copy->body = copy_view(&at, request->body);
     for (size_t i = 0; i < request->header_count; i++) {
-        headers[i].name = copy_to(&at, request->headers[i].name);
-        headers[i].value = copy_to(&at, request->headers[i].value);
+        headers[i].name = copy_view(&at, request->headers[i].name);
+        headers[i].value = copy_view(&at, request->headers[i].value);
     }
     return copy;
 }

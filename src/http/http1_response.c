@@ -42,13 +42,13 @@ const char *http1_reason(int status)
     return "Unknown";
 }
 
-static void append_text(struct buffer *out, const char *before, const char *text)
+static void append_header_text(struct buffer *out, const char *before, const char *text)
 {
     buffer_append_string(out, before);
     buffer_append_string(out, text);
 }
 
-static void append_number(struct buffer *out, const char *before, uint64_t number, const char *after)
+static void append_header_number(struct buffer *out, const char *before, uint64_t number, const char *after)
 {
     buffer_append_string(out, before);
     buffer_append_decimal(out, number);
@@ -59,24 +59,26 @@ static void append_status_and_type(struct buffer *out, int status, const char *c
 {
     CHECK(status >= 100 && status <= 999);
     buffer_reserve(out, 192);
-    append_number(out, "HTTP/1.1 ", (uint64_t)status, " ");
+    append_header_number(out, "HTTP/1.1 ", (uint64_t)status, " ");
     buffer_append_string(out, http1_reason(status));
-    append_text(out, "\r\nContent-Type: ", content_type);
+    append_header_text(out, "\r\nContent-Type: ", content_type);
 }
 
 void http1_response_head(struct buffer *out, const struct http_response *response)
 {
     append_status_and_type(out, response->status, response->content_type);
-    append_number(out, "\r\nContent-Length: ", response->body_bytes, "");
-    if (response->allow != NULL) append_text(out, "\r\nAllow: ", response->allow);
-    if (response->etag != 0) append_number(out, "\r\nETag: \"", response->etag, "\"");
+    append_header_number(out, "\r\nContent-Length: ", response->body_bytes, "");
+    if (response->allow != NULL) append_header_text(out, "\r\nAllow: ", response->allow);
+    if (response->etag != 0) append_header_number(out, "\r\nETag: \"", response->etag, "\"");
     if (response->no_store) buffer_append_string(out, "\r\nCache-Control: no-store");
     if (response->no_sniff) buffer_append_string(out, "\r\nX-Content-Type-Options: nosniff");
-    if (response->retry_after_s != 0) append_number(out, "\r\nRetry-After: ", response->retry_after_s, "");
-    if (response->asks_for != NULL) append_text(out, "\r\nWWW-Authenticate: ", response->asks_for);
-    if (response->location != NULL) append_text(out, "\r\nLocation: ", response->location);
-    if (response->content_encoding != NULL) append_text(out, "\r\nContent-Encoding: ", response->content_encoding);
-    if (response->security_policy != NULL) append_text(out, "\r\nContent-Security-Policy: ", response->security_policy);
+    if (response->retry_after_s != 0) append_header_number(out, "\r\nRetry-After: ", response->retry_after_s, "");
+    if (response->challenge != NULL) append_header_text(out, "\r\nWWW-Authenticate: ", response->challenge);
+    if (response->location != NULL) append_header_text(out, "\r\nLocation: ", response->location);
+    if (response->content_encoding != NULL)
+        append_header_text(out, "\r\nContent-Encoding: ", response->content_encoding);
+    if (response->security_policy != NULL)
+        append_header_text(out, "\r\nContent-Security-Policy: ", response->security_policy);
     buffer_append_string(out, response->closes ? "\r\nConnection: close\r\n\r\n" : "\r\n\r\n");
 }
 

@@ -49,7 +49,7 @@ void *http2_alloc(struct http2 *http2, size_t size_bytes)
     return block + 1;
 }
 
-static void free_block(struct http2 *http2, struct http2_block *block)
+static void http2_free_block(struct http2 *http2, struct http2_block *block)
 {
     http2->memory_bytes -= block->size_bytes;
     mem_free(block);
@@ -62,14 +62,15 @@ void http2_release(struct http2 *http2, void *memory)
     if (block->size_bytes <= POOLED_BYTES_MAX) {
         SLIST_INSERT_HEAD(&http2->pool[block->size_bytes / POOL_CLASS_BYTES - 1], block, in_pool);
     } else {
-        free_block(http2, block);
+        http2_free_block(http2, block);
     }
 }
 
 void http2_trim_pool(struct http2 *http2)
 {
     for (size_t i = 0; i < HTTP2_POOL_CLASSES; i++) {
-        for (struct http2_block *block; (block = SLIST_FIRST(&http2->pool[i])) != NULL; free_block(http2, block)) {
+        for (struct http2_block *block; (block = SLIST_FIRST(&http2->pool[i])) != NULL;
+             http2_free_block(http2, block)) {
             SLIST_REMOVE_HEAD(&http2->pool[i], in_pool);
         }
     }
@@ -243,7 +244,7 @@ bool http2_stream_finished(const struct http2_stream *stream)
 }
 
 /* The callback comes later, since the caller may be the stream's owner. nghttp2 must not refer to the stream again. */
-static void close_stream(struct http2_stream *stream, uint32_t error)
+static void http2_close_stream(struct http2_stream *stream, uint32_t error)
 {
     struct http2 *http2 = stream->http2;
     stream->closed = stream->finished = true;
@@ -260,7 +261,7 @@ int http2_on_stream_close(nghttp2_session *session, int32_t id, uint32_t error, 
 {
     (void)session;
     struct http2_stream *stream = http2_lookup(user, id);
-    if (stream != NULL) close_stream(stream, error);
+    if (stream != NULL) http2_close_stream(stream, error);
     http2_deliver_closed(user);
     return 0;
 }
@@ -270,7 +271,7 @@ void http2_reset(struct http2_stream *stream, uint32_t error)
     if (stream->closed) return;
     nghttp2_session_set_stream_user_data(stream->http2->session, stream->id, NULL);
     nghttp2_submit_rst_stream(stream->http2->session, NGHTTP2_FLAG_NONE, stream->id, error);
-    close_stream(stream, error);
+    http2_close_stream(stream, error);
 }
 
 void http2_deliver_closed(struct http2 *http2)
@@ -556,7 +557,7 @@ void http2_free(struct http2 *http2)
 {
     if (http2 == NULL) return;
     http2_abandon(http2);
-    while (!TAILQ_EMPTY(&http2->streams)) close_stream(TAILQ_FIRST(&http2->streams), NGHTTP2_CANCEL);
+    while (!TAILQ_EMPTY(&http2->streams)) http2_close_stream(TAILQ_FIRST(&http2->streams), NGHTTP2_CANCEL);
     http2_deliver_closed(http2);
 
     http2_trim_fields(http2, 0);

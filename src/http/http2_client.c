@@ -27,11 +27,11 @@ struct http2_client {
     void *user;
     char *authority;
     const char *scheme;
-    bool ending; /* calls that are still open end with the connection */
+    bool closing; /* calls that are still open end with the connection */
 };
 
 /* Ends a call with a status that this client sets. */
-static void fail(struct http2_client_call *call, enum grpc_status status, const char *text)
+static void fail_call_locally(struct http2_client_call *call, enum grpc_status status, const char *text)
 {
     if (call->stream->closed) return;
     call->failed = true;
@@ -65,7 +65,7 @@ static int client_on_header(nghttp2_session *session, const nghttp2_frame *frame
     return 0;
 }
 
-static void take_messages(const struct http2 *http2, struct http2_client_call *call, struct bytes bytes)
+static void deliver_response_messages(const struct http2 *http2, struct http2_client_call *call, struct bytes bytes)
 {
     const struct http2_client *client = http2->user;
     struct bytes message;
@@ -77,10 +77,10 @@ static void take_messages(const struct http2 *http2, struct http2_client_call *c
         case GRPC_FRAME_MORE:
             return;
         case GRPC_FRAME_TOO_LARGE:
-            fail(call, GRPC_RESOURCE_EXHAUSTED, "the response exceeds this client's size limit");
+            fail_call_locally(call, GRPC_RESOURCE_EXHAUSTED, "the response exceeds this client's size limit");
             break;
         default:
-            fail(call, GRPC_INTERNAL, "the response is compressed or malformed");
+            fail_call_locally(call, GRPC_INTERNAL, "the response is compressed or malformed");
             break;
         }
     }
@@ -95,9 +95,9 @@ static int client_on_data(nghttp2_session *session, uint8_t flags, int32_t id, c
 
     struct http2_client_call *call = stream->grpc_state;
     if (!call->plain) {
-        if (call->http_status == 200) take_messages(stream->http2, call, bytes_of(data, size));
+        if (call->http_status == 200) deliver_response_messages(stream->http2, call, bytes_of(data, size));
     } else if (size > stream->http2->limits.message_bytes_max - call->text.size) {
-        fail(call, GRPC_RESOURCE_EXHAUSTED, "the response exceeds this client's size limit");
+        fail_call_locally(call, GRPC_RESOURCE_EXHAUSTED, "the response exceeds this client's size limit");
     } else {
         buffer_append(&call->text, data, size);
     }
@@ -143,13 +143,14 @@ static enum grpc_status status_of_reset(uint32_t error)
     return error == NGHTTP2_INADEQUATE_SECURITY ? GRPC_PERMISSION_DENIED : GRPC_INTERNAL;
 }
 
-static struct http2_client_outcome outcome_of(const struct http2_client_call *call, uint32_t error, bool ending)
+static struct http2_client_outcome http2_call_outcome(const struct http2_client_call *call, uint32_t error,
+                                                      bool closing)
 {
     struct http2_client_outcome outcome = {.text = buffer_bytes(&call->text)};
     if (call->status >= 0) {
         outcome.status = (enum grpc_status)call->status;
-        outcome.answered = !call->failed;
-    } else if (ending) {
+        outcome.responded = !call->failed;
+    } else if (closing) {
         outcome.status = GRPC_UNAVAILABLE;
         outcome.unprocessed = call->stream->queued;
         outcome.text = bytes_of_string("the connection ended");
@@ -160,10 +161,10 @@ static struct http2_client_outcome outcome_of(const struct http2_client_call *ca
     } else if (call->plain && call->stream->ended) {
         outcome.status = call->http_status == 200 ? GRPC_OK : status_of_http(call->http_status);
         outcome.http_status = call->http_status;
-        outcome.answered = true;
+        outcome.responded = true;
     } else if (call->http_status != 200 && call->http_status != 0) {
         outcome.status = status_of_http(call->http_status);
-        outcome.answered = true;
+        outcome.responded = true;
         outcome.text = bytes_of_string("the server responded with an HTTP error instead of gRPC");
     } else {
         outcome.status = GRPC_INTERNAL;
@@ -171,7 +172,7 @@ static struct http2_client_outcome outcome_of(const struct http2_client_call *ca
     }
     if (outcome.status == GRPC_OK && grpc_frame_missing_bytes(&call->frame) > 0) {
         outcome.status = GRPC_INTERNAL;
-        outcome.answered = false;
+        outcome.responded = false;
         outcome.text = bytes_of_string("the response ended within a message");
     }
     return outcome;
@@ -181,7 +182,7 @@ static void http2_client_on_closed(void *user, struct http2_stream *stream, uint
 {
     struct http2_client *client = user;
     struct http2_client_call *call = stream->grpc_state;
-    struct http2_client_outcome outcome = outcome_of(call, error, client->ending);
+    struct http2_client_outcome outcome = http2_call_outcome(call, error, client->closing);
     client->handler->closed(client->user, stream, &outcome);
     grpc_frame_free(&call->frame);
     buffer_free(&call->text);
@@ -196,8 +197,9 @@ static struct http2_field constant_field(const char *name, const char *value)
 }
 
 /* `method` is NULL for a gRPC call. nghttp2 queues the request until the server's limit on streams allows it. */
-static struct http2_stream *submit_request(struct http2 *http2, const char *method, struct bytes path, time_ns timeout,
-                                           const struct http2_field *metadata, size_t metadata_count, void *user)
+static struct http2_stream *http2_submit_request(struct http2 *http2, const char *method, struct bytes path,
+                                                 time_ns timeout, const struct http2_field *metadata,
+                                                 size_t metadata_count, void *user)
 {
     CHECK(!http2_client_is_draining(http2));
     struct http2_client *client = http2->user;
@@ -232,15 +234,15 @@ static struct http2_stream *submit_request(struct http2 *http2, const char *meth
 struct http2_stream *http2_client_open(struct http2 *http2, struct bytes path, time_ns timeout,
                                        const struct http2_field *metadata, size_t metadata_count, void *user)
 {
-    return submit_request(http2, NULL, path, timeout, metadata, metadata_count, user);
+    return http2_submit_request(http2, NULL, path, timeout, metadata, metadata_count, user);
 }
 
-struct http2_stream *http2_client_ask(struct http2 *http2, const char *method, struct bytes path,
-                                      struct bytes authorization, struct bytes body, void *user)
+struct http2_stream *http2_client_request(struct http2 *http2, const char *method, struct bytes path,
+                                          struct bytes authorization, struct bytes body, void *user)
 {
     struct http2_field field = {bytes_of_string("authorization"), authorization, false};
     struct http2_stream *stream =
-        submit_request(http2, method, path, TIME_NS_NEVER, &field, authorization.size > 0, user);
+        http2_submit_request(http2, method, path, TIME_NS_NEVER, &field, authorization.size > 0, user);
     http2_send(stream, body);
     http2_finish(stream, NULL, 0);
     return stream;
@@ -248,7 +250,7 @@ struct http2_stream *http2_client_ask(struct http2 *http2, const char *method, s
 
 void http2_client_cancel(struct http2_stream *stream)
 {
-    fail(stream->grpc_state, GRPC_CANCELLED, "cancelled");
+    fail_call_locally(stream->grpc_state, GRPC_CANCELLED, "cancelled");
 }
 
 /* ---- the connection ---- */
@@ -281,7 +283,7 @@ void http2_client_free(struct http2 *http2)
     if (http2 == NULL) return;
     struct http2_client *client = http2->user;
     http2_deliver_closed(http2);
-    client->ending = true;
+    client->closing = true;
     http2_free(http2);
     mem_free(client->authority);
     mem_free(client);

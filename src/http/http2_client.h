@@ -16,7 +16,7 @@ struct http2_client_outcome {
     enum grpc_status status; /* for a plain request, the status that stands for http_status */
     int http_status;         /* for a plain request that was answered */
     struct bytes text;       /* decoded; lives until `closed` returns. For a plain request, the body of the answer */
-    bool answered;           /* the status comes from the server, not from this client or the connection */
+    bool responded;          /* the status comes from the server, not from this client or the connection */
     bool unprocessed;        /* the server has certainly done nothing, so the call can be repeated on another server */
 };
 
@@ -46,8 +46,8 @@ struct http2_stream *http2_client_open(struct http2 *http2, struct bytes path, t
                                        const struct http2_field *metadata, size_t metadata_count, void *user);
 /* Sends a complete plain request; the outcome has the response. `method` is static, the rest is copied.
    `authorization` may be empty. */
-struct http2_stream *http2_client_ask(struct http2 *http2, const char *method, struct bytes path,
-                                      struct bytes authorization, struct bytes body, void *user);
+struct http2_stream *http2_client_request(struct http2 *http2, const char *method, struct bytes path,
+                                          struct bytes authorization, struct bytes body, void *user);
 /* Cancels the call. `closed` is called later, in http2_out. */
 void http2_client_cancel(struct http2_stream *stream);
 

@@ -53,7 +53,7 @@ struct http2_stream {
     size_t consumed_bytes; /* since the last WINDOW_UPDATE */
     size_t buffered_bytes;
     time_ns buffered_since;
-    bool held; /* by grpc_hold; the delay isn't the client's, so the request doesn't time out */
+    bool paused; /* by grpc_pause; the delay isn't the client's, so the request doesn't time out */
 };
 
 /* In this order: pseudo-headers, other fields that may come only once, the rest. */
@@ -113,7 +113,7 @@ struct http2 {
     size_t header_list_bytes;
     uint32_t continuations;
     time_ns deadline; /* for the preface, or for the end of the header block */
-    int64_t tokens;
+    int64_t bucket_tokens;
     time_ns refilled_at;
     time_ns ping_allowed_at;
     uint32_t ping_strikes;

@@ -50,20 +50,21 @@ struct http2_limits http2_limits_default(void)
 #define TINY_DATA_BYTES 256u /* a smaller part of a longer response is neither useful work nor progress */
 #define PING_STRIKES_MAX 2u  /* as grpc-go's maxPingStrikes */
 
-static void add_tokens(struct http2 *http2, int64_t tokens)
+static void rate_limit_refund(struct http2 *http2, int64_t bucket_tokens)
 {
-    http2->tokens = tokens < TOKENS_MAX - http2->tokens ? http2->tokens + tokens : TOKENS_MAX;
+    http2->bucket_tokens =
+        bucket_tokens < TOKENS_MAX - http2->bucket_tokens ? http2->bucket_tokens + bucket_tokens : TOKENS_MAX;
 }
 
-static void take_tokens(struct http2 *http2, int64_t tokens, const char *reason)
+static void rate_limit_charge(struct http2 *http2, int64_t bucket_tokens, const char *reason)
 {
-    if (http2->tokens < tokens && http2->now > http2->refilled_at) {
+    if (http2->bucket_tokens < bucket_tokens && http2->now > http2->refilled_at) {
         int64_t intervals = (http2->now - http2->refilled_at) / TOKEN_INTERVAL;
         http2->refilled_at += intervals * TOKEN_INTERVAL;
-        add_tokens(http2, intervals);
+        rate_limit_refund(http2, intervals);
     }
-    http2->tokens -= tokens;
-    if (http2->tokens < 0) http2_abort(http2, NGHTTP2_ENHANCE_YOUR_CALM, reason);
+    http2->bucket_tokens -= bucket_tokens;
+    if (http2->bucket_tokens < 0) http2_abort(http2, NGHTTP2_ENHANCE_YOUR_CALM, reason);
 }
 
 /* grpc-go's keepalive enforcement. Its clients recognize the reason, and ping less often. */
@@ -89,13 +90,13 @@ static int server_on_begin_frame(nghttp2_session *session, const nghttp2_frame_h
         break;
     case NGHTTP2_SETTINGS:
         work_add_key_visits(http2->stream_count);
-        take_tokens(http2, COST_SETTINGS + http2->stream_count / 10, "too_many_frames");
+        rate_limit_charge(http2, COST_SETTINGS + http2->stream_count / 10, "too_many_frames");
         break;
     case NGHTTP2_DATA:
         if (frame->length > 0 || (frame->flags & NGHTTP2_FLAG_END_STREAM)) break;
         __attribute__((fallthrough));
     default:
-        take_tokens(http2, COST_FRAME, "too_many_frames");
+        rate_limit_charge(http2, COST_FRAME, "too_many_frames");
     }
     /* RFC 9113 §6.3. nghttp2 skips these frames unchecked, since our SETTINGS turn priorities off. */
     if (frame->type == NGHTTP2_PRIORITY && frame->stream_id == 0)
@@ -112,10 +113,10 @@ void http2_report_rejected(const struct http2 *http2, enum error error)
 }
 
 /* Resets a stream because of the client's error. */
-static void fail_stream(struct http2_stream *stream)
+static void reset_malformed_stream(struct http2_stream *stream)
 {
     http2_reset(stream, NGHTTP2_PROTOCOL_ERROR);
-    take_tokens(stream->http2, COST_RESET, "too_many_resets");
+    rate_limit_charge(stream->http2, COST_RESET, "too_many_resets");
 }
 
 /* ---- flow control ---- */
@@ -275,7 +276,7 @@ struct header_block {
     bool has_pseudo, malformed;
 };
 
-static void sort_fields(const struct http2 *http2, struct header_block *block)
+static void collect_header_block(const struct http2 *http2, struct header_block *block)
 {
     bool has_regular = false;
     for (uint32_t i = 0; i < http2->field_count; i++) {
@@ -291,7 +292,7 @@ static void sort_fields(const struct http2 *http2, struct header_block *block)
     }
 }
 
-static void begin_request(struct http2_stream *stream, struct header_block *block, bool ended)
+static void begin_http2_request(struct http2_stream *stream, struct header_block *block, bool ended)
 {
     struct http2 *http2 = stream->http2;
     const struct bytes *values = block->values;
@@ -308,7 +309,7 @@ static void begin_request(struct http2_stream *stream, struct header_block *bloc
         if (too_large || is_connect) {
             http2_respond_headers(stream, too_large ? 431 : 501, NULL, 0);
         } else {
-            fail_stream(stream);
+            reset_malformed_stream(stream);
         }
         http2_report_rejected(http2, too_large ? ERR_TOO_LARGE : ERR_BAD_REQUEST);
         return;
@@ -330,16 +331,16 @@ static void receive_headers(struct http2 *http2, const nghttp2_frame *frame)
     bool ended = frame->hd.flags & NGHTTP2_FLAG_END_STREAM;
     struct http1_header headers[FIELD_COUNT_MAX + 1];
     struct header_block block = {.headers = headers};
-    sort_fields(http2, &block);
+    collect_header_block(http2, &block);
 
     struct http2_stream *stream;
     if (frame->headers.cat == NGHTTP2_HCAT_REQUEST) {
         http2->deadline = TIME_NS_NEVER;
         stream = http2_stream_new(http2, frame->hd.stream_id);
         nghttp2_session_set_stream_user_data(http2->session, stream->id, stream);
-        begin_request(stream, &block, ended);
+        begin_http2_request(stream, &block, ended);
     } else if ((stream = http2_lookup(http2, frame->hd.stream_id)) != NULL) {
-        if (block.malformed || block.has_pseudo || !ended) fail_stream(stream);
+        if (block.malformed || block.has_pseudo || !ended) reset_malformed_stream(stream);
     }
     http2_trim_fields(http2, http2->header_list_bytes <= CACHED_LIST_BYTES_MAX ? http2->field_count : 0);
 }
@@ -353,7 +354,7 @@ static int server_on_data(nghttp2_session *session, uint8_t flags, int32_t id, c
     struct http2_stream *stream = http2_lookup(http2, id);
     if (stream == NULL || size == 0 || http2->state != HTTP2_OPEN) return 0;
     if (size > stream->body_left) {
-        fail_stream(stream);
+        reset_malformed_stream(stream);
         return 0;
     }
 
@@ -364,10 +365,10 @@ static int server_on_data(nghttp2_session *session, uint8_t flags, int32_t id, c
     return 0;
 }
 
-static void end_request(struct http2_stream *stream)
+static void end_http2_request(struct http2_stream *stream)
 {
     if (stream->body_left != 0 && stream->body_left != HTTP2_LENGTH_UNKNOWN) {
-        fail_stream(stream);
+        reset_malformed_stream(stream);
         return;
     }
     stream->ended = true;
@@ -387,7 +388,7 @@ static int server_on_frame_recv(nghttp2_session *session, const nghttp2_frame *f
     case NGHTTP2_DATA:
         if ((stream = http2_lookup(http2, frame->hd.stream_id)) == NULL) break;
         if (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) {
-            end_request(stream);
+            end_http2_request(stream);
         } else if (frame->hd.type == NGHTTP2_DATA) {
             update_window(stream);
         }
@@ -418,14 +419,14 @@ static int server_on_invalid_frame(nghttp2_session *session, const nghttp2_frame
     (void)session, (void)frame;
     if (error != NGHTTP2_ERR_REFUSED_STREAM) return 0;
     http2_report_rejected(user, ERR_OVERLOADED);
-    take_tokens(user, COST_RESET, "too_many_resets");
+    rate_limit_charge(user, COST_RESET, "too_many_resets");
     return 0;
 }
 
 static int server_on_stream_close(nghttp2_session *session, int32_t id, uint32_t error, void *user)
 {
     const struct http2_stream *stream = http2_lookup(user, id);
-    if (stream != NULL && !stream->sent) take_tokens(user, COST_RESET, "too_many_resets");
+    if (stream != NULL && !stream->sent) rate_limit_charge(user, COST_RESET, "too_many_resets");
     return http2_on_stream_close(session, id, error, user);
 }
 
@@ -446,9 +447,9 @@ static int server_on_frame_send(nghttp2_session *session, const nghttp2_frame *f
     http2->ping_strikes = 0;
     if (frame->hd.type == NGHTTP2_DATA && (frame->hd.length >= TINY_DATA_BYTES || !stream->sending)) {
         stream->progressed_at = http2->now;
-        add_tokens(http2, REFUND_DATA);
+        rate_limit_refund(http2, REFUND_DATA);
     }
-    if (stream->sent) add_tokens(http2, REFUND_RESPONSE);
+    if (stream->sent) rate_limit_refund(http2, REFUND_RESPONSE);
     if (stream->sent && !stream->ended) http2_reset(stream, NGHTTP2_NO_ERROR);
     return 0;
 }
@@ -495,7 +496,7 @@ void http2_respond(struct http2_stream *stream, const struct http_response *resp
         {"cache-control", response->no_store ? "no-store" : NULL},
         {"x-content-type-options", response->no_sniff ? "nosniff" : NULL},
         {"retry-after", response->retry_after_s != 0 ? etag + strlen(etag) + 1 : NULL},
-        {"www-authenticate", response->asks_for},
+        {"www-authenticate", response->challenge},
         {"location", response->location},
         {"content-encoding", response->content_encoding},
         {"content-security-policy", response->security_policy},
@@ -543,7 +544,7 @@ struct http2 *http2_server_new(const struct http2_limits *limits, const struct h
     http2->frame_offset = FRAME_HEADER_BYTES;
     http2->now = http2->refilled_at = now;
     http2->deadline = now + limits->request_time_max;
-    http2->tokens = TOKENS_MAX;
+    http2->bucket_tokens = TOKENS_MAX;
     http2->ping_allowed_at = INT64_MIN;
     return http2;
 }
@@ -564,7 +565,7 @@ void http2_sweep(struct http2 *http2, time_ns now)
     for (struct http2_stream *stream = TAILQ_FIRST(&http2->streams), *next; stream != NULL; stream = next) {
         next = TAILQ_NEXT(stream, in_connection);
         time_ns bonus = (time_ns)(stream->buffered_bytes / HTTP_BYTES_PER_SECOND_MIN) * TIME_NS_PER_S;
-        bool slow = stream->buffered_bytes > 0 && !stream->held &&
+        bool slow = stream->buffered_bytes > 0 && !stream->paused &&
                     now - stream->buffered_since > limits->request_time_max + bonus;
         bool stalled = stream->sending && now - stream->progressed_at > limits->stall_time_max;
         if (slow || stalled) http2_reset(stream, NGHTTP2_CANCEL);

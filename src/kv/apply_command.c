@@ -119,7 +119,7 @@ static enum error apply_revoke(struct kv *kv, uint64_t id, uint64_t *deleted)
     uint32_t owner = lease != NULL ? lease->owner : 0;
     uint64_t count = store_lease_count(kv->store);
     enum error error = store_lease_revoke(kv->store, id, deleted);
-    shares_give_back(&kv->lease_shares, owner, count - store_lease_count(kv->store));
+    shares_release(&kv->lease_shares, owner, count - store_lease_count(kv->store));
     if (error == ERR_OK) lessor_revoked(kv, id);
     return error;
 }

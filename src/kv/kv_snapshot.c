@@ -64,7 +64,7 @@ void kv_snapshot_next(void *machine, struct snapshot_writer *writer, struct buff
         snapshot_write_chunk(writer, KV_CHUNK_CONTENT_SCRUB, buffer_bytes(&kv->snapshot_scrub), out);
         buffer_clear(&kv->snapshot_scrub);
     } else {
-        PROBE(SNAPSHOT_IN_SLICES);
+        PROBE(SNAPSHOT_IN_STEPS);
     }
     buffer_clear(&kv->snapshot_scratch);
     size_t target = SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET;
@@ -180,7 +180,7 @@ void kv_load_commit(void *machine)
     kv->changes_seen = store_change_count(kv->store);
     kv->store_number++;
     shares_free(&kv->lease_shares);
-    shares_take(&kv->lease_shares, 0, store_lease_count(kv->store));
+    shares_charge(&kv->lease_shares, 0, store_lease_count(kv->store));
     kv->scrub = kv->load_scrub;
     kv->alarms = kv->load_alarms;
     buffer_free(&kv->times.markers);

@@ -63,7 +63,7 @@ static struct lease_request *lease_request_insert(struct lease_requests *request
     lease_requests_reserve(requests);
     if (empty || request->deadline < requests->deadline) requests->deadline = request->deadline;
     if (request->from == 0) {
-        shares_take(&requests->shares, request->owner, 1);
+        shares_charge(&requests->shares, request->owner, 1);
         requests->own_count++;
     } else {
         requests->peer_count++;
@@ -75,7 +75,7 @@ static struct lease_request *lease_request_insert(struct lease_requests *request
 static void lease_request_remove(struct lease_requests *requests, struct lease_request *request)
 {
     if (request->from == 0) {
-        shares_give_back(&requests->shares, request->owner, 1);
+        shares_release(&requests->shares, request->owner, 1);
         requests->own_count--;
     } else {
         requests->peer_count--;

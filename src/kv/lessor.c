@@ -214,7 +214,7 @@ bool lessor_needs_reset(struct kv *kv, struct lease *lease, raft_index *index)
     struct lessor *lessor = &kv->lessor;
     *index = 0;
     if (lease->checkpointed) {
-        PROBE(LEASE_CHECKPOINT_TAKEN_BACK);
+        PROBE(LEASE_CHECKPOINT_CLEARED);
         lease->checkpointed = false;
         buffer_append_u64(&lessor->resets, lease->id);
         buffer_append_u64(&lessor->resets, 0);

@@ -132,7 +132,7 @@ static enum error caller_find_user(const struct users *users, const struct calle
     if (caller->problem != ERR_OK) return caller->problem;
     if (caller->user == 0) return users_error_for(caller, ERR_ANONYMOUS);
     *out = users_find_id(users, caller->user);
-    return *out != NULL ? ERR_OK : ERR_BAD_TOKEN;
+    return *out != NULL ? ERR_OK : ERR_BAD_AUTH_TOKEN;
 }
 
 static bool user_is_admin(const struct user *user)
@@ -182,7 +182,7 @@ static enum error permissions_of(struct users *users, const struct caller *calle
 {
     const struct user *found;
     *out = NULL;
-    if (users_has_stale_token(users, caller)) return ERR_OLD_TOKEN;
+    if (users_has_stale_token(users, caller)) return ERR_STALE_AUTH_TOKEN;
     enum error error = caller_find_user(users, caller, &found);
     if (error != ERR_OK || found == NULL || user_is_admin(found)) return error;
     struct user *user = (struct user *)found; /* changes only the cached rights */

@@ -305,7 +305,7 @@ static enum error users_add_user(struct users *users, const struct users_change 
 
 static enum error users_delete_user(struct users *users, struct user *user)
 {
-    if (users->enabled && name_is_root(buffer_bytes(&user->name))) return ERR_BAD_PERMISSIONS;
+    if (users->enabled && name_is_root(buffer_bytes(&user->name))) return ERR_INVALID_AUTH_CHANGE;
     users_remove_id(users, user);
     users_remove_name(&users->users, &user->name);
     users_free_user(user);
@@ -332,7 +332,7 @@ static enum error users_grant_role(const struct users *users, struct user *user,
 
 static enum error users_revoke_role(const struct users *users, struct user *user, struct bytes role)
 {
-    if (users->enabled && name_is_root(buffer_bytes(&user->name)) && name_is_root(role)) return ERR_BAD_PERMISSIONS;
+    if (users->enabled && name_is_root(buffer_bytes(&user->name)) && name_is_root(role)) return ERR_INVALID_AUTH_CHANGE;
     struct buffer *name = users_find_name(&user->roles, role);
     if (name == NULL) return ERR_ROLE_NOT_GRANTED;
     free_role_name(user, name);
@@ -398,8 +398,8 @@ static enum error users_change_role(struct users *users, const struct users_chan
 {
     const struct permission *permission = &change->permission;
     if (change->kind == ROLE_GRANT && !users_is_range(permission->key, permission->range_end))
-        return ERR_BAD_PERMISSIONS;
-    if (change->kind == ROLE_DELETE && users->enabled && name_is_root(change->name)) return ERR_BAD_PERMISSIONS;
+        return ERR_INVALID_AUTH_CHANGE;
+    if (change->kind == ROLE_DELETE && users->enabled && name_is_root(change->name)) return ERR_INVALID_AUTH_CHANGE;
     struct role *role = users_lookup_role(users, change->name);
     if (role == NULL) return ERR_ROLE_NOT_FOUND;
     if (change->kind == ROLE_DELETE) return users_delete_role(users, role);

@@ -134,7 +134,7 @@ void users_free(struct users *users); /* may be NULL */
  *
  * ERR_NO_ROOT_USER, ERR_NO_ROOT_ROLE (enable); ERR_USER_EXISTS, ERR_USER_NOT_FOUND, ERR_ROLE_EXISTS,
  * ERR_ROLE_NOT_FOUND, ERR_ROLE_NOT_GRANTED, ERR_PERMISSION_NOT_GRANTED; ERR_NO_USER_NAME, ERR_NO_ROLE_NAME;
- * ERR_BAD_PERMISSIONS if root would lose its rights, or if the permission's range is empty; ERR_QUOTA.
+ * ERR_INVALID_AUTH_CHANGE if root would lose its rights, or if the permission's range is empty; ERR_QUOTA.
  */
 enum error users_change(struct users *users, const struct users_change *change);
 
@@ -181,7 +181,7 @@ static inline uint64_t caller_owner(const struct caller *caller)
 
 /*
  * All of these functions return ERR_OK while authentication is off. Else they return caller->problem if it is set,
- * ERR_ANONYMOUS if the request had no credentials, ERR_BAD_TOKEN if the user no longer exists, and ERR_DENIED if the
+ * ERR_ANONYMOUS if the request had no credentials, ERR_BAD_AUTH_TOKEN if the user no longer exists, and ERR_DENIED if the
  * user lacks the permission.
  */
 enum error users_identify(const struct users *users, const struct caller *caller);

@@ -502,7 +502,7 @@ enum error audit_writer_open(const struct config *config, struct os_loop *loop, 
     }
     writer->found_bytes = writer->file_bytes;
     if (!os_thread_start("coracle-audit", audit_writer_run, writer, &writer->thread)) {
-        snprintf(text, ERROR_TEXT_BYTES, "%s", OS_THREADS_REJECTED);
+        snprintf(text, ERROR_TEXT_BYTES, "%s", OS_THREAD_START_FAILED);
         audit_writer_free(writer);
         return ERR_OVERLOADED;
     }

@@ -143,7 +143,7 @@ static void config_parse_flags(struct config *config, int count, char **argument
     const struct option_table table = {
         .usage = "coracle serve --id=NAME [flags]", .description = "", .rows = rows, .row_count = FLAG_COUNT};
     struct buffer help = {0}; /* unused, since the caller's command has its own */
-    config->help = options_read(&table, count, arguments, NULL, NULL, problems, &help) == OPTIONS_HELP;
+    config->help = options_parse(&table, count, arguments, NULL, NULL, problems, &help) == OPTIONS_HELP;
     buffer_free(&help);
 }
 

@@ -213,7 +213,7 @@ static enum error context_start_limits(void *user, char text[static ERROR_TEXT_B
 
 static enum error report_thread_failure(char text[static ERROR_TEXT_BYTES])
 {
-    snprintf(text, ERROR_TEXT_BYTES, "%s", OS_THREADS_REJECTED);
+    snprintf(text, ERROR_TEXT_BYTES, "%s", OS_THREAD_START_FAILED);
     return ERR_OVERLOADED;
 }
 
@@ -388,7 +388,7 @@ static void partition_switch_on_signal(void *user, int signal_number)
     bool partitioned = signal_number == PARTITION_SIGNAL;
     if (partitioned == partition_switch->is_partitioned) return;
     partition_switch->is_partitioned = partitioned;
-    os_net_set_cut(partition_switch->members, partitioned);
+    os_net_set_partitioned(partition_switch->members, partitioned);
     if (partitioned) {
         logger_warn(partition_switch->logger, "cut off from the other members", "remedy=\"coracle cluster start\"");
     } else {
@@ -593,9 +593,9 @@ static enum error context_start_server(void *user, char text[static ERROR_TEXT_B
     static const struct server_handler handler = {
         .ended = context_on_server_exit, .ready = context_on_server_ready, .waits = context_on_server_waiting};
     context->server = server_new(&context->server_config, &ports, &handler, context);
-    struct heap_ahead *ahead = context_is_witness(context) ? NULL : heap_ahead_begin();
+    struct heap_prefault *ahead = context_is_witness(context) ? NULL : heap_prefault_begin();
     error = server_start(context->server, text);
-    if (ahead != NULL) heap_ahead_end(ahead);
+    if (ahead != NULL) heap_prefault_end(ahead);
     if (error == ERR_OK) error = audit_writer_resume(context->audit, context->config, text);
     if (error != ERR_OK) context_free_server(context);
     return error;

@@ -64,7 +64,7 @@ static enum error load_cluster_secret(const struct config *config, struct node_c
                      : "");
         return ERR_CONFIG;
     }
-    out->secret = os_key_of_text(secret);
+    out->secret = os_key_derive(secret);
     out->has_secret = true;
     return ERR_OK;
 }

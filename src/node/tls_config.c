@@ -119,7 +119,7 @@ static enum error generate_auto_certificate(const struct config *config, const s
                                                 .now_s = (int64_t)time(NULL),
                                                 .days = 365 * config_number(config, SETTING_SELF_SIGNED_CERT_VALIDITY)};
     struct certificate_pair pair;
-    enum error error = certificate_make(&request, NULL, &pair, text);
+    enum error error = certificate_create(&request, NULL, &pair, text);
     if (error != ERR_OK) return error;
     error = certificate_write_key(pair.key, key_file, true, text);
     if (error == ERR_OK) error = certificate_write(pair.certificate, certificate_file, true, text);
@@ -157,12 +157,12 @@ struct os_tls *tls_config_load(const struct config *config, enum tls_port port, 
         .is_peer_port = port == TLS_PEER_PORT,
         .certificate_file = automatic ? own[0] : tls_setting_text(config, ids->certificate),
         .key_file = automatic ? own[1] : tls_setting_text(config, ids->key),
-        .dialling_certificate_file = tls_setting_text(config, ids->dialing_certificate),
-        .dialling_key_file = tls_setting_text(config, ids->dialing_key),
+        .client_certificate_file = tls_setting_text(config, ids->dialing_certificate),
+        .client_key_file = tls_setting_text(config, ids->dialing_key),
         .skips_verification = automatic,
         .allows_self_signed = tls_setting_is_on(config, ids->optional),
-        .authorities_file = tls_setting_text(config, ids->ca),
-        .revocations_file = tls_setting_text(config, ids->revocations),
+        .ca_file = tls_setting_text(config, ids->ca),
+        .crl_file = tls_setting_text(config, ids->revocations),
         .requires_certificates = tls_config_requires_certificates(config, port),
         .ignores_hosts = port == TLS_CLIENT_PORT || tls_setting_is_on(config, SETTING_PEER_SKIP_SAN),
         .allowed_names = tls_setting_text(config, ids->names),

@@ -10,20 +10,21 @@
 
 struct background_write {
     struct os_loop *loop;
-    void (*ended)(void *user, int64_t result);
+    void (*completed)(void *user, int64_t result);
     void *user;
     struct io_uring ring;
     uv_poll_t ring_poll; /* readable when the write has ended */
     bool active;
-    bool rejected; /* a submission has failed; its request may still be in the ring, so nothing more is submitted */
+    bool
+        submit_failed; /* a submission has failed; its request may still be in the ring, so nothing more is submitted */
 };
 
-static void take_end(struct background_write *write, struct io_uring_cqe *completion)
+static void complete_background_write(struct background_write *write, struct io_uring_cqe *completion)
 {
     int result = completion->res;
     io_uring_cqe_seen(&write->ring, completion);
     write->active = false;
-    write->ended(write->user, result);
+    write->completed(write->user, result);
 }
 
 static void ring_ready(uv_poll_t *poll, int status, int events)
@@ -33,10 +34,10 @@ static void ring_ready(uv_poll_t *poll, int status, int events)
     struct io_uring_cqe *completion;
     if (io_uring_peek_cqe(&write->ring, &completion) != 0) return;
     os_loop_note_event(write->loop);
-    take_end(write, completion);
+    complete_background_write(write, completion);
 }
 
-struct background_write *background_write_new(struct os_loop *loop, void (*ended)(void *user, int64_t result),
+struct background_write *background_write_new(struct os_loop *loop, void (*completed)(void *user, int64_t result),
                                               void *user)
 {
     struct background_write *write = mem_alloc_zero(sizeof *write);
@@ -45,7 +46,7 @@ struct background_write *background_write_new(struct os_loop *loop, void (*ended
         return NULL;
     }
     write->loop = loop;
-    write->ended = ended;
+    write->completed = completed;
     write->user = user;
     write->ring_poll.data = write;
     CHECK(uv_poll_init(os_loop_uv(loop), &write->ring_poll, write->ring.ring_fd) == 0);
@@ -53,7 +54,7 @@ struct background_write *background_write_new(struct os_loop *loop, void (*ended
     return write;
 }
 
-static void poll_closed(uv_handle_t *handle)
+static void ring_poll_closed(uv_handle_t *handle)
 {
     struct background_write *write = handle->data;
     io_uring_queue_exit(&write->ring);
@@ -64,13 +65,13 @@ void background_write_free(struct background_write *write)
 {
     if (write == NULL) return;
     CHECK(!write->active);
-    uv_close((uv_handle_t *)&write->ring_poll, poll_closed);
+    uv_close((uv_handle_t *)&write->ring_poll, ring_poll_closed);
 }
 
 bool background_write_begin(struct background_write *write, int fd, uint64_t offset, const void *data, size_t size)
 {
     CHECK(!write->active && size <= INT32_MAX);
-    if (write->rejected) return false;
+    if (write->submit_failed) return false;
     struct io_uring_sqe *request = io_uring_get_sqe(&write->ring);
     CHECK(request != NULL);
     io_uring_prep_write(request, fd, data, (unsigned)size, offset);
@@ -79,7 +80,7 @@ bool background_write_begin(struct background_write *write, int fd, uint64_t off
        journal there. */
     io_uring_sqe_set_flags(request, IOSQE_ASYNC);
     write->active = io_uring_submit(&write->ring) == 1;
-    write->rejected = !write->active;
+    write->submit_failed = !write->active;
     return write->active;
 }
 
@@ -92,5 +93,5 @@ void background_write_finish(struct background_write *write)
         result = io_uring_wait_cqe(&write->ring, &completion);
     } while (result == -EINTR);
     CHECK(result == 0);
-    take_end(write, completion);
+    complete_background_write(write, completion);
 }

@@ -17,7 +17,7 @@ struct background_write;
 
 /* `ended` is called on the loop with the result of pwritev2(2), or with -errno. Returns NULL if the system has no such
    writes or forbids them, as many containers do. */
-struct background_write *background_write_new(struct os_loop *loop, void (*ended)(void *user, int64_t result),
+struct background_write *background_write_new(struct os_loop *loop, void (*completed)(void *user, int64_t result),
                                               void *user);
 /* Call it only when no write is under way. */
 void background_write_free(struct background_write *write);

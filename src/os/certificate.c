@@ -22,10 +22,10 @@
 #define LABEL_BYTES_MAX 63u
 #define SECURITY_BITS_MIN 112
 
-static enum error fail(char text[static ERROR_TEXT_BYTES], enum error error, const char *format, ...)
+static enum error certificate_error(char text[static ERROR_TEXT_BYTES], enum error error, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-static enum error fail(char text[static ERROR_TEXT_BYTES], enum error error, const char *format, ...)
+static enum error certificate_error(char text[static ERROR_TEXT_BYTES], enum error error, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -35,14 +35,15 @@ static enum error fail(char text[static ERROR_TEXT_BYTES], enum error error, con
     return error;
 }
 
-static enum error fail_system(char text[static ERROR_TEXT_BYTES], const char *path, const char *what, int number)
+static enum error certificate_errno_error(char text[static ERROR_TEXT_BYTES], const char *path, const char *what,
+                                          int number)
 {
     enum error error = number == ENOENT                       ? ERR_NO_FILE
                        : number == EEXIST                     ? ERR_EXISTS
                        : number == EACCES || number == EPERM  ? ERR_NO_PERMISSION
                        : number == ENOSPC || number == EDQUOT ? ERR_NO_SPACE
                                                               : ERR_IO;
-    return fail(text, error, "%s can't be %s: %s", path, what, strerror(number));
+    return certificate_error(text, error, "%s can't be %s: %s", path, what, strerror(number));
 }
 
 void certificate_format_date(int64_t unix_s, char out[static CERTIFICATE_DATE_BYTES])
@@ -57,13 +58,13 @@ void certificate_format_date(int64_t unix_s, char out[static CERTIFICATE_DATE_BY
 /* ---- describing a certificate ---- */
 
 /* Reads an IPv4 or IPv6 address. Returns its size, or 0 if `host` isn't an address. */
-static size_t read_address(const char *host, uint8_t out[static 16])
+static size_t parse_ip_address(const char *host, uint8_t out[static 16])
 {
     return inet_pton(AF_INET, host, out) == 1 ? 4 : inet_pton(AF_INET6, host, out) == 1 ? 16 : 0;
 }
 
 /* Returns the text that was written to `out`, and frees `out`. */
-static char *take_text(BIO *out)
+static char *bio_into_string(BIO *out)
 {
     char *data;
     long size = BIO_get_mem_data(out, &data);
@@ -78,7 +79,7 @@ static char *text_of_name(const X509_NAME *name)
 {
     BIO *out = BIO_new(BIO_s_mem());
     X509_NAME_print_ex(out, name, 0, XN_FLAG_RFC2253 & ~(unsigned long)ASN1_STRFLGS_ESC_MSB);
-    return take_text(out);
+    return bio_into_string(out);
 }
 
 /* Returns the common name exactly as the authority signed it, or "", because users are told apart by it. If a subject
@@ -115,13 +116,13 @@ static char *text_of_host_name(const ASN1_IA5STRING *name)
     uint8_t address[16];
     BIO *out = BIO_new(BIO_s_mem());
     ASN1_STRING_print_ex(out, name, ASN1_STRFLGS_ESC_CTRL | ASN1_STRFLGS_UTF8_CONVERT);
-    char *text = take_text(out);
-    if (read_address(text, address) == 0) return text;
+    char *text = bio_into_string(out);
+    if (parse_ip_address(text, address) == 0) return text;
     mem_free(text);
     return NULL;
 }
 
-static void read_hosts(struct certificate *certificate)
+static void read_subject_alt_names(struct certificate *certificate)
 {
     GENERAL_NAMES *names = X509_get_ext_d2i(certificate->x509, NID_subject_alt_name, NULL, NULL);
     int count = sk_GENERAL_NAME_num(names); /* -1 if there are none */
@@ -135,7 +136,7 @@ static void read_hosts(struct certificate *certificate)
     GENERAL_NAMES_free(names);
 }
 
-static bool read_time(const ASN1_TIME *time, int64_t *out)
+static bool parse_asn1_time(const ASN1_TIME *time, int64_t *out)
 {
     struct tm date;
     if (ASN1_TIME_to_tm(time, &date) != 1) return false;
@@ -157,8 +158,8 @@ struct certificate *certificate_of_x509(X509 *x509)
 {
     struct certificate *certificate = mem_alloc_zero(sizeof *certificate);
     const X509_NAME *subject = X509_get_subject_name(x509);
-    if (!read_time(X509_get0_notBefore(x509), &certificate->begin_s) ||
-        !read_time(X509_get0_notAfter(x509), &certificate->end_s)) {
+    if (!parse_asn1_time(X509_get0_notBefore(x509), &certificate->begin_s) ||
+        !parse_asn1_time(X509_get0_notAfter(x509), &certificate->end_s)) {
         mem_free(certificate);
         ERR_clear_error();
         return NULL;
@@ -168,11 +169,11 @@ struct certificate *certificate_of_x509(X509 *x509)
     certificate->subject = text_of_name(subject);
     certificate->issuer = text_of_name(X509_get_issuer_name(x509));
     certificate->common_name = read_common_name(subject);
-    read_hosts(certificate);
+    read_subject_alt_names(certificate);
     /* OpenSSL makes the same checks when it verifies a peer. */
     if (X509_check_purpose(x509, X509_PURPOSE_SSL_SERVER, 0) == 1) certificate->uses |= CERTIFICATE_SERVER;
     if (X509_check_purpose(x509, X509_PURPOSE_SSL_CLIENT, 0) == 1) certificate->uses |= CERTIFICATE_CLIENT;
-    if (X509_check_ca(x509) > 0) certificate->uses |= CERTIFICATE_AUTHORITY;
+    if (X509_check_ca(x509) > 0) certificate->uses |= CERTIFICATE_CA;
     certificate->is_self_signed = X509_self_signed(x509, 1) == 1;
     certificate->is_weak = is_weak(x509, certificate->is_self_signed);
     ERR_clear_error();
@@ -192,7 +193,7 @@ void certificate_free(struct certificate *certificate)
 }
 
 /* Copies a host without its brackets, and without the dot that may end a full DNS name. */
-static bool copy_host(const char *host, char out[static HOST_BYTES_MAX + 1])
+static bool normalize_host(const char *host, char out[static HOST_BYTES_MAX + 1])
 {
     size_t size = strlen(host);
     if (size > 2 && host[0] == '[' && host[size - 1] == ']') {
@@ -211,8 +212,8 @@ bool certificate_covers_host(const struct certificate *certificate, const char *
 {
     char name[HOST_BYTES_MAX + 1];
     uint8_t address[16];
-    if (!copy_host(host, name)) return false;
-    size_t address_size = read_address(name, address);
+    if (!normalize_host(host, name)) return false;
+    size_t address_size = parse_ip_address(name, address);
     unsigned flags = X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS;
     bool covered = address_size > 0 ? X509_check_ip(certificate->x509, address, address_size, 0) == 1
                                     : X509_check_host(certificate->x509, name, 0, flags, NULL) == 1;
@@ -227,10 +228,10 @@ bool certificate_has_key(const struct certificate *certificate, const EVP_PKEY *
     return has;
 }
 
-bool certificate_is_signed_by(const struct certificate *certificate, const struct certificate *authority)
+bool certificate_is_signed_by(const struct certificate *certificate, const struct certificate *ca)
 {
-    bool is_signed = X509_check_issued(authority->x509, certificate->x509) == X509_V_OK &&
-                     X509_verify(certificate->x509, X509_get0_pubkey(authority->x509)) == 1;
+    bool is_signed = X509_check_issued(ca->x509, certificate->x509) == X509_V_OK &&
+                     X509_verify(certificate->x509, X509_get0_pubkey(ca->x509)) == 1;
     ERR_clear_error();
     return is_signed;
 }
@@ -249,7 +250,7 @@ struct pem_block {
     long size;
 };
 
-static void free_block(struct pem_block *block)
+static void free_pem_block(struct pem_block *block)
 {
     OPENSSL_free(block->name);
     OPENSSL_free(block->header);
@@ -265,18 +266,20 @@ static enum error add_certificate(const struct pem_block *block, const char *pat
     struct certificate *certificate = x509 != NULL ? certificate_of_x509(x509) : NULL;
     X509_free(x509);
     if (certificate == NULL) {
-        return fail(text, ERR_CORRUPT_FILE, "certificate %zu in %s is damaged; copy or make the file again",
-                    file->certificate_count + 1, path);
+        return certificate_error(text, ERR_CORRUPT_FILE,
+                                 "certificate %zu in %s is damaged; copy or make the file again",
+                                 file->certificate_count + 1, path);
     }
     MEM_GROW(file->certificates, file->certificate_count, *capacity);
     file->certificates[file->certificate_count++] = certificate;
     return ERR_OK;
 }
 
-static enum error add_key(const struct pem_block *block, const char *path, struct certificate_file *file, char *text)
+static enum error add_pem_key(const struct pem_block *block, const char *path, struct certificate_file *file,
+                              char *text)
 {
     if (strcmp(block->name, PEM_STRING_PKCS8) == 0 || strstr(block->header, "ENCRYPTED") != NULL) {
-        return fail(
+        return certificate_error(
             text, ERR_CORRUPT_FILE,
             "the key in %s is encrypted, and nobody is there to type its password; decrypt it with `openssl pkey "
             "-in %s -out NEW_FILE`",
@@ -285,7 +288,8 @@ static enum error add_key(const struct pem_block *block, const char *path, struc
     const unsigned char *at = block->data;
     EVP_PKEY *key = d2i_AutoPrivateKey(NULL, &at, block->size);
     if (key == NULL) {
-        return fail(text, ERR_CORRUPT_FILE, "the key in %s is damaged, or of a kind that OpenSSL doesn't know", path);
+        return certificate_error(text, ERR_CORRUPT_FILE,
+                                 "the key in %s is damaged, or of a kind that OpenSSL doesn't know", path);
     }
     if (file->key == NULL) {
         file->key = key;
@@ -300,21 +304,22 @@ static enum error add_revocation_list(const struct pem_block *block, const char 
 {
     const unsigned char *at = block->data;
     X509_CRL *list = d2i_X509_CRL(NULL, &at, block->size);
-    if (list == NULL) return fail(text, ERR_CORRUPT_FILE, "the revocation list in %s is damaged; fetch it again", path);
+    if (list == NULL)
+        return certificate_error(text, ERR_CORRUPT_FILE, "the revocation list in %s is damaged; fetch it again", path);
     X509_CRL_free(list);
     file->revocation_list_count++;
     return ERR_OK;
 }
 
-static bool ends_with(const char *text, const char *end)
+static bool pem_label_ends_with(const char *text, const char *end)
 {
     size_t text_size = strlen(text), end_size = strlen(end);
     return text_size >= end_size && strcmp(text + text_size - end_size, end) == 0;
 }
 
 /* Blocks of other kinds, such as an elliptic curve's parameters, are skipped. */
-static enum error add_block(const struct pem_block *block, const char *path, struct certificate_file *file,
-                            size_t *capacity, char *text)
+static enum error add_pem_block(const struct pem_block *block, const char *path, struct certificate_file *file,
+                                size_t *capacity, char *text)
 {
     const char *name = block->name;
     if (strcmp(name, PEM_STRING_X509) == 0 || strcmp(name, PEM_STRING_X509_OLD) == 0 ||
@@ -322,50 +327,53 @@ static enum error add_block(const struct pem_block *block, const char *path, str
         return add_certificate(block, path, file, capacity, text);
     }
     if (strcmp(name, PEM_STRING_X509_CRL) == 0) return add_revocation_list(block, path, file, text);
-    if (ends_with(name, "PRIVATE KEY")) return add_key(block, path, file, text);
+    if (pem_label_ends_with(name, "PRIVATE KEY")) return add_pem_key(block, path, file, text);
     return ERR_OK;
 }
 
 /* Explains why a file without any usable block isn't a certificate or key file. */
-static enum error fail_empty(struct bytes pem, const char *path, char *text)
+static enum error explain_empty_pem(struct bytes pem, const char *path, char *text)
 {
     if (pem.data[0] == 0x30) { /* the beginning of an ASN.1 sequence */
-        return fail(text, ERR_CORRUPT_FILE,
-                    "%s is binary (DER or PKCS #12), not PEM; convert it with `openssl x509 -inform DER -in %s -out "
-                    "NEW_FILE`, or with `openssl pkcs12`",
-                    path, path);
+        return certificate_error(
+            text, ERR_CORRUPT_FILE,
+            "%s is binary (DER or PKCS #12), not PEM; convert it with `openssl x509 -inform DER -in %s -out "
+            "NEW_FILE`, or with `openssl pkcs12`",
+            path, path);
     }
     if (memmem(pem.data, pem.size, PEM_STRING_X509_REQ "-----", strlen(PEM_STRING_X509_REQ "-----")) != NULL) {
-        return fail(text, ERR_CORRUPT_FILE, "%s is a request for a certificate; have an authority sign it first", path);
+        return certificate_error(text, ERR_CORRUPT_FILE,
+                                 "%s is a request for a certificate; have an authority sign it first", path);
     }
-    return fail(text, ERR_CORRUPT_FILE,
-                "%s has no certificate and no key in PEM form (\"-----BEGIN CERTIFICATE-----\")", path);
+    return certificate_error(text, ERR_CORRUPT_FILE,
+                             "%s has no certificate and no key in PEM form (\"-----BEGIN CERTIFICATE-----\")", path);
 }
 
 enum error certificate_file_parse(struct bytes pem, const char *path, struct certificate_file *out,
                                   char text[static ERROR_TEXT_BYTES])
 {
     *out = (struct certificate_file){0};
-    if (pem.size == 0) return fail(text, ERR_CORRUPT_FILE, "%s is empty; copy or make the file again", path);
+    if (pem.size == 0)
+        return certificate_error(text, ERR_CORRUPT_FILE, "%s is empty; copy or make the file again", path);
     if (pem.size > CERTIFICATE_FILE_BYTES_MAX) {
-        return fail(text, ERR_CORRUPT_FILE, "%s is larger than %u bytes; name a file of certificates", path,
-                    CERTIFICATE_FILE_BYTES_MAX);
+        return certificate_error(text, ERR_CORRUPT_FILE, "%s is larger than %u bytes; name a file of certificates",
+                                 path, CERTIFICATE_FILE_BYTES_MAX);
     }
     size_t capacity = 0;
     enum error error = ERR_OK;
     struct pem_block block;
     BIO *in = BIO_new_mem_buf(pem.data, (int)pem.size);
     while (error == ERR_OK && PEM_read_bio(in, &block.name, &block.header, &block.data, &block.size) == 1) {
-        error = add_block(&block, path, out, &capacity, text);
-        free_block(&block);
+        error = add_pem_block(&block, path, out, &capacity, text);
+        free_pem_block(&block);
     }
     BIO_free(in);
     if (error == ERR_OK && ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE) {
-        error =
-            fail(text, ERR_CORRUPT_FILE, "%s is damaged: a block in it isn't whole; copy or make the file again", path);
+        error = certificate_error(text, ERR_CORRUPT_FILE,
+                                  "%s is damaged: a block in it isn't whole; copy or make the file again", path);
     }
     if (error == ERR_OK && out->certificate_count == 0 && out->key == NULL && out->revocation_list_count == 0) {
-        error = fail_empty(pem, path, text);
+        error = explain_empty_pem(pem, path, text);
     }
     if (error != ERR_OK) certificate_file_free(out);
     ERR_clear_error();
@@ -373,11 +381,11 @@ enum error certificate_file_parse(struct bytes pem, const char *path, struct cer
 }
 
 /* Reads one byte more than the allowed size at most, so that a larger file is noticed. */
-static enum error read_file(const char *path, struct buffer *out, bool *is_public, char *text)
+static enum error read_pem_file(const char *path, struct buffer *out, bool *is_public, char *text)
 {
     struct stat status;
     int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) return fail_system(text, path, "read", errno);
+    if (fd < 0) return certificate_errno_error(text, path, "read", errno);
     buffer_reserve(out, CERTIFICATE_FILE_BYTES_MAX + 1); /* growing it would leave copies of a key in freed memory */
     ssize_t got;
     do {
@@ -387,14 +395,14 @@ static enum error read_file(const char *path, struct buffer *out, bool *is_publi
     int failure = errno;
     *is_public = fstat(fd, &status) == 0 && (status.st_mode & S_IROTH) != 0;
     close(fd);
-    return got == 0 ? ERR_OK : fail_system(text, path, "read", failure);
+    return got == 0 ? ERR_OK : certificate_errno_error(text, path, "read", failure);
 }
 
 enum error certificate_file_read(const char *path, struct certificate_file *out, char text[static ERROR_TEXT_BYTES])
 {
     struct buffer pem = {0};
     bool is_public = false;
-    enum error error = read_file(path, &pem, &is_public, text);
+    enum error error = read_pem_file(path, &pem, &is_public, text);
     if (error == ERR_OK) error = certificate_file_parse(buffer_bytes(&pem), path, out, text);
     if (error == ERR_OK) out->is_public = is_public;
     OPENSSL_cleanse(pem.data, pem.size);
@@ -419,13 +427,14 @@ enum error certificate_pair_read(const char *certificate_path, const char *key_p
     if (error != ERR_OK) return error;
     error = certificate_file_read(key_path, &second, text);
     if (error == ERR_OK && first.certificate_count == 0) {
-        error = fail(text, ERR_CONFIG, "%s has no certificate", certificate_path);
+        error = certificate_error(text, ERR_CONFIG, "%s has no certificate", certificate_path);
     } else if (error == ERR_OK && second.key == NULL) {
-        error = fail(text, ERR_CONFIG, "%s has no private key", key_path);
+        error = certificate_error(text, ERR_CONFIG, "%s has no private key", key_path);
     } else if (error == ERR_OK && !certificate_has_key(first.certificates[0], second.key)) {
-        error = fail(text, ERR_CONFIG,
-                     "the key in %s doesn't belong to the certificate in %s; name two files that were made together",
-                     key_path, certificate_path);
+        error = certificate_error(
+            text, ERR_CONFIG,
+            "the key in %s doesn't belong to the certificate in %s; name two files that were made together", key_path,
+            certificate_path);
     }
     if (error == ERR_OK) {
         *out = (struct certificate_pair){certificate_of_x509(first.certificates[0]->x509), second.key};
@@ -468,15 +477,15 @@ bool certificate_host_is_valid(const char *host)
 {
     char name[HOST_BYTES_MAX + 1];
     uint8_t address[16];
-    return copy_host(host, name) && (read_address(name, address) > 0 || is_dns_name(name));
+    return normalize_host(host, name) && (parse_ip_address(name, address) > 0 || is_dns_name(name));
 }
 
-static void add_host(GENERAL_NAMES *names, const char *host)
+static void add_subject_alt_name(GENERAL_NAMES *names, const char *host)
 {
     char name[HOST_BYTES_MAX + 1];
     uint8_t address[16];
-    copy_host(host, name);
-    size_t address_size = read_address(name, address);
+    normalize_host(host, name);
+    size_t address_size = parse_ip_address(name, address);
     GENERAL_NAME *general = GENERAL_NAME_new();
     ASN1_STRING *value = address_size > 0 ? ASN1_OCTET_STRING_new() : ASN1_IA5STRING_new();
     ASN1_STRING_set(value, address_size > 0 ? (const void *)address : name,
@@ -489,13 +498,13 @@ static enum error set_hosts(X509 *x509, const struct certificate_request *reques
 {
     for (size_t i = 0; i < request->host_count; i++) {
         if (certificate_host_is_valid(request->hosts[i])) continue;
-        return fail(text, ERR_CONFIG,
-                    "\"%.300s\" is neither a DNS name nor an IP address; name a host without scheme and port",
-                    request->hosts[i]);
+        return certificate_error(
+            text, ERR_CONFIG, "\"%.300s\" is neither a DNS name nor an IP address; name a host without scheme and port",
+            request->hosts[i]);
     }
     if (request->host_count == 0) return ERR_OK;
     GENERAL_NAMES *names = GENERAL_NAMES_new();
-    for (size_t i = 0; i < request->host_count; i++) add_host(names, request->hosts[i]);
+    for (size_t i = 0; i < request->host_count; i++) add_subject_alt_name(names, request->hosts[i]);
     X509_add1_ext_i2d(x509, NID_subject_alt_name, names, 0, X509V3_ADD_DEFAULT);
     GENERAL_NAMES_free(names);
     return ERR_OK;
@@ -506,7 +515,7 @@ static enum error set_subject(X509 *x509, const struct certificate_request *requ
     const struct {
         int id;
         const char *value, *what;
-    } parts[] = {{NID_organizationName, request->organisation, "an organisation"},
+    } parts[] = {{NID_organizationName, request->organization, "an organisation"},
                  {NID_commonName, request->common_name, "a common name"}};
     X509_NAME *name = X509_get_subject_name(x509);
     for (size_t i = 0; i < 2; i++) {
@@ -515,29 +524,30 @@ static enum error set_subject(X509 *x509, const struct certificate_request *requ
                                        0) == 1) {
             continue;
         }
-        return fail(text, ERR_CONFIG, "\"%.300s\" can't be %s of a certificate, which has 1 to %u characters",
-                    parts[i].value, parts[i].what, CERTIFICATE_NAME_CHARACTERS_MAX);
+        return certificate_error(text, ERR_CONFIG,
+                                 "\"%.300s\" can't be %s of a certificate, which has 1 to %u characters",
+                                 parts[i].value, parts[i].what, CERTIFICATE_NAME_CHARACTERS_MAX);
     }
     return ERR_OK;
 }
 
-static enum error set_times(X509 *x509, const struct certificate_request *request, const struct certificate *authority,
+static enum error set_times(X509 *x509, const struct certificate_request *request, const struct certificate *ca,
                             char *text)
 {
     time_t now = request->now_s;
     if (request->days == 0 || request->days > CERTIFICATE_DAYS_MAX) {
-        return fail(text, ERR_CONFIG, "a certificate is valid for 1 to %u days", CERTIFICATE_DAYS_MAX);
+        return certificate_error(text, ERR_CONFIG, "a certificate is valid for 1 to %u days", CERTIFICATE_DAYS_MAX);
     }
-    if (authority != NULL && authority->end_s <= request->now_s) {
+    if (ca != NULL && ca->end_s <= request->now_s) {
         char date[CERTIFICATE_DATE_BYTES];
-        certificate_format_date(authority->end_s, date);
-        return fail(text, ERR_CONFIG, "the authority %.300s ended on %s; renew its certificate first",
-                    authority->subject, date);
+        certificate_format_date(ca->end_s, date);
+        return certificate_error(text, ERR_CONFIG, "the authority %.300s ended on %s; renew its certificate first",
+                                 ca->subject, date);
     }
     X509_time_adj_ex(X509_getm_notBefore(x509), 0, -CERTIFICATE_CLOCK_SKEW_S, &now);
     X509_time_adj_ex(X509_getm_notAfter(x509), (int)request->days, 0, &now);
-    if (authority != NULL && ASN1_TIME_compare(X509_get0_notAfter(x509), X509_get0_notAfter(authority->x509)) > 0) {
-        X509_set1_notAfter(x509, X509_get0_notAfter(authority->x509));
+    if (ca != NULL && ASN1_TIME_compare(X509_get0_notAfter(x509), X509_get0_notAfter(ca->x509)) > 0) {
+        X509_set1_notAfter(x509, X509_get0_notAfter(ca->x509));
     }
     return ERR_OK;
 }
@@ -558,7 +568,7 @@ static bool set_uses(X509 *x509, X509 *issuer, unsigned uses)
     if (issuer != x509 && X509_get0_subject_key_id(issuer) != NULL) {
         good = good && set_extension(x509, issuer, NID_authority_key_identifier, "keyid");
     }
-    if ((uses & CERTIFICATE_AUTHORITY) != 0) {
+    if ((uses & CERTIFICATE_CA) != 0) {
         return good && set_extension(x509, issuer, NID_basic_constraints, "critical,CA:TRUE") &&
                set_extension(x509, issuer, NID_key_usage, "critical,keyCertSign,cRLSign");
     }
@@ -581,31 +591,33 @@ static bool set_serial(X509 *x509)
     return good;
 }
 
-static bool sign(X509 *x509, EVP_PKEY *key)
+static bool sign_certificate(X509 *x509, EVP_PKEY *key)
 {
     /* Other kinds of keys sign any digest, but these two choose their own. */
     bool has_digest = EVP_PKEY_is_a(key, "ED25519") || EVP_PKEY_is_a(key, "ED448");
     return X509_sign(x509, key, has_digest ? NULL : EVP_sha256()) > 0;
 }
 
-static enum error check_authority(const struct certificate_pair *authority, char *text)
+static enum error check_ca_can_sign(const struct certificate_pair *ca, char *text)
 {
-    const struct certificate *certificate = authority->certificate;
-    if ((certificate->uses & CERTIFICATE_AUTHORITY) == 0) {
-        return fail(text, ERR_CONFIG, "%.300s is no certificate authority, so it can't sign", certificate->subject);
+    const struct certificate *certificate = ca->certificate;
+    if ((certificate->uses & CERTIFICATE_CA) == 0) {
+        return certificate_error(text, ERR_CONFIG, "%.300s is no certificate authority, so it can't sign",
+                                 certificate->subject);
     }
-    if (!certificate_has_key(certificate, authority->key)) {
-        return fail(text, ERR_CONFIG, "the key doesn't belong to the authority %.300s", certificate->subject);
+    if (!certificate_has_key(certificate, ca->key)) {
+        return certificate_error(text, ERR_CONFIG, "the key doesn't belong to the authority %.300s",
+                                 certificate->subject);
     }
     return ERR_OK;
 }
 
 /* Fills in the fields that the request names, and signs the certificate. */
-static enum error complete(X509 *x509, EVP_PKEY *key, const struct certificate_request *request,
-                           const struct certificate_pair *authority, char *text)
+static enum error fill_and_sign_certificate(X509 *x509, EVP_PKEY *key, const struct certificate_request *request,
+                                            const struct certificate_pair *ca, char *text)
 {
-    const struct certificate *issuer = authority != NULL ? authority->certificate : NULL;
-    enum error error = authority != NULL ? check_authority(authority, text) : ERR_OK;
+    const struct certificate *issuer = ca != NULL ? ca->certificate : NULL;
+    enum error error = ca != NULL ? check_ca_can_sign(ca, text) : ERR_OK;
     if (error == ERR_OK) error = set_subject(x509, request, text);
     if (error == ERR_OK) error = set_times(x509, request, issuer, text);
     if (error == ERR_OK) error = set_hosts(x509, request, text);
@@ -613,22 +625,23 @@ static enum error complete(X509 *x509, EVP_PKEY *key, const struct certificate_r
     X509 *issuer_x509 = issuer != NULL ? issuer->x509 : x509;
     bool good = X509_set_version(x509, X509_VERSION_3) == 1 && set_serial(x509) && X509_set_pubkey(x509, key) == 1 &&
                 X509_set_issuer_name(x509, X509_get_subject_name(issuer_x509)) == 1 &&
-                set_uses(x509, issuer_x509, request->uses) && sign(x509, authority != NULL ? authority->key : key);
+                set_uses(x509, issuer_x509, request->uses) && sign_certificate(x509, ca != NULL ? ca->key : key);
     if (good) return ERR_OK;
     const char *reason = ERR_reason_error_string(ERR_peek_last_error());
-    return fail(text, ERR_INTERNAL, "OpenSSL can't make the certificate of %.300s: %s", request->common_name,
-                reason != NULL ? reason : "unknown reason");
+    return certificate_error(text, ERR_INTERNAL, "OpenSSL can't make the certificate of %.300s: %s",
+                             request->common_name, reason != NULL ? reason : "unknown reason");
 }
 
-enum error certificate_make(const struct certificate_request *request, const struct certificate_pair *authority,
-                            struct certificate_pair *out, char text[static ERROR_TEXT_BYTES])
+enum error certificate_create(const struct certificate_request *request, const struct certificate_pair *ca,
+                              struct certificate_pair *out, char text[static ERROR_TEXT_BYTES])
 {
     *out = (struct certificate_pair){0};
     EVP_PKEY *key = request->key != NULL ? request->key : EVP_EC_gen("P-256");
-    if (key == NULL) return fail(text, ERR_INTERNAL, "OpenSSL can't make a key on P-256; check its configuration");
+    if (key == NULL)
+        return certificate_error(text, ERR_INTERNAL, "OpenSSL can't make a key on P-256; check its configuration");
     if (request->key != NULL) EVP_PKEY_up_ref(key);
     X509 *x509 = X509_new();
-    enum error error = complete(x509, key, request, authority, text);
+    enum error error = fill_and_sign_certificate(x509, key, request, ca, text);
     if (error == ERR_OK) {
         *out = (struct certificate_pair){certificate_of_x509(x509), key};
     } else {
@@ -641,7 +654,7 @@ enum error certificate_make(const struct certificate_request *request, const str
 
 /* ---- writing files ---- */
 
-static bool write_all(int fd, struct bytes bytes)
+static bool write_pem_bytes(int fd, struct bytes bytes)
 {
     while (bytes.size > 0) {
         ssize_t written = write(fd, bytes.data, bytes.size);
@@ -652,7 +665,7 @@ static bool write_all(int fd, struct bytes bytes)
     return true;
 }
 
-static bool sync_directory_of(const char *path)
+static bool fsync_pem_directory(const char *path)
 {
     const char *slash = strrchr(path, '/');
     char *directory = mem_copy_string(slash == NULL ? "." : path);
@@ -665,12 +678,12 @@ static bool sync_directory_of(const char *path)
 }
 
 /* Gives the file its name. If `replace` is false, it uses a link, which fails if the name is taken. */
-static bool place(const char *temporary, const char *path, bool replace)
+static bool publish_pem_file(const char *temporary, const char *path, bool replace)
 {
     return replace ? rename(temporary, path) == 0 : link(temporary, path) == 0 && unlink(temporary) == 0;
 }
 
-static enum error write_file(struct bytes pem, const char *path, mode_t mode, bool replace, char *text)
+static enum error write_pem_file(struct bytes pem, const char *path, mode_t mode, bool replace, char *text)
 {
     struct buffer name = {0};
     buffer_append_format(&name, "%s.XXXXXX", path);
@@ -681,16 +694,17 @@ static enum error write_file(struct bytes pem, const char *path, mode_t mode, bo
     if (fd < 0) {
         failure = errno;
     } else {
-        if (!write_all(fd, pem) || fchmod(fd, mode) != 0 || fsync(fd) != 0) failure = errno;
+        if (!write_pem_bytes(fd, pem) || fchmod(fd, mode) != 0 || fsync(fd) != 0) failure = errno;
         if (close(fd) != 0 && failure == 0) failure = errno;
-        if (failure == 0 && !place(temporary, path, replace)) failure = errno;
+        if (failure == 0 && !publish_pem_file(temporary, path, replace)) failure = errno;
         if (failure != 0) unlink(temporary);
-        if (failure == 0 && !sync_directory_of(path)) failure = errno;
+        if (failure == 0 && !fsync_pem_directory(path)) failure = errno;
     }
     buffer_free(&name);
     if (failure == 0) return ERR_OK;
-    if (failure == EEXIST) return fail(text, ERR_EXISTS, "%s is there already, and is left as it is", path);
-    return fail_system(text, path, "written", failure);
+    if (failure == EEXIST)
+        return certificate_error(text, ERR_EXISTS, "%s is there already, and is left as it is", path);
+    return certificate_errno_error(text, path, "written", failure);
 }
 
 enum error certificate_write(const struct certificate *certificate, const char *path, bool replace,
@@ -700,7 +714,7 @@ enum error certificate_write(const struct certificate *certificate, const char *
     BIO *pem = BIO_new(BIO_s_mem());
     PEM_write_bio_X509(pem, certificate->x509);
     long size = BIO_get_mem_data(pem, &data);
-    enum error error = write_file(bytes_of(data, (size_t)size), path, 0644, replace, text);
+    enum error error = write_pem_file(bytes_of(data, (size_t)size), path, 0644, replace, text);
     BIO_free(pem);
     return error;
 }
@@ -712,10 +726,10 @@ enum error certificate_write_key(const EVP_PKEY *key, const char *path, bool rep
     BIO *pem = BIO_new(BIO_s_secmem()); /* wipes its memory when it is freed */
     if (PEM_write_bio_PKCS8PrivateKey(pem, key, NULL, NULL, 0, NULL, NULL) != 1) {
         BIO_free(pem);
-        return fail(text, ERR_INTERNAL, "OpenSSL can't write the key for %s", path);
+        return certificate_error(text, ERR_INTERNAL, "OpenSSL can't write the key for %s", path);
     }
     long size = BIO_get_mem_data(pem, &data);
-    enum error error = write_file(bytes_of(data, (size_t)size), path, 0600, replace, text);
+    enum error error = write_pem_file(bytes_of(data, (size_t)size), path, 0600, replace, text);
     BIO_free(pem);
     return error;
 }

@@ -30,9 +30,9 @@ struct x509_st;
 struct evp_pkey_st;
 
 enum certificate_use {
-    CERTIFICATE_SERVER = 1,    /* a server can show it to its clients */
-    CERTIFICATE_CLIENT = 2,    /* a client can show it to a server */
-    CERTIFICATE_AUTHORITY = 4, /* it can sign other certificates */
+    CERTIFICATE_SERVER = 1, /* a server can show it to its clients */
+    CERTIFICATE_CLIENT = 2, /* a client can show it to a server */
+    CERTIFICATE_CA = 4,     /* it can sign other certificates */
 };
 
 struct certificate {
@@ -76,7 +76,7 @@ void certificate_free(struct certificate *certificate);
 bool certificate_covers_host(const struct certificate *certificate, const char *host);
 bool certificate_has_key(const struct certificate *certificate, const struct evp_pkey_st *key);
 /* Returns true if the certificate was signed with this authority's key. Doesn't check dates. */
-bool certificate_is_signed_by(const struct certificate *certificate, const struct certificate *authority);
+bool certificate_is_signed_by(const struct certificate *certificate, const struct certificate *ca);
 
 /* Returns the key, which is borrowed from the certificate and has no private half. */
 struct evp_pkey_st *certificate_public_key(const struct certificate *certificate);
@@ -91,10 +91,10 @@ struct certificate_pair {
 
 struct certificate_request {
     const char *common_name;
-    const char *organisation; /* NULL if there is none */
+    const char *organization; /* NULL if there is none */
     const char *const *hosts; /* DNS names, also "*.example.com", and IP addresses */
     size_t host_count;
-    unsigned uses;           /* either CERTIFICATE_AUTHORITY alone, or one or both of the other two */
+    unsigned uses;           /* either CERTIFICATE_CA alone, or one or both of the other two */
     int64_t now_s;           /* Unix time */
     uint64_t days;           /* how long the certificate is valid; it ends no later than its authority */
     struct evp_pkey_st *key; /* borrowed; needs a private half only to sign itself; NULL makes a new key */
@@ -105,8 +105,8 @@ bool certificate_host_is_valid(const char *host);
 
 /* Makes a certificate. `authority` signs it; if that is NULL, it is signed with its own key. ERR_CONFIG if the request
    or the authority can't be used. The caller frees `out`. */
-enum error certificate_make(const struct certificate_request *request, const struct certificate_pair *authority,
-                            struct certificate_pair *out, char text[static ERROR_TEXT_BYTES]);
+enum error certificate_create(const struct certificate_request *request, const struct certificate_pair *ca,
+                              struct certificate_pair *out, char text[static ERROR_TEXT_BYTES]);
 
 /* Reads the first certificate and the first key from two files, which can be the same file. Errors are those of
    certificate_file_read, and ERR_CONFIG if the key doesn't belong to the certificate. */

@@ -20,7 +20,7 @@ bool connection_would_block(int number)
     return number == EAGAIN || number == EWOULDBLOCK || number == ENOBUFS;
 }
 
-static void set_option(int fd, int level, int name, int value)
+static void set_socket_option(int fd, int level, int name, int value)
 {
     /* Failures are ignored, since the connection works without these options. */
     setsockopt(fd, level, name, &value, sizeof value);
@@ -28,11 +28,11 @@ static void set_option(int fd, int level, int name, int value)
 
 void connection_set_options(int fd)
 {
-    set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
-    set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
-    set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_IDLE_S);
-    set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_INTERVAL_S);
-    set_option(fd, IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_PROBES);
+    set_socket_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
+    set_socket_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
+    set_socket_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_IDLE_S);
+    set_socket_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_INTERVAL_S);
+    set_socket_option(fd, IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_PROBES);
 }
 
 void connection_reset_when_closed(int fd)
@@ -41,7 +41,7 @@ void connection_reset_when_closed(int fd)
     setsockopt(fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof at_once);
 }
 
-static ssize_t plain_receive(struct connection *connection, void *data, size_t size)
+static ssize_t plain_receive(struct os_connection *connection, void *data, size_t size)
 {
     ssize_t received;
     do {
@@ -50,7 +50,7 @@ static ssize_t plain_receive(struct connection *connection, void *data, size_t s
     return received;
 }
 
-static ssize_t plain_send(struct connection *connection, const struct bytes *parts, size_t part_count)
+static ssize_t plain_send(struct os_connection *connection, const struct bytes *parts, size_t part_count)
 {
     struct iovec vectors[CONNECTION_PARTS_MAX];
     struct msghdr message = {.msg_iov = vectors, .msg_iovlen = part_count};
@@ -65,42 +65,42 @@ static ssize_t plain_send(struct connection *connection, const struct bytes *par
     return sent;
 }
 
-static bool plain_pending(const struct connection *connection)
+static bool plain_pending(const struct os_connection *connection)
 {
     (void)connection;
     return false;
 }
 
-static bool plain_end(struct connection *connection)
+static bool plain_end(struct os_connection *connection)
 {
     return shutdown(connection->fd, SHUT_WR) == 0;
 }
 
-static void plain_close(struct connection *connection)
+static void plain_close(struct os_connection *connection)
 {
     close(connection->fd);
     connection->fd = -1;
 }
 
-static const char *plain_no_text(const struct connection *connection)
+static const char *plain_no_text(const struct os_connection *connection)
 {
     (void)connection;
     return NULL;
 }
 
-static bool plain_covers(const struct connection *connection, const char *host, char text[static ERROR_TEXT_BYTES])
+static bool plain_covers(const struct os_connection *connection, const char *host, char text[static ERROR_TEXT_BYTES])
 {
     (void)connection, (void)host, (void)text;
     return true;
 }
 
-static bool plain_exporter(const struct connection *connection, uint8_t out[static NET_EXPORTER_BYTES])
+static bool plain_exporter(const struct os_connection *connection, uint8_t out[static NET_EXPORTER_BYTES])
 {
     (void)connection, (void)out;
     return false;
 }
 
-struct connection connection_plain(int fd)
+struct os_connection connection_plain(int fd)
 {
     static const struct connection_operations operations = {
         .receive = plain_receive,
@@ -113,5 +113,5 @@ struct connection connection_plain(int fd)
         .exporter = plain_exporter,
         .failure = plain_no_text,
     };
-    return (struct connection){.operations = &operations, .fd = fd};
+    return (struct os_connection){.operations = &operations, .fd = fd};
 }

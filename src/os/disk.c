@@ -72,28 +72,28 @@ static enum error error_of_file(int number)
     return number == ENOSPC || number == EDQUOT ? ERR_NO_SPACE : ERR_IO;
 }
 
-static void describe_to(char text[static ERROR_TEXT_BYTES], const char *operation, const char *path, int number)
+static void format_disk_error(char text[static ERROR_TEXT_BYTES], const char *operation, const char *path, int number)
 {
     char cause[128];
     snprintf(text, ERROR_TEXT_BYTES, "%s %s: %s", operation, path, strerror_r(number, cause, sizeof cause));
 }
 
-static void describe(struct disk *disk, const char *operation, const char *path, int number)
+static void set_disk_error(struct disk *disk, const char *operation, const char *path, int number)
 {
-    describe_to(disk->error_text, operation, path, number);
+    format_disk_error(disk->error_text, operation, path, number);
 }
 
 static enum error path_failed(struct disk *disk, const char *operation, const char *path)
 {
     int number = errno;
-    describe(disk, operation, path, number);
+    set_disk_error(disk, operation, path, number);
     return error_of_path(number);
 }
 
 static enum error file_failed(struct disk *disk, const char *operation, const struct disk_file *file)
 {
     int number = errno;
-    describe(disk, operation, file->path, number);
+    set_disk_error(disk, operation, file->path, number);
     return error_of_file(number);
 }
 
@@ -107,7 +107,7 @@ static int open_retrying(const char *path, int flags)
 }
 
 /* The writer opens files with this function, because a node must not end if another process has too many files open. */
-static int open_waiting(struct disk *port, const char *path, int flags)
+static int open_waiting_for_fds(struct disk *port, const char *path, int flags)
 {
     struct os_disk *disk = CONTAINER_OF(port, struct os_disk, port);
     int fd = open_retrying(path, flags);
@@ -131,7 +131,7 @@ static bool obeys_dsync(int fd)
     return fstatfs(fd, &status) == 0 && (status.f_type == EXT4_SUPER_MAGIC || status.f_type == XFS_SUPER_MAGIC);
 }
 
-static enum error open_file(struct disk *disk, const char *path, unsigned flags, struct disk_file **out)
+static enum error posix_open(struct disk *disk, const char *path, unsigned flags, struct disk_file **out)
 {
     CHECK(flags & (DISK_READ | DISK_WRITE));
     int access = flags & DISK_WRITE ? (flags & DISK_READ ? O_RDWR : O_WRONLY) : O_RDONLY;
@@ -139,12 +139,12 @@ static enum error open_file(struct disk *disk, const char *path, unsigned flags,
     if (flags & DISK_EXCLUSIVE) access |= O_EXCL;
     bool uncached = flags & DISK_UNCACHED;
 
-    int fd = open_waiting(disk, path, access);
+    int fd = open_waiting_for_fds(disk, path, access);
     if (fd < 0) return path_failed(disk, "open", path);
     /* Writes with O_DIRECT need a separate descriptor, since not every write is aligned. */
     int direct_fd = -1;
     if (uncached && !CONTAINER_OF(disk, struct os_disk, port)->avoid_direct) {
-        direct_fd = open_waiting(disk, path, (access & O_ACCMODE) | O_DIRECT);
+        direct_fd = open_waiting_for_fds(disk, path, (access & O_ACCMODE) | O_DIRECT);
         if (direct_fd < 0 && errno != EINVAL) {
             enum error error = path_failed(disk, "open", path);
             close(fd);
@@ -168,7 +168,7 @@ static void drop_read_ahead(struct disk *disk)
     if (ahead != NULL) read_ahead_drop(ahead);
 }
 
-static void close_file(struct disk *disk, struct disk_file *file)
+static void posix_close(struct disk *disk, struct disk_file *file)
 {
     drop_read_ahead(disk);
     close(file->fd);
@@ -176,7 +176,7 @@ static void close_file(struct disk *disk, struct disk_file *file)
     mem_free(file);
 }
 
-static enum error file_size(struct disk *disk, struct disk_file *file, uint64_t *out)
+static enum error posix_size(struct disk *disk, struct disk_file *file, uint64_t *out)
 {
     struct stat status;
     if (fstat(file->fd, &status) != 0) return file_failed(disk, "fstat", file);
@@ -200,7 +200,7 @@ static enum error drop_cached(struct disk *disk, struct disk_file *file, uint64_
     if (sync_retrying(file->fd) != 0) return file_failed(disk, "fdatasync", file);
     int number = posix_fadvise(file->fd, (off_t)offset, (off_t)size, POSIX_FADV_DONTNEED);
     if (number == 0) return ERR_OK;
-    describe(disk, "posix_fadvise", file->path, number);
+    set_disk_error(disk, "posix_fadvise", file->path, number);
     return ERR_IO;
 }
 
@@ -216,8 +216,8 @@ static void begin_read_ahead(struct disk *disk, struct disk_file *file, uint64_t
 
 /* Returns true if the whole range was read ahead. A shorter result may not mean the end of the file, so the range is
    then read again. */
-static bool take_read_ahead(struct disk *disk, struct disk_file *file, uint64_t offset, void *data, size_t size,
-                            size_t *got)
+static bool use_read_ahead(struct disk *disk, struct disk_file *file, uint64_t offset, void *data, size_t size,
+                           size_t *got)
 {
     struct read_ahead *ahead = CONTAINER_OF(disk, struct os_disk, port)->ahead;
     if (ahead == NULL || read_ahead_take(ahead, file->direct_fd, offset, data, size) != (int64_t)size) return false;
@@ -226,8 +226,8 @@ static bool take_read_ahead(struct disk *disk, struct disk_file *file, uint64_t 
     return true;
 }
 
-static enum error read_file(struct disk *disk, struct disk_file *file, uint64_t offset, void *data, size_t size,
-                            size_t *got)
+static enum error posix_read(struct disk *disk, struct disk_file *file, uint64_t offset, void *data, size_t size,
+                             size_t *got)
 {
     CHECK(offset <= INT64_MAX && size <= INT64_MAX - offset);
     *got = 0;
@@ -240,7 +240,7 @@ static enum error read_file(struct disk *disk, struct disk_file *file, uint64_t 
         }
     }
     bool direct = file->direct_fd >= 0;
-    if (direct && take_read_ahead(disk, file, offset, data, size, got)) return ERR_OK;
+    if (direct && use_read_ahead(disk, file, offset, data, size, got)) return ERR_OK;
     while (*got < size) {
         ssize_t count =
             pread(direct ? file->direct_fd : file->fd, (uint8_t *)data + *got, size - *got, (off_t)(offset + *got));
@@ -249,7 +249,7 @@ static enum error read_file(struct disk *disk, struct disk_file *file, uint64_t 
             /* Some file systems allow O_DIRECT when a file is opened, but not when it is read. */
             close(file->direct_fd);
             file->direct_fd = -1;
-            return read_file(disk, file, offset, data, size, got);
+            return posix_read(disk, file, offset, data, size, got);
         }
         if (count < 0) return file_failed(disk, "read", file);
         *got += (size_t)count;
@@ -267,8 +267,8 @@ static bool is_aligned(const void *data, uint64_t offset, size_t size)
 }
 
 /* `flags` are those of pwritev2(2). */
-static enum error write_all(struct disk *disk, struct disk_file *file, uint64_t offset, const void *data, size_t size,
-                            int flags)
+static enum error pwrite_all(struct disk *disk, struct disk_file *file, uint64_t offset, const void *data, size_t size,
+                             int flags)
 {
     CHECK(offset <= INT64_MAX && size <= INT64_MAX - offset);
     struct read_ahead *ahead = CONTAINER_OF(disk, struct os_disk, port)->ahead;
@@ -303,25 +303,25 @@ static enum error write_all(struct disk *disk, struct disk_file *file, uint64_t 
     return ERR_OK;
 }
 
-static enum error write_file(struct disk *disk, struct disk_file *file, uint64_t offset, const void *data, size_t size)
+static enum error posix_write(struct disk *disk, struct disk_file *file, uint64_t offset, const void *data, size_t size)
 {
-    return write_all(disk, file, offset, data, size, 0);
+    return pwrite_all(disk, file, offset, data, size, 0);
 }
 
-static enum error sync_file(struct disk *disk, struct disk_file *file)
+static enum error posix_sync(struct disk *disk, struct disk_file *file)
 {
     return sync_retrying(file->fd) == 0 ? ERR_OK : file_failed(disk, "fdatasync", file);
 }
 
 /* Makes one call instead of two. If the device supports it, the write bypasses the device's cache, so the cache needn't
    be flushed. */
-static enum error write_file_through(struct disk *disk, struct disk_file *file, uint64_t offset, const void *data,
-                                     size_t size)
+static enum error posix_write_through(struct disk *disk, struct disk_file *file, uint64_t offset, const void *data,
+                                      size_t size)
 {
     bool through = file->direct_fd >= 0 && file->obeys_dsync && is_aligned(data, offset, size);
-    enum error error = write_all(disk, file, offset, data, size, through ? RWF_DSYNC : 0);
+    enum error error = pwrite_all(disk, file, offset, data, size, through ? RWF_DSYNC : 0);
     if (error != ERR_OK || (through && file->obeys_dsync)) return error;
-    return sync_file(disk, file);
+    return posix_sync(disk, file);
 }
 
 int os_disk_background_fd(const struct disk_write *write)
@@ -341,11 +341,11 @@ bool os_disk_background_ended(struct disk_write *write, int64_t result)
         return false;
     }
     write->outcome.error = error_of_file(number);
-    describe_to(write->outcome.text, "write", write->file->path, number);
+    format_disk_error(write->outcome.text, "write", write->file->path, number);
     return true;
 }
 
-static enum error truncate_file(struct disk *disk, struct disk_file *file, uint64_t size)
+static enum error posix_truncate(struct disk *disk, struct disk_file *file, uint64_t size)
 {
     CHECK(size <= INT64_MAX);
     drop_read_ahead(disk);
@@ -356,9 +356,9 @@ static enum error truncate_file(struct disk *disk, struct disk_file *file, uint6
     return result == 0 ? ERR_OK : file_failed(disk, "ftruncate", file);
 }
 
-static enum error sync_directory(struct disk *disk, const char *path)
+static enum error posix_sync_directory(struct disk *disk, const char *path)
 {
-    int fd = open_waiting(disk, path, O_RDONLY | O_DIRECTORY);
+    int fd = open_waiting_for_fds(disk, path, O_RDONLY | O_DIRECTORY);
     if (fd < 0) return path_failed(disk, "open", path);
     int result;
     do {
@@ -369,7 +369,7 @@ static enum error sync_directory(struct disk *disk, const char *path)
     return error;
 }
 
-static enum error rename_file(struct disk *disk, const char *from, const char *to)
+static enum error posix_rename(struct disk *disk, const char *from, const char *to)
 {
     if (rename(from, to) == 0) return ERR_OK;
     int number = errno;
@@ -379,12 +379,12 @@ static enum error rename_file(struct disk *disk, const char *from, const char *t
     return error_of_path(number);
 }
 
-static enum error remove_file(struct disk *disk, const char *path)
+static enum error posix_remove(struct disk *disk, const char *path)
 {
     return unlink(path) == 0 ? ERR_OK : path_failed(disk, "remove", path);
 }
 
-static bool is_directory(struct disk *disk, const char *path)
+static bool posix_is_directory(struct disk *disk, const char *path)
 {
     (void)disk;
     struct stat status;
@@ -392,24 +392,24 @@ static bool is_directory(struct disk *disk, const char *path)
 }
 
 /* Makes one directory in an existing parent, and makes its entry in the parent durable. */
-static enum error make_directory(struct disk *disk, char *path)
+static enum error posix_make_directory(struct disk *disk, char *path)
 {
     if (mkdir(path, DIRECTORY_MODE) != 0) {
-        if (errno == EEXIST && is_directory(disk, path)) return ERR_OK;
+        if (errno == EEXIST && posix_is_directory(disk, path)) return ERR_OK;
         return path_failed(disk, "mkdir", path);
     }
     char *slash = strrchr(path, '/');
-    if (slash == NULL) return sync_directory(disk, ".");
-    if (slash == path) return sync_directory(disk, "/");
+    if (slash == NULL) return posix_sync_directory(disk, ".");
+    if (slash == path) return posix_sync_directory(disk, "/");
     *slash = 0;
-    enum error error = sync_directory(disk, path);
+    enum error error = posix_sync_directory(disk, path);
     *slash = '/';
     return error;
 }
 
-static enum error make_directories(struct disk *disk, const char *path)
+static enum error posix_make_directories(struct disk *disk, const char *path)
 {
-    if (is_directory(disk, path)) return ERR_OK;
+    if (posix_is_directory(disk, path)) return ERR_OK;
     char *copy = mem_copy_string(path);
     size_t size = strlen(copy);
     while (size > 1 && copy[size - 1] == '/') copy[--size] = 0;
@@ -418,21 +418,22 @@ static enum error make_directories(struct disk *disk, const char *path)
     for (char *at = copy + 1; size > 0 && error == ERR_OK && *at != 0; at++) {
         if (*at != '/') continue;
         *at = 0;
-        if (!is_directory(disk, copy)) error = make_directory(disk, copy);
+        if (!posix_is_directory(disk, copy)) error = posix_make_directory(disk, copy);
         *at = '/';
     }
-    if (error == ERR_OK) error = make_directory(disk, copy);
+    if (error == ERR_OK) error = posix_make_directory(disk, copy);
     mem_free(copy);
     return error;
 }
 
-static int compare_names(const void *a, const void *b)
+static int compare_directory_entries(const void *a, const void *b)
 {
     /* strcmp compares unsigned bytes in every locale. */
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-static enum error list(struct disk *disk, const char *path, void (*visit)(void *user, const char *name), void *user)
+static enum error posix_list(struct disk *disk, const char *path, void (*visit)(void *user, const char *name),
+                             void *user)
 {
     DIR *directory = opendir(path);
     if (directory == NULL) return path_failed(disk, "open", path);
@@ -453,7 +454,7 @@ static enum error list(struct disk *disk, const char *path, void (*visit)(void *
     }
     closedir(directory);
 
-    if (count > 0) qsort(names, count, sizeof *names, compare_names);
+    if (count > 0) qsort(names, count, sizeof *names, compare_directory_entries);
     for (size_t i = 0; i < count; i++) {
         if (error == ERR_OK) visit(user, names[i]);
         mem_free(names[i]);
@@ -493,7 +494,7 @@ static enum error open_lock(struct disk *disk, const char *path, int *out)
 }
 
 /* Opens a socket whose name no other process of this network namespace can take meanwhile. Returns -1 with errno if it is taken. */
-static int open_name_of(int fd)
+static int bind_lock_socket(int fd)
 {
     struct stat status;
     struct sockaddr_un address = {.sun_family = AF_UNIX}; /* the name begins with a zero, so it is no file (unix(7)) */
@@ -508,7 +509,7 @@ static int open_name_of(int fd)
     return -1;
 }
 
-static enum error lock(struct disk *disk, const char *path, struct disk_lock **out)
+static enum error posix_lock(struct disk *disk, const char *path, struct disk_lock **out)
 {
     int fd = -1;
     enum error opened = open_lock(disk, path, &fd);
@@ -518,7 +519,7 @@ static enum error lock(struct disk *disk, const char *path, struct disk_lock **o
         result = flock(fd, LOCK_EX | LOCK_NB);
     } while (result != 0 && errno == EINTR);
     if (result != 0 && errno != EWOULDBLOCK) {
-        result = name_fd = open_name_of(fd);
+        result = name_fd = bind_lock_socket(fd);
         struct logger *logger = CONTAINER_OF(disk, struct os_disk, port)->logger;
         if (name_fd >= 0 && logger != NULL) {
             logger_warn(logger, "the file system has no locks: never let a process on another machine use these data",
@@ -545,7 +546,7 @@ static enum error lock(struct disk *disk, const char *path, struct disk_lock **o
     return ERR_OK;
 }
 
-static void unlock(struct disk *disk, struct disk_lock *lock)
+static void posix_unlock(struct disk *disk, struct disk_lock *lock)
 {
     (void)disk;
     close(lock->fd);
@@ -553,7 +554,7 @@ static void unlock(struct disk *disk, struct disk_lock *lock)
     mem_free(lock);
 }
 
-static enum error free_space(struct disk *disk, const char *path, uint64_t *out)
+static enum error posix_free_space(struct disk *disk, const char *path, uint64_t *out)
 {
     struct statvfs status;
     int result;
@@ -566,7 +567,7 @@ static enum error free_space(struct disk *disk, const char *path, uint64_t *out)
 }
 
 /* Inode numbers are reused, and some file systems invent them. So the file's time of birth is part of its identity. */
-static uint64_t identity(struct disk *disk, const char *path)
+static uint64_t posix_identity(struct disk *disk, const char *path)
 {
     (void)disk;
     struct statx status;
@@ -605,7 +606,7 @@ static bool is_nearly_full(const char *path)
     return statvfs(path, &status) == 0 && status.f_bavail < status.f_blocks / DISK_NEARLY_FULL_DIVISOR;
 }
 
-static bool is_copied(struct disk *port, const char *path)
+static bool posix_is_copied(struct disk *port, const char *path)
 {
     struct os_disk *disk = CONTAINER_OF(port, struct os_disk, port);
     if (disk->listings < 0) return false;
@@ -627,25 +628,25 @@ void os_disk_watch_for_copies(struct os_disk *disk, const char *directory)
 }
 
 static const struct disk_operations operations = {
-    .open = open_file,
-    .close = close_file,
-    .size = file_size,
-    .read = read_file,
-    .write = write_file,
-    .sync = sync_file,
-    .write_through = write_file_through,
-    .truncate = truncate_file,
-    .sync_directory = sync_directory,
-    .rename = rename_file,
-    .remove = remove_file,
-    .make_directories = make_directories,
-    .list = list,
-    .is_directory = is_directory,
-    .lock = lock,
-    .unlock = unlock,
-    .free_space = free_space,
-    .identity = identity,
-    .is_being_copied = is_copied,
+    .open = posix_open,
+    .close = posix_close,
+    .size = posix_size,
+    .read = posix_read,
+    .write = posix_write,
+    .sync = posix_sync,
+    .write_through = posix_write_through,
+    .truncate = posix_truncate,
+    .sync_directory = posix_sync_directory,
+    .rename = posix_rename,
+    .remove = posix_remove,
+    .make_directories = posix_make_directories,
+    .list = posix_list,
+    .is_directory = posix_is_directory,
+    .lock = posix_lock,
+    .unlock = posix_unlock,
+    .free_space = posix_free_space,
+    .identity = posix_identity,
+    .is_being_copied = posix_is_copied,
 };
 
 void os_disk_init(struct os_disk *disk)

@@ -18,8 +18,8 @@ struct os_disk_queue {
     uv_async_t finished_async;
     struct background_write *background; /* NULL if the system has no background writes */
     struct disk_job *writing;            /* the job whose write is under way in the background */
-    struct disk_jobs held;               /* jobs for the writer; they wait here during a background write */
-    size_t writers_jobs;                 /* jobs that the writer was given, and whose `done` wasn't called yet */
+    struct disk_jobs deferred;           /* jobs for the writer; they wait here during a background write */
+    size_t writer_job_count;             /* jobs that the writer was given, and whose `done` wasn't called yet */
     pthread_t writer;
 
     pthread_mutex_t mutex; /* protects all that follows */
@@ -35,7 +35,7 @@ struct os_disk_queue {
 };
 
 /* Removes and returns the first job, or returns NULL if there is none. */
-static struct disk_job *take_first(struct disk_jobs *jobs)
+static struct disk_job *pop_disk_job(struct disk_jobs *jobs)
 {
     struct disk_job *job = STAILQ_FIRST(jobs);
     if (job != NULL) STAILQ_REMOVE_HEAD(jobs, in_queue);
@@ -73,14 +73,14 @@ static void wait_for_work(struct os_disk_queue *queue)
     queue->writer_waits = false;
 }
 
-static void *write_until_stopped(void *user)
+static void *disk_writer_main(void *user)
 {
     struct os_disk_queue *queue = user;
     pthread_mutex_lock(&queue->mutex);
     for (;;) {
         if (queue->log_directory != NULL && clock_now() >= queue->measure_at) measure_space(queue);
-        struct disk_job *job = take_first(&queue->urgent);
-        if (job == NULL) job = take_first(&queue->ordinary);
+        struct disk_job *job = pop_disk_job(&queue->urgent);
+        if (job == NULL) job = pop_disk_job(&queue->ordinary);
         if (job == NULL) {
             if (queue->stopping) break;
             wait_for_work(queue);
@@ -103,7 +103,7 @@ static void *write_until_stopped(void *user)
 }
 
 /* Calls `done` for all finished jobs. Returns false if there were none. */
-static bool report_finished(struct os_disk_queue *queue)
+static bool complete_finished_jobs(struct os_disk_queue *queue)
 {
     struct disk_jobs finished = STAILQ_HEAD_INITIALIZER(finished);
     pthread_mutex_lock(&queue->mutex);
@@ -111,8 +111,8 @@ static bool report_finished(struct os_disk_queue *queue)
     pthread_mutex_unlock(&queue->mutex);
     if (STAILQ_EMPTY(&finished)) return false;
     os_loop_note_event(queue->loop);
-    for (struct disk_job *job; (job = take_first(&finished)) != NULL;) {
-        queue->writers_jobs--;
+    for (struct disk_job *job; (job = pop_disk_job(&finished)) != NULL;) {
+        queue->writer_job_count--;
         job->done(job); /* this may free or submit the job */
     }
     return true;
@@ -120,17 +120,17 @@ static bool report_finished(struct os_disk_queue *queue)
 
 static void finished_arrived(uv_async_t *async)
 {
-    report_finished(async->data);
+    complete_finished_jobs(async->data);
 }
 
 /* Moves all jobs of `held` to the writer. Submits them under one lock, so that the urgent ones run first. */
 static void submit_to_writer(struct os_disk_queue *queue)
 {
     pthread_mutex_lock(&queue->mutex);
-    for (struct disk_job *job; (job = take_first(&queue->held)) != NULL;) {
+    for (struct disk_job *job; (job = pop_disk_job(&queue->deferred)) != NULL;) {
         struct disk_jobs *jobs = job->urgent ? &queue->urgent : &queue->ordinary;
         STAILQ_INSERT_TAIL(jobs, job, in_queue);
-        queue->writers_jobs++;
+        queue->writer_job_count++;
     }
     bool wake = queue->writer_waits;
     /* The writer is being woken, so further submissions needn't signal it. */
@@ -144,18 +144,18 @@ static void submit_to_writer(struct os_disk_queue *queue)
 static bool begin_background_write(struct os_disk_queue *queue, struct disk_job *job)
 {
     const struct disk_write *write = job->write;
-    if (write == NULL || queue->background == NULL || queue->writers_jobs > 0) return false;
+    if (write == NULL || queue->background == NULL || queue->writer_job_count > 0) return false;
     int fd = os_disk_background_fd(write);
     if (fd < 0 || !background_write_begin(queue->background, fd, write->offset, write->data, write->size)) return false;
     queue->writing = job;
     return true;
 }
 
-static void submit(struct disk_queue *port, struct disk_job *job)
+static void disk_queue_port_submit(struct disk_queue *port, struct disk_job *job)
 {
     struct os_disk_queue *queue = CONTAINER_OF(port, struct os_disk_queue, port);
     if (queue->writing == NULL && begin_background_write(queue, job)) return;
-    STAILQ_INSERT_TAIL(&queue->held, job, in_queue);
+    STAILQ_INSERT_TAIL(&queue->deferred, job, in_queue);
     if (queue->writing == NULL) submit_to_writer(queue);
 }
 
@@ -165,12 +165,12 @@ static void background_write_ended(void *user, int64_t result)
     struct disk_job *job = queue->writing;
     queue->writing = NULL;
     bool ended = os_disk_background_ended(job->write, result);
-    if (!ended) STAILQ_INSERT_HEAD(&queue->held, job, in_queue);
-    if (!STAILQ_EMPTY(&queue->held)) submit_to_writer(queue);
+    if (!ended) STAILQ_INSERT_HEAD(&queue->deferred, job, in_queue);
+    if (!STAILQ_EMPTY(&queue->deferred)) submit_to_writer(queue);
     if (ended) job->done(job);
 }
 
-static const struct disk_queue_operations operations = {.submit = submit};
+static const struct disk_queue_operations operations = {.submit = disk_queue_port_submit};
 
 struct os_disk_queue *os_disk_queue_new(struct os_loop *loop, struct os_disk *disk)
 {
@@ -182,13 +182,13 @@ struct os_disk_queue *os_disk_queue_new(struct os_loop *loop, struct os_disk *di
     STAILQ_INIT(&queue->urgent);
     STAILQ_INIT(&queue->ordinary);
     STAILQ_INIT(&queue->finished);
-    STAILQ_INIT(&queue->held);
+    STAILQ_INIT(&queue->deferred);
     CHECK(pthread_mutex_init(&queue->mutex, NULL) == 0);
     pthread_condattr_t monotonic;
     CHECK(pthread_condattr_init(&monotonic) == 0 && pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC) == 0);
     CHECK(pthread_cond_init(&queue->submitted, &monotonic) == 0);
     pthread_condattr_destroy(&monotonic);
-    if (!os_thread_start("disk", write_until_stopped, queue, &queue->writer)) {
+    if (!os_thread_start("disk", disk_writer_main, queue, &queue->writer)) {
         mem_free(queue);
         return NULL;
     }
@@ -220,7 +220,7 @@ struct disk_space os_disk_queue_space(struct os_disk_queue *queue)
     return space;
 }
 
-static void async_closed(uv_handle_t *handle)
+static void disk_queue_closed(uv_handle_t *handle)
 {
     struct os_disk_queue *queue = handle->data;
     mem_free(queue);
@@ -240,14 +240,14 @@ void os_disk_queue_free(struct os_disk_queue *queue)
 
     /* Jobs that a `done` submits now run on this thread, in the same order as on the writer. */
     for (;;) {
-        if (report_finished(queue)) continue;
-        struct disk_job *job = take_first(&queue->urgent);
-        if (job == NULL) job = take_first(&queue->ordinary);
+        if (complete_finished_jobs(queue)) continue;
+        struct disk_job *job = pop_disk_job(&queue->urgent);
+        if (job == NULL) job = pop_disk_job(&queue->ordinary);
         if (job == NULL) break;
         job->run(job, &queue->disk->port);
         STAILQ_INSERT_TAIL(&queue->finished, job, in_queue);
     }
     pthread_mutex_destroy(&queue->mutex);
     pthread_cond_destroy(&queue->submitted);
-    uv_close((uv_handle_t *)&queue->finished_async, async_closed);
+    uv_close((uv_handle_t *)&queue->finished_async, disk_queue_closed);
 }

@@ -25,7 +25,7 @@
 
 #include "base/types.h"
 
-struct guardian_order {
+struct supervisor_command {
     int signal_number;        /* for the whole program, unless a terminal has sent it already; or 0 */
     time_ns stop_at, kill_at; /* in CLOCK_MONOTONIC; TIME_NS_NEVER until the first order */
 };
@@ -35,6 +35,6 @@ struct guardian_order {
  * code, or with 128 plus the signal's number if a signal ended the program. `orders` is the reading end of a
  * non-blocking pipe. If the program can't be run, errno is written to `failure`; otherwise `failure` is closed.
  */
-_Noreturn void guardian_run(char *const *arguments, char **environment, int orders, int failure);
+_Noreturn void supervisor_run(char *const *arguments, char **environment, int command_fd, int failure);
 
 #endif

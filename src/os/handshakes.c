@@ -26,10 +26,10 @@
  *       ^                                                 |
  *       +-------------------------------------------------+--> REFUSED: drops what still comes --> closed
  */
-enum state { WAITS, QUEUED, WORKS, REJECTED, CLOSED };
+enum tls_handshake_state { WAITING, QUEUED, RUNNING, REJECTED, CLOSED };
 
 /* How far the other end has come. Only that of accepted connections matters. */
-enum stage {
+enum handshake_stage {
     STAGE_SILENT,    /* nothing has arrived */
     STAGE_HELLO,     /* its first flight is incomplete, or waits for a worker */
     STAGE_RESPONDED, /* we have sent our flight, and need one more of the other end */
@@ -41,24 +41,24 @@ struct source_address {
 };
 
 /* An address from which handshakes come. It exists as long as it has one. */
-struct source {
+struct handshake_source {
     struct source_address address;
     size_t count, stage_counts[STAGE_COUNT];
-    LIST_ENTRY(source) in_all;
+    LIST_ENTRY(handshake_source) in_all;
 };
 
-struct handshake {
+struct tls_handshake {
     struct handshakes *all;
-    struct source *source;
-    struct connection connection;
-    enum state state;
-    enum stage stage;
+    struct handshake_source *source;
+    struct os_connection connection;
+    enum tls_handshake_state state;
+    enum handshake_stage stage;
     bool abandoned; /* cancelled while a worker has it; closed when the worker is done */
     handshake_done *done;
     void *user;
     uint64_t deadline_ms;
-    TAILQ_ENTRY(handshake) in_all;
-    TAILQ_ENTRY(handshake) in_queue;
+    TAILQ_ENTRY(tls_handshake) in_all;
+    TAILQ_ENTRY(tls_handshake) in_queue;
     uv_poll_t poll;
     uv_work_t work;
     enum connection_step step;
@@ -74,12 +74,12 @@ struct handshakes {
     size_t count_max, job_count_max;
     int reserved_fd_min; /* the lowest file descriptor that is left to others */
 
-    TAILQ_HEAD(, handshake) all; /* the oldest first, which is also the order of deadlines */
-    TAILQ_HEAD(, handshake) queue;
-    LIST_HEAD(, source) sources;
+    TAILQ_HEAD(, tls_handshake) all; /* the oldest first, which is also the order of deadlines */
+    TAILQ_HEAD(, tls_handshake) queue;
+    LIST_HEAD(, handshake_source) sources;
     size_t count, stage_counts[STAGE_COUNT];
     size_t job_count;
-    enum stage last_job_stage;
+    enum handshake_stage last_job_stage;
     struct random random;
 
     size_t references; /* the owner's, the timer's, and one for each handshake's memory */
@@ -88,7 +88,7 @@ struct handshakes {
     size_t unlogged_count;
 };
 
-static void start_jobs(struct handshakes *all);
+static void start_handshake_jobs(struct handshakes *all);
 
 static void handshakes_unref(struct handshakes *all)
 {
@@ -115,11 +115,11 @@ static struct source_address source_address_of(int fd)
     return address;
 }
 
-static void add_to_counts(struct handshake *handshake)
+static void add_to_counts(struct tls_handshake *handshake)
 {
     struct handshakes *all = handshake->all;
     struct source_address address = source_address_of(handshake->connection.fd);
-    struct source *source;
+    struct handshake_source *source;
     LIST_FOREACH (source, &all->sources, in_all) {
         if (memcmp(&source->address, &address, sizeof address) == 0) break;
     }
@@ -136,9 +136,9 @@ static void add_to_counts(struct handshake *handshake)
     all->stage_counts[handshake->stage]++;
 }
 
-static void remove_from_counts(struct handshake *handshake)
+static void remove_from_counts(struct tls_handshake *handshake)
 {
-    struct source *source = handshake->source;
+    struct handshake_source *source = handshake->source;
     handshake->all->count--;
     handshake->all->stage_counts[handshake->stage]--;
     source->stage_counts[handshake->stage]--;
@@ -147,7 +147,7 @@ static void remove_from_counts(struct handshake *handshake)
     mem_free(source);
 }
 
-static void advance_stage(struct handshake *handshake, enum stage stage)
+static void advance_stage(struct tls_handshake *handshake, enum handshake_stage stage)
 {
     if (stage <= handshake->stage) return;
     handshake->all->stage_counts[handshake->stage]--;
@@ -159,32 +159,32 @@ static void advance_stage(struct handshake *handshake, enum stage stage)
 
 /* ---- the end of a handshake ---- */
 
-static void poll_closed(uv_handle_t *handle)
+static void handshake_poll_closed(uv_handle_t *handle)
 {
-    struct handshake *handshake = handle->data;
+    struct tls_handshake *handshake = handle->data;
     handshakes_unref(handshake->all);
     mem_free(handshake);
 }
 
 /* Removes the handshake from all lists. libuv still needs its memory until the poll handle is closed. */
-static void leave(struct handshake *handshake)
+static void unlink_handshake(struct tls_handshake *handshake)
 {
     struct handshakes *all = handshake->all;
-    CHECK(handshake->state != WORKS && handshake->state != CLOSED);
+    CHECK(handshake->state != RUNNING && handshake->state != CLOSED);
     if (handshake->state == QUEUED) TAILQ_REMOVE(&all->queue, handshake, in_queue);
     TAILQ_REMOVE(&all->all, handshake, in_all);
     remove_from_counts(handshake);
     handshake->state = CLOSED;
-    uv_close((uv_handle_t *)&handshake->poll, poll_closed);
+    uv_close((uv_handle_t *)&handshake->poll, handshake_poll_closed);
 }
 
-static void close_now(struct handshake *handshake)
+static void close_handshake(struct tls_handshake *handshake)
 {
-    leave(handshake);
+    unlink_handshake(handshake);
     handshake->connection.operations->close(&handshake->connection);
 }
 
-static void log_failure(struct handshake *handshake, const char *why)
+static void log_handshake_failure(struct tls_handshake *handshake, const char *why)
 {
     struct handshakes *all = handshake->all;
     uint64_t now_ms = uv_now(all->timer.loop);
@@ -201,70 +201,71 @@ static void log_failure(struct handshake *handshake, const char *why)
 
 static void handshake_ready(uv_poll_t *poll, int status, int events);
 
-static void wait_for(struct handshake *handshake, int events)
+static void poll_handshake(struct tls_handshake *handshake, int events)
 {
     CHECK(uv_poll_start(&handshake->poll, events, handshake_ready) == 0);
 }
 
-static void fail(struct handshake *handshake, enum connection_step step, const char *why)
+static void fail_handshake(struct tls_handshake *handshake, enum connection_step step, const char *why)
 {
     struct handshake_outcome outcome = {.step = step, .peer = handshake->peer, .why = why};
     handshake_done *done = handshake->done;
     handshake->done = NULL;
-    if (why != NULL) log_failure(handshake, why);
+    if (why != NULL) log_handshake_failure(handshake, why);
     if (done != NULL) done(handshake->user, &outcome);
     if (handshake->all->accepts && why != NULL && shutdown(handshake->connection.fd, SHUT_WR) == 0) {
         handshake->state = REJECTED;
-        wait_for(handshake, UV_READABLE);
+        poll_handshake(handshake, UV_READABLE);
     } else {
-        close_now(handshake);
+        close_handshake(handshake);
     }
 }
 
 /* ---- deadlines ---- */
 
-static void set_timer(struct handshakes *all);
+static void arm_handshake_timer(struct handshakes *all);
 
-static void deadline_is_due(uv_timer_t *timer)
+static void expire_handshakes(uv_timer_t *timer)
 {
     struct handshakes *all = timer->data;
     uint64_t now_ms = uv_now(timer->loop);
     os_loop_note_event(all->loop);
-    for (struct handshake *handshake = TAILQ_FIRST(&all->all), *next; handshake != NULL; handshake = next) {
+    for (struct tls_handshake *handshake = TAILQ_FIRST(&all->all), *next; handshake != NULL; handshake = next) {
         next = TAILQ_NEXT(handshake, in_all);
         if (handshake->deadline_ms > now_ms) break;
-        if (handshake->state == WORKS) continue; /* checked again when the worker is done */
+        if (handshake->state == RUNNING) continue; /* checked again when the worker is done */
         if (handshake->state == REJECTED) {
-            close_now(handshake);
+            close_handshake(handshake);
             continue;
         }
         if (handshake->state == QUEUED) TAILQ_REMOVE(&all->queue, handshake, in_queue);
-        handshake->state = WAITS;
+        handshake->state = WAITING;
         uv_poll_stop(&handshake->poll);
-        fail(handshake, CONNECTION_FAILED, "it took longer than 10 s; the other end is too slow, or says nothing");
-        if (handshake->state == REJECTED) close_now(handshake);
+        fail_handshake(handshake, CONNECTION_FAILED,
+                       "it took longer than 10 s; the other end is too slow, or says nothing");
+        if (handshake->state == REJECTED) close_handshake(handshake);
     }
-    set_timer(all);
+    arm_handshake_timer(all);
 }
 
-static void set_timer(struct handshakes *all)
+static void arm_handshake_timer(struct handshakes *all)
 {
     uint64_t now_ms = uv_now(all->timer.loop);
-    struct handshake *handshake;
+    struct tls_handshake *handshake;
     TAILQ_FOREACH (handshake, &all->all, in_all) {
-        if (handshake->state == WORKS) continue;
+        if (handshake->state == RUNNING) continue;
         uint64_t in_ms = handshake->deadline_ms > now_ms ? handshake->deadline_ms - now_ms : 0;
-        uv_timer_start(&all->timer, deadline_is_due, in_ms, 0);
+        uv_timer_start(&all->timer, expire_handshakes, in_ms, 0);
         return;
     }
 }
 
 /* ---- jobs ---- */
 
-static void work(uv_work_t *job)
+static void run_handshake_job(uv_work_t *job)
 {
     static _Thread_local bool is_nice;
-    struct handshake *handshake = job->data;
+    struct tls_handshake *handshake = job->data;
     if (handshake->all->has_low_priority && !is_nice) {
         setpriority(PRIO_PROCESS, 0, WORKER_NICENESS); /* on Linux this changes only the calling thread */
         is_nice = true;
@@ -272,70 +273,70 @@ static void work(uv_work_t *job)
     handshake->step = handshake->connection.operations->handshake(&handshake->connection);
 }
 
-static void succeed(struct handshake *handshake)
+static void complete_handshake(struct tls_handshake *handshake)
 {
     struct handshake_outcome outcome = {
         .connection = handshake->connection, .step = CONNECTION_READY, .peer = handshake->peer};
-    leave(handshake); /* the next owner can watch the socket now */
+    unlink_handshake(handshake); /* the next owner can watch the socket now */
     handshake->done(handshake->user, &outcome);
 }
 
-static void worked(uv_work_t *job, int status)
+static void handshake_job_done(uv_work_t *job, int status)
 {
-    struct handshake *handshake = job->data;
+    struct tls_handshake *handshake = job->data;
     struct handshakes *all = handshake->all;
     CHECK(status == 0);
     os_loop_note_event(all->loop);
     all->job_count--;
-    handshake->state = WAITS;
+    handshake->state = WAITING;
     if (handshake->abandoned) {
-        close_now(handshake);
+        close_handshake(handshake);
     } else if (handshake->step == CONNECTION_READY) {
-        succeed(handshake);
+        complete_handshake(handshake);
     } else if (handshake->step == CONNECTION_WAITS_FOR_HELLO) {
-        wait_for(handshake, UV_READABLE);
+        poll_handshake(handshake, UV_READABLE);
     } else if (handshake->step == CONNECTION_WAITS_TO_READ) {
         advance_stage(handshake, STAGE_RESPONDED);
-        wait_for(handshake, UV_READABLE);
+        poll_handshake(handshake, UV_READABLE);
     } else if (handshake->step == CONNECTION_WAITS_TO_WRITE) {
-        wait_for(handshake, UV_WRITABLE);
+        poll_handshake(handshake, UV_WRITABLE);
     } else {
-        fail(handshake, handshake->step, handshake->connection.operations->failure(&handshake->connection));
+        fail_handshake(handshake, handshake->step, handshake->connection.operations->failure(&handshake->connection));
     }
-    if (!uv_is_closing((uv_handle_t *)&all->timer)) set_timer(all);
-    start_jobs(all);
+    if (!uv_is_closing((uv_handle_t *)&all->timer)) arm_handshake_timer(all);
+    start_handshake_jobs(all);
 }
 
 /* Returns the first queued handshake of the sources that have the fewest. Stages take turns, so that neither new
    handshakes nor trickling ones can starve the others. */
-static struct handshake *next_job(const struct handshakes *all)
+static struct tls_handshake *next_handshake_job(const struct handshakes *all)
 {
-    struct handshake *best = TAILQ_FIRST(&all->queue), *handshake;
+    struct tls_handshake *best = TAILQ_FIRST(&all->queue), *handshake;
     if (!all->accepts) return best;
     TAILQ_FOREACH (handshake, &all->queue, in_queue) {
         size_t count = handshake->source->count, best_count = best->source->count;
-        bool has_turn = handshake->stage != all->last_job_stage && best->stage == all->last_job_stage;
-        if (count < best_count || (count == best_count && has_turn)) best = handshake;
+        bool is_other_stage = handshake->stage != all->last_job_stage && best->stage == all->last_job_stage;
+        if (count < best_count || (count == best_count && is_other_stage)) best = handshake;
     }
     return best;
 }
 
-static void start_jobs(struct handshakes *all)
+static void start_handshake_jobs(struct handshakes *all)
 {
     while (all->job_count < all->job_count_max && !TAILQ_EMPTY(&all->queue)) {
-        struct handshake *handshake = next_job(all);
+        struct tls_handshake *handshake = next_handshake_job(all);
         all->last_job_stage = handshake->stage;
         TAILQ_REMOVE(&all->queue, handshake, in_queue);
-        handshake->state = WORKS;
+        handshake->state = RUNNING;
         handshake->work.data = handshake;
         all->job_count++;
-        CHECK(uv_queue_work(os_loop_uv(all->loop), &handshake->work, work, worked) == 0);
+        CHECK(uv_queue_work(os_loop_uv(all->loop), &handshake->work, run_handshake_job, handshake_job_done) == 0);
     }
 }
 
 /* Handshakes are done in order. In a flood the newest hello comes first: the oldest ones are evicted anyway, and an honest
    client then doesn't wait behind others. */
-static void enqueue(struct handshake *handshake)
+static void enqueue_handshake(struct tls_handshake *handshake)
 {
     struct handshakes *all = handshake->all;
     handshake->state = QUEUED;
@@ -345,50 +346,50 @@ static void enqueue(struct handshake *handshake)
     } else {
         TAILQ_INSERT_TAIL(&all->queue, handshake, in_queue);
     }
-    start_jobs(all);
+    start_handshake_jobs(all);
 }
 
 /* Reads and drops the data that a refused peer still sends. */
-static void drop_received(struct handshake *handshake)
+static void drain_rejected_peer(struct tls_handshake *handshake)
 {
     char dropped[DROP_BYTES];
     ssize_t size = recv(handshake->connection.fd, dropped, sizeof dropped, 0);
     if (size > 0 || (size < 0 && connection_would_block(errno))) return;
-    close_now(handshake);
+    close_handshake(handshake);
 }
 
 static void handshake_ready(uv_poll_t *poll, int status, int events)
 {
-    struct handshake *handshake = poll->data;
+    struct tls_handshake *handshake = poll->data;
     (void)events;
     os_loop_note_event(handshake->all->loop);
     if (handshake->state == REJECTED) {
         if (status < 0) {
-            close_now(handshake);
+            close_handshake(handshake);
         } else {
-            drop_received(handshake);
+            drain_rejected_peer(handshake);
         }
         return;
     }
     uv_poll_stop(poll);
-    enqueue(handshake); /* the next use of the socket returns its error, if it has one */
+    enqueue_handshake(handshake); /* the next use of the socket returns its error, if it has one */
 }
 
 /* ---- eviction ---- */
 
 /* Returns the size of the handshake's group. If all sources have equally few, the fullest stage counts as largest. */
-static size_t eviction_weight(const struct handshake *handshake)
+static size_t eviction_weight(const struct tls_handshake *handshake)
 {
-    if (handshake->state == WORKS) return 0;
+    if (handshake->state == RUNNING) return 0;
     size_t group_count = handshake->source->stage_counts[handshake->stage];
     return group_count * (HANDSHAKES_MAX + 1) + handshake->all->stage_counts[handshake->stage];
 }
 
 /* Returns a rejected connection if there is one. Otherwise returns a random one of the older half of the largest group:
    if the oldest were evicted, a flood that fills the table within a round trip would let nobody through. */
-static struct handshake *choose_victim(struct handshakes *all)
+static struct tls_handshake *choose_victim(struct handshakes *all)
 {
-    struct handshake *handshake;
+    struct tls_handshake *handshake;
     size_t weight_max = 0, candidate_count = 0;
     TAILQ_FOREACH (handshake, &all->all, in_all) {
         if (handshake->state == REJECTED) return handshake;
@@ -410,18 +411,18 @@ static struct handshake *choose_victim(struct handshakes *all)
 }
 
 /* Evicts a handshake if the accepted socket exceeds a limit. Returns the socket, perhaps under another number. */
-static int make_room(struct handshakes *all, int fd)
+static int evict_if_full(struct handshakes *all, int fd)
 {
     bool is_reserved = fd >= all->reserved_fd_min;
     if (all->count < (is_reserved ? HANDSHAKES_MIN : all->count_max)) return fd;
 
-    struct handshake *victim = choose_victim(all);
+    struct tls_handshake *victim = choose_victim(all);
     if (victim->state != REJECTED) {
         struct handshake_outcome outcome = {.step = CONNECTION_FAILED, .peer = victim->peer};
-        log_failure(victim, "too many handshakes are in progress; closed this one for a new one");
+        log_handshake_failure(victim, "too many handshakes are in progress; closed this one for a new one");
         victim->done(victim->user, &outcome);
     }
-    close_now(victim);
+    close_handshake(victim);
 
     /* Take the victim's number. Otherwise the next socket would, and a flood would fill the reserve one by one. */
     int moved = is_reserved ? fcntl(fd, F_DUPFD_CLOEXEC, 0) : -1;
@@ -432,13 +433,13 @@ static int make_room(struct handshakes *all, int fd)
 
 /* ---- interface ---- */
 
-struct handshake *handshakes_begin(struct handshakes *all, int fd, const char *host, const char *peer,
-                                   handshake_done *done, void *user)
+struct tls_handshake *handshakes_begin(struct handshakes *all, int fd, const char *host, const char *peer,
+                                       handshake_done *done, void *user)
 {
     CHECK(all->accepts == (host == NULL));
-    if (all->accepts) fd = make_room(all, fd);
-    struct connection connection = all->security->secure(all->security, fd, host);
-    struct handshake *handshake = mem_alloc_zero(sizeof *handshake);
+    if (all->accepts) fd = evict_if_full(all, fd);
+    struct os_connection connection = all->security->secure(all->security, fd, host);
+    struct tls_handshake *handshake = mem_alloc_zero(sizeof *handshake);
     handshake->all = all;
     handshake->connection = connection;
     handshake->done = done;
@@ -454,34 +455,34 @@ struct handshake *handshakes_begin(struct handshakes *all, int fd, const char *h
     TAILQ_INSERT_TAIL(&all->all, handshake, in_all);
     add_to_counts(handshake);
     all->references++;
-    if (!uv_is_active((uv_handle_t *)&all->timer)) set_timer(all);
+    if (!uv_is_active((uv_handle_t *)&all->timer)) arm_handshake_timer(all);
     if (all->accepts) {
-        wait_for(handshake, UV_READABLE);
+        poll_handshake(handshake, UV_READABLE);
     } else {
-        enqueue(handshake);
+        enqueue_handshake(handshake);
     }
     return handshake;
 }
 
-void handshake_cancel(struct handshake *handshake)
+void handshake_cancel(struct tls_handshake *handshake)
 {
     handshake->done = NULL;
-    if (handshake->state == WORKS) {
+    if (handshake->state == RUNNING) {
         handshake->abandoned = true;
     } else {
-        close_now(handshake);
+        close_handshake(handshake);
     }
 }
 
 void handshakes_cancel_all(struct handshakes *all, void *user)
 {
-    for (struct handshake *handshake = TAILQ_FIRST(&all->all), *next; handshake != NULL; handshake = next) {
+    for (struct tls_handshake *handshake = TAILQ_FIRST(&all->all), *next; handshake != NULL; handshake = next) {
         next = TAILQ_NEXT(handshake, in_all);
         if (handshake->user == user) handshake_cancel(handshake);
     }
 }
 
-static void set_limits(struct handshakes *all)
+static void set_handshake_limits(struct handshakes *all)
 {
     struct rlimit limit;
     size_t fd_count =
@@ -501,7 +502,7 @@ struct handshakes *handshakes_new(struct os_loop *loop, struct logger *logger, s
     all->logger = logger;
     all->security = security;
     all->accepts = direction == HANDSHAKES_ACCEPTED;
-    set_limits(all);
+    set_handshake_limits(all);
     random_seed(&all->random, uv_hrtime());
     all->references = 2;
     TAILQ_INIT(&all->all);
@@ -511,17 +512,17 @@ struct handshakes *handshakes_new(struct os_loop *loop, struct logger *logger, s
     return all;
 }
 
-static void timer_closed(uv_handle_t *handle)
+static void handshake_timer_closed(uv_handle_t *handle)
 {
     handshakes_unref(handle->data);
 }
 
 void handshakes_free(struct handshakes *all)
 {
-    for (struct handshake *handshake = TAILQ_FIRST(&all->all), *next; handshake != NULL; handshake = next) {
+    for (struct tls_handshake *handshake = TAILQ_FIRST(&all->all), *next; handshake != NULL; handshake = next) {
         next = TAILQ_NEXT(handshake, in_all);
         handshake_cancel(handshake);
     }
-    uv_close((uv_handle_t *)&all->timer, timer_closed);
+    uv_close((uv_handle_t *)&all->timer, handshake_timer_closed);
     handshakes_unref(all);
 }

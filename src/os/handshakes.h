@@ -33,13 +33,13 @@
 enum handshakes_direction { HANDSHAKES_DIALED, HANDSHAKES_ACCEPTED };
 
 struct handshakes;
-struct handshake;
+struct tls_handshake;
 
 struct handshake_outcome {
-    struct connection connection; /* owned by the callee if the step is CONNECTION_READY */
-    enum connection_step step;    /* CONNECTION_READY, _FAILED or _WRONG_PROTOCOL */
-    const char *peer;             /* as it was given; a view until the callback returns, like `why` */
-    const char *why;              /* the reason of a failure */
+    struct os_connection connection; /* owned by the callee if the step is CONNECTION_READY */
+    enum connection_step step;       /* CONNECTION_READY, _FAILED or _WRONG_PROTOCOL */
+    const char *peer;                /* as it was given; a view until the callback returns, like `why` */
+    const char *why;                 /* the reason of a failure */
 };
 
 /* Called on the loop when the handshake is over. The handshake must not be used after that. During handshakes_begin, it
@@ -54,10 +54,10 @@ void handshakes_free(struct handshakes *handshakes);
 
 /* Takes over the connected socket. `host` is the name that was dialed, or NULL if the socket was accepted. `peer` is an
    address for log messages. Returns NULL if the socket was closed for lack of memory; `done` isn't called then. */
-struct handshake *handshakes_begin(struct handshakes *handshakes, int fd, const char *host, const char *peer,
-                                   handshake_done *done, void *user);
+struct tls_handshake *handshakes_begin(struct handshakes *handshakes, int fd, const char *host, const char *peer,
+                                       handshake_done *done, void *user);
 /* Closes the connection. `done` isn't called. */
-void handshake_cancel(struct handshake *handshake);
+void handshake_cancel(struct tls_handshake *handshake);
 /* Cancels all handshakes of this user. */
 void handshakes_cancel_all(struct handshakes *handshakes, void *user);
 

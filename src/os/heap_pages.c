@@ -59,7 +59,7 @@ void os_keep_heap_small(void)
     malloc_trim(0);
 }
 
-struct heap_ahead {
+struct heap_prefault {
     pthread_t thread;
     bool started; /* false if the system refuses the thread; a start then takes longer */
     uintptr_t from;
@@ -72,11 +72,11 @@ static uintptr_t heap_end(void)
     return (uintptr_t)sbrk(0) & ~(HUGE_PAGE_BYTES - 1);
 }
 
-static void *run(void *user)
+static void *prefault_thread_main(void *user)
 {
-    struct heap_ahead *ahead = user;
-    uintptr_t done = ahead->from;
-    while (!atomic_load(&ahead->ended)) {
+    struct heap_prefault *prefault = user;
+    uintptr_t done = prefault->from;
+    while (!atomic_load(&prefault->ended)) {
         if (done >= heap_end()) {
             nanosleep(&(struct timespec){.tv_nsec = PAUSE_NS}, NULL);
             continue;
@@ -89,22 +89,22 @@ static void *run(void *user)
     return NULL;
 }
 
-struct heap_ahead *heap_ahead_begin(void)
+struct heap_prefault *heap_prefault_begin(void)
 {
     mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES);
     mallopt(M_TRIM_THRESHOLD, TRIM_THRESHOLD_BYTES);
     mallopt(M_TOP_PAD, STEP_BYTES);
-    struct heap_ahead *ahead = mem_alloc_zero(sizeof *ahead);
-    ahead->from = heap_end() + STEP_BYTES; /* a small heap doesn't need this */
-    ahead->started = os_thread_start("heap", run, ahead, &ahead->thread);
-    return ahead;
+    struct heap_prefault *prefault = mem_alloc_zero(sizeof *prefault);
+    prefault->from = heap_end() + STEP_BYTES; /* a small heap doesn't need this */
+    prefault->started = os_thread_start("heap", prefault_thread_main, prefault, &prefault->thread);
+    return prefault;
 }
 
-void heap_ahead_end(struct heap_ahead *ahead)
+void heap_prefault_end(struct heap_prefault *prefault)
 {
-    atomic_store(&ahead->ended, true);
-    if (ahead->started) CHECK(pthread_join(ahead->thread, NULL) == 0);
-    mem_free(ahead);
+    atomic_store(&prefault->ended, true);
+    if (prefault->started) CHECK(pthread_join(prefault->thread, NULL) == 0);
+    mem_free(prefault);
     mallopt(M_TOP_PAD, TOP_PAD_BYTES_DEFAULT);
     malloc_trim(TOP_PAD_BYTES_DEFAULT);
 }

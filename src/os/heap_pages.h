@@ -21,11 +21,11 @@ void os_prefer_huge_pages(char **arguments);
 /* The opposite, for a process that has to stay small: no huge pages from now on, and freed memory is returned soon. */
 void os_keep_heap_small(void);
 
-struct heap_ahead;
+struct heap_prefault;
 
-/* Until heap_ahead_end, the heap grows in larger steps, and a thread touches the new pages. */
-struct heap_ahead *heap_ahead_begin(void);
+/* Until heap_prefault_end, the heap grows in larger steps, and a thread touches the new pages. */
+struct heap_prefault *heap_prefault_begin(void);
 /* Returns unused memory to the system. */
-void heap_ahead_end(struct heap_ahead *ahead);
+void heap_prefault_end(struct heap_prefault *prefault);
 
 #endif

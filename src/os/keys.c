@@ -23,7 +23,7 @@ static void create_library(void)
 
 /* Returns a library context that openssl.cnf doesn't configure. The peer protocol has no alternative to Ed25519, which
    many FIPS providers lack. */
-static OSSL_LIB_CTX *library(void)
+static OSSL_LIB_CTX *builtin_library_context(void)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, create_library);
@@ -33,12 +33,13 @@ static OSSL_LIB_CTX *library(void)
 /* The caller frees the result. */
 static EVP_PKEY *load_private(const struct private_key *key)
 {
-    EVP_PKEY *loaded = EVP_PKEY_new_raw_private_key_ex(library(), "ED25519", NULL, key->bytes, KEY_BYTES);
+    EVP_PKEY *loaded =
+        EVP_PKEY_new_raw_private_key_ex(builtin_library_context(), "ED25519", NULL, key->bytes, KEY_BYTES);
     CHECK(loaded != NULL);
     return loaded;
 }
 
-static struct public_key public_of(const struct private_key *key)
+static struct public_key ed25519_public_key(const struct private_key *key)
 {
     struct public_key public;
     EVP_PKEY *loaded = load_private(key);
@@ -47,11 +48,12 @@ static struct public_key public_of(const struct private_key *key)
     return public;
 }
 
-static void sign(const struct key_pair *keys, struct bytes text, uint8_t signature[static KEY_SIGNATURE_BYTES])
+static void ed25519_sign(const struct key_pair *keys, struct bytes text, uint8_t signature[static KEY_SIGNATURE_BYTES])
 {
     EVP_PKEY *loaded = load_private(&keys->private);
     EVP_MD_CTX *context = EVP_MD_CTX_new();
-    CHECK(context != NULL && EVP_DigestSignInit_ex(context, NULL, NULL, library(), NULL, loaded, NULL) == 1);
+    CHECK(context != NULL &&
+          EVP_DigestSignInit_ex(context, NULL, NULL, builtin_library_context(), NULL, loaded, NULL) == 1);
     CHECK(EVP_DigestSign(context, signature, &(size_t){KEY_SIGNATURE_BYTES}, text.data, text.size) == 1);
     EVP_MD_CTX_free(context);
     EVP_PKEY_free(loaded);
@@ -80,14 +82,16 @@ static bool has_small_order(const struct public_key *key)
     return false;
 }
 
-static bool verify(const struct public_key *key, struct bytes text, const uint8_t signature[static KEY_SIGNATURE_BYTES])
+static bool ed25519_verify(const struct public_key *key, struct bytes text,
+                           const uint8_t signature[static KEY_SIGNATURE_BYTES])
 {
     if (has_small_order(key)) return false;
 
-    EVP_PKEY *loaded = EVP_PKEY_new_raw_public_key_ex(library(), "ED25519", NULL, key->bytes, KEY_BYTES);
+    EVP_PKEY *loaded =
+        EVP_PKEY_new_raw_public_key_ex(builtin_library_context(), "ED25519", NULL, key->bytes, KEY_BYTES);
     EVP_MD_CTX *context = EVP_MD_CTX_new();
     bool is_valid = loaded != NULL && context != NULL &&
-                    EVP_DigestVerifyInit_ex(context, NULL, NULL, library(), NULL, loaded, NULL) == 1 &&
+                    EVP_DigestVerifyInit_ex(context, NULL, NULL, builtin_library_context(), NULL, loaded, NULL) == 1 &&
                     EVP_DigestVerify(context, signature, KEY_SIGNATURE_BYTES, text.data, text.size) == 1;
     EVP_MD_CTX_free(context);
     EVP_PKEY_free(loaded);
@@ -95,9 +99,9 @@ static bool verify(const struct public_key *key, struct bytes text, const uint8_
     return is_valid;
 }
 
-const struct keys os_keys = {.public_of = public_of, .sign = sign, .verify = verify};
+const struct keys os_keys = {.public_of = ed25519_public_key, .sign = ed25519_sign, .verify = ed25519_verify};
 
-struct private_key os_key_of_text(struct bytes text)
+struct private_key os_key_derive(struct bytes text)
 {
     char salt[] = "coracle", digest[] = "SHA256";
     unsigned rounds = KEY_OF_TEXT_ROUNDS;
@@ -111,7 +115,7 @@ struct private_key os_key_of_text(struct bytes text)
     };
 
     struct private_key key;
-    EVP_KDF *algorithm = EVP_KDF_fetch(library(), "PBKDF2", NULL);
+    EVP_KDF *algorithm = EVP_KDF_fetch(builtin_library_context(), "PBKDF2", NULL);
     EVP_KDF_CTX *context = EVP_KDF_CTX_new(algorithm);
     CHECK(context != NULL && EVP_KDF_derive(context, key.bytes, sizeof key.bytes, parameters) == 1);
     EVP_KDF_CTX_free(context);
@@ -119,14 +123,14 @@ struct private_key os_key_of_text(struct bytes text)
     return key;
 }
 
-struct private_key os_key_make(void)
+struct private_key os_key_generate(void)
 {
     struct private_key key;
     CHECK(uv_random(NULL, NULL, key.bytes, sizeof key.bytes, 0, NULL) == 0);
     return key;
 }
 
-void os_key_make_text(char text[static KEY_TEXT_BYTES])
+void os_key_generate_text(char text[static KEY_TEXT_BYTES])
 {
     uint8_t random[KEY_TEXT_BYTES / 2];
     CHECK(uv_random(NULL, NULL, random, sizeof random, 0, NULL) == 0);

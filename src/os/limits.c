@@ -45,7 +45,7 @@ static bool read_first_line(const char *directory, const char *name, char *line,
 }
 
 /* Returns the number in the file, or OS_NO_LIMIT if there is no such file or if it says "max". */
-static uint64_t read_limit(const char *directory, const char *name)
+static uint64_t read_cgroup_limit(const char *directory, const char *name)
 {
     char text[32];
     if (!read_first_line(directory, name, text, sizeof text)) return OS_NO_LIMIT;
@@ -65,25 +65,25 @@ static uint64_t least(uint64_t a, uint64_t b)
    out. */
 static uint64_t read_memory_v2(const char *directory)
 {
-    return least(read_limit(directory, "memory.max"), read_limit(directory, "memory.high"));
+    return least(read_cgroup_limit(directory, "memory.max"), read_cgroup_limit(directory, "memory.high"));
 }
 
 static uint64_t read_memory_v1(const char *directory)
 {
-    return read_limit(directory, "memory.limit_in_bytes");
+    return read_cgroup_limit(directory, "memory.limit_in_bytes");
 }
 
 /* Both versions have the same files. */
 static uint64_t read_threads_left(const char *directory)
 {
-    uint64_t limit = read_limit(directory, "pids.max");
-    return limit == OS_NO_LIMIT ? OS_NO_LIMIT : limit - least(limit, read_limit(directory, "pids.current"));
+    uint64_t limit = read_cgroup_limit(directory, "pids.max");
+    return limit == OS_NO_LIMIT ? OS_NO_LIMIT : limit - least(limit, read_cgroup_limit(directory, "pids.current"));
 }
 
 typedef uint64_t group_reader(const char *directory);
 
 /* Returns the lowest limit from the group up to the root of its hierarchy. Changes `group`. */
-static uint64_t least_limit(const char *root, const char *hierarchy, char *group, group_reader *read)
+static uint64_t lowest_limit_to_root(const char *root, const char *hierarchy, char *group, group_reader *read)
 {
     uint64_t found = OS_NO_LIMIT;
     for (;;) {
@@ -99,7 +99,7 @@ static uint64_t least_limit(const char *root, const char *hierarchy, char *group
 }
 
 /* Returns true if `name` is in the list `controllers`, such as "cpu,memory". */
-static bool names(const char *controllers, size_t size, const char *name)
+static bool lists_controller(const char *controllers, size_t size, const char *name)
 {
     while (size > 0) {
         const char *comma = memchr(controllers, ',', size);
@@ -113,8 +113,8 @@ static bool names(const char *controllers, size_t size, const char *name)
 }
 
 /* Returns the lowest number that the readers find for the process, in the hierarchies that have this controller. */
-static uint64_t least_of_groups(const char *membership, const char *root, const char *controller, group_reader *read_v2,
-                                group_reader *read_v1)
+static uint64_t lowest_cgroup_limit(const char *membership, const char *root, const char *controller,
+                                    group_reader *read_v2, group_reader *read_v1)
 {
     FILE *file = fopen(membership, "re");
     if (file == NULL) return OS_NO_LIMIT;
@@ -134,9 +134,9 @@ static uint64_t least_of_groups(const char *membership, const char *root, const 
 
         uint64_t limit = OS_NO_LIMIT;
         if (controllers_size == 0 && line[0] == '0') {
-            limit = least_limit(root, "", group, read_v2);
-        } else if (names(controllers, controllers_size, controller)) {
-            limit = least_limit(root, controller, group, read_v1);
+            limit = lowest_limit_to_root(root, "", group, read_v2);
+        } else if (lists_controller(controllers, controllers_size, controller)) {
+            limit = lowest_limit_to_root(root, controller, group, read_v1);
         }
         found = least(found, limit);
     }
@@ -146,12 +146,12 @@ static uint64_t least_of_groups(const char *membership, const char *root, const 
 
 uint64_t os_memory_limit_at(const char *membership, const char *root)
 {
-    return least_of_groups(membership, root, "memory", read_memory_v2, read_memory_v1);
+    return lowest_cgroup_limit(membership, root, "memory", read_memory_v2, read_memory_v1);
 }
 
 uint64_t os_threads_left_at(const char *membership, const char *root)
 {
-    return least_of_groups(membership, root, "pids", read_threads_left, read_threads_left);
+    return lowest_cgroup_limit(membership, root, "pids", read_threads_left, read_threads_left);
 }
 
 /* RLIMIT_NPROC counts all threads of the user, but only those of this process are known here. Root has no such limit. */
@@ -196,7 +196,7 @@ static uint64_t read_labeled_bytes(const char *directory, const char *name, cons
     return found;
 }
 
-static uint64_t left_of(uint64_t limit, uint64_t used)
+static uint64_t remaining_of(uint64_t limit, uint64_t used)
 {
     return limit == OS_NO_LIMIT ? OS_NO_LIMIT : limit - least(limit, used);
 }
@@ -204,26 +204,26 @@ static uint64_t left_of(uint64_t limit, uint64_t used)
 /* `usage` is OS_NO_LIMIT if it is unknown. */
 static uint64_t free_in_group(uint64_t limit, uint64_t usage, uint64_t cache)
 {
-    return left_of(limit, usage == OS_NO_LIMIT ? 0 : left_of(usage, cache));
+    return remaining_of(limit, usage == OS_NO_LIMIT ? 0 : remaining_of(usage, cache));
 }
 
 static uint64_t read_free_memory_v2(const char *directory)
 {
     uint64_t cache = read_labeled_bytes(directory, "memory.stat", "active_file ", 0) +
                      read_labeled_bytes(directory, "memory.stat", "inactive_file ", 0);
-    return free_in_group(read_memory_v2(directory), read_limit(directory, "memory.current"), cache);
+    return free_in_group(read_memory_v2(directory), read_cgroup_limit(directory, "memory.current"), cache);
 }
 
 static uint64_t read_free_memory_v1(const char *directory)
 {
     uint64_t cache = read_labeled_bytes(directory, "memory.stat", "total_active_file ", 0) +
                      read_labeled_bytes(directory, "memory.stat", "total_inactive_file ", 0);
-    return free_in_group(read_memory_v1(directory), read_limit(directory, "memory.usage_in_bytes"), cache);
+    return free_in_group(read_memory_v1(directory), read_cgroup_limit(directory, "memory.usage_in_bytes"), cache);
 }
 
 uint64_t os_cgroup_free_memory_at(const char *membership, const char *root)
 {
-    return least_of_groups(membership, root, "memory", read_free_memory_v2, read_free_memory_v1);
+    return lowest_cgroup_limit(membership, root, "memory", read_free_memory_v2, read_free_memory_v1);
 }
 
 /* `label` names the line of /proc/self/status that the limit applies to. */
@@ -231,7 +231,7 @@ static uint64_t left_until_rlimit(int resource, const char *label)
 {
     struct rlimit limit;
     if (getrlimit(resource, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY) return OS_NO_LIMIT;
-    return left_of(limit.rlim_cur, read_labeled_bytes("/proc/self", "status", label, 0));
+    return remaining_of(limit.rlim_cur, read_labeled_bytes("/proc/self", "status", label, 0));
 }
 
 struct os_free_memory os_free_memory(void)
@@ -265,7 +265,7 @@ bool os_limit_growth(uint64_t heap_bytes, uint64_t file_bytes)
            lower_rlimit(RLIMIT_FSIZE, file_bytes);
 }
 
-void os_become_expendable(void)
+void os_lower_priority(void)
 {
     /* ioprio_set(2): the lowest level of the best-effort class. The idle class might never get its turn. */
     enum { NICE = 10, WHO_PROCESS = 1, LOWEST_BEST_EFFORT = 2 << 13 | 7 };
@@ -281,7 +281,7 @@ void os_become_expendable(void)
 
 /* ---- usage ---- */
 
-static void read_memory(struct os_usage *usage)
+static void read_process_memory(struct os_usage *usage)
 {
     FILE *file = fopen("/proc/self/statm", "re");
     if (file == NULL) return;
@@ -293,7 +293,7 @@ static void read_memory(struct os_usage *usage)
     usage->resident_bytes = resident_pages * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
-static uint64_t open_files(void)
+static uint64_t count_open_files(void)
 {
     DIR *directory = opendir("/proc/self/fd");
     if (directory == NULL) return 0;
@@ -305,7 +305,7 @@ static uint64_t open_files(void)
 }
 
 /* Linux draws this id at each start of the machine. Containers see the id of their host. */
-static uint64_t machine_number(void)
+static uint64_t host_boot_hash(void)
 {
     char id[37] = "";
     FILE *file = fopen("/proc/sys/kernel/random/boot_id", "re");
@@ -317,9 +317,9 @@ static uint64_t machine_number(void)
 
 struct os_usage os_usage(void)
 {
-    struct os_usage usage = {.open_files = open_files(), .machine = machine_number()};
+    struct os_usage usage = {.open_files = count_open_files(), .machine = host_boot_hash()};
     usage.threads_left = least(os_threads_left_at(MEMBERSHIP, CGROUPS), threads_left_to_user());
-    read_memory(&usage);
+    read_process_memory(&usage);
     struct timespec cpu;
     if (clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &cpu) == 0) {
         usage.cpu_time = (time_ns)cpu.tv_sec * TIME_NS_PER_S + cpu.tv_nsec;

@@ -45,7 +45,7 @@ bool os_limit_growth(uint64_t heap_bytes, uint64_t file_bytes);
 
 /* Makes the process give way to all others, as far as the system permits: it gets a low priority for CPU and I/O, is the
    OOM killer's first choice, and writes no core dump. Call it before starting threads. */
-void os_become_expendable(void);
+void os_lower_priority(void);
 
 struct os_usage {
     uint64_t resident_bytes, virtual_bytes;

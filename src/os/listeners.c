@@ -50,7 +50,7 @@ static void listeners_unref(struct listeners *all)
 
 static void listener_ready(uv_poll_t *poll, int status, int events);
 
-static void watch(struct listener *listener, bool watched)
+static void poll_listener(struct listener *listener, bool watched)
 {
     if (watched) {
         CHECK(uv_poll_start(&listener->poll, UV_READABLE, listener_ready) == 0);
@@ -59,12 +59,12 @@ static void watch(struct listener *listener, bool watched)
     }
 }
 
-static void accept_again(uv_timer_t *timer)
+static void resume_accepting(uv_timer_t *timer)
 {
     struct listeners *all = timer->data;
     struct listener *listener;
     all->paused = false;
-    LIST_FOREACH (listener, &all->open, in_all) watch(listener, true);
+    LIST_FOREACH (listener, &all->open, in_all) poll_listener(listener, true);
 }
 
 /* Returns the number of files that the process may have open. */
@@ -87,8 +87,8 @@ static void pause_accepting(struct listeners *all, int number)
     all->pause_logged = true;
     if (all->paused) return;
     all->paused = true;
-    LIST_FOREACH (listener, &all->open, in_all) watch(listener, false);
-    CHECK(uv_timer_start(&all->timer, accept_again, LISTENER_PAUSE_MS, 0) == 0);
+    LIST_FOREACH (listener, &all->open, in_all) poll_listener(listener, false);
+    CHECK(uv_timer_start(&all->timer, resume_accepting, LISTENER_PAUSE_MS, 0) == 0);
 }
 
 /* Returns the lowest descriptor that accepted connections must not use. A new descriptor is always the lowest free one
@@ -99,7 +99,7 @@ static int files_end(uint32_t reserved_fds)
     return (int)(all - (reserved_fds < all / 2 ? reserved_fds : all / 2));
 }
 
-static void reject(struct listener *listener, int fd)
+static void reject_over_fd_limit(struct listener *listener, int fd)
 {
     int limit = open_files_max();
     logger_warn(listener->all->logger, "too many open files, refusing connections",
@@ -108,11 +108,11 @@ static void reject(struct listener *listener, int fd)
     close(fd);
 }
 
-static void take(struct listener *listener, int fd, const struct sockaddr_storage *peer)
+static void admit_accepted_socket(struct listener *listener, int fd, const struct sockaddr_storage *peer)
 {
     char text[NET_ADDRESS_TEXT_BYTES];
     if (fd >= listener->files_end) {
-        reject(listener, fd);
+        reject_over_fd_limit(listener, fd);
         return;
     }
     os_address_format(peer, text);
@@ -122,14 +122,14 @@ static void take(struct listener *listener, int fd, const struct sockaddr_storag
 }
 
 /* Accepts the connections that wait, at most `max`. */
-static void accept_waiting(struct listener *listener, int max)
+static void accept_backlog(struct listener *listener, int max)
 {
     for (int i = 0; i < max && !listener->closed; i++) {
         struct sockaddr_storage peer = {0};
         socklen_t size = sizeof peer;
         int fd = accept4(listener->fd, (struct sockaddr *)&peer, &size, SOCK_NONBLOCK | SOCK_CLOEXEC);
         if (fd >= 0) {
-            take(listener, fd, &peer);
+            admit_accepted_socket(listener, fd, &peer);
         } else if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
             pause_accepting(listener->all, errno);
             return;
@@ -147,7 +147,7 @@ static void listener_ready(uv_poll_t *poll, int status, int events)
     if (status < 0) {
         pause_accepting(listener->all, EIO);
     } else {
-        accept_waiting(listener, LISTENER_ACCEPTS_PER_EVENT);
+        accept_backlog(listener, LISTENER_ACCEPTS_PER_EVENT);
     }
 }
 
@@ -183,8 +183,8 @@ static int listen_on(const struct sockaddr_storage *address)
     return -1;
 }
 
-static enum error open_failed(const char *host, uint16_t port, const char *cause, enum error error,
-                              char text[static ERROR_TEXT_BYTES])
+static enum error listen_failed(const char *host, uint16_t port, const char *cause, enum error error,
+                                char text[static ERROR_TEXT_BYTES])
 {
     snprintf(text, ERROR_TEXT_BYTES, "listen on %s port %u: %s", host, port, cause);
     return error;
@@ -196,7 +196,7 @@ enum error listener_open(struct listeners *all, const char *host, uint16_t port,
 {
     struct os_addresses addresses;
     int status = os_addresses_to_listen(host, port, &addresses);
-    if (status != 0) return open_failed(host, port, gai_strerror(status), ERR_NETWORK, text);
+    if (status != 0) return listen_failed(host, port, gai_strerror(status), ERR_NETWORK, text);
 
     int fd = -1, number = EADDRNOTAVAIL;
     for (size_t i = 0; i < addresses.count && fd < 0; i++) {
@@ -210,7 +210,7 @@ enum error listener_open(struct listeners *all, const char *host, uint16_t port,
         enum error error = number == EADDRINUSE                  ? ERR_ADDRESS_IN_USE
                            : number == EACCES || number == EPERM ? ERR_NO_PERMISSION
                                                                  : ERR_NETWORK;
-        return open_failed(host, port, strerror(number), error, text);
+        return listen_failed(host, port, strerror(number), error, text);
     }
 
     struct listener *listener = mem_alloc_zero(sizeof *listener);
@@ -218,7 +218,7 @@ enum error listener_open(struct listeners *all, const char *host, uint16_t port,
     if (status != 0) {
         close(fd);
         mem_free(listener);
-        return open_failed(host, port, uv_strerror(status), ERR_NETWORK, text);
+        return listen_failed(host, port, uv_strerror(status), ERR_NETWORK, text);
     }
     struct sockaddr_storage own = {0};
     socklen_t own_size = sizeof own;
@@ -233,7 +233,7 @@ enum error listener_open(struct listeners *all, const char *host, uint16_t port,
     listener->poll.data = listener;
     LIST_INSERT_HEAD(&all->open, listener, in_all);
     all->references++;
-    if (!all->paused) watch(listener, true);
+    if (!all->paused) poll_listener(listener, true);
     *out = listener;
     return ERR_OK;
 }
@@ -253,7 +253,7 @@ static void listener_closed(uv_handle_t *handle)
 void listener_close(struct listener *listener, bool drains_backlog)
 {
     CHECK(!listener->closed);
-    if (drains_backlog) accept_waiting(listener, SOMAXCONN);
+    if (drains_backlog) accept_backlog(listener, SOMAXCONN);
     listener->closed = true;
     LIST_REMOVE(listener, in_all);
     uv_close((uv_handle_t *)&listener->poll, listener_closed);
@@ -274,7 +274,7 @@ struct listeners *listeners_new(struct os_loop *loop, struct logger *logger)
     return all;
 }
 
-static void timer_closed(uv_handle_t *handle)
+static void listeners_timer_closed(uv_handle_t *handle)
 {
     listeners_unref(handle->data);
 }
@@ -282,6 +282,6 @@ static void timer_closed(uv_handle_t *handle)
 void listeners_free(struct listeners *all)
 {
     CHECK(LIST_EMPTY(&all->open));
-    uv_close((uv_handle_t *)&all->timer, timer_closed);
+    uv_close((uv_handle_t *)&all->timer, listeners_timer_closed);
     listeners_unref(all);
 }

@@ -21,7 +21,7 @@
 struct recent_line {
     enum logger_level level;
     time_ns written_at;
-    uint64_t kept_back;
+    uint64_t suppressed;
     char *event; /* NULL if the slot is free */
     char *fields;
 };
@@ -43,7 +43,7 @@ static time_ns system_clock(void)
     return (time_ns)at.tv_sec * TIME_NS_PER_S + at.tv_nsec;
 }
 
-static void append_time(struct buffer *line, time_ns at, bool with_micros)
+static void append_log_time(struct buffer *line, time_ns at, bool with_micros)
 {
     time_t seconds = (time_t)(at / TIME_NS_PER_S);
     struct tm parts;
@@ -56,7 +56,7 @@ static void append_time(struct buffer *line, time_ns at, bool with_micros)
 
 /* Appends the byte as it is. Escapes control characters, which could change a terminal or begin a new line. U+0080 to
    U+009F are control characters, too: in UTF-8 they are 0xc2 and this byte, and in other encodings this byte alone. */
-static void append_plain_byte(struct buffer *line, unsigned char byte)
+static void append_escaped_byte(struct buffer *line, unsigned char byte)
 {
     uint8_t before = line->size > 0 ? line->data[line->size - 1] : 0;
     bool is_high = byte >= 0x80 && byte < 0xa0 && (before < 0x80 || before == 0xc2);
@@ -67,9 +67,9 @@ static void append_plain_byte(struct buffer *line, unsigned char byte)
     }
 }
 
-static void append_plain(struct buffer *line, const char *text, size_t size)
+static void append_escaped_text(struct buffer *line, const char *text, size_t size)
 {
-    for (size_t i = 0; i < size; i++) append_plain_byte(line, (unsigned char)text[i]);
+    for (size_t i = 0; i < size; i++) append_escaped_byte(line, (unsigned char)text[i]);
 }
 
 /* Returns the length of the UTF-8 sequence at `at` (RFC 3629 §4), or 0 if it isn't valid. */
@@ -98,27 +98,27 @@ static void append_json_string(struct buffer *line, const char *text, size_t siz
     const unsigned char *at = (const unsigned char *)text;
     buffer_append_byte(line, '"');
     while (size > 0) {
-        size_t taken = utf8_size(at, size);
-        if (taken == 0) {
+        size_t consumed = utf8_size(at, size);
+        if (consumed == 0) {
             buffer_append_string(line, "\xef\xbf\xbd"); /* U+FFFD */
-            taken = 1;
+            consumed = 1;
         } else if (*at < 0x20 || *at == 0x7f) {
             buffer_append_format(line, "\\u%04x", *at);
         } else if (*at == 0xc2 && at[1] < 0xa0) { /* U+0080 to U+009F */
             buffer_append_format(line, "\\u%04x", at[1]);
         } else {
             if (*at == '"' || *at == '\\') buffer_append_byte(line, '\\');
-            buffer_append(line, at, taken);
+            buffer_append(line, at, consumed);
         }
-        at += taken;
-        size -= taken;
+        at += consumed;
+        size -= consumed;
     }
     buffer_append_byte(line, '"');
 }
 
 /* ---- fields ---- */
 
-struct field {
+struct log_field {
     const char *key; /* NULL if the text has no key */
     size_t key_size;
     const char *value; /* without its quotes */
@@ -151,7 +151,7 @@ static const char *closing_quote(const char *value)
     return NULL;
 }
 
-static bool next_field(const char **fields, struct field *out)
+static bool next_log_field(const char **fields, struct log_field *out)
 {
     const char *at = *fields;
     if (*at == 0) return false;
@@ -161,7 +161,7 @@ static bool next_field(const char **fields, struct field *out)
     const char *end = close != NULL ? close + 1 : value;
     while (!field_ends_at(end)) end++;
     size_t value_size = (size_t)(end - value);
-    *out = (struct field){size > 0 ? at : NULL, size, value, value_size};
+    *out = (struct log_field){size > 0 ? at : NULL, size, value, value_size};
     if (close != NULL) {
         out->value++;
         out->value_size -= 2;
@@ -175,7 +175,7 @@ static bool next_field(const char **fields, struct field *out)
 }
 
 /* Returns true if a reader of the line couldn't tell where the value begins and ends. */
-static bool needs_quotes(const struct field *field)
+static bool needs_quotes(const struct log_field *field)
 {
     for (size_t i = 0; i < field->value_size; i++) {
         unsigned char byte = (unsigned char)field->value[i];
@@ -184,26 +184,26 @@ static bool needs_quotes(const struct field *field)
     return false;
 }
 
-static void append_quoted(struct buffer *line, const struct field *field)
+static void append_quoted_field(struct buffer *line, const struct log_field *field)
 {
     buffer_append_byte(line, '"');
     for (size_t i = 0; i < field->value_size; i++) {
         if (field->value[i] == '"' || field->value[i] == '\\') buffer_append_byte(line, '\\');
-        append_plain_byte(line, (unsigned char)field->value[i]);
+        append_escaped_byte(line, (unsigned char)field->value[i]);
     }
     buffer_append_byte(line, '"');
 }
 
 static void append_text_fields(struct buffer *line, const char *fields)
 {
-    struct field field;
-    while (next_field(&fields, &field)) {
+    struct log_field field;
+    while (next_log_field(&fields, &field)) {
         buffer_append_byte(line, ' ');
         if (field.key != NULL) buffer_append(line, field.key, field.key_size + 1);
         if (field.key != NULL && needs_quotes(&field)) {
-            append_quoted(line, &field);
+            append_quoted_field(line, &field);
         } else {
-            append_plain(line, field.value, field.value_size);
+            append_escaped_text(line, field.value, field.value_size);
         }
     }
 }
@@ -224,8 +224,8 @@ static bool is_integer(const char *text, size_t size)
 
 static void append_json_fields(struct buffer *line, const char *fields)
 {
-    struct field field;
-    while (next_field(&fields, &field)) {
+    struct log_field field;
+    while (next_log_field(&fields, &field)) {
         buffer_append_byte(line, ',');
         append_json_string(line, field.key != NULL ? field.key : "text",
                            field.key != NULL ? field.key_size : strlen("text"));
@@ -241,7 +241,7 @@ static void append_json_fields(struct buffer *line, const char *fields)
 /* ---- lines ---- */
 
 /* Returns true if PIPE_BUF bytes can be written without waiting, or if writing would fail at once. */
-static bool is_ready(int fd)
+static bool is_writable_now(int fd)
 {
     struct pollfd ready = {.fd = fd, .events = POLLOUT};
     int count;
@@ -259,16 +259,16 @@ static void append_json_rest(struct buffer *line, const char *fields, uint64_t r
     buffer_append_string(line, "}");
 }
 
-static void format_text(struct buffer *line, time_ns at, enum logger_level level, const char *event, const char *fields,
-                        uint64_t repeated)
+static void format_text_line(struct buffer *line, time_ns at, enum logger_level level, const char *event,
+                             const char *fields, uint64_t repeated)
 {
-    append_time(line, at, false);
+    append_log_time(line, at, false);
     buffer_append_byte(line, ' ');
     for (const char *name = logger_level_name(level); *name != 0; name++) {
         buffer_append_byte(line, (uint8_t)toupper((unsigned char)*name));
     }
     buffer_append_byte(line, ' ');
-    append_plain(line, event, strlen(event));
+    append_escaped_text(line, event, strlen(event));
     append_text_fields(line, fields);
     if (repeated > 0) buffer_append_format(line, " repeated=%llu", (unsigned long long)repeated);
 }
@@ -276,9 +276,9 @@ static void format_text(struct buffer *line, time_ns at, enum logger_level level
 static void format_etcd_console(struct buffer *line, time_ns at, enum logger_level level, const char *event,
                                 const char *fields, uint64_t repeated)
 {
-    append_time(line, at, true);
+    append_log_time(line, at, true);
     buffer_append_format(line, "\t%s\tcoracle\t", logger_level_name(level));
-    append_plain(line, event, strlen(event));
+    append_escaped_text(line, event, strlen(event));
     if (fields[0] == '\0' && repeated == 0) return;
     buffer_append_byte(line, '\t');
     size_t comma = line->size;
@@ -286,26 +286,26 @@ static void format_etcd_console(struct buffer *line, time_ns at, enum logger_lev
     line->data[comma] = '{';
 }
 
-static void format_line(struct os_logger *logger, time_ns at, enum logger_level level, const char *event,
-                        const char *fields, uint64_t repeated)
+static void format_log_line(struct os_logger *logger, time_ns at, enum logger_level level, const char *event,
+                            const char *fields, uint64_t repeated)
 {
     struct buffer *line = &logger->line;
     buffer_clear(line);
     if (logger->torn) buffer_append_byte(line, '\n');
     switch (logger->options.format) {
     case OS_LOG_TEXT:
-        format_text(line, at, level, event, fields, repeated);
+        format_text_line(line, at, level, event, fields, repeated);
         break;
     case OS_LOG_JSON:
         buffer_append_string(line, "{\"time\":\"");
-        append_time(line, at, false);
+        append_log_time(line, at, false);
         buffer_append_format(line, "\",\"level\":\"%s\",\"event\":", logger_level_name(level));
         append_json_string(line, event, strlen(event));
         append_json_rest(line, fields, repeated);
         break;
     case OS_LOG_ETCD:
         buffer_append_format(line, "{\"level\":\"%s\",\"ts\":\"", logger_level_name(level));
-        append_time(line, at, true);
+        append_log_time(line, at, true);
         buffer_append_string(line, "\",\"caller\":\"coracle\",\"msg\":");
         append_json_string(line, event, strlen(event));
         append_json_rest(line, fields, repeated);
@@ -318,10 +318,10 @@ static void format_line(struct os_logger *logger, time_ns at, enum logger_level 
 }
 
 /* Writes the formatted line as far as possible without waiting. Returns false if a part is left. */
-static bool put_line(struct os_logger *logger)
+static bool flush_log_line(struct os_logger *logger)
 {
     struct bytes rest = buffer_bytes(&logger->line);
-    while (rest.size > 0 && is_ready(logger->options.fd)) {
+    while (rest.size > 0 && is_writable_now(logger->options.fd)) {
         ssize_t written = write(logger->options.fd, rest.data, rest.size < PIPE_BUF ? rest.size : PIPE_BUF);
         if (written < 0 && errno == EINTR) continue;
         if (written <= 0) return false;
@@ -332,35 +332,35 @@ static bool put_line(struct os_logger *logger)
 }
 
 /* Writes the number of dropped lines, if there are any. Returns false if that line can't be written either. */
-static bool tell_dropped(struct os_logger *logger, time_ns at)
+static bool report_dropped_lines(struct os_logger *logger, time_ns at)
 {
     if (logger->dropped == 0) return true;
     char fields[32];
     snprintf(fields, sizeof fields, "lines=%llu", (unsigned long long)logger->dropped);
-    format_line(logger, at, LOGGER_LEVEL_WARN, "the log is read too slowly, lines are missing", fields, 0);
-    if (!put_line(logger)) return false;
+    format_log_line(logger, at, LOGGER_LEVEL_WARN, "the log is read too slowly, lines are missing", fields, 0);
+    if (!flush_log_line(logger)) return false;
     logger->dropped = 0;
     return true;
 }
 
-static void write_line(struct os_logger *logger, time_ns at, enum logger_level level, const char *event,
-                       const char *fields, uint64_t repeated)
+static void write_log_line(struct os_logger *logger, time_ns at, enum logger_level level, const char *event,
+                           const char *fields, uint64_t repeated)
 {
-    bool taken = tell_dropped(logger, at);
-    if (taken) {
-        format_line(logger, at, level, event, fields, repeated);
-        taken = put_line(logger);
+    bool consumed = report_dropped_lines(logger, at);
+    if (consumed) {
+        format_log_line(logger, at, level, event, fields, repeated);
+        consumed = flush_log_line(logger);
     }
-    if (!taken) logger->dropped++;
+    if (!consumed) logger->dropped++;
 }
 
-static bool is_recent(const struct recent_line *recent, time_ns at)
+static bool is_in_repeat_window(const struct recent_line *recent, time_ns at)
 {
     /* If the clock was set back, lines must not be kept back for longer. */
     return at >= recent->written_at && at - recent->written_at < REPEAT_SPAN;
 }
 
-static void forget(struct recent_line *recent)
+static void clear_recent_line(struct recent_line *recent)
 {
     mem_free(recent->event);
     mem_free(recent->fields);
@@ -372,18 +372,18 @@ static void write_old_counts(struct os_logger *logger, time_ns at, bool all)
 {
     for (size_t i = 0; i < RECENT_LINES_MAX; i++) {
         struct recent_line *recent = &logger->recent[i];
-        if (recent->event == NULL || (!all && is_recent(recent, at))) continue;
-        if (recent->kept_back > 0) {
-            write_line(logger, at, recent->level, recent->event, recent->fields, recent->kept_back);
+        if (recent->event == NULL || (!all && is_in_repeat_window(recent, at))) continue;
+        if (recent->suppressed > 0) {
+            write_log_line(logger, at, recent->level, recent->event, recent->fields, recent->suppressed);
         }
-        forget(recent);
+        clear_recent_line(recent);
     }
 }
 
 /* Returns true if the line must only be counted. Otherwise sets *repeated to the number of lines that were counted
    before. */
-static bool keep_back_repeat(struct os_logger *logger, time_ns at, enum logger_level level, const char *event,
-                             const char *fields, uint64_t *repeated)
+static bool suppress_repeat(struct os_logger *logger, time_ns at, enum logger_level level, const char *event,
+                            const char *fields, uint64_t *repeated)
 {
     struct recent_line *slot = NULL;
     for (size_t i = 0; i < RECENT_LINES_MAX; i++) {
@@ -393,33 +393,33 @@ static bool keep_back_repeat(struct os_logger *logger, time_ns at, enum logger_l
             continue;
         }
         if (recent->level == level && strcmp(recent->event, event) == 0 && strcmp(recent->fields, fields) == 0) {
-            if (is_recent(recent, at)) {
-                recent->kept_back++;
+            if (is_in_repeat_window(recent, at)) {
+                recent->suppressed++;
                 return true;
             }
-            *repeated = recent->kept_back;
-            recent->kept_back = 0;
+            *repeated = recent->suppressed;
+            recent->suppressed = 0;
             recent->written_at = at;
             return false;
         }
         if (slot == NULL || (slot->event != NULL && recent->written_at < slot->written_at)) slot = recent;
     }
-    if (slot->kept_back > 0) write_line(logger, at, slot->level, slot->event, slot->fields, slot->kept_back);
-    forget(slot);
+    if (slot->suppressed > 0) write_log_line(logger, at, slot->level, slot->event, slot->fields, slot->suppressed);
+    clear_recent_line(slot);
     *slot = (struct recent_line){
         .level = level, .written_at = at, .event = mem_copy_string(event), .fields = mem_copy_string(fields)};
     return false;
 }
 
-static void write_event(struct logger *base, enum logger_level level, const char *event, const char *fields)
+static void os_logger_write(struct logger *base, enum logger_level level, const char *event, const char *fields)
 {
     struct os_logger *logger = CONTAINER_OF(base, struct os_logger, base);
     time_ns at = logger->options.clock();
     pthread_mutex_lock(&logger->mutex);
     uint64_t repeated = 0;
-    bool kept_back = level >= LOGGER_LEVEL_WARN && keep_back_repeat(logger, at, level, event, fields, &repeated);
+    bool suppressed = level >= LOGGER_LEVEL_WARN && suppress_repeat(logger, at, level, event, fields, &repeated);
     write_old_counts(logger, at, false);
-    if (!kept_back) write_line(logger, at, level, event, fields, repeated);
+    if (!suppressed) write_log_line(logger, at, level, event, fields, repeated);
     pthread_mutex_unlock(&logger->mutex);
 }
 
@@ -427,7 +427,7 @@ struct logger *os_logger_new(const struct os_logger_options *options)
 {
     struct os_logger *logger = mem_alloc_zero(sizeof *logger);
     logger->base.level = options->level;
-    logger->base.write = write_event;
+    logger->base.write = os_logger_write;
     logger->options = *options;
     if (logger->options.clock == NULL) logger->options.clock = system_clock;
     CHECK(pthread_mutex_init(&logger->mutex, NULL) == 0);
@@ -439,7 +439,7 @@ void os_logger_free(struct logger *base)
     struct os_logger *logger = CONTAINER_OF(base, struct os_logger, base);
     time_ns at = logger->options.clock();
     write_old_counts(logger, at, true);
-    tell_dropped(logger, at);
+    report_dropped_lines(logger, at);
     pthread_mutex_destroy(&logger->mutex);
     buffer_free(&logger->line);
     mem_free(logger);

@@ -21,7 +21,7 @@ struct os_loop {
     void *user;
     void (*signalled)(void *user, int signal_number);
     void *signalled_user;
-    bool hears_signals;
+    bool handles_signals;
 
     time_ns now; /* time of this turn; 0 until it is asked for */
     time_ns deadline;
@@ -39,7 +39,7 @@ static struct os_loop *loop_of(struct loop *port)
     return CONTAINER_OF(port, struct os_loop, port);
 }
 
-static time_ns port_now(struct loop *port)
+static time_ns loop_port_now(struct loop *port)
 {
     struct os_loop *loop = loop_of(port);
     if (!loop->running) return (time_ns)uv_hrtime();
@@ -52,8 +52,7 @@ static time_ns os_loop_precise_now(struct loop *port)
     (void)port;
     return (time_ns)uv_hrtime();
 }
-
-static time_ns port_wall_clock(struct loop *port)
+static time_ns loop_port_wall_clock(struct loop *port)
 {
     (void)port;
     struct timespec at;
@@ -61,7 +60,7 @@ static time_ns port_wall_clock(struct loop *port)
     return (time_ns)at.tv_sec * TIME_NS_PER_S + at.tv_nsec;
 }
 
-static void timer_fired(uv_timer_t *timer)
+static void loop_timer_fired(uv_timer_t *timer)
 {
     struct os_loop *loop = timer->data;
     loop->timer_due = true;
@@ -69,7 +68,7 @@ static void timer_fired(uv_timer_t *timer)
     uv_stop(&loop->uv);
 }
 
-static void port_set_timer(struct loop *port, time_ns deadline)
+static void loop_port_set_timer(struct loop *port, time_ns deadline)
 {
     struct os_loop *loop = loop_of(port);
     if (deadline == loop->deadline) return;
@@ -79,7 +78,7 @@ static void port_set_timer(struct loop *port, time_ns deadline)
         uv_timer_stop(&loop->timer);
         return;
     }
-    if (deadline <= port_now(port)) {
+    if (deadline <= loop_port_now(port)) {
         /* The timer is due in the next turn, without a wait. libuv would wait for at least a millisecond. */
         uv_timer_stop(&loop->timer);
         loop->timer_due = true;
@@ -89,7 +88,7 @@ static void port_set_timer(struct loop *port, time_ns deadline)
        really passed when the timer fires. */
     uint64_t deadline_ms = (uint64_t)deadline / TIME_NS_PER_MS + (deadline % TIME_NS_PER_MS != 0);
     uint64_t now_ms = uv_now(&loop->uv);
-    CHECK(uv_timer_start(&loop->timer, timer_fired, deadline_ms > now_ms ? deadline_ms - now_ms : 0, 0) == 0);
+    CHECK(uv_timer_start(&loop->timer, loop_timer_fired, deadline_ms > now_ms ? deadline_ms - now_ms : 0, 0) == 0);
 }
 
 static void loop_port_attach(struct loop *port, const struct loop_handler *handler, void *user)
@@ -99,35 +98,35 @@ static void loop_port_attach(struct loop *port, const struct loop_handler *handl
     loop->user = user;
 }
 
-static void port_stop(struct loop *port)
+static void loop_port_stop(struct loop *port)
 {
     loop_of(port)->stopping = true;
 }
 
-static void port_entropy(struct loop *port, void *data, size_t size)
+static void loop_port_entropy(struct loop *port, void *data, size_t size)
 {
     (void)port;
     CHECK(uv_random(NULL, NULL, data, size, 0, NULL) == 0); /* without getrandom(2), this reads /dev/urandom */
 }
 
 static const struct loop_operations operations = {
-    .now = port_now,
+    .now = loop_port_now,
     .precise_now = os_loop_precise_now,
-    .wall_clock = port_wall_clock,
-    .set_timer = port_set_timer,
+    .wall_clock = loop_port_wall_clock,
+    .set_timer = loop_port_set_timer,
     .attach = loop_port_attach,
-    .stop = port_stop,
-    .entropy = port_entropy,
+    .stop = loop_port_stop,
+    .entropy = loop_port_entropy,
 };
 
-static void signal_arrived(uv_signal_t *handle, int signal_number)
+static void loop_signal_arrived(uv_signal_t *handle, int signal_number)
 {
     struct os_loop *loop = handle->data;
     os_loop_note_event(loop);
     loop->signalled(loop->signalled_user, signal_number);
 }
 
-static void woken(uv_async_t *async)
+static void ignore_wakeup(uv_async_t *async)
 {
     (void)async;
 }
@@ -146,7 +145,7 @@ struct os_loop *os_loop_new(void (*signalled)(void *user, int signal_number), vo
     CHECK(uv_loop_init(&loop->uv) == 0);
     CHECK(uv_timer_init(&loop->uv, &loop->timer) == 0);
     loop->timer.data = loop;
-    CHECK(uv_async_init(&loop->uv, &loop->keep_alive, woken) == 0);
+    CHECK(uv_async_init(&loop->uv, &loop->keep_alive, ignore_wakeup) == 0);
     for (size_t i = 0; i < ARRAY_COUNT(loop->signals); i++) {
         CHECK(uv_signal_init(&loop->uv, &loop->signals[i]) == 0);
         loop->signals[i].data = loop;
@@ -154,14 +153,14 @@ struct os_loop *os_loop_new(void (*signalled)(void *user, int signal_number), vo
     return loop;
 }
 
-static void hear_signals(struct os_loop *loop)
+static void start_signal_handlers(struct os_loop *loop)
 {
-    loop->hears_signals = true;
+    loop->handles_signals = true;
     static const int numbers[ARRAY_COUNT(loop->signals)] = {SIGINT, SIGTERM, SIGHUP};
     for (size_t i = 0; i < ARRAY_COUNT(loop->signals); i++) {
         struct sigaction before;
         bool ignored = numbers[i] == SIGHUP && sigaction(SIGHUP, NULL, &before) == 0 && before.sa_handler == SIG_IGN;
-        if (!ignored) CHECK(uv_signal_start(&loop->signals[i], signal_arrived, numbers[i]) == 0);
+        if (!ignored) CHECK(uv_signal_start(&loop->signals[i], loop_signal_arrived, numbers[i]) == 0);
     }
 }
 
@@ -174,19 +173,19 @@ struct os_signal {
 
 static void os_signal_arrived(uv_signal_t *handle, int signal_number)
 {
-    struct os_signal *heard = handle->data;
-    os_loop_note_event(heard->loop);
-    heard->arrived(heard->user, signal_number);
+    struct os_signal *watcher = handle->data;
+    os_loop_note_event(watcher->loop);
+    watcher->arrived(watcher->user, signal_number);
 }
 
 struct os_signal *os_signal_new(struct os_loop *loop, int signal_number, void (*arrived)(void *user, int signal_number),
                                 void *user)
 {
-    struct os_signal *heard = mem_alloc(sizeof *heard);
-    *heard = (struct os_signal){.handle.data = heard, .loop = loop, .arrived = arrived, .user = user};
-    CHECK(uv_signal_init(&loop->uv, &heard->handle) == 0);
-    CHECK(uv_signal_start(&heard->handle, os_signal_arrived, signal_number) == 0);
-    return heard;
+    struct os_signal *watcher = mem_alloc(sizeof *watcher);
+    *watcher = (struct os_signal){.handle.data = watcher, .loop = loop, .arrived = arrived, .user = user};
+    CHECK(uv_signal_init(&loop->uv, &watcher->handle) == 0);
+    CHECK(uv_signal_start(&watcher->handle, os_signal_arrived, signal_number) == 0);
+    return watcher;
 }
 
 static void os_signal_closed(uv_handle_t *handle)
@@ -194,9 +193,9 @@ static void os_signal_closed(uv_handle_t *handle)
     mem_free(handle->data);
 }
 
-void os_signal_free(struct os_signal *heard)
+void os_signal_free(struct os_signal *watcher)
 {
-    uv_close((uv_handle_t *)&heard->handle, os_signal_closed);
+    uv_close((uv_handle_t *)&watcher->handle, os_signal_closed);
 }
 
 struct loop *os_loop_port(struct os_loop *loop)
@@ -246,7 +245,7 @@ static void run_tasks(struct os_loop *loop)
     }
 }
 
-static void end_turn(struct os_loop *loop)
+static void end_loop_iteration(struct os_loop *loop)
 {
     if (loop->event_noted) {
         loop->event_noted = false;
@@ -259,17 +258,17 @@ void os_loop_run(struct os_loop *loop)
 {
     CHECK(!loop->running);
     loop->running = true;
-    if (loop->signalled != NULL && !loop->hears_signals) hear_signals(loop);
+    if (loop->signalled != NULL && !loop->handles_signals) start_signal_handlers(loop);
     /* libuv's clock isn't updated outside of a run. */
     uv_update_time(&loop->uv);
     os_loop_note_event(loop);
     run_tasks(loop);
-    end_turn(loop);
+    end_loop_iteration(loop);
     while (!loop->stopping) {
         uv_run(&loop->uv, !STAILQ_EMPTY(&loop->tasks) || loop->timer_due ? UV_RUN_NOWAIT : UV_RUN_ONCE);
         run_timer(loop);
         run_tasks(loop);
-        end_turn(loop);
+        end_loop_iteration(loop);
     }
     loop->stopping = false;
     loop->running = false;

@@ -30,20 +30,20 @@
  *                    |
  *                    +-----> the stream ends or breaks, or net_abort --------------------------> GONE
  *
- * A GONE stream is freed when nothing refers to it any more: see `free_if_unused`.
+ * A GONE stream is freed when nothing refers to it any more: see `free_stream_if_unused`.
  */
 enum stream_state { CONNECTING, OPEN, ENDED, GONE };
 
 /* The state that a stream needs only until it is connected. */
-struct attempt {
+struct connect_attempt {
     uv_getaddrinfo_t request;
     char *host;
     uint16_t port;
     size_t next; /* index of the next address to try */
     enum net_close_reason failure;
-    struct handshakes *handshakes; /* of its port; NULL if the connection isn't secured */
-    struct handshake *handshake;   /* has the socket while it is under way */
-    bool secures;                  /* the handshake begins when libuv has released the socket */
+    struct handshakes *handshakes;   /* of its port; NULL if the connection isn't secured */
+    struct tls_handshake *handshake; /* has the socket while it is under way */
+    bool secures;                    /* the handshake begins when libuv has released the socket */
     struct os_addresses addresses;
 };
 
@@ -54,13 +54,13 @@ struct net_stream {
     void *user;
     LIST_ENTRY(net_stream) in_net; /* in net->streams, until GONE */
 
-    struct connection connection;
+    struct os_connection connection;
     enum stream_state state;
     int watched;      /* events that libuv watches for us */
     bool poll_exists; /* from uv_poll_init until libuv has released it */
     bool resolving;
     bool paused;
-    bool cut;             /* its port was cut off; its task resets it */
+    bool partitioned;     /* its port was cut off; its task resets it */
     bool closing;         /* the user has closed the stream; queued bytes are still sent */
     bool broken;          /* a send failed, or the socket has an error: `received` may still come, then `closed` */
     bool reset;           /* the failed send has consumed the socket's error, so recv would report an orderly end */
@@ -74,7 +74,7 @@ struct net_stream {
 
     uv_poll_t poll;
     struct os_task task;
-    struct attempt *attempt;
+    struct connect_attempt *connect_attempt;
 };
 
 struct net_listener {
@@ -89,7 +89,7 @@ struct os_port {
     struct net port;
     struct os_net *net;
     struct handshakes *dialed, *accepted; /* NULL if streams aren't secured */
-    bool cut;
+    bool partitioned;
     SLIST_ENTRY(os_port) in_secured;
 };
 
@@ -109,7 +109,7 @@ struct os_net {
 
 static void stream_ready(uv_poll_t *poll, int status, int events);
 static void try_next_address(struct net_stream *stream);
-static void begin_handshake(struct net_stream *stream);
+static void begin_tls_handshake(struct net_stream *stream);
 
 static void net_unref(struct os_net *net)
 {
@@ -127,7 +127,7 @@ static void net_unref(struct os_net *net)
 
 static void net_run_stream_task(struct os_task *task);
 
-static struct net_stream *stream_new(struct os_port *port, enum stream_state state)
+static struct net_stream *net_stream_new(struct os_port *port, enum stream_state state)
 {
     struct os_net *net = port->net;
     struct net_stream *stream = mem_alloc_zero(sizeof *stream);
@@ -142,40 +142,40 @@ static struct net_stream *stream_new(struct os_port *port, enum stream_state sta
     return stream;
 }
 
-static void attempt_free(struct attempt *attempt)
+static void attempt_free(struct connect_attempt *connect_attempt)
 {
-    if (attempt != NULL) mem_free(attempt->host);
-    mem_free(attempt);
+    if (connect_attempt != NULL) mem_free(connect_attempt->host);
+    mem_free(connect_attempt);
 }
 
-static void free_if_unused(struct net_stream *stream)
+static void free_stream_if_unused(struct net_stream *stream)
 {
     if (stream->state != GONE || stream->poll_exists || stream->task.queued || stream->resolving) return;
-    attempt_free(stream->attempt);
+    attempt_free(stream->connect_attempt);
     net_unref(stream->net);
     mem_free(stream);
 }
 
-static void poll_closed(uv_handle_t *handle)
+static void stream_poll_closed(uv_handle_t *handle)
 {
     struct net_stream *stream = handle->data;
     stream->poll_exists = false;
     if (stream->state == CONNECTING) {
         os_loop_note_event(stream->net->loop);
-        if (stream->attempt->secures) {
-            begin_handshake(stream);
+        if (stream->connect_attempt->secures) {
+            begin_tls_handshake(stream);
         } else {
             try_next_address(stream);
         }
     } else {
-        free_if_unused(stream);
+        free_stream_if_unused(stream);
     }
 }
 
 static void close_socket(struct net_stream *stream)
 {
     if (stream->connection.fd < 0) return;
-    if (!uv_is_closing((uv_handle_t *)&stream->poll)) uv_close((uv_handle_t *)&stream->poll, poll_closed);
+    if (!uv_is_closing((uv_handle_t *)&stream->poll)) uv_close((uv_handle_t *)&stream->poll, stream_poll_closed);
     stream->connection.operations->close(&stream->connection);
     stream->watched = 0;
 }
@@ -184,7 +184,7 @@ static void close_socket(struct net_stream *stream)
  * Ends all activity of the stream. Its memory stays valid until the current callback from libuv or the current task has
  * ended. So the code that called the user can still look at the stream's state.
  */
-static void stream_end(struct net_stream *stream)
+static void stream_teardown(struct net_stream *stream)
 {
     CHECK(stream->state != GONE);
     stream->state = GONE;
@@ -194,23 +194,24 @@ static void stream_end(struct net_stream *stream)
     stream->net->stream_count--;
     buffer_free(&stream->queue);
     stream->queue_sent = 0;
-    if (stream->resolving) uv_cancel((uv_req_t *)&stream->attempt->request);
-    if (stream->attempt != NULL && stream->attempt->handshake != NULL) handshake_cancel(stream->attempt->handshake);
+    if (stream->resolving) uv_cancel((uv_req_t *)&stream->connect_attempt->request);
+    if (stream->connect_attempt != NULL && stream->connect_attempt->handshake != NULL)
+        handshake_cancel(stream->connect_attempt->handshake);
     close_socket(stream);
     /* During a handshake there is no poll handle whose closing would free the stream. */
     if (!stream->poll_exists && !stream->resolving) os_loop_defer(stream->net->loop, &stream->task);
 }
 
-/* Does the same as stream_end, but resets the connection. */
+/* Does the same as stream_teardown, but resets the connection. */
 static void stream_reset(struct net_stream *stream)
 {
     if (stream->connection.fd >= 0) connection_reset_when_closed(stream->connection.fd);
-    stream_end(stream);
+    stream_teardown(stream);
 }
 
-static void cut_stream(struct net_stream *stream)
+static void partition_stream(struct net_stream *stream)
 {
-    stream->cut = true;
+    stream->partitioned = true;
     os_loop_defer(stream->net->loop, &stream->task);
 }
 
@@ -220,7 +221,7 @@ static size_t queued_bytes(const struct net_stream *stream)
 }
 
 /* Makes libuv watch for the events that the stream can handle now. */
-static void watch(struct net_stream *stream)
+static void update_stream_poll(struct net_stream *stream)
 {
     if (stream->connection.fd < 0) return;
     if (uv_is_closing((uv_handle_t *)&stream->poll)) return; /* a handshake is about to begin */
@@ -254,13 +255,13 @@ static void watch(struct net_stream *stream)
 
 /* Returns true if the connection attempt has a result. After this process was paused, there may be a result whose event
    wasn't delivered yet. */
-static bool has_answered(const struct net_stream *stream)
+static bool connect_has_result(const struct net_stream *stream)
 {
     struct pollfd ready = {.fd = stream->connection.fd, .events = POLLOUT};
     return poll(&ready, 1, 0) > 0;
 }
 
-static void deadline_is_due(uv_timer_t *timer)
+static void expire_stream_deadlines(uv_timer_t *timer)
 {
     struct os_net *net = timer->data;
     uint64_t now_ms = uv_now(os_loop_uv(net->loop)), next_ms = 0;
@@ -269,35 +270,35 @@ static void deadline_is_due(uv_timer_t *timer)
         if (stream->deadline_ms == 0) continue;
         if (stream->deadline_ms <= now_ms && stream->state == CONNECTING && !stream->closing) {
             stream->deadline_ms = 0;
-            /* If the socket is closed, poll_closed tries the next address. */
-            if (!has_answered(stream)) close_socket(stream);
+            /* If the socket is closed, stream_poll_closed tries the next address. */
+            if (!connect_has_result(stream)) close_socket(stream);
         } else if (stream->deadline_ms <= now_ms) {
             stream_reset(stream);
-            free_if_unused(stream);
+            free_stream_if_unused(stream);
         } else if (next_ms == 0 || stream->deadline_ms < next_ms) {
             next_ms = stream->deadline_ms;
         }
     }
-    if (next_ms != 0) uv_timer_start(timer, deadline_is_due, next_ms - now_ms, 0);
+    if (next_ms != 0) uv_timer_start(timer, expire_stream_deadlines, next_ms - now_ms, 0);
 }
 
-static void set_deadline(struct net_stream *stream, uint64_t in_ms)
+static void set_stream_deadline(struct net_stream *stream, uint64_t in_ms)
 {
     uv_timer_t *timer = &stream->net->deadline_timer;
     stream->deadline_ms = uv_now(timer->loop) + in_ms;
     if (!uv_is_active((uv_handle_t *)timer) || uv_timer_get_due_in(timer) > in_ms) {
-        uv_timer_start(timer, deadline_is_due, in_ms, 0);
+        uv_timer_start(timer, expire_stream_deadlines, in_ms, 0);
     }
 }
 
 /* Reports the end of the stream to the user. */
-static void stream_over(struct net_stream *stream, enum net_close_reason reason)
+static void report_stream_closed(struct net_stream *stream, enum net_close_reason reason)
 {
     const struct net_stream_handler *handler = stream->handler;
     void *user = stream->user;
     if (reason == NET_CLOSED_BY_PEER && !stream->broken && handler != NULL && handler->ended != NULL) {
         stream->peer_ended = true;
-        watch(stream);
+        update_stream_poll(stream);
         handler->ended(user);
         return;
     }
@@ -306,30 +307,30 @@ static void stream_over(struct net_stream *stream, enum net_close_reason reason)
         stream->handler = NULL;
         stream->closing = true;
         stream->peer_ended = true;
-        set_deadline(stream, NET_CLOSE_SEND_MS);
-        watch(stream);
+        set_stream_deadline(stream, NET_CLOSE_SEND_MS);
+        update_stream_poll(stream);
     } else {
-        stream_end(stream);
+        stream_teardown(stream);
     }
     if (handler != NULL && handler->closed != NULL) handler->closed(user, reason);
 }
 
 /* Returns true if the stream works and the user hasn't closed it. */
-static bool is_live(const struct net_stream *stream)
+static bool stream_is_live(const struct net_stream *stream)
 {
     return stream->state == OPEN && !stream->closing && !stream->broken;
 }
 
 /* ---- receiving ---- */
 
-static ssize_t receive(struct net_stream *stream)
+static ssize_t stream_receive(struct net_stream *stream)
 {
-    struct connection *connection = &stream->connection;
+    struct os_connection *connection = &stream->connection;
     return connection->operations->receive(connection, stream->net->received, NET_RECEIVE_BYTES);
 }
 
 /* A peer may refuse a connection only after the handshake. The stream then counts as never connected. */
-static enum net_close_reason why_broken(struct net_stream *stream)
+static enum net_close_reason stream_failure_reason(struct net_stream *stream)
 {
     const char *why = stream->connection.operations->failure(&stream->connection);
     if (why == NULL) return NET_RESET;
@@ -337,7 +338,7 @@ static enum net_close_reason why_broken(struct net_stream *stream)
     return NET_UNTRUSTED;
 }
 
-static void deliver(struct net_stream *stream, ssize_t size)
+static void deliver_received(struct net_stream *stream, ssize_t size)
 {
     if (stream->handler->received == NULL) return;
     stream->handler->received(stream->user, bytes_of(stream->net->received, (size_t)size));
@@ -346,17 +347,17 @@ static void deliver(struct net_stream *stream, ssize_t size)
 static void read_ready(struct net_stream *stream)
 {
     for (int i = 0; i < READS_PER_EVENT; i++) {
-        ssize_t size = receive(stream);
+        ssize_t size = stream_receive(stream);
         if (size < 0 && connection_would_block(errno)) return;
         if (size <= 0) {
-            stream_over(stream, size == 0 ? NET_CLOSED_BY_PEER : why_broken(stream));
+            report_stream_closed(stream, size == 0 ? NET_CLOSED_BY_PEER : stream_failure_reason(stream));
             return;
         }
-        deliver(stream, size);
+        deliver_received(stream, size);
         /* If the buffer isn't full, nothing more has arrived, and another recv would be useless. */
-        if (size < NET_RECEIVE_BYTES || !is_live(stream) || stream->paused) break;
+        if (size < NET_RECEIVE_BYTES || !stream_is_live(stream) || stream->paused) break;
     }
-    watch(stream);
+    update_stream_poll(stream);
 }
 
 /* Handles a broken stream: delivers what the peer sent before the break, then reports the break. */
@@ -364,22 +365,23 @@ static void read_to_end(struct net_stream *stream)
 {
     stream->broken = true;
     for (int i = 0; i < READS_TO_END && !stream->paused; i++) {
-        ssize_t size = receive(stream);
+        ssize_t size = stream_receive(stream);
         if (size < 0 && connection_would_block(errno)) break;
         if (size <= 0) {
-            stream_over(stream, size == 0 && !stream->reset ? NET_CLOSED_BY_PEER : why_broken(stream));
+            report_stream_closed(stream,
+                                 size == 0 && !stream->reset ? NET_CLOSED_BY_PEER : stream_failure_reason(stream));
             return;
         }
-        deliver(stream, size);
+        deliver_received(stream, size);
         if (stream->state != OPEN || stream->closing) return;
     }
-    stream_over(stream, NET_RESET);
+    report_stream_closed(stream, NET_RESET);
 }
 
 /* Reads and drops what the peer sends after net_close. */
-static void drop_received(struct net_stream *stream)
+static void discard_received(struct net_stream *stream)
 {
-    ssize_t size = receive(stream);
+    ssize_t size = stream_receive(stream);
     if (size < 0 && connection_would_block(errno)) return;
     if (size > 0) {
         stream->dropped_bytes += (size_t)size;
@@ -387,13 +389,13 @@ static void drop_received(struct net_stream *stream)
         if (stream->dropped_bytes > NET_CLOSE_DROP_BYTES) {
             stream_reset(stream);
         } else if (stream->state == ENDED && waited_ms + NET_CLOSE_DROP_MS < NET_CLOSE_DROP_ALL_MS) {
-            set_deadline(stream, NET_CLOSE_DROP_MS);
+            set_stream_deadline(stream, NET_CLOSE_DROP_MS);
         }
     } else if (size < 0 || stream->state == ENDED) {
-        stream_end(stream);
+        stream_teardown(stream);
     } else {
         stream->peer_ended = true;
-        watch(stream);
+        update_stream_poll(stream);
     }
 }
 
@@ -406,7 +408,7 @@ static bool send_parts(struct net_stream *stream, const struct bytes *parts, siz
     while (part_count > 0) {
         size_t count = 0, wanted = 0;
         for (; count < part_count && count < CONNECTION_PARTS_MAX; count++) wanted += parts[count].size;
-        struct connection *connection = &stream->connection;
+        struct os_connection *connection = &stream->connection;
         ssize_t taken = wanted > 0 ? connection->operations->send(connection, parts, count) : 0;
         if (taken < 0) {
             if (connection_would_block(errno)) return true;
@@ -433,7 +435,7 @@ static bool send_queued(struct net_stream *stream)
         stream->queue_sent = 0;
         if (stream->queue.capacity > QUEUE_KEPT_BYTES) buffer_free(&stream->queue);
     }
-    watch(stream);
+    update_stream_poll(stream);
     return true;
 }
 
@@ -457,12 +459,12 @@ static void net_port_write(struct net_stream *stream, const struct bytes *parts,
     size_t sent = 0;
     if (stream->state == OPEN && queued_bytes(stream) == 0 && !send_parts(stream, parts, part_count, &sent)) {
         stream->broken = true;
-        watch(stream);
+        update_stream_poll(stream);
         os_loop_defer(stream->net->loop, &stream->task);
         return;
     }
     append_to_queue(stream, parts, part_count, sent);
-    watch(stream);
+    update_stream_poll(stream);
 }
 
 static void write_ready(struct net_stream *stream)
@@ -477,16 +479,16 @@ static void write_ready(struct net_stream *stream)
 /* ---- closing ---- */
 
 /* Ends our direction after everything was sent. */
-static void end_sending(struct net_stream *stream)
+static void shut_down_sending(struct net_stream *stream)
 {
     if (!stream->connection.operations->end(&stream->connection) || stream->peer_ended) {
-        stream_end(stream);
+        stream_teardown(stream);
         return;
     }
     stream->state = ENDED;
     stream->ended_ms = uv_now(stream->net->deadline_timer.loop);
-    set_deadline(stream, NET_CLOSE_DROP_MS);
-    watch(stream);
+    set_stream_deadline(stream, NET_CLOSE_DROP_MS);
+    update_stream_poll(stream);
 }
 
 static void net_port_close(struct net_stream *stream)
@@ -495,12 +497,12 @@ static void net_port_close(struct net_stream *stream)
     stream->handler = NULL;
     stream->closing = true;
     if (stream->broken || (stream->state == CONNECTING && queued_bytes(stream) == 0)) {
-        stream_end(stream);
+        stream_teardown(stream);
     } else if (stream->state == OPEN && queued_bytes(stream) == 0) {
-        end_sending(stream);
+        shut_down_sending(stream);
     } else {
-        set_deadline(stream, NET_CLOSE_SEND_MS);
-        watch(stream);
+        set_stream_deadline(stream, NET_CLOSE_SEND_MS);
+        update_stream_poll(stream);
     }
 }
 
@@ -513,22 +515,22 @@ static void net_port_abort(struct net_stream *stream)
 static void closing_ready(struct net_stream *stream, int status, int events)
 {
     if (status < 0) {
-        stream_end(stream);
+        stream_teardown(stream);
         return;
     }
-    if (events & UV_READABLE) drop_received(stream);
+    if (events & UV_READABLE) discard_received(stream);
     if (stream->state != OPEN || !(events & UV_WRITABLE)) return;
     if (!send_queued(stream)) {
-        stream_end(stream);
+        stream_teardown(stream);
     } else if (queued_bytes(stream) == 0) {
-        end_sending(stream);
+        shut_down_sending(stream);
     }
 }
 
 /* ---- connecting ---- */
 
 /* Makes libuv watch the connection for the stream. If that fails, closes the connection and returns false. */
-static bool adopt_connection(struct net_stream *stream, struct connection connection)
+static bool adopt_connection(struct net_stream *stream, struct os_connection connection)
 {
     if (uv_poll_init(os_loop_uv(stream->net->loop), &stream->poll, connection.fd) != 0) {
         connection.operations->close(&connection);
@@ -542,55 +544,56 @@ static bool adopt_connection(struct net_stream *stream, struct connection connec
 
 /* Notes why connecting failed, for an errno. A refused connection says more than an address that can't be reached, and
    a failed handshake says most. */
-static void note_failure(struct attempt *attempt, int number)
+static void record_connect_failure(struct connect_attempt *connect_attempt, int number)
 {
-    if (attempt->failure == NET_CONNECTION_REFUSED || net_close_has_error_text(attempt->failure)) return;
-    attempt->failure = number == ECONNREFUSED ? NET_CONNECTION_REFUSED : NET_CONNECT_FAILED;
+    if (connect_attempt->failure == NET_CONNECTION_REFUSED || net_close_has_error_text(connect_attempt->failure))
+        return;
+    connect_attempt->failure = number == ECONNREFUSED ? NET_CONNECTION_REFUSED : NET_CONNECT_FAILED;
 }
 
 static bool try_address(struct net_stream *stream, const struct sockaddr_storage *address)
 {
     int fd = socket(address->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0) {
-        note_failure(stream->attempt, errno);
+        record_connect_failure(stream->connect_attempt, errno);
         return false;
     }
     connection_set_options(fd);
     setsockopt(fd, IPPROTO_TCP, TCP_SYNCNT, &(int){NET_CONNECT_RETRIES}, sizeof(int));
     if (connect(fd, (const struct sockaddr *)address, os_address_size(address)) != 0 && errno != EINPROGRESS &&
         errno != EINTR) {
-        note_failure(stream->attempt, errno);
+        record_connect_failure(stream->connect_attempt, errno);
         close(fd);
         return false;
     }
-    note_failure(stream->attempt, ETIMEDOUT); /* holds until there is another reason */
+    record_connect_failure(stream->connect_attempt, ETIMEDOUT); /* holds until there is another reason */
     return adopt_connection(stream, connection_plain(fd));
 }
 
 static void try_next_address(struct net_stream *stream)
 {
-    struct attempt *attempt = stream->attempt;
-    while (attempt->next < attempt->addresses.count) {
-        if (try_address(stream, &attempt->addresses.at[attempt->next++])) {
-            if (!stream->closing) set_deadline(stream, NET_CONNECT_MS);
-            watch(stream);
+    struct connect_attempt *connect_attempt = stream->connect_attempt;
+    while (connect_attempt->next < connect_attempt->addresses.count) {
+        if (try_address(stream, &connect_attempt->addresses.at[connect_attempt->next++])) {
+            if (!stream->closing) set_stream_deadline(stream, NET_CONNECT_MS);
+            update_stream_poll(stream);
             return;
         }
     }
     os_loop_defer(stream->net->loop, &stream->task);
 }
 
-static void resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *found)
+static void host_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *found)
 {
     struct net_stream *stream = request->data;
     stream->resolving = false;
     if (stream->state == GONE) {
         uv_freeaddrinfo(found);
-        free_if_unused(stream);
+        free_stream_if_unused(stream);
         return;
     }
     os_loop_note_event(stream->net->loop);
-    if (status == 0) os_addresses_resolved(found, stream->attempt->port, &stream->attempt->addresses);
+    if (status == 0) os_addresses_resolved(found, stream->connect_attempt->port, &stream->connect_attempt->addresses);
     uv_freeaddrinfo(found);
     try_next_address(stream);
 }
@@ -600,23 +603,23 @@ static struct net_stream *net_port_connect(struct net *port, const char *host, u
 {
     struct os_port *own = CONTAINER_OF(port, struct os_port, port);
     struct os_net *net = own->net;
-    struct net_stream *stream = stream_new(own, CONNECTING);
+    struct net_stream *stream = net_stream_new(own, CONNECTING);
     stream->handler = handler;
     stream->user = user;
-    struct attempt *attempt = stream->attempt = mem_alloc_zero(sizeof *attempt);
-    attempt->handshakes = own->dialed;
-    attempt->host = mem_copy_string(host);
-    attempt->port = tcp_port;
-    attempt->failure = NET_NO_ADDRESS;
-    attempt->request.data = stream;
-    if (own->cut) {
-        cut_stream(stream);
+    struct connect_attempt *connect_attempt = stream->connect_attempt = mem_alloc_zero(sizeof *connect_attempt);
+    connect_attempt->handshakes = own->dialed;
+    connect_attempt->host = mem_copy_string(host);
+    connect_attempt->port = tcp_port;
+    connect_attempt->failure = NET_NO_ADDRESS;
+    connect_attempt->request.data = stream;
+    if (own->partitioned) {
+        partition_stream(stream);
         return stream;
     }
-    bool is_numeric = os_addresses_numeric(host, tcp_port, &attempt->addresses);
+    bool is_numeric = os_addresses_numeric(host, tcp_port, &connect_attempt->addresses);
     if ((!is_numeric || port->secured) && !os_thread_start_pool(os_loop_uv(net->loop))) {
-        attempt->failure = NET_TLS_FAILED;
-        snprintf(port->error_text, sizeof port->error_text, "%s", OS_THREADS_REJECTED);
+        connect_attempt->failure = NET_TLS_FAILED;
+        snprintf(port->error_text, sizeof port->error_text, "%s", OS_THREAD_START_FAILED);
         os_loop_defer(net->loop, &stream->task);
         return stream;
     }
@@ -625,7 +628,7 @@ static struct net_stream *net_port_connect(struct net *port, const char *host, u
         return stream;
     }
     struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
-    if (uv_getaddrinfo(os_loop_uv(net->loop), &attempt->request, resolved, host, NULL, &hints) == 0) {
+    if (uv_getaddrinfo(os_loop_uv(net->loop), &connect_attempt->request, host_resolved, host, NULL, &hints) == 0) {
         stream->resolving = true;
     } else {
         os_loop_defer(net->loop, &stream->task);
@@ -635,7 +638,7 @@ static struct net_stream *net_port_connect(struct net *port, const char *host, u
 
 /* Returns true if the socket is connected to itself, which can happen if a process connects to a port of its own
    machine on which nobody listens (RFC 9293 §3.5, simultaneous open). */
-static bool is_own_end(int fd)
+static bool is_self_connected(int fd)
 {
     struct sockaddr_storage own = {0}, peer = {0};
     socklen_t own_size = sizeof own, peer_size = sizeof peer;
@@ -646,11 +649,11 @@ static bool is_own_end(int fd)
 
 static void stream_connected(struct net_stream *stream);
 
-static void dialled_handshake_done(void *user, const struct handshake_outcome *outcome)
+static void dialed_handshake_done(void *user, const struct handshake_outcome *outcome)
 {
     struct net_stream *stream = user;
-    struct attempt *attempt = stream->attempt;
-    attempt->handshake = NULL;
+    struct connect_attempt *connect_attempt = stream->connect_attempt;
+    connect_attempt->handshake = NULL;
     if (outcome->step == CONNECTION_READY) {
         if (adopt_connection(stream, outcome->connection)) {
             stream_connected(stream);
@@ -659,22 +662,23 @@ static void dialled_handshake_done(void *user, const struct handshake_outcome *o
         }
         return;
     }
-    attempt->failure = outcome->step == CONNECTION_FAILED ? NET_UNTRUSTED : NET_TLS_FAILED;
+    connect_attempt->failure = outcome->step == CONNECTION_FAILED ? NET_UNTRUSTED : NET_TLS_FAILED;
     snprintf(stream->port->error_text, sizeof stream->port->error_text, "%s",
              outcome->why != NULL ? outcome->why : "the connection ended during the handshake");
     try_next_address(stream);
 }
 
-static void begin_handshake(struct net_stream *stream)
+static void begin_tls_handshake(struct net_stream *stream)
 {
-    struct attempt *attempt = stream->attempt;
+    struct connect_attempt *connect_attempt = stream->connect_attempt;
     char peer[NET_ADDRESS_TEXT_BYTES];
-    os_address_format(&attempt->addresses.at[attempt->next - 1], peer);
+    os_address_format(&connect_attempt->addresses.at[connect_attempt->next - 1], peer);
     int fd = stream->connection.fd;
     stream->connection.fd = -1;
-    attempt->secures = false;
-    attempt->handshake = handshakes_begin(attempt->handshakes, fd, attempt->host, peer, dialled_handshake_done, stream);
-    if (attempt->handshake == NULL) try_next_address(stream);
+    connect_attempt->secures = false;
+    connect_attempt->handshake =
+        handshakes_begin(connect_attempt->handshakes, fd, connect_attempt->host, peer, dialed_handshake_done, stream);
+    if (connect_attempt->handshake == NULL) try_next_address(stream);
 }
 
 static void connect_ready(struct net_stream *stream)
@@ -683,16 +687,16 @@ static void connect_ready(struct net_stream *stream)
     socklen_t size = sizeof number;
     int fd = stream->connection.fd;
     if (getsockopt(fd, SOL_SOCKET, SO_ERROR, &number, &size) != 0) number = errno;
-    if (number != 0 || is_own_end(fd)) {
-        note_failure(stream->attempt, number != 0 ? number : ECONNREFUSED);
-        close_socket(stream); /* poll_closed tries the next address */
+    if (number != 0 || is_self_connected(fd)) {
+        record_connect_failure(stream->connect_attempt, number != 0 ? number : ECONNREFUSED);
+        close_socket(stream); /* stream_poll_closed tries the next address */
         return;
     }
     if (!stream->closing) stream->deadline_ms = 0;
-    if (stream->attempt->handshakes != NULL) {
-        stream->attempt->secures = true;
+    if (stream->connect_attempt->handshakes != NULL) {
+        stream->connect_attempt->secures = true;
         stream->watched = 0;
-        uv_close((uv_handle_t *)&stream->poll, poll_closed);
+        uv_close((uv_handle_t *)&stream->poll, stream_poll_closed);
         return;
     }
     stream_connected(stream);
@@ -701,9 +705,9 @@ static void connect_ready(struct net_stream *stream)
 static void stream_connected(struct net_stream *stream)
 {
     stream->state = OPEN;
-    attempt_free(stream->attempt);
-    stream->attempt = NULL;
-    watch(stream);
+    attempt_free(stream->connect_attempt);
+    stream->connect_attempt = NULL;
+    update_stream_poll(stream);
     if (!stream->closing && stream->handler->connected != NULL) stream->handler->connected(stream->user);
     /* Queued bytes are sent at the next event, which comes at once, because the socket is writable. */
 }
@@ -712,17 +716,17 @@ static void stream_connected(struct net_stream *stream)
 static void net_run_stream_task(struct os_task *task)
 {
     struct net_stream *stream = CONTAINER_OF(task, struct net_stream, task);
-    if (stream->cut && stream->state != GONE) {
+    if (stream->partitioned && stream->state != GONE) {
         if (stream->connection.fd >= 0) connection_reset_when_closed(stream->connection.fd);
-        stream_over(stream, stream->state == CONNECTING ? NET_CONNECT_FAILED : NET_RESET);
+        report_stream_closed(stream, stream->state == CONNECTING ? NET_CONNECT_FAILED : NET_RESET);
     } else if (stream->state == CONNECTING) {
-        stream_over(stream, stream->attempt->failure);
+        report_stream_closed(stream, stream->connect_attempt->failure);
     } else if (stream->state == OPEN && stream->broken) {
         read_to_end(stream);
-    } else if (is_live(stream) && stream->handler != NULL && !stream->paused && !stream->peer_ended) {
+    } else if (stream_is_live(stream) && stream->handler != NULL && !stream->paused && !stream->peer_ended) {
         read_ready(stream);
     }
-    free_if_unused(stream);
+    free_stream_if_unused(stream);
 }
 
 static void stream_ready(uv_poll_t *poll, int status, int events)
@@ -739,7 +743,7 @@ static void stream_ready(uv_poll_t *poll, int status, int events)
         read_to_end(stream);
     } else {
         if (events & UV_READABLE) read_ready(stream);
-        if ((events & UV_WRITABLE) && is_live(stream) && queued_bytes(stream) > 0) write_ready(stream);
+        if ((events & UV_WRITABLE) && stream_is_live(stream) && queued_bytes(stream) > 0) write_ready(stream);
     }
 }
 
@@ -748,7 +752,7 @@ static void net_port_attach(struct net_stream *stream, const struct net_stream_h
     CHECK(stream->state != GONE && !stream->closing);
     stream->handler = handler;
     stream->user = user;
-    watch(stream);
+    update_stream_poll(stream);
 }
 
 static size_t net_port_queued_bytes(const struct net_stream *stream)
@@ -776,18 +780,18 @@ static void net_port_pause(struct net_stream *stream, bool paused)
 {
     CHECK(stream->state != GONE && !stream->closing);
     stream->paused = paused;
-    watch(stream);
+    update_stream_poll(stream);
 }
 
 /* ---- listening ---- */
 
 /* The callback may close and free the listener. */
-static void accept_connection(struct net_listener *listener, struct connection connection, const char *peer)
+static void accept_connection(struct net_listener *listener, struct os_connection connection, const char *peer)
 {
-    struct net_stream *stream = stream_new(listener->port, OPEN);
+    struct net_stream *stream = net_stream_new(listener->port, OPEN);
     if (!adopt_connection(stream, connection)) {
-        stream_end(stream);
-        free_if_unused(stream);
+        stream_teardown(stream);
+        free_stream_if_unused(stream);
         return;
     }
     listener->handler->accepted(listener->user, stream, peer);
@@ -802,7 +806,7 @@ static void accepted_handshake_done(void *user, const struct handshake_outcome *
 static void socket_accepted(void *user, int fd, const char *peer)
 {
     struct net_listener *listener = user;
-    if (listener->port->cut) {
+    if (listener->port->partitioned) {
         connection_reset_when_closed(fd);
         close(fd);
     } else if (listener->port->accepted == NULL) {
@@ -892,15 +896,15 @@ struct net *os_net_secured_port(struct os_net *net, struct connection_security *
     return &port->port;
 }
 
-void os_net_set_cut(struct net *port, bool cut)
+void os_net_set_partitioned(struct net *port, bool partitioned)
 {
     struct os_port *own = CONTAINER_OF(port, struct os_port, port);
     struct os_net *net = own->net;
-    own->cut = cut;
-    if (!cut) return;
+    own->partitioned = partitioned;
+    if (!partitioned) return;
     struct net_stream *stream;
     LIST_FOREACH (stream, &net->streams, in_net) {
-        if (stream->port == port) cut_stream(stream);
+        if (stream->port == port) partition_stream(stream);
     }
     struct net_listener *listener;
     LIST_FOREACH (listener, &net->listeners, in_net) {
@@ -913,7 +917,7 @@ size_t os_net_stream_count(const struct os_net *net)
     return net->stream_count;
 }
 
-static void timer_closed(uv_handle_t *handle)
+static void net_timer_closed(uv_handle_t *handle)
 {
     net_unref(handle->data);
 }
@@ -929,14 +933,14 @@ void os_net_free(struct os_net *net)
             size_t sent;
             send_parts(stream, &rest, 1, &sent);
         }
-        stream_end(stream);
-        free_if_unused(stream);
+        stream_teardown(stream);
+        free_stream_if_unused(stream);
     }
     struct os_port *port;
     SLIST_FOREACH (port, &net->secured, in_secured) {
         handshakes_free(port->dialed);
         handshakes_free(port->accepted);
     }
-    uv_close((uv_handle_t *)&net->deadline_timer, timer_closed);
+    uv_close((uv_handle_t *)&net->deadline_timer, net_timer_closed);
     net_unref(net);
 }

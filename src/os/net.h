@@ -50,7 +50,7 @@ struct net *os_net_secured_port(struct os_net *net, struct connection_security *
 
 /* Cuts a port off, or joins it again. Its streams are reset, and get `closed` later. While it is cut off, it dials
    nobody, and its listeners reset each new connection. Other ports aren't affected. */
-void os_net_set_cut(struct net *port, bool cut);
+void os_net_set_partitioned(struct net *port, bool partitioned);
 
 /* Returns the number of open streams, closing ones included. For tests. */
 size_t os_net_stream_count(const struct os_net *net);

@@ -9,7 +9,7 @@
 
 #include "base/check.h"
 
-static void add(struct os_addresses *addresses, const void *address, size_t size, uint16_t port)
+static void add_socket_address(struct os_addresses *addresses, const void *address, size_t size, uint16_t port)
 {
     if (addresses->count == NET_ADDRESSES_MAX) return;
     struct sockaddr_storage *next = &addresses->at[addresses->count];
@@ -32,7 +32,7 @@ void os_addresses_resolved(const struct addrinfo *found, uint16_t port, struct o
     for (; found != NULL; found = found->ai_next) {
         if (found->ai_family != AF_INET && found->ai_family != AF_INET6) continue;
         if (found->ai_addrlen > sizeof(struct sockaddr_storage)) continue;
-        add(out, found->ai_addr, found->ai_addrlen, port);
+        add_socket_address(out, found->ai_addr, found->ai_addrlen, port);
     }
 }
 
@@ -50,8 +50,8 @@ bool os_addresses_numeric(const char *host, uint16_t port, struct os_addresses *
     if (strcasecmp(host, "localhost") == 0) {
         struct sockaddr_in v4 = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
         struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_addr = in6addr_loopback};
-        add(out, &v4, sizeof v4, port);
-        add(out, &v6, sizeof v6, port);
+        add_socket_address(out, &v4, sizeof v4, port);
+        add_socket_address(out, &v6, sizeof v6, port);
         return true;
     }
 

@@ -19,12 +19,12 @@
 #define DIGEST_BYTES 32u
 /* Counts of recent hashes, by user and by machine. The number is a power of two. Two users may share a tally by chance,
    but nobody can choose whose tally to share. */
-#define TALLIES_COUNT 4096u
+#define COUNTER_COUNT 4096u
 /* After this number of hashes, all tallies are halved. So a count gets old by the work for others, not by time. */
-#define TALLIES_HALVED_AFTER 1024u
+#define DECAY_INTERVAL_HASHES 1024u
 
-struct job {
-    TAILQ_ENTRY(job) in_queue;
+struct password_job {
+    TAILQ_ENTRY(password_job) in_queue;
     uint32_t *of_user, *of_origin; /* tallies */
     uint8_t digest[DIGEST_BYTES];
     passwords_done done;
@@ -37,7 +37,7 @@ struct job {
     char password[]; /* ends with a zero */
 };
 
-TAILQ_HEAD(jobs, job);
+TAILQ_HEAD(password_jobs, password_job);
 
 struct os_passwords {
     struct passwords port;
@@ -47,56 +47,56 @@ struct os_passwords {
     pthread_t threads[PASSWORDS_THREADS];
     size_t thread_count;
     uint8_t key[KEY_BYTES];
-    uint8_t remembered[PASSWORDS_REMEMBERED][DIGEST_BYTES];
-    size_t remembered_next;
+    uint8_t cache[PASSWORDS_REMEMBERED][DIGEST_BYTES];
+    size_t cache_next;
 
     pthread_mutex_t mutex; /* protects all that follows */
     pthread_cond_t submitted;
-    struct jobs waiting, finished;
+    struct password_jobs waiting, finished;
     size_t waiting_count;
-    uint32_t tallies[TALLIES_COUNT];
-    uint32_t tallied; /* hashes since the tallies were halved */
+    uint32_t counters[COUNTER_COUNT];
+    uint32_t hashes_since_decay; /* hashes since the tallies were halved */
     bool stopping;
 };
 
 /* ---- the order of hashing ---- */
 
-static uint32_t *tally_of(struct os_passwords *passwords, uint64_t who)
+static uint32_t *hash_counter_of(struct os_passwords *passwords, uint64_t who)
 {
     uint64_t secret;
     memcpy(&secret, passwords->key, sizeof secret);
-    return &passwords->tallies[random_mix(who ^ secret) % TALLIES_COUNT];
+    return &passwords->counters[random_mix(who ^ secret) % COUNTER_COUNT];
 }
 
-static uint64_t tallied_for(const struct job *job)
+static uint64_t recent_hash_count(const struct password_job *job)
 {
     return (uint64_t)*job->of_user + *job->of_origin;
 }
 
 /* Returns the job with the lowest tallies, and the oldest one if several have the same. */
-static struct job *choose_next(struct os_passwords *passwords)
+static struct password_job *highest_priority_job(struct os_passwords *passwords)
 {
-    struct job *next = TAILQ_FIRST(&passwords->waiting), *job;
+    struct password_job *next = TAILQ_FIRST(&passwords->waiting), *job;
     TAILQ_FOREACH (job, &passwords->waiting, in_queue) {
-        if (tallied_for(job) < tallied_for(next)) next = job;
+        if (recent_hash_count(job) < recent_hash_count(next)) next = job;
     }
     return next;
 }
 
-static struct job *choose_last(struct os_passwords *passwords)
+static struct password_job *lowest_priority_job(struct os_passwords *passwords)
 {
-    struct job *last = TAILQ_FIRST(&passwords->waiting), *job;
+    struct password_job *last = TAILQ_FIRST(&passwords->waiting), *job;
     TAILQ_FOREACH (job, &passwords->waiting, in_queue) {
-        if (tallied_for(job) >= tallied_for(last)) last = job;
+        if (recent_hash_count(job) >= recent_hash_count(last)) last = job;
     }
     return last;
 }
 
-static void tally(struct os_passwords *passwords, const struct job *job)
+static void count_hash(struct os_passwords *passwords, const struct password_job *job)
 {
-    if (passwords->tallied++ == TALLIES_HALVED_AFTER) {
-        for (size_t i = 0; i < TALLIES_COUNT; i++) passwords->tallies[i] /= 2;
-        passwords->tallied = 0;
+    if (passwords->hashes_since_decay++ == DECAY_INTERVAL_HASHES) {
+        for (size_t i = 0; i < COUNTER_COUNT; i++) passwords->counters[i] /= 2;
+        passwords->hashes_since_decay = 0;
     }
     ++*job->of_user;
     ++*job->of_origin;
@@ -105,12 +105,12 @@ static void tally(struct os_passwords *passwords, const struct job *job)
 /* ---- remembering correct passwords ---- */
 
 /* bcrypt ignores the end of a longer password, so a longer password isn't remembered. */
-static bool may_be_remembered(const struct job *job)
+static bool is_cacheable(const struct password_job *job)
 {
     return job->compares && job->password_bytes <= BCRYPT_BYTES_MAX;
 }
 
-static void digest(const struct os_passwords *passwords, struct job *job)
+static void compute_cache_digest(const struct os_passwords *passwords, struct password_job *job)
 {
     uint8_t text[PASSWORD_HASH_BYTES + BCRYPT_BYTES_MAX];
     memcpy(text, job->hash, PASSWORD_HASH_BYTES); /* padded with zeros */
@@ -120,32 +120,32 @@ static void digest(const struct os_passwords *passwords, struct job *job)
     explicit_bzero(text, sizeof text);
 }
 
-static bool is_remembered(const struct os_passwords *passwords, const struct job *job)
+static bool is_password_cached(const struct os_passwords *passwords, const struct password_job *job)
 {
     for (size_t i = 0; i < PASSWORDS_REMEMBERED; i++) {
-        if (memcmp(passwords->remembered[i], job->digest, DIGEST_BYTES) == 0) return true;
+        if (memcmp(passwords->cache[i], job->digest, DIGEST_BYTES) == 0) return true;
     }
     return false;
 }
 
-static void remember(struct os_passwords *passwords, const struct job *job)
+static void cache_password(struct os_passwords *passwords, const struct password_job *job)
 {
-    memcpy(passwords->remembered[passwords->remembered_next], job->digest, DIGEST_BYTES);
-    passwords->remembered_next = (passwords->remembered_next + 1) % PASSWORDS_REMEMBERED;
+    memcpy(passwords->cache[passwords->cache_next], job->digest, DIGEST_BYTES);
+    passwords->cache_next = (passwords->cache_next + 1) % PASSWORDS_REMEMBERED;
 }
 
 /* ---- hashing ---- */
 
-static void forget(struct job *job)
+static void wipe_and_free_job(struct password_job *job)
 {
     explicit_bzero(job->password, job->password_bytes);
     mem_free(job);
 }
 
-static enum error hash(struct job *job, unsigned cost)
+static enum error run_bcrypt(struct password_job *job, unsigned cost)
 {
     char setting[CRYPT_GENSALT_OUTPUT_SIZE];
-    bool is_nobodys = strcmp(job->hash, "*") == 0, compares = job->compares && !is_nobodys;
+    bool is_unknown_user = strcmp(job->hash, "*") == 0, compares = job->compares && !is_unknown_user;
     if (strlen(job->password) < job->password_bytes) return ERR_BAD_PASSWORD; /* no password has a zero in it */
     /* bcrypt ignores the bytes beyond this limit, and crypt refuses very long passwords. */
     if (job->password_bytes > BCRYPT_BYTES_MAX) job->password[BCRYPT_BYTES_MAX] = 0;
@@ -159,38 +159,38 @@ static enum error hash(struct job *job, unsigned cost)
     } else if (result != NULL) {
         CHECK(strlen(result) < sizeof job->hash);
         memcpy(job->hash, result, strlen(result) + 1);
-        error = is_nobodys ? ERR_BAD_PASSWORD : ERR_OK;
+        error = is_unknown_user ? ERR_BAD_PASSWORD : ERR_OK;
     }
     explicit_bzero(data, sizeof *data);
     mem_free(data);
     return error;
 }
 
-static void finish(struct os_passwords *passwords, struct job *job, enum error error)
+static void complete_password_job(struct os_passwords *passwords, struct password_job *job, enum error error)
 {
     job->error = error;
     TAILQ_INSERT_TAIL(&passwords->finished, job, in_queue);
     CHECK(uv_async_send(&passwords->finished_async) == 0);
 }
 
-static void *hash_until_stopped(void *user)
+static void *password_thread_main(void *user)
 {
     struct os_passwords *passwords = user;
     setpriority(PRIO_PROCESS, 0, PRIORITY); /* on Linux, of this thread only; a failure doesn't matter */
     pthread_mutex_lock(&passwords->mutex);
     while (!passwords->stopping) {
-        struct job *job = choose_next(passwords);
+        struct password_job *job = highest_priority_job(passwords);
         if (job == NULL) {
             pthread_cond_wait(&passwords->submitted, &passwords->mutex);
             continue;
         }
         TAILQ_REMOVE(&passwords->waiting, job, in_queue);
         passwords->waiting_count--;
-        tally(passwords, job);
+        count_hash(passwords, job);
         pthread_mutex_unlock(&passwords->mutex);
-        enum error error = hash(job, passwords->cost);
+        enum error error = run_bcrypt(job, passwords->cost);
         pthread_mutex_lock(&passwords->mutex);
-        finish(passwords, job, error);
+        complete_password_job(passwords, job, error);
     }
     pthread_mutex_unlock(&passwords->mutex);
     return NULL;
@@ -198,15 +198,15 @@ static void *hash_until_stopped(void *user)
 
 /* Ends all waiting jobs with the same correct password. There may be several, since a client that gets no answer soon
    asks again. */
-static void finish_same(struct os_passwords *passwords, const struct job *right)
+static void complete_identical_jobs(struct os_passwords *passwords, const struct password_job *right)
 {
     pthread_mutex_lock(&passwords->mutex);
-    for (struct job *job = TAILQ_FIRST(&passwords->waiting), *next; job != NULL; job = next) {
+    for (struct password_job *job = TAILQ_FIRST(&passwords->waiting), *next; job != NULL; job = next) {
         next = TAILQ_NEXT(job, in_queue);
-        if (!may_be_remembered(job) || memcmp(job->digest, right->digest, DIGEST_BYTES) != 0) continue;
+        if (!is_cacheable(job) || memcmp(job->digest, right->digest, DIGEST_BYTES) != 0) continue;
         TAILQ_REMOVE(&passwords->waiting, job, in_queue);
         passwords->waiting_count--;
-        finish(passwords, job, ERR_OK);
+        complete_password_job(passwords, job, ERR_OK);
     }
     pthread_mutex_unlock(&passwords->mutex);
 }
@@ -214,30 +214,30 @@ static void finish_same(struct os_passwords *passwords, const struct job *right)
 static void passwords_finished(uv_async_t *async)
 {
     struct os_passwords *passwords = async->data;
-    struct jobs finished = TAILQ_HEAD_INITIALIZER(finished);
+    struct password_jobs finished = TAILQ_HEAD_INITIALIZER(finished);
     pthread_mutex_lock(&passwords->mutex);
     TAILQ_CONCAT(&finished, &passwords->finished, in_queue);
     pthread_mutex_unlock(&passwords->mutex);
     os_loop_note_event(passwords->loop);
-    for (struct job *job; (job = TAILQ_FIRST(&finished)) != NULL;) {
+    for (struct password_job *job; (job = TAILQ_FIRST(&finished)) != NULL;) {
         TAILQ_REMOVE(&finished, job, in_queue);
-        if (job->error == ERR_OK && may_be_remembered(job) && !is_remembered(passwords, job)) {
-            remember(passwords, job);
-            finish_same(passwords, job);
+        if (job->error == ERR_OK && is_cacheable(job) && !is_password_cached(passwords, job)) {
+            cache_password(passwords, job);
+            complete_identical_jobs(passwords, job);
         }
         job->done(job->user, job->number, job->error, job->hash);
-        forget(job);
+        wipe_and_free_job(job);
     }
 }
 
 /* Returns false if there is no room. */
-static bool enqueue(struct os_passwords *passwords, struct job *job)
+static bool enqueue_password_job(struct os_passwords *passwords, struct password_job *job)
 {
     if (passwords->waiting_count == PASSWORDS_WAITING_MAX) {
-        struct job *last = choose_last(passwords);
-        if (tallied_for(last) <= tallied_for(job)) return false;
+        struct password_job *last = lowest_priority_job(passwords);
+        if (recent_hash_count(last) <= recent_hash_count(job)) return false;
         TAILQ_REMOVE(&passwords->waiting, last, in_queue);
-        finish(passwords, last, ERR_OVERLOADED);
+        complete_password_job(passwords, last, ERR_OVERLOADED);
     } else {
         passwords->waiting_count++;
     }
@@ -250,7 +250,7 @@ static enum error passwords_port_ask(struct passwords *port, const struct passwo
     struct os_passwords *passwords = CONTAINER_OF(port, struct os_passwords, port);
     struct bytes password = question->password, hash = question->hash;
     if (hash.size >= PASSWORD_HASH_BYTES) return ERR_INTERNAL;
-    struct job *job = mem_alloc_zero(sizeof *job + password.size + 1);
+    struct password_job *job = mem_alloc_zero(sizeof *job + password.size + 1);
     job->done = question->done;
     job->user = question->user;
     job->number = question->number;
@@ -258,15 +258,16 @@ static enum error passwords_port_ask(struct passwords *port, const struct passwo
     if (password.size > 0) memcpy(job->password, password.data, password.size);
     if (hash.size > 0) memcpy(job->hash, hash.data, hash.size);
     job->compares = hash.size > 0;
-    job->of_user = tally_of(passwords, name_hash(job->hash)); /* users have different hashes; unknown names share one */
-    job->of_origin = tally_of(passwords, question->origin);
-    if (may_be_remembered(job)) digest(passwords, job);
-    bool is_known = may_be_remembered(job) && is_remembered(passwords, job);
+    job->of_user =
+        hash_counter_of(passwords, name_hash(job->hash)); /* users have different hashes; unknown names share one */
+    job->of_origin = hash_counter_of(passwords, question->origin);
+    if (is_cacheable(job)) compute_cache_digest(passwords, job);
+    bool is_known = is_cacheable(job) && is_password_cached(passwords, job);
     pthread_mutex_lock(&passwords->mutex);
-    if (is_known) finish(passwords, job, ERR_OK);
-    bool enqueued = is_known || enqueue(passwords, job);
+    if (is_known) complete_password_job(passwords, job, ERR_OK);
+    bool enqueued = is_known || enqueue_password_job(passwords, job);
     pthread_mutex_unlock(&passwords->mutex);
-    if (!enqueued) forget(job);
+    if (!enqueued) wipe_and_free_job(job);
     pthread_cond_signal(&passwords->submitted);
     return enqueued ? ERR_OK : ERR_OVERLOADED;
 }
@@ -289,7 +290,7 @@ struct os_passwords *os_passwords_new(struct os_loop *loop, unsigned cost)
     passwords->finished_async.data = passwords;
     for (; passwords->thread_count < PASSWORDS_THREADS; passwords->thread_count++) {
         pthread_t *thread = &passwords->threads[passwords->thread_count];
-        if (os_thread_start("passwords", hash_until_stopped, passwords, thread)) continue;
+        if (os_thread_start("passwords", password_thread_main, passwords, thread)) continue;
         os_passwords_free(passwords);
         return NULL;
     }
@@ -301,11 +302,11 @@ struct passwords *os_passwords_port(struct os_passwords *passwords)
     return &passwords->port;
 }
 
-static void free_jobs(struct jobs *jobs)
+static void free_password_jobs(struct password_jobs *jobs)
 {
-    for (struct job *job; (job = TAILQ_FIRST(jobs)) != NULL;) {
+    for (struct password_job *job; (job = TAILQ_FIRST(jobs)) != NULL;) {
         TAILQ_REMOVE(jobs, job, in_queue);
-        forget(job);
+        wipe_and_free_job(job);
     }
 }
 
@@ -324,8 +325,8 @@ void os_passwords_free(struct os_passwords *passwords)
     for (size_t i = 0; i < passwords->thread_count; i++) {
         CHECK(pthread_join(passwords->threads[i], NULL) == 0);
     }
-    free_jobs(&passwords->waiting);
-    free_jobs(&passwords->finished);
+    free_password_jobs(&passwords->waiting);
+    free_password_jobs(&passwords->finished);
     pthread_mutex_destroy(&passwords->mutex);
     pthread_cond_destroy(&passwords->submitted);
     uv_close((uv_handle_t *)&passwords->finished_async, passwords_async_closed);

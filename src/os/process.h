@@ -12,7 +12,7 @@
 struct os_process;
 
 /* `exit_code` is 128 plus the signal's number if a signal ended the program, as in shells. */
-typedef void os_process_ended(void *user, int exit_code);
+typedef void os_process_exited(void *user, int exit_code);
 
 /*
  * Starts `arguments` with our environment and `variables`. The first argument is the program, which is looked for in
@@ -20,7 +20,7 @@ typedef void os_process_ended(void *user, int exit_code);
  * ERR_NO_PERMISSION if it can't be run; ERR_IO for any other failure.
  */
 enum error os_process_start(struct os_loop *loop, char *const *arguments, char *const *variables,
-                            os_process_ended *ended, void *user, struct os_process **out);
+                            os_process_exited *ended, void *user, struct os_process **out);
 /* Signals the program and everything that it started. A signal that a terminal has already sent to its whole foreground
    isn't sent again. Does nothing once the program has ended. */
 void os_process_signal(struct os_process *process, int signal_number);

@@ -17,7 +17,7 @@
 #define READ_AHEAD_BYTES_MAX (4u * 1024 * 1024)
 /* The most slices that are read at a time. The first read of a file is followed by one slice, and each further read by
    one more. */
-#define READ_AHEAD_SLICES_MAX 4u
+#define READ_AHEAD_BLOCKS_MAX 4u
 
 struct read_ahead;
 

@@ -41,7 +41,7 @@ struct os_signer {
 
 /* ---- keys ---- */
 
-static bool read_file(const char *path, struct buffer *out, char text[static ERROR_TEXT_BYTES])
+static bool read_jwt_key_file(const char *path, struct buffer *out, char text[static ERROR_TEXT_BYTES])
 {
     FILE *file = fopen(path, "rb");
     if (file == NULL) {
@@ -55,7 +55,7 @@ static bool read_file(const char *path, struct buffer *out, char text[static ERR
     return out->size > 0;
 }
 
-static EVP_PKEY *parse_key(const struct buffer *pem, bool is_private)
+static EVP_PKEY *parse_pem_key(const struct buffer *pem, bool is_private)
 {
     BIO *bio = BIO_new_mem_buf(pem->data, (int)pem->size);
     EVP_PKEY *key =
@@ -72,7 +72,7 @@ static EVP_PKEY *parse_key(const struct buffer *pem, bool is_private)
     return key;
 }
 
-static bool fits(const struct algorithm *algorithm, const EVP_PKEY *key)
+static bool key_matches_algorithm(const struct algorithm *algorithm, const EVP_PKEY *key)
 {
     switch (algorithm->family) {
     case FAMILY_RSA:
@@ -88,13 +88,13 @@ static bool fits(const struct algorithm *algorithm, const EVP_PKEY *key)
     return false;
 }
 
-static bool read_key(const struct algorithm *algorithm, const char *path, bool is_private, EVP_PKEY **out,
-                     char text[static ERROR_TEXT_BYTES])
+static bool load_jwt_key(const struct algorithm *algorithm, const char *path, bool is_private, EVP_PKEY **out,
+                         char text[static ERROR_TEXT_BYTES])
 {
     struct buffer pem = {0};
-    bool good = read_file(path, &pem, text);
-    if (good) *out = parse_key(&pem, is_private);
-    if (good && (*out == NULL || !fits(algorithm, *out))) {
+    bool good = read_jwt_key_file(path, &pem, text);
+    if (good) *out = parse_pem_key(&pem, is_private);
+    if (good && (*out == NULL || !key_matches_algorithm(algorithm, *out))) {
         good = false;
         snprintf(text, ERROR_TEXT_BYTES, "%s: there is no %s key for %s in this file, or it is encrypted", path,
                  is_private ? "private" : "public", algorithm->name);
@@ -104,8 +104,8 @@ static bool read_key(const struct algorithm *algorithm, const char *path, bool i
     return good;
 }
 
-static bool read_keys(struct os_signer *signer, const char *private_file, const char *public_file,
-                      char text[static ERROR_TEXT_BYTES])
+static bool load_jwt_keys(struct os_signer *signer, const char *private_file, const char *public_file,
+                          char text[static ERROR_TEXT_BYTES])
 {
     bool has_one = private_file != NULL || (public_file != NULL && signer->algorithm->family != FAMILY_HMAC);
     if (!has_one) {
@@ -113,9 +113,11 @@ static bool read_keys(struct os_signer *signer, const char *private_file, const 
                  signer->algorithm->family == FAMILY_HMAC ? "" : ", or pub-key=FILE to check tokens only");
         return false;
     }
-    if (signer->algorithm->family == FAMILY_HMAC) return read_file(private_file, &signer->secret, text);
-    if (private_file != NULL && !read_key(signer->algorithm, private_file, true, &signer->private, text)) return false;
-    if (public_file != NULL && !read_key(signer->algorithm, public_file, false, &signer->public, text)) return false;
+    if (signer->algorithm->family == FAMILY_HMAC) return read_jwt_key_file(private_file, &signer->secret, text);
+    if (private_file != NULL && !load_jwt_key(signer->algorithm, private_file, true, &signer->private, text))
+        return false;
+    if (public_file != NULL && !load_jwt_key(signer->algorithm, public_file, false, &signer->public, text))
+        return false;
     if (signer->private != NULL && signer->public != NULL && EVP_PKEY_eq(signer->private, signer->public) != 1) {
         snprintf(text, ERROR_TEXT_BYTES, "%s and %s: the keys don't belong together", private_file, public_file);
         return false;
@@ -126,7 +128,7 @@ static bool read_keys(struct os_signer *signer, const char *private_file, const 
 /* ---- signatures ---- */
 
 /* Converts an EC signature from OpenSSL's ASN.1 to two numbers of a fixed length (RFC 7518 §3.4). */
-static void take_numbers_out(const struct algorithm *algorithm, struct buffer *signature, size_t begin)
+static void ecdsa_der_to_raw(const struct algorithm *algorithm, struct buffer *signature, size_t begin)
 {
     const uint8_t *at = signature->data + begin;
     ECDSA_SIG *numbers = d2i_ECDSA_SIG(NULL, &at, (long)(signature->size - begin));
@@ -141,7 +143,7 @@ static void take_numbers_out(const struct algorithm *algorithm, struct buffer *s
     ECDSA_SIG_free(numbers);
 }
 
-static bool put_numbers_in(const struct algorithm *algorithm, struct bytes signature, struct buffer *out)
+static bool ecdsa_raw_to_der(const struct algorithm *algorithm, struct bytes signature, struct buffer *out)
 {
     int size = (int)algorithm->number_bytes;
     if (signature.size != 2 * algorithm->number_bytes) return false;
@@ -163,7 +165,7 @@ static bool set_padding(const struct algorithm *algorithm, EVP_PKEY_CTX *context
            EVP_PKEY_CTX_set_rsa_pss_saltlen(context, RSA_PSS_SALTLEN_DIGEST) > 0;
 }
 
-static void hmac(const struct os_signer *signer, struct bytes text, uint8_t out[EVP_MAX_MD_SIZE], unsigned *size)
+static void jwt_hmac(const struct os_signer *signer, struct bytes text, uint8_t out[EVP_MAX_MD_SIZE], unsigned *size)
 {
     const EVP_MD *digest = EVP_get_digestbyname(signer->algorithm->digest);
     CHECK(HMAC(digest, signer->secret.data, (int)signer->secret.size, text.data, text.size, out, size) != NULL);
@@ -176,7 +178,7 @@ static bool signer_port_sign(struct signer *port, struct bytes text, struct buff
     if (algorithm->family == FAMILY_HMAC) {
         uint8_t mac[EVP_MAX_MD_SIZE];
         unsigned size;
-        hmac(signer, text, mac, &size);
+        jwt_hmac(signer, text, mac, &size);
         buffer_append(signature, mac, size);
         return true;
     }
@@ -192,7 +194,7 @@ static bool signer_port_sign(struct signer *port, struct bytes text, struct buff
         good = EVP_DigestSign(context, signature->data + begin, &size, text.data, text.size) == 1;
     }
     if (good) signature->size += size;
-    if (good && algorithm->family == FAMILY_EC) take_numbers_out(algorithm, signature, begin);
+    if (good && algorithm->family == FAMILY_EC) ecdsa_der_to_raw(algorithm, signature, begin);
     EVP_MD_CTX_free(context);
     ERR_clear_error();
     return good;
@@ -205,12 +207,12 @@ static bool signer_port_verify(struct signer *port, struct bytes text, struct by
     if (algorithm->family == FAMILY_HMAC) {
         uint8_t mac[EVP_MAX_MD_SIZE];
         unsigned size;
-        hmac(signer, text, mac, &size);
+        jwt_hmac(signer, text, mac, &size);
         return signature.size == size && CRYPTO_memcmp(mac, signature.data, size) == 0;
     }
     struct buffer der = {0};
     if (algorithm->family == FAMILY_EC) {
-        if (!put_numbers_in(algorithm, signature, &der)) return false;
+        if (!ecdsa_raw_to_der(algorithm, signature, &der)) return false;
         signature = buffer_bytes(&der);
     }
     EVP_PKEY *key = signer->public != NULL ? signer->public : signer->private;
@@ -244,7 +246,7 @@ struct os_signer *os_signer_new(const char *algorithm, const char *private_file,
     struct os_signer *signer = mem_alloc_zero(sizeof *signer);
     signer->port = (struct signer){.operations = &operations, .algorithm = found->name, .token_ttl = token_ttl};
     signer->algorithm = found;
-    if (read_keys(signer, private_file, public_file, text)) return signer;
+    if (load_jwt_keys(signer, private_file, public_file, text)) return signer;
     os_signer_free(signer);
     return NULL;
 }

@@ -10,7 +10,7 @@
 /* The target comes after priority, weight and port. */
 #define TARGET_OFFSET 6u
 
-bool os_srv_read(struct bytes message, struct os_srv *out, size_t max, size_t *count)
+bool os_srv_parse(struct bytes message, struct os_srv *out, size_t max, size_t *count)
 {
     ns_msg parsed;
     *count = 0;
@@ -36,14 +36,14 @@ bool os_srv_read(struct bytes message, struct os_srv *out, size_t max, size_t *c
     return true;
 }
 
-size_t os_srv_find(const char *name, struct os_srv *out, size_t max, char text[static ERROR_TEXT_BYTES])
+size_t os_srv_lookup(const char *name, struct os_srv *out, size_t max, char text[static ERROR_TEXT_BYTES])
 {
     uint8_t *response = mem_alloc(NS_MAXMSG);
     size_t count = 0;
     int size = res_query(name, ns_c_in, ns_t_srv, response, NS_MAXMSG);
     if (size < 0) {
         snprintf(text, ERROR_TEXT_BYTES, "%s: %s", name, hstrerror(h_errno));
-    } else if (!os_srv_read(bytes_of(response, (size_t)size), out, max, &count)) {
+    } else if (!os_srv_parse(bytes_of(response, (size_t)size), out, max, &count)) {
         snprintf(text, ERROR_TEXT_BYTES, "%s: the answer is malformed", name);
         count = 0;
     } else if (count == 0) {

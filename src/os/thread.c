@@ -53,7 +53,7 @@ static void *wait_for_gate(void *user)
 }
 
 /* Returns true if the system allows as many further threads at once as the pool has. */
-static bool has_room_for_pool(void)
+static bool can_start_pool_threads(void)
 {
     pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER;
     pthread_t threads[POOL_THREADS];
@@ -70,12 +70,12 @@ static bool has_room_for_pool(void)
     return count == POOL_THREADS;
 }
 
-static void do_nothing(uv_work_t *job)
+static void pool_noop_job(uv_work_t *job)
 {
     (void)job;
 }
 
-static void free_job(uv_work_t *job, int status)
+static void free_pool_job(uv_work_t *job, int status)
 {
     (void)status;
     mem_free(job);
@@ -85,12 +85,12 @@ bool os_thread_start_pool(uv_loop_t *loop)
 {
     static atomic_bool started;
     if (atomic_load(&started)) return true;
-    if (!has_room_for_pool()) return false;
+    if (!can_start_pool_threads()) return false;
     uv_work_t *job = mem_alloc(sizeof *job);
     sigset_t all, before;
     sigfillset(&all);
     CHECK(pthread_sigmask(SIG_SETMASK, &all, &before) == 0); /* the pool's threads inherit the mask */
-    CHECK(uv_queue_work(loop, job, do_nothing, free_job) == 0);
+    CHECK(uv_queue_work(loop, job, pool_noop_job, free_pool_job) == 0);
     CHECK(pthread_sigmask(SIG_SETMASK, &before, NULL) == 0);
     atomic_store(&started, true);
     return true;

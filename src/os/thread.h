@@ -10,7 +10,7 @@
 #include <uv.h>
 
 /* For errors and log messages if a thread can't be started. */
-#define OS_THREADS_REJECTED                                                                                            \
+#define OS_THREAD_START_FAILED                                                                                         \
     "the system refuses a thread; raise TasksMax= of the systemd service, the container's limit of pids, or ulimit -u"
 
 /*

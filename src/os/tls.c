@@ -46,7 +46,7 @@ struct os_tls {
     atomic_size_t references; /* the owner, and each handshake, timer and job */
 
     pthread_mutex_t lock;
-    SSL_CTX *accepting, *dialling; /* protected by `lock` */
+    SSL_CTX *accepting, *dialing; /* protected by `lock` */
 
     /* Used by the loop that checks the files: */
     struct os_loop *loop;
@@ -65,7 +65,7 @@ struct os_tls {
 };
 
 /* The data of one connection. */
-struct session {
+struct tls_session {
     struct os_tls *tls; /* a reference */
     SSL *ssl;           /* NULL before the peer's first bytes */
     int fd;
@@ -76,7 +76,7 @@ struct session {
     bool socket_is_empty;
     bool peer_ended_socket;
     bool pending; /* there may be decrypted data, or an end, to receive */
-    bool dialled;
+    bool dialed;
     bool is_verified;               /* see tls_verdict */
     uint64_t received_bytes;        /* of data */
     uint64_t control_message_count; /* received after the handshake */
@@ -95,13 +95,13 @@ static void tls_unref(struct os_tls *tls)
 {
     if (atomic_fetch_sub(&tls->references, 1) > 1) return;
     SSL_CTX_free(tls->accepting);
-    SSL_CTX_free(tls->dialling);
+    SSL_CTX_free(tls->dialing);
     pthread_mutex_destroy(&tls->lock);
     const char *texts[] = {
-        tls->settings.certificate_file, tls->settings.key_file,      tls->settings.authorities_file,
-        tls->settings.revocations_file, tls->settings.allowed_names, tls->settings.allowed_hosts,
-        tls->settings.cipher_suites,    tls->settings.protocols,     tls->settings.dialling_certificate_file,
-        tls->settings.dialling_key_file};
+        tls->settings.certificate_file, tls->settings.key_file,      tls->settings.ca_file,
+        tls->settings.crl_file,         tls->settings.allowed_names, tls->settings.allowed_hosts,
+        tls->settings.cipher_suites,    tls->settings.protocols,     tls->settings.client_certificate_file,
+        tls->settings.client_key_file};
     for (size_t i = 0; i < ARRAY_COUNT(texts); i++) mem_free((void *)texts[i]);
     mem_free(tls);
 }
@@ -110,7 +110,7 @@ static void tls_unref(struct os_tls *tls)
 
 static int socket_write(BIO *bio, const char *data, int size)
 {
-    struct session *session = BIO_get_data(bio);
+    struct tls_session *session = BIO_get_data(bio);
     BIO_clear_retry_flags(bio);
     if (session->is_batching || session->batch.size > 0) {
         buffer_append(&session->batch, data, (size_t)size);
@@ -127,7 +127,7 @@ static int socket_write(BIO *bio, const char *data, int size)
 
 static int socket_read(BIO *bio, char *data, int size)
 {
-    struct session *session = BIO_get_data(bio);
+    struct tls_session *session = BIO_get_data(bio);
     BIO_clear_retry_flags(bio);
     ssize_t received = -1;
     errno = EAGAIN;
@@ -154,7 +154,7 @@ static long socket_control(BIO *bio, int command, long number, void *pointer)
 {
     (void)number;
     (void)pointer;
-    const struct session *session = BIO_get_data(bio);
+    const struct tls_session *session = BIO_get_data(bio);
     if (command == BIO_CTRL_EOF) return session->peer_ended_socket;
     return command == BIO_CTRL_FLUSH;
 }
@@ -172,7 +172,7 @@ static void make_socket_method(void)
 
 /* ---- the handshake ---- */
 
-static void end_handshake(struct session *session)
+static void free_handshake_state(struct tls_session *session)
 {
     if (session->ssl != NULL) SSL_set_app_data(session->ssl, NULL);
     mem_free(session->verdict);
@@ -181,9 +181,10 @@ static void end_handshake(struct session *session)
     session->host = NULL;
 }
 
-static void set_why(struct session *session, const char *format, ...) __attribute__((format(printf, 2, 3)));
+static void set_session_error(struct tls_session *session, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
 
-static void set_why(struct session *session, const char *format, ...)
+static void set_session_error(struct tls_session *session, const char *format, ...)
 {
     char text[TLS_WHY_BYTES + 256];
     va_list arguments;
@@ -195,44 +196,47 @@ static void set_why(struct session *session, const char *format, ...)
 }
 
 /* Explains the alert with which the peer ended the connection (RFC 8446 §6). */
-static void explain_alert(struct session *session, int alert)
+static void explain_alert(struct tls_session *session, int alert)
 {
     const struct os_tls_settings *settings = &session->tls->settings;
-    const char *other = session->dialled ? "server" : "client", *own = settings->certificate_file;
-    if (session->dialled && settings->dialling_certificate_file != NULL) own = settings->dialling_certificate_file;
+    const char *other = session->dialed ? "server" : "client", *own = settings->certificate_file;
+    if (session->dialed && settings->client_certificate_file != NULL) own = settings->client_certificate_file;
     if (own == NULL && settings->is_peer_port) own = "this node's self-signed certificate";
     switch (alert) {
     case SSL_AD_NO_APPLICATION_PROTOCOL:
-        set_why(session, "%s",
-                settings->is_peer_port
-                    ? NO_PEER_PROTOCOL_TEXT
-                    : "the server doesn't speak HTTP on this port; clients use api_port, not rpc_port");
+        set_session_error(session, "%s",
+                          settings->is_peer_port
+                              ? NO_PEER_PROTOCOL_TEXT
+                              : "the server doesn't speak HTTP on this port; clients use api_port, not rpc_port");
         break;
     case SSL_AD_CERTIFICATE_REQUIRED:
-        set_why(session, "the server wants a certificate; give one with --cert and --key");
+        set_session_error(session, "the server wants a certificate; give one with --cert and --key");
         break;
     case SSL_AD_UNKNOWN_CA:
-        set_why(session, "the %s doesn't know the authority that issued %s; add that authority to those that it trusts",
-                other, own);
+        set_session_error(
+            session, "the %s doesn't know the authority that issued %s; add that authority to those that it trusts",
+            other, own);
         break;
     case SSL_AD_CERTIFICATE_EXPIRED:
-        set_why(session, "the %s says that %s has ended; renew it, or correct the %s's clock", other, own, other);
+        set_session_error(session, "the %s says that %s has ended; renew it, or correct the %s's clock", other, own,
+                          other);
         break;
     default:
         if (own == NULL) { /* only commands have none */
-            set_why(session,
-                    "the server refuses this connection (%s); if it wants a certificate, give one with --cert "
-                    "and --key",
-                    SSL_alert_desc_string_long(alert));
+            set_session_error(
+                session,
+                "the server refuses this connection (%s); if it wants a certificate, give one with --cert "
+                "and --key",
+                SSL_alert_desc_string_long(alert));
             break;
         }
-        set_why(session, "the %s refuses this connection or %s (%s); its own message says why", other, own,
-                SSL_alert_desc_string_long(alert));
+        set_session_error(session, "the %s refuses this connection or %s (%s); its own message says why", other, own,
+                          SSL_alert_desc_string_long(alert));
     }
 }
 
 /* Sends a readable answer to a client that uses HTTP without TLS. */
-static void answer_http(struct session *session)
+static void respond_to_plain_http(struct tls_session *session)
 {
     /* client/endpoints.c recognizes these texts by "rpc_port" and "TLS". */
     const char *body = session->tls->settings.is_peer_port
@@ -250,21 +254,21 @@ static void answer_http(struct session *session)
     (void)sent;
 }
 
-static enum connection_step explain_missing_tls(struct session *session)
+static enum connection_step explain_missing_tls(struct tls_session *session)
 {
-    const char *text = session->dialled ? NO_TLS_TEXT : "the client doesn't speak TLS; let it use TLS";
-    set_why(session, "%s", session->tls->settings.is_peer_port ? NO_PEER_TLS_TEXT : text);
+    const char *text = session->dialed ? NO_TLS_TEXT : "the client doesn't speak TLS; let it use TLS";
+    set_session_error(session, "%s", session->tls->settings.is_peer_port ? NO_PEER_TLS_TEXT : text);
     return CONNECTION_WRONG_PROTOCOL;
 }
 
-static enum connection_step explain_failure(struct session *session, int ssl_error)
+static enum connection_step explain_handshake_failure(struct tls_session *session, int ssl_error)
 {
     const struct os_tls_settings *settings = &session->tls->settings;
     unsigned long error = ERR_peek_error();
     int reason = ERR_GET_LIB(error) == ERR_LIB_SSL ? ERR_GET_REASON(error) : 0;
-    bool dialled = session->dialled;
+    bool dialed = session->dialed;
     if (session->verdict->why[0] != '\0') {
-        set_why(session, "%s", session->verdict->why);
+        set_session_error(session, "%s", session->verdict->why);
         return CONNECTION_FAILED;
     }
     if (reason > SSL_AD_REASON_OFFSET && reason < SSL_AD_REASON_OFFSET + 256) {
@@ -275,11 +279,11 @@ static enum connection_step explain_failure(struct session *session, int ssl_err
         /* Members hang up whenever they stop or abandon an attempt. The layer above reports those that stay away. */
         if (session->peer_ended_socket || ssl_error == SSL_ERROR_SYSCALL) return CONNECTION_WRONG_PROTOCOL;
         if (reason == SSL_R_UNSUPPORTED_PROTOCOL || reason == SSL_R_VERSION_TOO_LOW) {
-            set_why(session, "the other end lacks TLS 1.3, which members always use; clients use api_port");
+            set_session_error(session, "the other end lacks TLS 1.3, which members always use; clients use api_port");
             return CONNECTION_FAILED;
         }
         if (reason == SSL_R_NO_APPLICATION_PROTOCOL) {
-            set_why(session, NO_PEER_PROTOCOL_TEXT);
+            set_session_error(session, NO_PEER_PROTOCOL_TEXT);
             return CONNECTION_FAILED;
         }
     }
@@ -291,39 +295,43 @@ static enum connection_step explain_failure(struct session *session, int ssl_err
         return explain_missing_tls(session);
     case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE:
         if (!settings->requires_certificates) {
-            set_why(session, "the client showed no certificate, so it isn't a member; clients use api_port");
+            set_session_error(session, "the client showed no certificate, so it isn't a member; clients use api_port");
             return CONNECTION_FAILED;
         }
-        set_why(session, "the client showed no certificate, which this port wants; give it one of an authority in %s",
-                settings->authorities_file != NULL ? settings->authorities_file : "the system's list");
+        set_session_error(session,
+                          "the client showed no certificate, which this port wants; give it one of an authority in %s",
+                          settings->ca_file != NULL ? settings->ca_file : "the system's list");
         return CONNECTION_FAILED;
     case SSL_R_UNSUPPORTED_PROTOCOL:
     case SSL_R_VERSION_TOO_LOW:
     case SSL_R_NO_SHARED_CIPHER:
-        set_why(session, "both ends have no %s in common; compare their settings",
-                reason == SSL_R_NO_SHARED_CIPHER ? "cipher suite" : "version of TLS");
+        set_session_error(session, "both ends have no %s in common; compare their settings",
+                          reason == SSL_R_NO_SHARED_CIPHER ? "cipher suite" : "version of TLS");
         return CONNECTION_FAILED;
     default:
         break;
     }
-    if (dialled && ssl_error == SSL_ERROR_SSL && SSL_get_state(session->ssl) == TLS_ST_CW_CLNT_HELLO) {
+    if (dialed && ssl_error == SSL_ERROR_SSL && SSL_get_state(session->ssl) == TLS_ST_CW_CLNT_HELLO) {
         return explain_missing_tls(session);
     }
     if (reason != 0 || ssl_error == SSL_ERROR_SSL) {
         const char *text = ERR_reason_error_string(error);
         bool ended = session->peer_ended_socket;
-        set_why(session, "%s", ended ? "the other end hung up" : text != NULL ? text : "the received data isn't TLS");
+        set_session_error(session, "%s",
+                          ended          ? "the other end hung up"
+                          : text != NULL ? text
+                                         : "the received data isn't TLS");
         return ended ? CONNECTION_WRONG_PROTOCOL : CONNECTION_FAILED;
     }
-    set_why(session, "the other end hung up%s%s", session->peer_ended_socket ? "" : ": ",
-            session->peer_ended_socket ? "" : strerror(session->failure));
+    set_session_error(session, "the other end hung up%s%s", session->peer_ended_socket ? "" : ": ",
+                      session->peer_ended_socket ? "" : strerror(session->failure));
     return CONNECTION_WRONG_PROTOCOL;
 }
 
 enum first_bytes { FIRST_ARE_TLS, FIRST_ARE_PLAIN, FIRST_ARE_HTTP, FIRST_ARE_MISSING, FIRST_WILL_COME };
 
 /* A TLS connection begins with a handshake record: 0x16, 0x03 and a small number. */
-static enum first_bytes look_at_first_bytes(int fd)
+static enum first_bytes peek_first_bytes(int fd)
 {
     uint8_t first[3] = {0x16, 0x03, 0x01};
     ssize_t size = recv(fd, first, sizeof first, MSG_PEEK | MSG_DONTWAIT);
@@ -335,9 +343,9 @@ static enum first_bytes look_at_first_bytes(int fd)
     return first[0] == 0x16 && first[1] == 0x03 && first[2] > 0 ? FIRST_ARE_TLS : FIRST_ARE_PLAIN;
 }
 
-static void session_free(struct session *session)
+static void tls_session_free(struct tls_session *session)
 {
-    end_handshake(session);
+    free_handshake_state(session);
     tls_unref(session->tls);
     SSL_free(session->ssl);
     buffer_free(&session->batch);
@@ -347,13 +355,13 @@ static void session_free(struct session *session)
 }
 
 /* Makes the SSL only after the first bytes have arrived, since it takes as much memory as all the rest. */
-static bool start_ssl(struct session *session)
+static bool start_ssl(struct tls_session *session)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     CHECK(pthread_once(&once, make_socket_method) == 0);
     struct os_tls *tls = session->tls;
     pthread_mutex_lock(&tls->lock);
-    session->ssl = SSL_new(session->dialled ? tls->dialling : tls->accepting);
+    session->ssl = SSL_new(session->dialed ? tls->dialing : tls->accepting);
     pthread_mutex_unlock(&tls->lock);
     BIO *bio = BIO_new(socket_method);
     CHECK(session->ssl != NULL && bio != NULL);
@@ -363,7 +371,7 @@ static bool start_ssl(struct session *session)
     session->verdict = mem_alloc_zero(sizeof *session->verdict);
     session->verdict->settings = &tls->settings;
     session->verdict->host = session->host;
-    if (session->dialled) {
+    if (session->dialed) {
         SSL_set_connect_state(session->ssl);
     } else {
         SSL_set_accept_state(session->ssl);
@@ -371,7 +379,7 @@ static bool start_ssl(struct session *session)
     return tls_context_verify(session->ssl, session->verdict);
 }
 
-static void note_peer(struct session *session)
+static void record_peer_identity(struct tls_session *session)
 {
     X509 *x509 = SSL_get0_peer_certificate(session->ssl);
     const struct os_tls_settings *settings = &session->tls->settings;
@@ -387,7 +395,7 @@ static void note_peer(struct session *session)
     session->pending = settings->is_peer_port || SSL_has_pending(session->ssl) != 0;
 }
 
-static bool has_too_many_control_messages(const struct session *session)
+static bool has_too_many_control_messages(const struct tls_session *session)
 {
     return session->control_message_count > OS_TLS_CONTROL_MESSAGES_MAX + session->received_bytes / RECORD_BYTES;
 }
@@ -397,13 +405,13 @@ static void count_control_message(int is_sent, int version, int type, const void
                                   void *user)
 {
     (void)version, (void)data, (void)size;
-    struct session *session = user;
+    struct tls_session *session = user;
     if (is_sent || type != SSL3_RT_HANDSHAKE) return;
     session->control_message_count++;
     if (has_too_many_control_messages(session)) SSL_set_shutdown(ssl, SSL_RECEIVED_SHUTDOWN); /* ends SSL_read */
 }
 
-static bool has_peer_protocol(const struct session *session)
+static bool has_peer_protocol(const struct tls_session *session)
 {
     const unsigned char *name;
     unsigned size;
@@ -411,38 +419,38 @@ static bool has_peer_protocol(const struct session *session)
     return size == strlen(OS_TLS_PEER_PROTOCOL) && memcmp(name, OS_TLS_PEER_PROTOCOL, size) == 0;
 }
 
-static enum connection_step tls_handshake(struct connection *connection)
+static enum connection_step tls_handshake(struct os_connection *connection)
 {
-    struct session *session = connection->session;
+    struct tls_session *session = connection->session;
     bool is_peer_port = session->tls->settings.is_peer_port;
-    if (session->ssl == NULL && !session->dialled) {
-        enum first_bytes first = look_at_first_bytes(session->fd);
+    if (session->ssl == NULL && !session->dialed) {
+        enum first_bytes first = peek_first_bytes(session->fd);
         if (first == FIRST_WILL_COME) return CONNECTION_WAITS_FOR_HELLO;
         if (first == FIRST_ARE_MISSING)
             return CONNECTION_FAILED; /* not worth a log line: port scanners and health checks do this */
         if (first != FIRST_ARE_TLS && session->tls->settings.allows_plaintext) {
-            session_free(session);
+            tls_session_free(session);
             *connection = connection_plain(connection->fd);
             return CONNECTION_READY;
         }
         if (first == FIRST_ARE_HTTP) {
-            answer_http(session);
-            set_why(session, "the client speaks HTTP without TLS; %s",
-                    is_peer_port ? "this port is for members, clients use api_port" : "let it use https://");
+            respond_to_plain_http(session);
+            set_session_error(session, "the client speaks HTTP without TLS; %s",
+                              is_peer_port ? "this port is for members, clients use api_port" : "let it use https://");
             return CONNECTION_WRONG_PROTOCOL;
         }
         if (first == FIRST_ARE_PLAIN && is_peer_port) return explain_missing_tls(session);
     }
     ERR_clear_error();
     if (session->ssl == NULL && !start_ssl(session)) {
-        set_why(session, "no certificate can be made for the name %s; use another name", session->host);
+        set_session_error(session, "no certificate can be made for the name %s; use another name", session->host);
         return CONNECTION_FAILED;
     }
     ERR_clear_error();
     session->socket_is_empty = false;
     int outcome = SSL_do_handshake(session->ssl);
     if (outcome == 1 && is_peer_port && !has_peer_protocol(session)) {
-        set_why(session, NO_PEER_PROTOCOL_TEXT);
+        set_session_error(session, NO_PEER_PROTOCOL_TEXT);
         return CONNECTION_FAILED;
     }
     if (outcome == 1) {
@@ -453,18 +461,18 @@ static enum connection_step tls_handshake(struct connection *connection)
         SSL_set_msg_callback_arg(session->ssl, session);
         /* Peer connections are few and busy, so they keep their buffers. */
         if (is_peer_port) SSL_clear_mode(session->ssl, SSL_MODE_RELEASE_BUFFERS);
-        note_peer(session);
-        end_handshake(session);
+        record_peer_identity(session);
+        free_handshake_state(session);
         return CONNECTION_READY;
     }
     int error = SSL_get_error(session->ssl, outcome);
     if (error == SSL_ERROR_WANT_READ) {
         uint8_t byte;
-        bool has_responded = session->dialled || SSL_get_finished(session->ssl, &byte, 1) > 0;
+        bool has_responded = session->dialed || SSL_get_finished(session->ssl, &byte, 1) > 0;
         return has_responded ? CONNECTION_WAITS_TO_READ : CONNECTION_WAITS_FOR_HELLO;
     }
     if (error == SSL_ERROR_WANT_WRITE) return CONNECTION_WAITS_TO_WRITE;
-    enum connection_step step = explain_failure(session, error);
+    enum connection_step step = explain_handshake_failure(session, error);
     ERR_clear_error();
     return step;
 }
@@ -472,18 +480,18 @@ static enum connection_step tls_handshake(struct connection *connection)
 /* ---- data ---- */
 
 /* Stores why the last call failed, and returns its errno. */
-static int failure_of(struct session *session, int ssl_error)
+static int failure_of(struct tls_session *session, int ssl_error)
 {
     unsigned long error = ERR_peek_error();
     int reason = ERR_GET_LIB(error) == ERR_LIB_SSL ? ERR_GET_REASON(error) - SSL_AD_REASON_OFFSET : 0;
     /* With TLS 1.3, a server checks the client's certificate after the client has ended its handshake. */
-    bool is_rejected = reason > 0 && reason < 256 && session->dialled && session->received_bytes == 0;
+    bool is_rejected = reason > 0 && reason < 256 && session->dialed && session->received_bytes == 0;
     if (is_rejected && session->why == NULL) explain_alert(session, reason);
     ERR_clear_error();
     return ssl_error == SSL_ERROR_SYSCALL && session->failure != 0 ? session->failure : EPROTO;
 }
 
-static ssize_t data_failed(struct session *session, int ssl_error)
+static ssize_t data_failed(struct tls_session *session, int ssl_error)
 {
     errno = failure_of(session, ssl_error);
     return -1;
@@ -491,14 +499,14 @@ static ssize_t data_failed(struct session *session, int ssl_error)
 
 /* SSL_get_error needs an empty error queue. Clearing the queue takes as long as a tenth of a record, and is rarely
    needed. */
-static void forget_errors(void)
+static void clear_openssl_errors(void)
 {
     if (ERR_peek_error() != 0) ERR_clear_error();
 }
 
-static ssize_t tls_receive(struct connection *connection, void *data, size_t size)
+static ssize_t tls_receive(struct os_connection *connection, void *data, size_t size)
 {
-    struct session *session = connection->session;
+    struct tls_session *session = connection->session;
     size_t total = 0;
     session->socket_is_empty = false;
     session->pending = true;
@@ -508,7 +516,7 @@ static ssize_t tls_receive(struct connection *connection, void *data, size_t siz
     }
     while (total < size) {
         size_t received;
-        forget_errors();
+        clear_openssl_errors();
         if (SSL_read_ex(session->ssl, (uint8_t *)data + total, size - total, &received) == 1) {
             total += received;
             session->received_bytes += received;
@@ -531,7 +539,7 @@ static ssize_t tls_receive(struct connection *connection, void *data, size_t siz
 }
 
 /* Returns the next bytes to send, as one record: a view of the first part, or several small parts copied to `room`. */
-static struct bytes next_record(const struct bytes *parts, size_t part_count, size_t offset, uint8_t *room)
+static struct bytes next_record(const struct bytes *parts, size_t part_count, size_t offset, uint8_t *scratch)
 {
     struct bytes first = bytes_of(parts->data + offset, parts->size - offset);
     if (first.size >= RECORD_BYTES) return bytes_of(first.data, RECORD_BYTES);
@@ -540,18 +548,18 @@ static struct bytes next_record(const struct bytes *parts, size_t part_count, si
     for (size_t i = 0; i < part_count && size < RECORD_BYTES; i++) {
         size_t skip = i == 0 ? offset : 0, more = parts[i].size - skip;
         if (more > RECORD_BYTES - size) more = RECORD_BYTES - size;
-        if (more > 0) memcpy(room + size, parts[i].data + skip, more);
+        if (more > 0) memcpy(scratch + size, parts[i].data + skip, more);
         size += more;
     }
-    return bytes_of(room, size);
+    return bytes_of(scratch, size);
 }
 
 /* Encrypts the parts from `offset` on, until about `max_bytes` are done. Returns as `send` does, but 0 if no bytes are
    left. */
-static ssize_t write_records(struct session *session, const struct bytes *parts, size_t part_count, size_t offset,
+static ssize_t write_records(struct tls_session *session, const struct bytes *parts, size_t part_count, size_t offset,
                              size_t max_bytes)
 {
-    uint8_t room[RECORD_BYTES];
+    uint8_t scratch[RECORD_BYTES];
     size_t total = 0;
     for (;;) {
         while (part_count > 0 && offset >= parts->size) {
@@ -560,9 +568,9 @@ static ssize_t write_records(struct session *session, const struct bytes *parts,
             part_count--;
         }
         if (part_count == 0 || total >= max_bytes) return (ssize_t)total;
-        struct bytes record = next_record(parts, part_count, offset, room);
+        struct bytes record = next_record(parts, part_count, offset, scratch);
         size_t sent;
-        forget_errors();
+        clear_openssl_errors();
         if (SSL_write_ex(session->ssl, record.data, record.size, &sent) == 1) {
             total += sent;
             offset += sent;
@@ -581,7 +589,7 @@ static ssize_t write_records(struct session *session, const struct bytes *parts,
 }
 
 /* Returns false and sets errno unless the socket has taken the complete batch. */
-static bool flush_batch(struct session *session)
+static bool flush_batch(struct tls_session *session)
 {
     struct buffer *batch = &session->batch;
     size_t offset = session->batch_sent_bytes;
@@ -609,7 +617,7 @@ static bool flush_batch(struct session *session)
  * session, and the batch's last byte of data is reported as not taken. The caller then waits until the socket is
  * writable and offers that byte again, so it never believes that everything was sent while a record is still here.
  */
-static ssize_t send_batches(struct session *session, const struct bytes *parts, size_t part_count)
+static ssize_t send_batches(struct tls_session *session, const struct bytes *parts, size_t part_count)
 {
     size_t total = session->batch.size > 0 ? 1 : 0;
     while (session->batch.size == 0 || flush_batch(session)) {
@@ -622,9 +630,9 @@ static ssize_t send_batches(struct session *session, const struct bytes *parts, 
     return total > 1 && connection_would_block(errno) ? (ssize_t)total - 1 : -1;
 }
 
-static ssize_t tls_send(struct connection *connection, const struct bytes *parts, size_t part_count)
+static ssize_t tls_send(struct os_connection *connection, const struct bytes *parts, size_t part_count)
 {
-    struct session *session = connection->session;
+    struct tls_session *session = connection->session;
     if (session->send_failure != 0) {
         errno = session->send_failure;
         return -1;
@@ -634,37 +642,37 @@ static ssize_t tls_send(struct connection *connection, const struct bytes *parts
     return send_batches(session, parts, part_count);
 }
 
-static bool tls_pending(const struct connection *connection)
+static bool tls_pending(const struct os_connection *connection)
 {
-    const struct session *session = connection->session;
+    const struct tls_session *session = connection->session;
     return session->pending;
 }
 
-static bool tls_end(struct connection *connection)
+static bool tls_end(struct os_connection *connection)
 {
-    struct session *session = connection->session;
+    struct tls_session *session = connection->session;
     ERR_clear_error();
     SSL_shutdown(session->ssl);
     ERR_clear_error();
     return shutdown(connection->fd, SHUT_WR) == 0;
 }
 
-static void tls_close(struct connection *connection)
+static void tls_close(struct os_connection *connection)
 {
-    session_free(connection->session);
+    tls_session_free(connection->session);
     close(connection->fd);
-    *connection = (struct connection){.operations = connection->operations, .fd = -1};
+    *connection = (struct os_connection){.operations = connection->operations, .fd = -1};
 }
 
-static const char *tls_peer_common_name(const struct connection *connection)
+static const char *tls_peer_common_name(const struct os_connection *connection)
 {
-    const struct session *session = connection->session;
+    const struct tls_session *session = connection->session;
     return session->common_name;
 }
 
-static bool tls_covers(const struct connection *connection, const char *host, char text[static ERROR_TEXT_BYTES])
+static bool tls_covers(const struct os_connection *connection, const char *host, char text[static ERROR_TEXT_BYTES])
 {
-    const struct session *session = connection->session;
+    const struct tls_session *session = connection->session;
     const struct os_tls_settings *settings = &session->tls->settings;
     if (!settings->requires_certificates || settings->skips_verification || settings->ignores_hosts) return true;
     if (!session->is_verified) return settings->allows_self_signed;
@@ -676,21 +684,21 @@ static bool tls_covers(const struct connection *connection, const char *host, ch
     return covered;
 }
 
-static bool tls_exporter(const struct connection *connection, uint8_t out[static NET_EXPORTER_BYTES])
+static bool tls_exporter(const struct os_connection *connection, uint8_t out[static NET_EXPORTER_BYTES])
 {
     static const char label[] = "EXPORTER-Channel-Binding"; /* RFC 9266 §2 */
-    const struct session *session = connection->session;
+    const struct tls_session *session = connection->session;
     return SSL_version(session->ssl) == TLS1_3_VERSION &&
            SSL_export_keying_material(session->ssl, out, NET_EXPORTER_BYTES, label, sizeof label - 1, NULL, 0, 0) == 1;
 }
 
-static const char *tls_failure(const struct connection *connection)
+static const char *tls_failure(const struct os_connection *connection)
 {
-    const struct session *session = connection->session;
+    const struct tls_session *session = connection->session;
     return session->why;
 }
 
-static struct connection tls_secure(struct connection_security *security, int fd, const char *host)
+static struct os_connection tls_secure(struct connection_security *security, int fd, const char *host)
 {
     static const struct connection_operations operations = {
         .handshake = tls_handshake,
@@ -705,22 +713,22 @@ static struct connection tls_secure(struct connection_security *security, int fd
         .failure = tls_failure,
     };
     struct os_tls *tls = CONTAINER_OF(security, struct os_tls, security);
-    struct session *session = mem_alloc_zero(sizeof *session);
+    struct tls_session *session = mem_alloc_zero(sizeof *session);
     atomic_fetch_add(&tls->references, 1);
     session->tls = tls;
     session->fd = fd;
-    session->dialled = host != NULL;
-    if (session->dialled) session->host = mem_copy_string(host);
-    return (struct connection){.operations = &operations, .fd = fd, .session = session};
+    session->dialed = host != NULL;
+    if (session->dialed) session->host = mem_copy_string(host);
+    return (struct os_connection){.operations = &operations, .fd = fd, .session = session};
 }
 
 /* ---- checking the files for changes ---- */
 
-static struct files_state look_at_files(const struct os_tls_settings *settings, bool *is_settled)
+static struct files_state stat_tls_files(const struct os_tls_settings *settings, bool *is_settled)
 {
-    const char *paths[FILES_COUNT] = {settings->certificate_file,          settings->key_file,
-                                      settings->authorities_file,          settings->revocations_file,
-                                      settings->dialling_certificate_file, settings->dialling_key_file};
+    const char *paths[FILES_COUNT] = {
+        settings->certificate_file,        settings->key_file,       settings->ca_file, settings->crl_file,
+        settings->client_certificate_file, settings->client_key_file};
     struct files_state state;
     struct timespec now;
     memset(&state, 0, sizeof state); /* also the padding, since states are compared as bytes */
@@ -745,7 +753,7 @@ static struct files_state look_at_files(const struct os_tls_settings *settings, 
 static void read_changed_files(struct os_tls *tls)
 {
     bool is_settled;
-    struct files_state state = look_at_files(&tls->settings, &is_settled);
+    struct files_state state = stat_tls_files(&tls->settings, &is_settled);
     tls->has_changed = memcmp(&state, &tls->seen, sizeof state) != 0;
     if (!tls->has_changed && tls->is_settled) return;
     tls->seen = state;
@@ -754,7 +762,7 @@ static void read_changed_files(struct os_tls *tls)
     tls->is_good = tls_context_load(&tls->settings, &tls->loaded, tls->problem);
 }
 
-static void warn_of_end(struct os_tls *tls)
+static void warn_of_expiry(struct os_tls *tls)
 {
     int64_t ends_at = tls->report.ends_at;
     if (ends_at == 0) return;
@@ -773,30 +781,31 @@ static void warn_of_end(struct os_tls *tls)
     }
 }
 
-static void take_context(struct os_tls *tls, bool is_news)
+static void install_tls_context(struct os_tls *tls, bool should_log)
 {
     pthread_mutex_lock(&tls->lock);
-    SSL_CTX *before[] = {tls->accepting, tls->dialling};
+    SSL_CTX *before[] = {tls->accepting, tls->dialing};
     tls->accepting = tls->loaded.accepting;
-    tls->dialling = tls->loaded.dialling;
+    tls->dialing = tls->loaded.dialing;
     pthread_mutex_unlock(&tls->lock);
     for (size_t i = 0; i < ARRAY_COUNT(before); i++) SSL_CTX_free(before[i]);
-    tls->loaded.accepting = tls->loaded.dialling = NULL;
+    tls->loaded.accepting = tls->loaded.dialing = NULL;
     if (tls->loaded.ends_at != tls->report.ends_at) tls->warned_days = INT64_MAX;
     tls->report.ends_at = tls->loaded.ends_at;
     tls->report.has_rejected = false;
-    if (is_news && tls->loaded.warning[0] != '\0') logger_warn(tls->logger, "key is open", "%s", tls->loaded.warning);
+    if (should_log && tls->loaded.warning[0] != '\0')
+        logger_warn(tls->logger, "key is open", "%s", tls->loaded.warning);
 }
 
 static void use_changed_files(struct os_tls *tls)
 {
     if (tls->is_good) {
-        bool is_news = tls->has_changed || tls->report.has_rejected;
-        take_context(tls, is_news);
-        if (is_news) {
+        bool should_log = tls->has_changed || tls->report.has_rejected;
+        install_tls_context(tls, should_log);
+        if (should_log) {
             const char *file = tls->settings.certificate_file;
             logger_info(tls->logger, "certificates were renewed", "file=%s",
-                        file != NULL ? file : tls->settings.authorities_file);
+                        file != NULL ? file : tls->settings.ca_file);
         }
     } else if (tls->problem[0] != '\0' && tls->is_settled && !tls->is_reported) {
         /* The error is only reported once the files are settled, since a certificate and its key change one after the
@@ -809,7 +818,7 @@ static void use_changed_files(struct os_tls *tls)
     }
     tls->is_good = false;
     tls->problem[0] = '\0';
-    warn_of_end(tls);
+    warn_of_expiry(tls);
 }
 
 void os_tls_reload(struct os_tls *tls)
@@ -853,7 +862,7 @@ void os_tls_watch(struct os_tls *tls, struct os_loop *loop)
     CHECK(uv_timer_start(&tls->timer, watch_is_due, OS_TLS_WATCH_MS, OS_TLS_WATCH_MS) == 0);
 }
 
-static void timer_closed(uv_handle_t *handle)
+static void tls_timer_closed(uv_handle_t *handle)
 {
     tls_unref(handle->data);
 }
@@ -862,7 +871,7 @@ void os_tls_unwatch(struct os_tls *tls)
 {
     if (tls->loop == NULL) return;
     tls->loop = NULL;
-    uv_close((uv_handle_t *)&tls->timer, timer_closed);
+    uv_close((uv_handle_t *)&tls->timer, tls_timer_closed);
 }
 
 struct os_tls_report os_tls_report(const struct os_tls *tls)
@@ -877,7 +886,7 @@ void os_tls_prepare(void)
     CHECK(OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL) == 1);
 }
 
-static const char *copy(const char *text)
+static const char *copy_optional_string(const char *text)
 {
     return text != NULL ? mem_copy_string(text) : NULL;
 }
@@ -905,27 +914,27 @@ struct os_tls *os_tls_new(const struct os_tls_settings *given, struct logger *lo
         .failure_event = settings->failure_event != NULL ? settings->failure_event : "TLS handshake failed",
     };
     tls->settings = *settings;
-    tls->settings.certificate_file = copy(settings->certificate_file);
-    tls->settings.key_file = copy(settings->key_file);
-    tls->settings.dialling_certificate_file = copy(settings->dialling_certificate_file);
-    tls->settings.dialling_key_file = copy(settings->dialling_key_file);
-    tls->settings.authorities_file = copy(settings->authorities_file);
-    tls->settings.revocations_file = copy(settings->revocations_file);
-    tls->settings.allowed_names = copy(settings->allowed_names);
-    tls->settings.allowed_hosts = copy(settings->allowed_hosts);
-    tls->settings.cipher_suites = copy(settings->cipher_suites);
-    tls->settings.protocols = copy(settings->protocols);
+    tls->settings.certificate_file = copy_optional_string(settings->certificate_file);
+    tls->settings.key_file = copy_optional_string(settings->key_file);
+    tls->settings.client_certificate_file = copy_optional_string(settings->client_certificate_file);
+    tls->settings.client_key_file = copy_optional_string(settings->client_key_file);
+    tls->settings.ca_file = copy_optional_string(settings->ca_file);
+    tls->settings.crl_file = copy_optional_string(settings->crl_file);
+    tls->settings.allowed_names = copy_optional_string(settings->allowed_names);
+    tls->settings.allowed_hosts = copy_optional_string(settings->allowed_hosts);
+    tls->settings.cipher_suites = copy_optional_string(settings->cipher_suites);
+    tls->settings.protocols = copy_optional_string(settings->protocols);
     tls->logger = logger;
     tls->warned_days = INT64_MAX;
     atomic_init(&tls->references, 1);
     CHECK(pthread_mutex_init(&tls->lock, NULL) == 0);
-    tls->seen = look_at_files(&tls->settings, &tls->is_settled);
+    tls->seen = stat_tls_files(&tls->settings, &tls->is_settled);
     if (!tls_context_load(&tls->settings, &tls->loaded, text)) {
         tls_unref(tls);
         return NULL;
     }
-    take_context(tls, true);
-    warn_of_end(tls);
+    install_tls_context(tls, true);
+    warn_of_expiry(tls);
     return tls;
 }
 

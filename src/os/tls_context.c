@@ -27,7 +27,7 @@
 /* ---- lists with commas ---- */
 
 /* Copies the next item of the list to `out`. Returns false at the end of the list. */
-static bool next_item(const char **list, char *out, size_t capacity)
+static bool next_list_item(const char **list, char *out, size_t capacity)
 {
     while (*list != NULL && **list != '\0') {
         const char *end = strchrnul(*list, ',');
@@ -44,9 +44,9 @@ static bool next_item(const char **list, char *out, size_t capacity)
 
 /* ---- the peer's certificate ---- */
 
-static const char *authorities_text(const struct os_tls_settings *settings)
+static const char *ca_source_text(const struct os_tls_settings *settings)
 {
-    return settings->authorities_file != NULL ? settings->authorities_file : "the system's list of authorities";
+    return settings->ca_file != NULL ? settings->ca_file : "the system's list of authorities";
 }
 
 /* Returns the hosts that the certificate covers, such as "a.example, 10.0.0.1". The caller frees the text. */
@@ -69,9 +69,10 @@ static void replace_quotes(char *text)
     }
 }
 
-static void set_why(struct tls_verdict *verdict, const char *format, ...) __attribute__((format(printf, 2, 3)));
+static void set_verify_error(struct tls_verdict *verdict, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
 
-static void set_why(struct tls_verdict *verdict, const char *format, ...)
+static void set_verify_error(struct tls_verdict *verdict, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -80,17 +81,19 @@ static void set_why(struct tls_verdict *verdict, const char *format, ...)
     replace_quotes(verdict->why);
 }
 
-static void explain_time(struct tls_verdict *verdict, const struct certificate *certificate, bool has_ended)
+static void explain_time(struct tls_verdict *verdict, const struct certificate *certificate, bool has_expired)
 {
     char limit[CERTIFICATE_DATE_BYTES], now[CERTIFICATE_DATE_BYTES];
-    certificate_format_date(has_ended ? certificate->end_s : certificate->begin_s, limit);
+    certificate_format_date(has_expired ? certificate->end_s : certificate->begin_s, limit);
     certificate_format_date((int64_t)time(NULL), now);
-    if (has_ended) {
-        set_why(verdict, "the certificate of %s ended on %s, and it is %s here; renew it, or correct this clock",
-                certificate->subject, limit, now);
+    if (has_expired) {
+        set_verify_error(verdict,
+                         "the certificate of %s ended on %s, and it is %s here; renew it, or correct this clock",
+                         certificate->subject, limit, now);
     } else {
-        set_why(verdict, "the certificate of %s begins on %s, and it is %s here; correct the clocks of both machines",
-                certificate->subject, limit, now);
+        set_verify_error(verdict,
+                         "the certificate of %s begins on %s, and it is %s here; correct the clocks of both machines",
+                         certificate->subject, limit, now);
     }
 }
 
@@ -109,17 +112,18 @@ static void explain_host(struct tls_verdict *verdict, const struct certificate *
     char text[ERROR_TEXT_BYTES];
     if (certificate->host_count > 0) {
         tls_context_explain_host(certificate, verdict->host, text);
-        set_why(verdict, "%s; use one of these names, or make a certificate that has this one, too", text);
+        set_verify_error(verdict, "%s; use one of these names, or make a certificate that has this one, too", text);
     } else {
-        set_why(verdict, "the certificate of %s names no host; make one with %s as subject alternative name (SAN)",
-                certificate->subject, verdict->host);
+        set_verify_error(verdict,
+                         "the certificate of %s names no host; make one with %s as subject alternative name (SAN)",
+                         certificate->subject, verdict->host);
     }
 }
 
-static void explain(struct tls_verdict *verdict, const struct certificate *certificate, int error)
+static void explain_verify_error(struct tls_verdict *verdict, const struct certificate *certificate, int error)
 {
     const struct os_tls_settings *settings = verdict->settings;
-    bool dialled = verdict->host != NULL;
+    bool dialed = verdict->host != NULL;
     switch (error) {
     case X509_V_ERR_CERT_HAS_EXPIRED:
     case X509_V_ERR_CERT_NOT_YET_VALID:
@@ -136,36 +140,38 @@ static void explain(struct tls_verdict *verdict, const struct certificate *certi
     case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
     case X509_V_ERR_CERT_SIGNATURE_FAILURE:
         if (settings->is_peer_port && error == X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT) {
-            set_why(verdict,
-                    "the certificate of %s is self-signed, and isn't in %s; give that node --peer-cert-file, and "
-                    "until then start this one with --peer-tls-optional",
-                    certificate->subject, authorities_text(settings));
+            set_verify_error(
+                verdict,
+                "the certificate of %s is self-signed, and isn't in %s; give that node --peer-cert-file, and "
+                "until then start this one with --peer-tls-optional",
+                certificate->subject, ca_source_text(settings));
             break;
         }
-        if (dialled && settings->authorities_file == NULL) {
-            set_why(verdict,
-                    "the certificate of %s was issued by %s, which this machine doesn't know; give the file with that "
-                    "authority's certificate: --cacert of a command, --peer-trusted-ca-file of a node",
-                    certificate->subject, certificate->issuer);
+        if (dialed && settings->ca_file == NULL) {
+            set_verify_error(
+                verdict,
+                "the certificate of %s was issued by %s, which this machine doesn't know; give the file with that "
+                "authority's certificate: --cacert of a command, --peer-trusted-ca-file of a node",
+                certificate->subject, certificate->issuer);
             break;
         }
-        set_why(
+        set_verify_error(
             verdict,
             "the certificate of %s was issued by %s, which isn't in %s; add that authority there, or use a certificate "
             "of one that is",
-            certificate->subject, certificate->issuer, authorities_text(settings));
+            certificate->subject, certificate->issuer, ca_source_text(settings));
         break;
     case X509_V_ERR_CERT_REVOKED:
-        set_why(verdict, "the certificate of %s was revoked, says %s; make a new one", certificate->subject,
-                settings->revocations_file);
+        set_verify_error(verdict, "the certificate of %s was revoked, says %s; make a new one", certificate->subject,
+                         settings->crl_file);
         break;
     case X509_V_ERR_INVALID_PURPOSE:
-        set_why(verdict, "the certificate of %s isn't made for a %s; make one whose extended key usage has %s",
-                certificate->subject, dialled ? "server" : "client", dialled ? "serverAuth" : "clientAuth");
+        set_verify_error(verdict, "the certificate of %s isn't made for a %s; make one whose extended key usage has %s",
+                         certificate->subject, dialed ? "server" : "client", dialed ? "serverAuth" : "clientAuth");
         break;
     default:
-        set_why(verdict, "the certificate of %s isn't valid: %s", certificate->subject,
-                X509_verify_cert_error_string(error));
+        set_verify_error(verdict, "the certificate of %s isn't valid: %s", certificate->subject,
+                         X509_verify_cert_error_string(error));
     }
 }
 
@@ -173,7 +179,7 @@ static bool has_allowed_name(const struct os_tls_settings *settings, const struc
 {
     const char *list = settings->allowed_names;
     char allowed[256];
-    while (next_item(&list, allowed, sizeof allowed)) {
+    while (next_list_item(&list, allowed, sizeof allowed)) {
         if (strcmp(allowed, certificate->common_name) == 0) return true;
     }
     return false;
@@ -183,18 +189,18 @@ static bool has_allowed_host(const struct os_tls_settings *settings, const struc
 {
     const char *list = settings->allowed_hosts;
     char allowed[256];
-    while (next_item(&list, allowed, sizeof allowed)) {
+    while (next_list_item(&list, allowed, sizeof allowed)) {
         if (certificate_covers_host(certificate, allowed)) return true;
     }
     return false;
 }
 
 /* Returns true if the settings allow a peer with this valid certificate. */
-static bool is_allowed(struct tls_verdict *verdict, const struct certificate *certificate)
+static bool is_peer_allowed(struct tls_verdict *verdict, const struct certificate *certificate)
 {
     const struct os_tls_settings *settings = verdict->settings;
     if (settings->allowed_names != NULL && !has_allowed_name(settings, certificate)) {
-        set_why(
+        set_verify_error(
             verdict,
             "the certificate's common name is %s, and only %s may connect; use another certificate, or allow this name",
             certificate->common_name[0] != '\0' ? certificate->common_name : "missing", settings->allowed_names);
@@ -202,7 +208,7 @@ static bool is_allowed(struct tls_verdict *verdict, const struct certificate *ce
     }
     if (settings->allowed_hosts == NULL || has_allowed_host(settings, certificate)) return true;
     char *hosts = hosts_text(certificate);
-    set_why(
+    set_verify_error(
         verdict,
         "the certificate of %s is for %s, and only those for %s may connect; use another certificate, or allow this "
         "host",
@@ -211,7 +217,7 @@ static bool is_allowed(struct tls_verdict *verdict, const struct certificate *ce
     return false;
 }
 
-static int verify(int good, X509_STORE_CTX *store)
+static int verify_certificate(int good, X509_STORE_CTX *store)
 {
     SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
     struct tls_verdict *verdict = SSL_get_app_data(ssl);
@@ -228,11 +234,11 @@ static int verify(int good, X509_STORE_CTX *store)
     if (good && !is_own) return 1;
     struct certificate *certificate = x509 != NULL ? certificate_of_x509(x509) : NULL;
     if (certificate == NULL) {
-        set_why(verdict, "the certificate can't be read; make a new one");
+        set_verify_error(verdict, "the certificate can't be read; make a new one");
         good = 0;
     } else if (!good) {
-        explain(verdict, certificate, error);
-    } else if (!is_allowed(verdict, certificate)) {
+        explain_verify_error(verdict, certificate, error);
+    } else if (!is_peer_allowed(verdict, certificate)) {
         X509_STORE_CTX_set_error(store, X509_V_ERR_APPLICATION_VERIFICATION);
         good = 0;
     }
@@ -270,13 +276,14 @@ bool tls_context_verify(SSL *ssl, struct tls_verdict *verdict)
     SSL_set_app_data(ssl, verdict);
     if (verdict->host == NULL) {
         bool asks = settings->requires_certificates || settings->is_peer_port;
-        SSL_set_verify(ssl, asks ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE, verify);
+        SSL_set_verify(ssl, asks ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE,
+                       verify_certificate);
         return true;
     }
 
     bool is_address = X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), verdict->host) == 1;
     if (!is_address) SSL_set_tlsext_host_name(ssl, verdict->host);
-    SSL_set_verify(ssl, SSL_VERIFY_PEER, verify);
+    SSL_set_verify(ssl, SSL_VERIFY_PEER, verify_certificate);
     if (!must_verify(verdict)) return true;
     SSL_set_hostflags(ssl, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
     return is_address || SSL_set1_host(ssl, verdict->host) == 1;
@@ -284,7 +291,7 @@ bool tls_context_verify(SSL *ssl, struct tls_verdict *verdict)
 
 /* ---- files ---- */
 
-static const char *reason(void)
+static const char *openssl_reason(void)
 {
     const char *text = ERR_reason_error_string(ERR_peek_last_error());
     return text != NULL ? text : "it isn't as OpenSSL expects it";
@@ -298,17 +305,18 @@ static bool use_ephemeral_certificate(SSL_CTX *ssl, char text[static ERROR_TEXT_
                                                 .now_s = CERTIFICATE_CLOCK_SKEW_S,
                                                 .days = CERTIFICATE_DAYS_MAX};
     struct certificate_pair pair;
-    if (certificate_make(&request, NULL, &pair, text) != ERR_OK) return false;
+    if (certificate_create(&request, NULL, &pair, text) != ERR_OK) return false;
     bool good = SSL_CTX_use_cert_and_key(ssl, pair.certificate->x509, pair.key, NULL, 1) == 1;
     if (!good)
-        snprintf(text, ERROR_TEXT_BYTES, "OpenSSL rejects a new certificate (%s); check its configuration", reason());
+        snprintf(text, ERROR_TEXT_BYTES, "OpenSSL rejects a new certificate (%s); check its configuration",
+                 openssl_reason());
     certificate_pair_free(&pair);
     return good;
 }
 
 /* Loads the certificate, its issuers and the key. */
-static bool load_own(struct tls_context *context, SSL_CTX *ssl, const char *certificate_file, const char *key_file,
-                     char text[static ERROR_TEXT_BYTES])
+static bool load_own_certificate(struct tls_context *context, SSL_CTX *ssl, const char *certificate_file,
+                                 const char *key_file, char text[static ERROR_TEXT_BYTES])
 {
     struct certificate_pair pair;
     struct certificate_file file = {0};
@@ -319,7 +327,7 @@ static bool load_own(struct tls_context *context, SSL_CTX *ssl, const char *cert
     for (size_t i = 1; good && i < file.certificate_count; i++) sk_X509_push(issuers, file.certificates[i]->x509);
     if (good && SSL_CTX_use_cert_and_key(ssl, pair.certificate->x509, pair.key, issuers, 1) != 1) {
         snprintf(text, ERROR_TEXT_BYTES, "OpenSSL doesn't take the certificate in %s: %s; make a new one",
-                 certificate_file, reason());
+                 certificate_file, openssl_reason());
         good = false;
     }
     struct stat status;
@@ -359,18 +367,18 @@ static void set_trust(SSL_CTX *ssl)
     SSL_CTX_set_security_level(ssl, 1);              /* Debian's level refuses RSA keys of 1024 bits */
 }
 
-static bool load_authorities(SSL_CTX *ssl, const struct os_tls_settings *settings, char text[static ERROR_TEXT_BYTES])
+static bool load_trusted_cas(SSL_CTX *ssl, const struct os_tls_settings *settings, char text[static ERROR_TEXT_BYTES])
 {
-    if (settings->authorities_file == NULL) {
+    if (settings->ca_file == NULL) {
         /* Reading the system's CAs takes tens of milliseconds and a megabyte. */
         bool verifies = settings->requires_certificates || !settings->skips_verification;
         return !verifies || SSL_CTX_set_default_verify_paths(ssl) == 1;
     }
     struct certificate_file file;
-    if (certificate_file_read(settings->authorities_file, &file, text) != ERR_OK) return false;
+    if (certificate_file_read(settings->ca_file, &file, text) != ERR_OK) return false;
     if (file.certificate_count == 0) {
         snprintf(text, ERROR_TEXT_BYTES, "%s has no certificate; name the file of the authority's certificate",
-                 settings->authorities_file);
+                 settings->ca_file);
     }
     for (size_t i = 0; i < file.certificate_count; i++) {
         X509_STORE_add_cert(SSL_CTX_get_cert_store(ssl), file.certificates[i]->x509);
@@ -383,7 +391,7 @@ static bool load_authorities(SSL_CTX *ssl, const struct os_tls_settings *setting
 
 static bool load_revocations(SSL_CTX *ssl, const struct os_tls_settings *settings, char text[static ERROR_TEXT_BYTES])
 {
-    const char *path = settings->revocations_file;
+    const char *path = settings->crl_file;
     if (path == NULL) return true;
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
@@ -396,7 +404,7 @@ static bool load_revocations(SSL_CTX *ssl, const struct os_tls_settings *setting
     if (lookup == NULL || (X509_load_crl_file(lookup, path, X509_FILETYPE_PEM) <= 0 &&
                            X509_load_crl_file(lookup, path, X509_FILETYPE_ASN1) <= 0)) {
         snprintf(text, ERROR_TEXT_BYTES, "the revocation list can't be used (%s: %s); give one as PEM or DER", path,
-                 reason());
+                 openssl_reason());
         return false;
     }
     X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
@@ -416,7 +424,7 @@ static bool set_ciphers(SSL_CTX *ssl, const struct os_tls_settings *settings, ch
 {
     const char *list = settings->cipher_suites;
     char name[128], lists[2][1024] = {"", ""};
-    while (next_item(&list, name, sizeof name)) {
+    while (next_list_item(&list, name, sizeof name)) {
         const char *own = OPENSSL_cipher_name(name);
         char longer[sizeof name + 8];
         snprintf(longer, sizeof longer, "%s_SHA256", name); /* Go's names of two cipher suites lack this ending */
@@ -434,7 +442,7 @@ static bool set_ciphers(SSL_CTX *ssl, const struct os_tls_settings *settings, ch
                 (lists[1][0] == '\0' || SSL_CTX_set_ciphersuites(ssl, lists[1]) == 1);
     if (!good) {
         snprintf(text, ERROR_TEXT_BYTES, "the cipher suites can't be used (%s: %s); choose others",
-                 settings->cipher_suites, reason());
+                 settings->cipher_suites, openssl_reason());
     }
     return good;
 }
@@ -444,7 +452,7 @@ static unsigned format_protocols(const char *list, unsigned char out[static 128]
 {
     unsigned size = 0;
     char name[64];
-    while (next_item(&list, name, sizeof name)) {
+    while (next_list_item(&list, name, sizeof name)) {
         size_t length = strlen(name);
         CHECK(size + 1 + length <= 128);
         out[size++] = (unsigned char)length;
@@ -505,12 +513,13 @@ static bool set_peer_algorithms(SSL_CTX *ssl, char text[static ERROR_TEXT_BYTES]
                 SSL_CTX_set1_sigalgs_list(ssl, signatures) == 1 &&
                 SSL_CTX_set1_client_sigalgs_list(ssl, signatures) == 1;
     if (!good) {
-        snprintf(text, ERROR_TEXT_BYTES, "OpenSSL lacks the algorithms of TLS 1.3 (%s); check its providers", reason());
+        snprintf(text, ERROR_TEXT_BYTES, "OpenSSL lacks the algorithms of TLS 1.3 (%s); check its providers",
+                 openssl_reason());
     }
     return good;
 }
 
-static bool set_rules(SSL_CTX *ssl, const struct os_tls_settings *settings, char text[static ERROR_TEXT_BYTES])
+static bool apply_tls_settings(SSL_CTX *ssl, const struct os_tls_settings *settings, char text[static ERROR_TEXT_BYTES])
 {
     if (settings->is_peer_port && !set_peer_algorithms(ssl, text)) return false;
     SSL_CTX_set_options(ssl, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION | SSL_OP_NO_TICKET |
@@ -526,7 +535,8 @@ static bool set_rules(SSL_CTX *ssl, const struct os_tls_settings *settings, char
     enum os_tls_version lowest = settings->version_min != OS_TLS_ANY_VERSION ? settings->version_min : OS_TLS_1_2;
     if (SSL_CTX_set_min_proto_version(ssl, openssl_version(lowest)) != 1 ||
         SSL_CTX_set_max_proto_version(ssl, openssl_version(settings->version_max)) != 1) {
-        snprintf(text, ERROR_TEXT_BYTES, "OpenSSL takes no such versions of TLS (%s); use TLS1.2 or TLS1.3", reason());
+        snprintf(text, ERROR_TEXT_BYTES, "OpenSSL takes no such versions of TLS (%s); use TLS1.2 or TLS1.3",
+                 openssl_reason());
         return false;
     }
     if (settings->protocols != NULL) {
@@ -539,26 +549,27 @@ static bool set_rules(SSL_CTX *ssl, const struct os_tls_settings *settings, char
 
 /* Makes an SSL_CTX with the certificate for one or both kinds of connections. If it returns NULL, `text` has the
    reason. */
-static SSL_CTX *load(struct tls_context *context, const struct os_tls_settings *settings, const char *certificate_file,
-                     const char *key_file, char text[static ERROR_TEXT_BYTES])
+static SSL_CTX *create_ssl_context(struct tls_context *context, const struct os_tls_settings *settings,
+                                   const char *certificate_file, const char *key_file,
+                                   char text[static ERROR_TEXT_BYTES])
 {
     SSL_CTX *ssl = SSL_CTX_new(TLS_method());
     if (ssl == NULL) {
         snprintf(text, ERROR_TEXT_BYTES, "OpenSSL can't start (%s); check its configuration file and OPENSSL_CONF",
-                 reason());
+                 openssl_reason());
         ERR_clear_error();
         return NULL;
     }
     ERR_clear_error();
     snprintf(text, ERROR_TEXT_BYTES, "OpenSSL failed");
     set_trust(ssl);
-    bool good = set_rules(ssl, settings, text);
+    bool good = apply_tls_settings(ssl, settings, text);
     if (certificate_file != NULL) {
-        good = good && load_own(context, ssl, certificate_file, key_file, text);
+        good = good && load_own_certificate(context, ssl, certificate_file, key_file, text);
     } else if (settings->is_peer_port) {
         good = good && use_ephemeral_certificate(ssl, text);
     }
-    good = good && load_authorities(ssl, settings, text) && load_revocations(ssl, settings, text);
+    good = good && load_trusted_cas(ssl, settings, text) && load_revocations(ssl, settings, text);
     ERR_clear_error();
     if (good) return ssl;
     SSL_CTX_free(ssl);
@@ -585,15 +596,16 @@ bool tls_context_load(const struct os_tls_settings *settings, struct tls_context
     CHECK(pthread_once(&once, ensure_random_source) == 0);
 
     *out = (struct tls_context){0};
-    out->accepting = load(out, settings, settings->certificate_file, settings->key_file, text);
+    out->accepting = create_ssl_context(out, settings, settings->certificate_file, settings->key_file, text);
     if (out->accepting == NULL) return false;
-    if (settings->dialling_certificate_file == NULL) {
+    if (settings->client_certificate_file == NULL) {
         SSL_CTX_up_ref(out->accepting);
-        out->dialling = out->accepting;
+        out->dialing = out->accepting;
     } else {
-        out->dialling = load(out, settings, settings->dialling_certificate_file, settings->dialling_key_file, text);
+        out->dialing =
+            create_ssl_context(out, settings, settings->client_certificate_file, settings->client_key_file, text);
     }
-    if (out->dialling != NULL) return true;
+    if (out->dialing != NULL) return true;
     SSL_CTX_free(out->accepting);
     out->accepting = NULL;
     return false;

@@ -22,7 +22,7 @@ struct tls_verdict {
 };
 
 struct tls_context {
-    SSL_CTX *accepting, *dialling;  /* for the two kinds of connections; may be the same, with two references */
+    SSL_CTX *accepting, *dialing;   /* for the two kinds of connections; may be the same, with two references */
     int64_t ends_at;                /* the earliest end of a certificate, in seconds since 1970; 0 if there is none */
     char warning[ERROR_TEXT_BYTES]; /* "" if there is none */
 };

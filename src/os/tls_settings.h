@@ -23,13 +23,13 @@ struct os_tls_settings {
     const char *key_file;
     /* Used instead of these two when this end connects, since authorities may issue certificates for one purpose only.
        Set both or neither. */
-    const char *dialling_certificate_file, *dialling_key_file;
-    const char *authorities_file; /* PEM; NULL means those that the system trusts */
-    const char *revocations_file; /* revoked certificates: PEM, or one list as DER */
-    bool requires_certificates;   /* accepted connections need a certificate */
-    bool skips_verification;      /* a server that is dialled needs no valid certificate */
-    bool allows_self_signed;      /* a self-signed certificate that fails verification is accepted as unverified */
-    bool ignores_hosts;           /* net_certificate_covers_host always returns true */
+    const char *client_certificate_file, *client_key_file;
+    const char *ca_file;        /* PEM; NULL means those that the system trusts */
+    const char *crl_file;       /* revoked certificates: PEM, or one list as DER */
+    bool requires_certificates; /* accepted connections need a certificate */
+    bool skips_verification;    /* a server that is dialled needs no valid certificate */
+    bool allows_self_signed;    /* a self-signed certificate that fails verification is accepted as unverified */
+    bool ignores_hosts;         /* net_certificate_covers_host always returns true */
     /* Lists with commas. The peer's certificate must have one of these common names, and must cover one of these
        hosts. */
     const char *allowed_names, *allowed_hosts;

@@ -84,7 +84,7 @@ static void apply_one_entry(struct replog *replog, const struct entry *entry, bo
         /* This version appends no commands from non-members. */
         sessions_reserve_slot(&replog->sessions, &replog->members);
         bool first = sessions_admit(&replog->sessions, identity.origin, identity.incarnation, identity.sequence);
-        if (!first) PROBE(REPEAT_DROPPED);
+        if (!first) PROBE(DUPLICATE_DROPPED);
         applying.command = first ? command : NULL;
         applying.awaited = applying.command != NULL && proposals_find_request(replog, &identity, &applying.request);
         replog->proposals_applied++;
@@ -130,7 +130,7 @@ void apply_committed(struct replog *replog, struct replog_effects *effects)
         replog->apply_waits = !apply_charge_budget(
             replog, index, has_cost ? replog->functions->commands.cost(replog->machine, command) : 1);
         if (replog->apply_waits) {
-            PROBE(APPLIED_IN_TURNS);
+            PROBE(APPLY_DEFERRED);
             break;
         }
         apply_one_entry(replog, entry, readable, command);

@@ -167,11 +167,11 @@ void leadership_check_disk(struct replog *replog, struct replog_effects *effects
     member_id target = best_voter_with_space(replog);
     if (target == 0) return;
     if (replog->current.disk_full) {
-        PROBE(FULL_DISK_LEFT);
+        PROBE(FULL_DISK_TRANSFER);
         logger_info(replog->logger, "the disk is full: handing leadership to a member that has room", "member=%016llx",
                     (unsigned long long)target);
     } else {
-        PROBE(SLOW_DISK_LEFT);
+        PROBE(SLOW_DISK_TRANSFER);
         logger_warn(replog->logger,
                     "the disk is much slower than those of the others: handing leadership to another member",
                     "member=%016llx", (unsigned long long)target);

@@ -17,7 +17,7 @@ static void reader_list_push(struct reader_list *list, struct pending_reader rea
 
 static void reader_respond(struct replog *replog, const struct pending_reader *reader, enum error error)
 {
-    shares_give_back(&replog->read_shares, reader->owner, 1);
+    shares_release(&replog->read_shares, reader->owner, 1);
     replog_respond(replog, reader->request, error);
 }
 
@@ -60,7 +60,7 @@ void reads_add(struct replog *replog, const struct replog_request *request, enum
         return;
     }
     replog->reads++;
-    shares_take(&replog->read_shares, request->owner, 1);
+    shares_charge(&replog->read_shares, request->owner, 1);
     reader_enqueue(replog, (struct pending_reader){.request = request->id,
                                                    .owner = request->owner,
                                                    .deadline = replog_request_deadline(replog, request),
@@ -136,7 +136,7 @@ void reads_applied(struct replog *replog, struct replog_effects *effects)
             reader_respond(replog, &reader, ERR_OK);
             break;
         case READER_SNAPSHOT:
-            shares_give_back(&replog->read_shares, reader.owner, 1);
+            shares_release(&replog->read_shares, reader.owner, 1);
             snapshot_waiter_add(replog, reader.request);
             break;
         case READER_LEADER:

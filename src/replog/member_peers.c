@@ -13,7 +13,7 @@ static struct admission_decision member_admit_peer(void *user, const struct admi
     struct member *member = user;
     struct admission_rules rules = membership_rules(&member->membership, member->replog);
     struct admission_decision decision = admission_decide(&rules, evidence, claim);
-    if (decision.error == ERR_UNPROVEN && evidence->found_at.count > 0)
+    if (decision.error == ERR_PEER_UNAUTHENTICATED && evidence->found_at.count > 0)
         member->membership.distrusted_at = member_now(member);
     if (decision.error != ERR_OK || member->replog == NULL || member->verification.phase == VERIFICATION_DONE)
         return decision;
@@ -174,7 +174,7 @@ static bool find_unpinned_key(const struct member *member, struct member_change 
         const struct peer_identity *peer = survey.items[i].identity;
         if (peer == NULL || !peer->has_history || peer->admitted.credential == ADMITTED_BY_KEY) continue;
         const struct configured_member *entry = configuration_find(replog_members(member->replog), peer->hello.member);
-        if (entry == NULL || public_key_is(&entry->key, &peer->key)) continue;
+        if (entry == NULL || public_key_equal(&entry->key, &peer->key)) continue;
         *out = (struct member_change){.kind = MEMBER_UPDATE, .member = {.id = entry->id, .key = peer->key}};
         memcpy(out->member.node_id, peer->hello.node_id, sizeof out->member.node_id);
         return true;
@@ -221,11 +221,11 @@ static void member_sync_auth_state(struct member *member)
 static void log_policy_change(const struct member *member, const struct configuration *next)
 {
     const struct configuration *last = &member->state.members;
-    if (next->policy == last->policy && public_key_is(&next->secret_key, &last->secret_key)) return;
+    if (next->policy == last->policy && public_key_equal(&next->secret_key, &last->secret_key)) return;
     if (last->policy == ADMISSION_ADDRESSES) PROBE(POLICY_TIGHTENED);
-    const char *secret = public_key_is_none(&next->secret_key)                 ? "none"
-                         : public_key_is(&next->secret_key, &last->secret_key) ? "unchanged"
-                                                                               : "new";
+    const char *secret = public_key_is_none(&next->secret_key)                    ? "none"
+                         : public_key_equal(&next->secret_key, &last->secret_key) ? "unchanged"
+                                                                                  : "new";
     logger_info(member->ports.logger, "the admission policy has changed", "policy=%s secret=%s",
                 next->policy == ADMISSION_ADDRESSES ? "addresses" : "credentials", secret);
 }
@@ -259,7 +259,7 @@ void member_sync_membership(struct member *member)
 
     /* The entry that pinned this member's key may have been rolled back. */
     const struct configured_member *own = configuration_find(replog_members(member->replog), member->state.member);
-    if (own != NULL && !public_key_is(&own->key, &membership->key)) member->corrected = false;
+    if (own != NULL && !public_key_equal(&own->key, &membership->key)) member->corrected = false;
 
     if (status.members->index != member->state.members.index) {
         log_policy_change(member, status.members);

@@ -48,7 +48,7 @@ static void member_on_log_full(void *user, bool full)
 {
     struct member *member = user;
     if (full) PROBE(DISK_FULL);
-    if (!full) PROBE(ROOM_AGAIN);
+    if (!full) PROBE(DISK_SPACE_RECOVERED);
     member->needs_space = full;
     if (full) {
         logger_error(member->ports.logger, "the disk is full: this member can't lead writes until there is room",
@@ -148,7 +148,7 @@ static void member_on_snapshot_made(void *user, raft_index index, uint64_t size_
 static void member_on_snapshot_aborted(void *user, const char *text)
 {
     struct member *member = user;
-    PROBE(SNAPSHOT_GIVEN_UP);
+    PROBE(SNAPSHOT_ABORTED);
     wal_release_space(member->wal); /* a full disk may be the reason */
     logger_warn(member->ports.logger, "a snapshot was given up", "cause=\"%s\"", text);
     repair_snapshot_failed(&member->repair, member_now(member));

@@ -35,7 +35,7 @@ static uint64_t proposal_weight(const struct replog_config *config, const struct
 
 static void proposal_release(struct replog *replog, struct pending_proposal *write)
 {
-    shares_give_back(&replog->write_shares, write->proposal.owner, write->proposal.weight);
+    shares_release(&replog->write_shares, write->proposal.owner, write->proposal.weight);
     replog->write_bytes -= write->proposal.entry->record_bytes;
     entry_unref(write->proposal.entry);
     if (write->waits_for != 0) replog->deferred_count--;
@@ -137,7 +137,7 @@ static void proposal_wait_for_leader(struct replog *replog, const struct proposa
 static void proposal_requeue(struct replog *replog, struct pending_proposal *write, time_ns retry_at)
 {
     entry_ref(write->proposal.entry);
-    shares_take(&replog->write_shares, write->proposal.owner, write->proposal.weight);
+    shares_charge(&replog->write_shares, write->proposal.owner, write->proposal.weight);
     proposal_wait_for_leader(replog, &write->proposal, retry_at);
     proposal_release(replog, write);
 }
@@ -154,7 +154,7 @@ static void proposal_fail_waiting(struct replog *replog, const struct proposal *
     replog->proposals_failed++;
     replog_respond(replog, proposal->request, error);
     replog->waiting_proposals.bytes -= proposal->entry->record_bytes;
-    shares_give_back(&replog->write_shares, proposal->owner, proposal->weight);
+    shares_release(&replog->write_shares, proposal->owner, proposal->weight);
     entry_unref(proposal->entry);
 }
 
@@ -271,7 +271,7 @@ void proposals_submit(struct replog *replog, const struct replog_request *reques
         replog_respond(replog, request->id, rejected);
         return;
     }
-    shares_take(&replog->write_shares, proposal.owner, proposal.weight);
+    shares_charge(&replog->write_shares, proposal.owner, proposal.weight);
     proposal_dispatch(replog, &proposal, effects);
 }
 

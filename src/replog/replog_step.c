@@ -137,7 +137,7 @@ static void replog_detect_pause(struct replog *replog, struct replog_effects *ef
     bool was_paused = replog->last_event_at != 0 && now > expected + replog->config.raft.heartbeat_interval;
     replog->last_event_at = now;
     if (!was_paused) return;
-    PROBE(STOOD_STILL);
+    PROBE(PAUSE_DETECTED);
     replog_step_raft(replog, &(struct raft_event){.type = RAFT_RESUMED}, effects);
 }
 

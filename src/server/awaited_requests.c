@@ -120,7 +120,7 @@ static struct awaited_request end_recheck(struct awaited_requests *requests, str
 {
     struct awaited_request request = recheck->request;
     TAILQ_REMOVE(&requests->rechecks, recheck, in_requests);
-    shares_give_back(&requests->recheck_shares, caller_owner(&request.caller), bytes_of_recheck(recheck));
+    shares_release(&requests->recheck_shares, caller_owner(&request.caller), bytes_of_recheck(recheck));
     mem_free(recheck);
     return request;
 }
@@ -140,7 +140,7 @@ static enum error begin_recheck(struct awaited_requests *requests, uint64_t numb
     struct recheck *recheck = mem_alloc_zero(sizeof *recheck);
     recheck->number = number;
     recheck->request = *request;
-    shares_take(&requests->recheck_shares, caller_owner(&request->caller), bytes_of_recheck(recheck));
+    shares_charge(&requests->recheck_shares, caller_owner(&request->caller), bytes_of_recheck(recheck));
     TAILQ_INSERT_TAIL(&requests->rechecks, recheck, in_requests);
     struct awaited_request barrier = {.wait = API_READ, .caller = request->caller, .deadline = request->deadline};
     enum error error = requests->submit(requests->user, number | RECHECK_BIT, &barrier);

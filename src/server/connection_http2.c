@@ -354,9 +354,9 @@ static void http2_on_hold(void *user, bool held)
 {
     struct http2_stream *http = ((struct client_call *)user)->http;
     if (held) {
-        grpc_hold(http);
+        grpc_pause(http);
     } else {
-        grpc_release(http);
+        grpc_resume(http);
     }
 }
 
@@ -565,7 +565,7 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
         list_call(call);
     }
     buffer_append(&call->token, request->token.data, request->token.size);
-    grpc_hold(http);
+    grpc_pause(http);
 }
 
 /* Continues a call after etcd_begin or etcd_finish returned `wait`. `message` is the call's request. */
@@ -644,7 +644,7 @@ static void http2_on_result(struct pending *pending, const struct kv_result *res
         return;
     }
     if (call->identifying) {
-        if (authenticate_grpc_call(call, buffer_bytes(&call->token), result)) grpc_release(call->http);
+        if (authenticate_grpc_call(call, buffer_bytes(&call->token), result)) grpc_resume(call->http);
         return;
     }
     struct buffer *out = scratch_buffer(clients);
@@ -798,7 +798,7 @@ static void resume_held_call(struct client_call *call, time_ns now)
     } else if (call->waits_for_node && !should_hold_call(call, now)) {
         call->waits_for_node = false;
         count_waiting(call, 0);
-        if (begin_grpc_call(call, buffer_bytes(&call->token))) grpc_release(call->http);
+        if (begin_grpc_call(call, buffer_bytes(&call->token))) grpc_resume(call->http);
     }
 }
 

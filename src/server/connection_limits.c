@@ -44,7 +44,7 @@ void connection_mark_dead(struct client_connection *client)
     client->dead = true;
     client->stream = NULL;
     TAILQ_REMOVE(queue_of(client), client, in_queue);
-    if (client->owner != 0) shares_give_back(&clients->owners, client->owner, 1);
+    if (client->owner != 0) shares_release(&clients->owners, client->owner, 1);
     clients->open_count--;
     clients->memory_bytes -= client->memory_bytes;
     if (client->http2 != NULL) http2_abandon(client->http2->grpc);
@@ -70,10 +70,10 @@ static uint64_t greediest_by_memory(const struct connections *clients)
     LIST_FOREACH (client, &clients->all, in_all) {
         if (client->dead) continue;
         if (client->flow.owner == 0) guests_bytes += client->memory_bytes;
-        shares_take(&shares, client->flow.owner, client->memory_bytes);
+        shares_charge(&shares, client->flow.owner, client->memory_bytes);
     }
     bool is_guests = guests_bytes > clients->config->connection_memory_max / GUESTS_SHARE;
-    uint64_t greediest = is_guests ? 0 : shares_greediest(&shares);
+    uint64_t greediest = is_guests ? 0 : shares_largest_owner(&shares);
     shares_free(&shares);
     return greediest;
 }
@@ -177,7 +177,7 @@ static void evict_guest(struct connections *clients)
    `new_owner`. */
 static bool evict_owned(struct connections *clients, uint64_t new_owner)
 {
-    uint64_t greediest = shares_greediest(&clients->owners);
+    uint64_t greediest = shares_largest_owner(&clients->owners);
     struct client_connection *oldest = NULL, *client;
     uint32_t scanned = 0;
     TAILQ_FOREACH (client, &clients->owned, in_queue) {
@@ -198,9 +198,9 @@ void connection_update_owner(struct client_connection *client)
     struct connections *clients = client->clients;
     if (client->dead || client->owner == client->flow.owner) return;
     TAILQ_REMOVE(queue_of(client), client, in_queue);
-    if (client->owner != 0) shares_give_back(&clients->owners, client->owner, 1);
+    if (client->owner != 0) shares_release(&clients->owners, client->owner, 1);
     client->owner = client->flow.owner;
-    if (client->owner != 0) shares_take(&clients->owners, client->owner, 1);
+    if (client->owner != 0) shares_charge(&clients->owners, client->owner, 1);
     TAILQ_INSERT_TAIL(queue_of(client), client, in_queue);
     uint32_t max = clients->config->connections_max;
     if (clients->owners.taken > max - max / GUESTS_SHARE && !evict_owned(clients, client->owner))

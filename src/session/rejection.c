@@ -146,10 +146,10 @@ bool rejection_explain(enum error error, const struct credentials *who, enum cli
         buffer_append_format(out, "the password of \"%s\" is wrong, or there is no such user",
                              who->user != NULL ? who->user : "");
         return true;
-    case ERR_BAD_TOKEN:
+    case ERR_BAD_AUTH_TOKEN:
         buffer_append_string(out, "the token is wrong, or it has expired; get another one");
         return true;
-    case ERR_OLD_TOKEN:
+    case ERR_STALE_AUTH_TOKEN:
         buffer_append_string(out, "users or roles have changed since the token was made; get another one");
         return true;
     case ERR_USER_NOT_FOUND:
@@ -172,7 +172,7 @@ bool rejection_explain(enum error error, const struct credentials *who, enum cli
         buffer_append_format(
             out, "role \"%s\" has no permission for exactly these keys; `coracle role get` shows what it has", role);
         return true;
-    case ERR_BAD_PERMISSIONS:
+    case ERR_INVALID_AUTH_CHANGE:
         if (method == ETCD_ROLE_GRANT_PERMISSION) {
             buffer_append_string(out, "there are no keys in this range; its end has to come after its first key");
             return true;

@@ -63,7 +63,7 @@ static void session_iteration_end(void *user)
         time_ns own = session->background_work(session->background_context);
         if (own < deadline) deadline = own;
     }
-    time_ns own = client_turn(session->client);
+    time_ns own = client_process(session->client);
     if (own < deadline) deadline = own;
     loop_set_timer(loop, deadline);
     if (is_wait_over(session)) loop_stop(loop);
@@ -114,7 +114,7 @@ struct client *session_connect(struct session *session, const struct client_endp
     const struct credentials *credentials = &session->options.credentials;
     struct client *client = client_new(session->net_port, os_loop_port(session->loop), endpoints, endpoint_count, 0);
     client_set_credential_source(client, &source, session);
-    if (credentials->token != NULL) client_set_token(client, credentials->token);
+    if (credentials->token != NULL) client_set_auth_token(client, credentials->token);
     if (credentials->user != NULL) client_set_user(client, credentials->user, credentials->password);
     return client;
 }
@@ -259,7 +259,7 @@ static void explain_session_rejection(struct session *session, enum client_metho
 
 struct bytes session_token(const struct session *session)
 {
-    return client_token(session->client);
+    return client_auth_token(session->client);
 }
 
 bool session_record_cancellation(struct session *session, enum client_method method, const ProtobufCMessage *request,
@@ -270,8 +270,8 @@ bool session_record_cancellation(struct session *session, enum client_method met
     copy_sanitized_text(text, session->server_text);
     record_error_text(session, text);
     explain_session_rejection(session, method, request);
-    if (session->options.credentials.user == NULL || !client_wants_token(text)) return false;
-    client_renew_token(session->client);
+    if (session->options.credentials.user == NULL || !client_needs_auth_token(text)) return false;
+    client_renew_auth_token(session->client);
     return true;
 }
 
@@ -307,8 +307,8 @@ bool session_error_is_permanent(enum error error, enum grpc_status status)
         return status == GRPC_UNAUTHENTICATED;
     case ERR_ANONYMOUS:
     case ERR_BAD_PASSWORD:
-    case ERR_BAD_TOKEN:
-    case ERR_OLD_TOKEN:
+    case ERR_BAD_AUTH_TOKEN:
+    case ERR_STALE_AUTH_TOKEN:
     case ERR_DENIED:
     case ERR_NO_PERMISSION:
     case ERR_HOST_NOT_ALLOWED:
@@ -422,7 +422,7 @@ void *session_call_extended(struct session *session, enum client_method method, 
                             struct bytes fields, time_ns timeout)
 {
     struct buffer packed = {0};
-    client_pack(request, &packed);
+    protobuf_pack(request, &packed);
     if (fields.size > 0) buffer_append(&packed, fields.data, fields.size);
     if (timeout == 0) timeout = session_timeout(session) + (time_ns)packed.size * TIME_NS_PER_S / SESSION_BYTES_PER_S;
     struct client_request call = request_of(method, timeout);
@@ -509,7 +509,7 @@ static void session_stream_message(void *user, struct bytes message)
     buffer_append(&stream->waiting, message.data, message.size);
     if (stream->waiting.size - stream->waiting_at > SESSION_STREAM_BYTES_MAX && !stream->held) {
         stream->held = true;
-        client_hold(stream->session->client, true);
+        client_pause(stream->session->client, true);
     }
     session_wake(stream->session);
 }
@@ -533,7 +533,7 @@ struct session_stream *session_stream_open(struct session *session, enum client_
     stream->method = method;
 
     struct buffer packed = {0};
-    client_pack(request, &packed);
+    protobuf_pack(request, &packed);
     stream->request = client_unpack(request->descriptor, buffer_bytes(&packed), &stream->request_arena);
     CHECK(stream->request != NULL);
     buffer_free(&packed);
@@ -551,7 +551,7 @@ void session_stream_send(struct session_stream *stream, const ProtobufCMessage *
 {
     if (stream->grpc == NULL) return;
     struct buffer packed = {0};
-    client_pack(request, &packed);
+    protobuf_pack(request, &packed);
     client_send(stream->grpc, buffer_bytes(&packed));
     buffer_free(&packed);
 }
@@ -560,7 +560,7 @@ static void release_stream_queue(struct session_stream *stream)
 {
     buffer_free(&stream->waiting);
     stream->waiting_at = 0;
-    if (stream->held) client_hold(stream->session->client, false);
+    if (stream->held) client_pause(stream->session->client, false);
     stream->held = false;
 }
 

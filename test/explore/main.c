@@ -185,7 +185,7 @@ static const char *take_flags(void)
 int main(int count, char **arguments)
 {
     struct buffer problems = {0}, help = {0};
-    enum options_outcome outcome = options_read(&table, count - 1, arguments + 1, NULL, NULL, &problems, &help);
+    enum options_outcome outcome = options_parse(&table, count - 1, arguments + 1, NULL, NULL, &problems, &help);
     if (outcome != OPTIONS_OK) {
         struct buffer *text = outcome == OPTIONS_HELP ? &help : &problems;
         fwrite(text->data, 1, text->size, outcome == OPTIONS_HELP ? stdout : stderr);

@@ -45,7 +45,7 @@ static void react(struct fuzz_owner *owner, struct http2_stream *call, struct by
 {
     switch (next_mood(owner)) {
     case 1:
-        grpc_hold(call);
+        grpc_pause(call);
         break;
     case 2:
         http2_reset(call, NGHTTP2_CANCEL);
@@ -57,8 +57,8 @@ static void react(struct fuzz_owner *owner, struct http2_stream *call, struct by
         grpc_begin(call);
         break;
     case 5:
-        grpc_hold(call);
-        grpc_release(call);
+        grpc_pause(call);
+        grpc_resume(call);
         break;
     case 6:
         grpc_send(call, message);
@@ -84,7 +84,7 @@ static void on_call(void *user, struct http2_stream *call, const struct grpc_req
     describe(owner, "token", request->has_leader, request->token);
     owner->open++;
     http2_stream_set_user(call, owner);
-    if (next_mood(owner) == 1) grpc_hold(call);
+    if (next_mood(owner) == 1) grpc_pause(call);
 }
 
 static void on_message(void *user, struct http2_stream *call, struct bytes message)
@@ -260,7 +260,7 @@ static void lively(struct bytes input, size_t piece, uint8_t mood)
         uint8_t next = next_mood(&owner);
         struct http2_stream *stream = http2_lookup(owner.grpc, next * 2 + 1);
         void *user = stream != NULL && !stream->hidden ? http2_stream_user(stream) : NULL;
-        if (user == &owner) grpc_release(stream);
+        if (user == &owner) grpc_resume(stream);
         if (user == owner.grpc)
             http2_respond(stream, &(struct http_response){.status = 204, .content_type = ""}, (struct bytes){0});
         if (next == 15) http2_shutdown(owner.grpc);

@@ -132,7 +132,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct arena arena = {0};
     ProtobufCMessage *theirs;
     enum etcd_error error = read_by_hand(message, &arena, &ours);
-    if (protobuf_unpack(type, message, SIZE_MAX, &arena, &theirs, NULL) == PROTOBUF_GOOD) {
+    if (protobuf_unpack(type, message, SIZE_MAX, &arena, &theirs, NULL) == PROTOBUF_OK) {
         CHECK(error != ETCD_ERROR_MALFORMED);
         if (ours.kind == TXN_RANGE) check_range(&ours.range, (const Etcdserverpb__RangeRequest *)theirs);
         if (ours.kind == TXN_PUT) check_put(&ours.put, (const Etcdserverpb__PutRequest *)theirs);

@@ -206,7 +206,7 @@ static void collect(void *user, struct load_caller *caller, const struct load_re
 static struct load_results read_as_load(enum client_method method, struct bytes response)
 {
     struct load_results results = {.count = 0};
-    load_caller_take_response(&(struct load_caller){.method = method}, response, collect, &results);
+    load_caller_handle_response(&(struct load_caller){.method = method}, response, collect, &results);
     return results;
 }
 
@@ -277,7 +277,7 @@ static void check_records(struct source *source, struct buffer *records, const E
     change_append_nonce(records, nonce);
     ProtobufCMessage *unpacked;
     CHECK(protobuf_unpack(&coracle__change_records__descriptor, buffer_bytes(records), SIZE_MAX, &source->arena,
-                          &unpacked, NULL) == PROTOBUF_GOOD);
+                          &unpacked, NULL) == PROTOBUF_OK);
     const Coracle__ChangeRecords *theirs = (const Coracle__ChangeRecords *)unpacked;
     CHECK(theirs->n_events == response->n_events && theirs->n_times == (response->n_events > 0));
     CHECK(theirs->n_leases == 1 && theirs->leases[0]->id == lease && theirs->leases[0]->ttl_s == ttl_s);
@@ -392,7 +392,7 @@ static void check_any_event(struct bytes event, struct arena *arena)
     struct archive_change ours = {0};
     ProtobufCMessage *theirs;
     if (!change_read_event(event, &ours)) return;
-    if (protobuf_unpack(&mvccpb__event__descriptor, event, SIZE_MAX, arena, &theirs, NULL) != PROTOBUF_GOOD) return;
+    if (protobuf_unpack(&mvccpb__event__descriptor, event, SIZE_MAX, arena, &theirs, NULL) != PROTOBUF_OK) return;
     check_change(&ours, (const Mvccpb__Event *)theirs);
 }
 

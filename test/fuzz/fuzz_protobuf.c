@@ -75,9 +75,9 @@ static enum protobuf_verdict unpack(const ProtobufCMessageDescriptor *type, stru
     struct buffer problem = {0};
     size_t memory_bytes;
     enum protobuf_verdict verdict = protobuf_check(type, message, PROTOBUF_MEMORY_BYTES_MAX, &memory_bytes, &problem);
-    CHECK((problem.size == 0) == (verdict == PROTOBUF_GOOD));
+    CHECK((problem.size == 0) == (verdict == PROTOBUF_OK));
     CHECK(protobuf_unpack(type, message, PROTOBUF_MEMORY_BYTES_MAX, arena, out, NULL) == verdict);
-    CHECK(arena->used_bytes <= (verdict == PROTOBUF_GOOD ? memory_bytes : 0));
+    CHECK(arena->used_bytes <= (verdict == PROTOBUF_OK ? memory_bytes : 0));
     buffer_free(&problem);
     return verdict;
 }
@@ -94,9 +94,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct arena arena = {0}, again_arena = {0};
     struct buffer packed = {0}, packed_again = {0};
     ProtobufCMessage *unpacked, *again;
-    if (unpack(type, message, &arena, &unpacked) == PROTOBUF_GOOD) {
+    if (unpack(type, message, &arena, &unpacked) == PROTOBUF_OK) {
         protobuf_pack(unpacked, &packed);
-        CHECK(unpack(type, buffer_bytes(&packed), &again_arena, &again) == PROTOBUF_GOOD);
+        CHECK(unpack(type, buffer_bytes(&packed), &again_arena, &again) == PROTOBUF_OK);
         protobuf_pack(again, &packed_again);
         CHECK(bytes_equal(buffer_bytes(&packed), buffer_bytes(&packed_again)));
     }

@@ -35,7 +35,7 @@ static bool from_json(const ProtobufCMessageDescriptor *type, struct bytes text,
    deep, or contain strings that protobuf-c rejects. */
 static bool is_checked(const ProtobufCMessageDescriptor *type, struct bytes message)
 {
-    return protobuf_check(type, message, PROTOBUF_MEMORY_BYTES_MAX, NULL, NULL) == PROTOBUF_GOOD;
+    return protobuf_check(type, message, PROTOBUF_MEMORY_BYTES_MAX, NULL, NULL) == PROTOBUF_OK;
 }
 
 /* JSON -> protobuf -> JSON -> protobuf: the second text and the second message must be equal to the last ones. */

@@ -115,7 +115,7 @@ bool etcd_unpack(struct etcd_call *call, struct bytes message, void **out)
         protobuf_unpack(call->method->request, message, PROTOBUF_MEMORY_BYTES_MAX + message.size, &call->arena,
                         &unpacked, &call->problem);
     *out = unpacked;
-    if (verdict == PROTOBUF_GOOD) return true;
+    if (verdict == PROTOBUF_OK) return true;
     if (verdict == PROTOBUF_TOO_LARGE) {
         etcd_fail(call, ETCD_ERROR_REQUEST_TOO_LARGE);
     } else {

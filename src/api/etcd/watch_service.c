@@ -105,7 +105,7 @@ static void watch_stream_remove(struct watch_stream *stream, struct stream_watch
     if (watch->start_revision == stream->start_revision_max) stream->start_is_unsure = true;
     watch_remove(watch_stream_hub_of(stream), watch->watcher);
     struct shares *shares = &stream->stream.api->watch_shares;
-    shares_give_back(shares, caller_owner(&stream->stream.caller), watch->share_bytes);
+    shares_release(shares, caller_owner(&stream->stream.caller), watch->share_bytes);
     if (shares->taken == 0) shares_free(shares);
     mem_free(watch);
 }
@@ -303,7 +303,7 @@ static const char *watch_stream_create(struct watch_stream *stream, const Etcdse
         return "mvcc: duplicate watch ID provided on the WatchStream";
     }
     watch->share_bytes = share_bytes(key_bytes);
-    shares_take(&api->watch_shares, caller_owner(caller), watch->share_bytes);
+    shares_charge(&api->watch_shares, caller_owner(caller), watch->share_bytes);
     watch->start_revision = request->start_revision;
     watch->fragments = request->fragment;
     watch->notifies = request->progress_notify;

@@ -41,7 +41,7 @@ bool rest_parse_read_point(const struct api_call *call, struct bytes query, stru
     if (out->revision != 0) {
         buffer_append_string(why, "give only one of the parameters \"at\" and \"revision\"");
     } else if (rest_read_text(query, "at", &text, why) &&
-               !calendar_read(buffer_bytes(&text), now_s_of(call->api), &out->second)) {
+               !calendar_parse(buffer_bytes(&text), now_s_of(call->api), &out->second)) {
         buffer_append_string(why, "the parameter \"at\" must be a time like 2026-12-25T14:02:00Z, or like -10m");
     }
     buffer_free(&text);

@@ -74,7 +74,7 @@ static bool sse_write_message(const struct etcd_method *method, struct bytes mes
 {
     struct arena arena = {.chunks = NULL};
     ProtobufCMessage *response;
-    bool good = protobuf_unpack(method->response, message, SIZE_MAX, &arena, &response, problem) == PROTOBUF_GOOD;
+    bool good = protobuf_unpack(method->response, message, SIZE_MAX, &arena, &response, problem) == PROTOBUF_OK;
     if (good) {
         write_response((const Etcdserverpb__WatchResponse *)response, out);
         *is_last = ((const Etcdserverpb__WatchResponse *)response)->canceled;

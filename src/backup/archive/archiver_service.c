@@ -825,7 +825,7 @@ static void run_threads(struct archiver_service *service, struct archiver_outcom
 {
     pthread_t core;
     if (!os_thread_start("archiver", run_core_thread, service, &core)) {
-        *out = (struct archiver_outcome){.has_failed = true, .text = OS_THREADS_REJECTED};
+        *out = (struct archiver_outcome){.has_failed = true, .text = OS_THREAD_START_FAILED};
         return;
     }
     run_main_thread(service, out);

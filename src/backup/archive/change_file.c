@@ -115,7 +115,7 @@ bool change_read_event(struct bytes event, struct archive_change *out)
 
 static void append_record_pair(struct buffer *records, uint32_t record, uint64_t first, uint64_t second)
 {
-    protobuf_append_message_head(records, record, protobuf_size_number(1, first) + protobuf_size_number(2, second));
+    protobuf_append_message_header(records, record, protobuf_size_number(1, first) + protobuf_size_number(2, second));
     protobuf_append_number(records, 1, first);
     protobuf_append_number(records, 2, second);
 }

@@ -649,7 +649,7 @@ static void worker_attempt(struct worker *worker, bool is_first_attempt)
 static _Noreturn void worker_main(const struct drill_options *options, pid_t supervisor, int pipe_fd)
 {
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != supervisor) _exit(1);
-    os_become_expendable();
+    os_lower_priority();
 
     struct worker worker = {.options = options, .pipe_fd = pipe_fd, .directory = {.lock_fd = -1, .snapshot_fd = -1}};
     worker.observer = (struct observer){.progress = worker_send_progress, .warn = worker_send_warning, .user = &worker};

@@ -188,7 +188,7 @@ static const void *unpack_entry(struct etcd_data_reader *reading, const Protobuf
     arena_reset(&reading->arena);
     enum protobuf_verdict verdict = protobuf_unpack(type, entry->data, PROTOBUF_MEMORY_BYTES_MAX + entry->data.size,
                                                     &reading->arena, &unpacked, NULL);
-    return verdict == PROTOBUF_GOOD ? unpacked : NULL;
+    return verdict == PROTOBUF_OK ? unpacked : NULL;
 }
 
 static void apply_etcd_entry(struct etcd_data_reader *reading, const struct etcd_wal_entry *entry)

@@ -264,7 +264,7 @@ static bool set_credentials(struct aws_credentials *out, const char *key_id, con
                             const char *session_token, const char *expiration)
 {
     int64_t expires_s = 0;
-    if (expiration[0] != '\0' && !calendar_read(bytes_of_string(expiration), 0, &expires_s)) return false;
+    if (expiration[0] != '\0' && !calendar_parse(bytes_of_string(expiration), 0, &expires_s)) return false;
     out->expires_ms = expiration[0] != '\0' ? expires_s * 1000 : AWS_NEVER_EXPIRES;
     return key_id[0] != '\0' && secret[0] != '\0' && copy_credential(out->key_id, sizeof out->key_id, key_id) &&
            copy_credential(out->secret, sizeof out->secret, secret) &&

@@ -182,7 +182,7 @@ static enum error bucket_create(struct storage *storage, const char *name, struc
     enum error error = bucket->is_tested ? ERR_OK : test_conditional_writes(bucket, text);
     if (error != ERR_OK) return error;
     char key[OBJECT_KEY_BYTES], marker[KEY_TEXT_BYTES];
-    os_key_make_text(marker);
+    os_key_generate_text(marker);
     struct s3_request request = {.method = "PUT",
                                  .key = object_key_of(bucket, name, key),
                                  .only_if_new = true,

@@ -136,7 +136,7 @@ static enum error rename_unless_taken(int directory_fd, const char *temporary, c
 static enum error create_in(int directory_fd, const char *name, struct storage_source *source, char *text)
 {
     char temporary[sizeof TEMPORARY_PREFIX + KEY_TEXT_BYTES] = TEMPORARY_PREFIX;
-    os_key_make_text(temporary + strlen(TEMPORARY_PREFIX));
+    os_key_generate_text(temporary + strlen(TEMPORARY_PREFIX));
     int fd = openat(directory_fd, temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0) return storage_fail_system(text, "open");
     enum error error = write_content(fd, source, text);

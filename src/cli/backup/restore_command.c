@@ -91,10 +91,10 @@ static void parse_restore_point(const struct archive_flags *flags, struct recove
     } else if (flags->at != NULL && !timestamp_parse(flags->at, time(NULL), &out->time_s, problems)) {
         buffer_append_string(problems, " (--at)\n");
     } else if (flags->revision != NULL &&
-               (!options_read_number(flags->revision, &revision) || revision == 0 || revision > INT64_MAX)) {
+               (!options_parse_number(flags->revision, &revision) || revision == 0 || revision > INT64_MAX)) {
         buffer_append_format(problems, "--revision: \"%s\" isn't a number above 0\n", flags->revision);
     }
-    if (flags->timeline != NULL && (!options_read_number(flags->timeline, &out->timeline) || out->timeline == 0)) {
+    if (flags->timeline != NULL && (!options_parse_number(flags->timeline, &out->timeline) || out->timeline == 0)) {
         buffer_append_format(problems, "--timeline: \"%s\" isn't a number above 0\n", flags->timeline);
     }
     out->has_time = flags->at != NULL;

@@ -39,7 +39,7 @@ struct lane {
 };
 
 struct bench_connection {
-    struct connection link;
+    struct os_connection link;
     bool connecting; /* the socket isn't open yet, or a handshake is under way */
     bool secured;    /* the handshake has begun */
     bool ready;      /* the server has finished the handshake too, as far as the protocol tells */

@@ -47,7 +47,7 @@ static time_ns query_nodes_poll(void *user)
     struct node_clients *all = user;
     time_ns deadline = TIME_NS_NEVER;
     for (uint32_t i = 0; i < all->count; i++) {
-        time_ns own = client_turn(all->clients[i]);
+        time_ns own = client_process(all->clients[i]);
         if (own < deadline) deadline = own;
     }
     return deadline;

@@ -173,7 +173,7 @@ static int run_member_promote(struct call_run *run)
    Returns false if no member has a key id. */
 static bool generate_join_token(const json_t *now, struct buffer *body, char token[static JOIN_TOKEN_TEXT_BYTES])
 {
-    struct join_token credential = {.key = os_key_make()};
+    struct join_token credential = {.key = os_key_generate()};
     const json_t *member;
     for (size_t i = 0; (member = member_json_at(now, i)) != NULL; i++)
         join_token_add_member(&credential, bytes_of_string(json_get_text(member, "key_id")));
@@ -236,7 +236,7 @@ static int add_member_with_token(struct call_run *run, const char *urls, const j
     buffer_append(body, "}", 2);
     const json_t *root = send_members_request(run, &run->arena, "POST", MEMBERS_PATH, body), *member;
     if (root == NULL) {
-        for (size_t i = 0; session_error(run->session) == ERR_URL_TAKEN && (member = member_json_at(now, i)) != NULL;
+        for (size_t i = 0; session_error(run->session) == ERR_URL_IN_USE && (member = member_json_at(now, i)) != NULL;
              i++) {
             if (has_address(urls, json_get_text(member, "rpc_address"))) explain_lost_token(member);
         }

@@ -57,18 +57,18 @@ static const char *translate_flag_value(struct etcd_given *given, enum etcd_flag
     if (flag == FLAG_QUOTA && strcmp(value, "0") == 0) return NULL;
     if (flag == FLAG_QUOTA && value[0] == '-') return "0"; /* no quota */
     unsigned long long learners = settings_table[SETTING_MAX_LEARNERS].high;
-    if (flag == FLAG_LEARNERS && options_read_number(value, &number) && number > learners) {
+    if (flag == FLAG_LEARNERS && options_parse_number(value, &number) && number > learners) {
         buffer_append_format(&given->warnings, "--max-learners: there can be at most %llu\n", learners);
         snprintf(scratch, 24, "%llu", learners);
         return scratch;
     }
-    if (flag == FLAG_STREAMS && options_read_number(value, &number) && number > 1000000) return "1000000";
+    if (flag == FLAG_STREAMS && options_parse_number(value, &number) && number > 1000000) return "1000000";
     if (flag == FLAG_LOG_LEVEL && (strcmp(value, "panic") == 0 || strcmp(value, "fatal") == 0)) return "error";
     if (flag == FLAG_LOG_FORMAT && strcmp(value, "json") == 0) return "etcd";
     if (flag == FLAG_LOG_FORMAT && strcmp(value, "console") == 0) return "etcd-console";
     if (flag == FLAG_LOG_FORMAT) etcd_add_problem(given, flag, "is neither json nor console", "give one of them");
     if (flag != FLAG_PROGRESS && flag != FLAG_SLOW_CALL) return value;
-    if (options_read_number(value, &number) || !settings_parse_duration(value, UINT32_MAX, &number)) {
+    if (options_parse_number(value, &number) || !settings_parse_duration(value, UINT32_MAX, &number)) {
         etcd_add_problem(given, flag, "isn't a valid duration", "give one with its unit, as 10m or 5s");
         return NULL;
     }

@@ -138,7 +138,7 @@ static void read_srv_records(struct etcd_given *given, bool https, struct config
     const char *suffix = etcd_value_or(given, FLAG_SRV_NAME, "");
     snprintf(name, sizeof name, "_etcd-server%s%s%s._tcp.%s", https ? "-ssl" : "", suffix[0] != '\0' ? "-" : "", suffix,
              given->values[FLAG_SRV]);
-    size_t count = os_srv_find(name, found, ARRAY_COUNT(found), text);
+    size_t count = os_srv_lookup(name, found, ARRAY_COUNT(found), text);
     if (count == 0) buffer_append_format(why, "%s%s", why->size > 0 ? "; " : "", text);
     for (size_t i = 0; i < count && i < ARRAY_COUNT(found); i++) {
         struct bytes first = bytes_of(found[i].host, strcspn(found[i].host, "."));

@@ -116,7 +116,7 @@ static bool ctl_discover_endpoints(struct arena *arena)
         struct os_srv nodes[CLIENT_ENDPOINTS_MAX];
         snprintf(name, sizeof name, "_%s%s%s._tcp.%s", kinds[i][0], given.service != NULL ? "-" : "",
                  given.service != NULL ? given.service : "", given.domain);
-        size_t count = os_srv_find(name, nodes, ARRAY_COUNT(nodes), why);
+        size_t count = os_srv_lookup(name, nodes, ARRAY_COUNT(nodes), why);
         for (size_t j = 0; j < count && j < ARRAY_COUNT(nodes); j++) {
             buffer_append_format(&found, "%s%s://%s:%u", j > 0 ? "," : "", kinds[i][1], nodes[j].host, nodes[j].port);
         }

@@ -25,7 +25,7 @@ static bool find_endpoints(struct call_run *run, struct buffer *out)
     const struct remote_options *remote = &run->remote;
     if (!cluster) {
         struct bytes endpoint;
-        for (const char *list = remote->endpoints; client_endpoints_take(&list, &endpoint);) {
+        for (const char *list = remote->endpoints; client_endpoints_split_next(&list, &endpoint);) {
             buffer_append(out, endpoint.data, endpoint.size);
             buffer_append_byte(out, '\0');
         }

@@ -164,7 +164,7 @@ int etcdutl_command(int argument_count, char **arguments)
     struct buffer problems = {0}, help = {0};
     write_out = "simple";
     cli_fail_as_etcd();
-    enum options_outcome outcome = options_read(&table, argument_count, arguments, NULL, NULL, &problems, &help);
+    enum options_outcome outcome = options_parse(&table, argument_count, arguments, NULL, NULL, &problems, &help);
     cli_print_error(buffer_bytes(&problems));
     buffer_free(&problems);
     buffer_free(&help);

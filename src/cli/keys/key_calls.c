@@ -363,7 +363,7 @@ static void fill_compact(struct call_run *run, void *message)
 {
     Etcdserverpb__CompactionRequest *request = message;
     uint64_t revision = 0;
-    if (!options_read_number(run->arguments[0], &revision) || revision == 0 || revision > INT64_MAX) {
+    if (!options_parse_number(run->arguments[0], &revision) || revision == 0 || revision > INT64_MAX) {
         call_reject(run, CTL_FAILED, "\"%s\" isn't a valid revision; `coracle status` shows the current one",
                     run->arguments[0]);
     }

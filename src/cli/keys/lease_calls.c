@@ -34,7 +34,7 @@ static void fill_lease_grant(struct call_run *run, void *message)
 {
     Etcdserverpb__LeaseGrantRequest *request = message;
     uint64_t ttl = 0;
-    bool is_number = options_read_number(run->arguments[0], &ttl);
+    bool is_number = options_parse_number(run->arguments[0], &ttl);
     /* An etcd takes 0 for the shortest time that it has. */
     if (!is_number || (!run->as_etcdctl && (ttl == 0 || ttl > SECONDS_MAX))) {
         call_reject(run, CTL_BAD_ARGUMENTS, "\"%s\" isn't a valid time; give whole seconds, 1 to %llu",

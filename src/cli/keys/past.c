@@ -74,8 +74,8 @@ struct archive_state *history_load_archive(struct call_run *run, const struct hi
 const char *history_time_text(const json_t *object, const char *name, char out[static CALENDAR_TEXT_BYTES])
 {
     int64_t second;
-    return calendar_read(bytes_of_string(json_get_text(object, name)), 0, &second) ? timestamp_format(second, out)
-                                                                                   : NULL;
+    return calendar_parse(bytes_of_string(json_get_text(object, name)), 0, &second) ? timestamp_format(second, out)
+                                                                                    : NULL;
 }
 
 void history_append_extent(const json_t *page, struct buffer *out)

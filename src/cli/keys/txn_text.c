@@ -190,7 +190,7 @@ static bool txn_parse_flags(struct txn_parser *parser, const struct option_row *
         .positional_max = 2,
     };
     struct buffer help = {0};
-    enum options_outcome outcome = options_read(&table, word_count, words, keys, key_count, parser->problem, &help);
+    enum options_outcome outcome = options_parse(&table, word_count, words, keys, key_count, parser->problem, &help);
     buffer_free(&help);
     if (outcome == OPTIONS_HELP) buffer_append_string(parser->problem, "--help can't be used in a transaction");
     if (outcome == OPTIONS_BAD) parser->problem->size--; /* removes its line end */

@@ -47,7 +47,7 @@ static void interactive_add_watch(struct interactive_watches *watches, int count
                                        .row_count = ARRAY_COUNT(rows),
                                        .positional_max = ARRAY_COUNT(keys),
                                        .command = &program};
-    enum options_outcome outcome = options_read(&table, count, words, keys, &key_count, problem, &help);
+    enum options_outcome outcome = options_parse(&table, count, words, keys, &key_count, problem, &help);
     cli_print_and_free(&help);
     if (outcome != OPTIONS_OK) return;
     if (watches->count == WATCHES_MAX) {

@@ -106,7 +106,7 @@ static store_revision oldest_unknown(const struct writers *writers, store_revisi
 static int64_t record_time_s(const json_t *object)
 {
     int64_t second;
-    return calendar_read(bytes_of_string(json_get_text(object, "time")), 0, &second) ? second : 0;
+    return calendar_parse(bytes_of_string(json_get_text(object, "time")), 0, &second) ? second : 0;
 }
 
 /* Appends a string with its escapes, so that it can't change the terminal. */

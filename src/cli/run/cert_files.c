@@ -98,7 +98,7 @@ static int issue_certificate(struct cert_files *files, struct certificate_reques
     if (exit_code != CLI_OK) return exit_code;
     struct certificate_pair pair;
     request->key = old != NULL ? certificate_public_key(old) : left.key;
-    enum error error = certificate_make(request, &files->ca, &pair, text);
+    enum error error = certificate_create(request, &files->ca, &pair, text);
     if (error == ERR_OK && request->key == NULL) error = certificate_write_key(pair.key, key_path, false, text);
     if (error == ERR_OK) error = certificate_write(pair.certificate, out->path, old != NULL, text);
     if (error == ERR_OK) {
@@ -350,11 +350,11 @@ static int issue_ca_certificate(struct cert_files *files, struct cert_result *ou
     int exit_code = old.key == NULL ? read_orphaned_key(files, key_path, &left) : CLI_OK;
     if (exit_code == CLI_OK) {
         struct certificate_request request = {.common_name = old.key != NULL ? old.certificate->common_name : name,
-                                              .uses = CERTIFICATE_AUTHORITY,
+                                              .uses = CERTIFICATE_CA,
                                               .now_s = files->now_s,
                                               .days = CERT_FILES_CA_DAYS,
                                               .key = old.key != NULL ? old.key : left.key};
-        enum error error = certificate_make(&request, NULL, &files->ca, text);
+        enum error error = certificate_create(&request, NULL, &files->ca, text);
         if (error == ERR_OK && request.key == NULL) {
             error = certificate_write_key(files->ca.key, key_path, false, text);
         }

@@ -18,7 +18,7 @@ static unsigned real_uses(const struct certificate *certificate)
 const char *cert_print_uses(const struct certificate *certificate)
 {
     unsigned uses = real_uses(certificate);
-    if ((uses & CERTIFICATE_AUTHORITY) != 0) return "authority, which signs others";
+    if ((uses & CERTIFICATE_CA) != 0) return "authority, which signs others";
     if (uses == (CERTIFICATE_SERVER | CERTIFICATE_CLIENT)) return "node (server and client)";
     return uses == CERTIFICATE_SERVER ? "server" : uses == CERTIFICATE_CLIENT ? "client" : "nothing";
 }
@@ -50,7 +50,7 @@ void cert_print_json(const struct certificate *certificate, int64_t now_s, struc
     static const struct {
         unsigned use;
         const char *name;
-    } names[] = {{CERTIFICATE_AUTHORITY, "authority"}, {CERTIFICATE_SERVER, "server"}, {CERTIFICATE_CLIENT, "client"}};
+    } names[] = {{CERTIFICATE_CA, "authority"}, {CERTIFICATE_SERVER, "server"}, {CERTIFICATE_CLIENT, "client"}};
     char begin[DATE_BYTES], end[DATE_BYTES];
     format_date(certificate->begin_s, begin);
     format_date(certificate->end_s, end);

@@ -93,7 +93,7 @@ static bool create_secret(const char *directory)
 {
     char *path = local_cluster_path(directory, SECRET, NULL);
     char secret[KEY_TEXT_BYTES];
-    os_key_make_text(secret);
+    os_key_generate_text(secret);
     unlink(path);
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     bool good = fd >= 0 && dprintf(fd, "%s\n", secret) == KEY_TEXT_BYTES;

@@ -7,7 +7,7 @@ static struct admission_decision admitted(enum admission_credential credential, 
 
 static bool is_proven_key(const struct public_key *proven, const struct public_key *wanted)
 {
-    return !public_key_is_none(wanted) && public_key_is(proven, wanted);
+    return !public_key_is_none(wanted) && public_key_equal(proven, wanted);
 }
 
 /* Returns the secret that admits nodes: the cluster's, or this node's own while the cluster has none. A node without a
@@ -144,7 +144,7 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
 {
     const struct configured_member *entry = find_member_by_key(rules, &evidence->key, claim);
     if (entry != NULL) return admitted(ADMITTED_BY_KEY, entry);
-    if (rules->only_pinned_keys) return (struct admission_decision){.error = ERR_UNPROVEN};
+    if (rules->only_pinned_keys) return (struct admission_decision){.error = ERR_PEER_UNAUTHENTICATED};
 
     struct join_token_check token =
         join_token_verify(&evidence->join_token_key, rules->latest, rules->committed, rules->now_s);
@@ -165,7 +165,7 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
         struct admission_decision decision = decide_by_address(rules, evidence, claim);
         if (decision.credential != NOT_ADMITTED) return decision;
     }
-    return (struct admission_decision){.error = token.has_expired ? ERR_JOIN_TOKEN_EXPIRED : ERR_UNPROVEN};
+    return (struct admission_decision){.error = token.has_expired ? ERR_JOIN_TOKEN_EXPIRED : ERR_PEER_UNAUTHENTICATED};
 }
 
 bool admission_next_policy(const struct admission_rules *rules, const struct public_key secret_keys[static MEMBERS_MAX],
@@ -177,12 +177,12 @@ bool admission_next_policy(const struct admission_rules *rules, const struct pub
     for (uint32_t i = 0; i < members->count; i++) {
         all_are_known &= connected >> i & 1;
         if (!(connected >> i & 1) || public_key_is_none(&secret_keys[i])) continue;
-        is_in_use |= public_key_is(&secret_keys[i], &members->secret_key);
+        is_in_use |= public_key_equal(&secret_keys[i], &members->secret_key);
         if (public_key_is_none(&first)) first = secret_keys[i];
 
         member_set holders = 0;
         for (uint32_t j = 0; j < members->count; j++)
-            holders |= (member_set)public_key_is(&secret_keys[i], &secret_keys[j]) << j;
+            holders |= (member_set)public_key_equal(&secret_keys[i], &secret_keys[j]) << j;
         if (configuration_is_quorum(members, holders & connected)) of_quorum = secret_keys[i];
     }
 
@@ -195,5 +195,5 @@ bool admission_next_policy(const struct admission_rules *rules, const struct pub
     bool needs_credentials =
         members->policy == ADMISSION_CREDENTIALS || rules->has_users || !public_key_is_none(&out->secret_key);
     out->policy = needs_credentials ? ADMISSION_CREDENTIALS : ADMISSION_ADDRESSES;
-    return out->policy != members->policy || !public_key_is(&out->secret_key, &members->secret_key);
+    return out->policy != members->policy || !public_key_equal(&out->secret_key, &members->secret_key);
 }

@@ -76,7 +76,7 @@ struct admission_decision {
     enum admission_credential credential;
     /* The member that the credential belongs to, or that was removed. 0 if it belongs to no particular one. */
     member_id member;
-    /* ERR_OK if the peer is admitted. Otherwise ERR_REMOVED, ERR_JOIN_TOKEN_EXPIRED or ERR_UNPROVEN. */
+    /* ERR_OK if the peer is admitted. Otherwise ERR_REMOVED, ERR_JOIN_TOKEN_EXPIRED or ERR_PEER_UNAUTHENTICATED. */
     enum error error;
 };
 

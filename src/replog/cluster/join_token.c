@@ -61,7 +61,7 @@ struct join_token_check join_token_verify(const struct public_key *key, const st
     for (size_t i = 0; i < ARRAY_COUNT(both) && !public_key_is_none(key); i++) {
         for (uint32_t j = 0; j < both[i]->count; j++) {
             const struct configured_member *member = &both[i]->items[j];
-            if (!public_key_is(key, &member->key)) continue;
+            if (!public_key_equal(key, &member->key)) continue;
             uint64_t expiry_s = member->join_token_expiry_s;
             return (struct join_token_check){.member = member, .has_expired = expiry_s != 0 && expiry_s <= now_s};
         }

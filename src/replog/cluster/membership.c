@@ -94,7 +94,7 @@ void membership_init(struct membership *membership)
         state->past_incarnation_count > 0 && !is_freshly_restored(&state->members) && !config->force_start;
     const struct public_key *replicated = &state->members.secret_key;
     if (config->secret != NULL && !public_key_is_none(replicated) &&
-        !public_key_is(replicated, &membership->secret_key)) {
+        !public_key_equal(replicated, &membership->secret_key)) {
         logger_warn(membership->ports->logger, "this node's cluster secret isn't the one in effect",
                     "advice=\"it takes effect once a majority has it, and no running member has the old one\"");
     }
@@ -282,11 +282,11 @@ static enum error check_join_request(const struct membership *membership, const 
     }
     if (namesake != NULL) {
         const struct configured_member *successor = configuration_successor(members, namesake->id);
-        if (is_member_connected(membership, namesake->id)) return ERR_NAME_TAKEN;
+        if (is_member_connected(membership, namesake->id)) return ERR_NAME_IN_USE;
         return successor != NULL && is_member_connected(membership, successor->id) ? ERR_SUCCESSOR_EXISTS : ERR_OK;
     }
     for (uint32_t i = 0; i < members->count; i++) {
-        if (member_urls_find_common(&members->items[i].peer_urls, &candidate.peer_urls) != NULL) return ERR_URL_TAKEN;
+        if (member_urls_find_common(&members->items[i].peer_urls, &candidate.peer_urls) != NULL) return ERR_URL_IN_USE;
     }
     return ERR_OK;
 }
@@ -495,7 +495,7 @@ bool membership_build_self_update(const struct membership *membership, const str
     bool keeps_urls = membership->config->members.assumed &&
                       !(members->count == 1 && is_etcd_default_peer_url(&listed->peer_urls.items[0]));
     bool peers_differ = !keeps_urls && !member_urls_equal(&own->peer_urls, &listed->peer_urls);
-    bool key_differs = !public_key_is(&membership->key, &listed->key);
+    bool key_differs = !public_key_equal(&membership->key, &listed->key);
     if (!clients_differ && !peers_differ && !key_differs && strcmp(own->node_id, listed->node_id) == 0) return false;
     *out = (struct member_change){.kind = MEMBER_UPDATE, .member = *own};
     out->member.id = listed->id;
@@ -604,7 +604,7 @@ static const struct configured_member *find_own_entry(const struct membership *m
     for (uint32_t i = 0; i < members->count; i++) {
         const struct configured_member *entry = &members->items[i];
         if (configured_member_has_started(entry)) continue;
-        if (token != NULL && public_key_is(&entry->key, &join_token_key)) return entry;
+        if (token != NULL && public_key_equal(&entry->key, &join_token_key)) return entry;
         if (member_urls_find_common(&entry->peer_urls, &own->peer_urls) != NULL) self = entry;
     }
     return self;
@@ -621,7 +621,7 @@ static enum error check_join_aborted(const struct membership *membership, char t
     /* A node that was given a list of members may be in it, and only wait until its name resolves. */
     bool was_given_list = configuration_find_name(&config->members, "") == NULL;
     bool lacks_credential =
-        reason == ERR_UNPROVEN && config->token == NULL && config->secret == NULL && !was_given_list;
+        reason == ERR_PEER_UNAUTHENTICATED && config->token == NULL && config->secret == NULL && !was_given_list;
     if (lacks_credential || reason == ERR_JOIN_TOKEN_EXPIRED) {
         char advice[ERROR_TEXT_BYTES - 250];
         format_join_token_advice(membership, advice, sizeof advice);
@@ -630,7 +630,7 @@ static enum error check_join_aborted(const struct membership *membership, char t
     } else if (reason == ERR_TOO_MANY_WITNESSES) {
         snprintf(text, ERROR_TEXT_BYTES, "%s can't join the cluster as a witness: %s", own->node_id,
                  error_text(reason));
-    } else if (reason == ERR_NAME_TAKEN || reason == ERR_SUCCESSOR_EXISTS || reason == ERR_URL_TAKEN) {
+    } else if (reason == ERR_NAME_IN_USE || reason == ERR_SUCCESSOR_EXISTS || reason == ERR_URL_IN_USE) {
         snprintf(
             text, ERROR_TEXT_BYTES,
             "%s can't join the cluster: %s. Stop the other node, or give this one another name and address (%s:%u)",
@@ -728,7 +728,8 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
 static bool log_join_status(const struct membership *membership)
 {
     enum error reason = membership->rejected.reason;
-    bool lacks_credential = reason == ERR_UNPROVEN || reason == ERR_JOIN_TOKEN_EXPIRED || reason == ERR_REMOVED;
+    bool lacks_credential =
+        reason == ERR_PEER_UNAUTHENTICATED || reason == ERR_JOIN_TOKEN_EXPIRED || reason == ERR_REMOVED;
     if (lacks_credential && is_rejected_for(membership, membership->config->rpc_timeout)) {
         char advice[ERROR_TEXT_BYTES];
         format_join_token_advice(membership, advice, sizeof advice);
@@ -832,7 +833,7 @@ static void advise_on_unknown_keys(struct membership *membership, const struct r
 {
     time_ns seen_at = peers_unknown_key_seen_at(peers);
     bool rejects = seen_at != 0 && now < seen_at + REJECTION_LIFETIME;
-    bool is_rejected = membership->rejected.reason == ERR_UNPROVEN && is_rejected_for(membership, 0);
+    bool is_rejected = membership->rejected.reason == ERR_PEER_UNAUTHENTICATED && is_rejected_for(membership, 0);
     if (now < membership->advise_at || !(rejects || is_rejected)) return;
 
     membership->advise_at = now + MEMBERSHIP_RECOVERING_REPORT_INTERVAL;

@@ -135,8 +135,8 @@ void membership_lost(struct membership *membership, member_id member);
 void membership_contacts(const struct membership *membership, struct configuration *out);
 
 /* Founds the cluster, or joins it, once enough is known. Then state->cluster_id isn't 0 any more, and is durable.
-   Errors, with `text`, are those of state_file_save_now; and for a new node that no member will add ERR_UNPROVEN (it has no
-   credential), ERR_JOIN_TOKEN_EXPIRED, ERR_NAME_TAKEN, ERR_SUCCESSOR_EXISTS, ERR_URL_TAKEN and ERR_TOO_MANY_WITNESSES. The
+   Errors, with `text`, are those of state_file_save_now; and for a new node that no member will add ERR_PEER_UNAUTHENTICATED (it has no
+   credential), ERR_JOIN_TOKEN_EXPIRED, ERR_NAME_IN_USE, ERR_SUCCESSOR_EXISTS, ERR_URL_IN_USE and ERR_TOO_MANY_WITNESSES. The
    node retries for a while before it reports these. */
 enum error membership_bootstrap_or_join(struct membership *membership, char text[static ERROR_TEXT_BYTES]);
 

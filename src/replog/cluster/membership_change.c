@@ -87,7 +87,7 @@ static enum error check_witnesses(const struct configuration *members)
 static bool is_already_member(const struct configuration *members, const struct configured_member *candidate)
 {
     for (uint32_t i = 0; i < members->count && !public_key_is_none(&candidate->key); i++) {
-        if (public_key_is(&members->items[i].key, &candidate->key)) return true;
+        if (public_key_equal(&members->items[i].key, &candidate->key)) return true;
     }
     return configuration_find(members, candidate->id) != NULL;
 }
@@ -109,7 +109,7 @@ static enum error apply_member_add(const struct configured_member *candidate, ui
         member.replaces = old->replaces;
         configuration_remove(members, old->id);
     }
-    if (url_is_taken(members, &member)) return ERR_URL_TAKEN;
+    if (url_is_taken(members, &member)) return ERR_URL_IN_USE;
     if (members->count == MEMBERS_MAX) return ERR_TOO_MANY_MEMBERS;
     members->items[members->count++] = member;
     enum error error = check_witnesses(members);
@@ -127,7 +127,7 @@ static enum error apply_member_update(const struct configured_member *from, stru
         member.key = from->key;
         member.join_token_expiry_s = from->join_token_expiry_s;
     }
-    if (from->peer_urls.count > 0 && url_is_taken(members, &member)) return ERR_URL_TAKEN;
+    if (from->peer_urls.count > 0 && url_is_taken(members, &member)) return ERR_URL_IN_USE;
     members->items[number] = member;
     return ERR_OK;
 }
@@ -244,7 +244,7 @@ static enum error resolve_name_conflict(const struct replog *log, struct configu
     const struct configured_member *namesake =
         candidate->node_id[0] == 0 ? NULL : configuration_find_name(members, candidate->node_id);
     if (namesake == NULL || candidate->replaces != 0) return ERR_OK;
-    if (replog_member_is_active(log, namesake->id)) return ERR_NAME_TAKEN;
+    if (replog_member_is_active(log, namesake->id)) return ERR_NAME_IN_USE;
     const struct configured_member *successor = configuration_successor(members, namesake->id);
     candidate->replaces =
         successor != NULL && !replog_member_is_active(log, successor->id) ? successor->id : namesake->id;
@@ -303,7 +303,7 @@ static enum error validate_member_change(const struct configuration *members, co
     if (!keeps_name && !node_id_is_valid(bytes_of_string(name))) return ERR_BAD_REQUEST;
 
     bool by_address = change->kind == MEMBER_ADD && requester == REPLOG_ANONYMOUS;
-    return by_address && members->policy != ADMISSION_ADDRESSES ? ERR_UNPROVEN : ERR_OK;
+    return by_address && members->policy != ADMISSION_ADDRESSES ? ERR_PEER_UNAUTHENTICATED : ERR_OK;
 }
 
 enum promotion_rejection {

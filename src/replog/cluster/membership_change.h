@@ -42,7 +42,7 @@ struct entry *member_change_entry(const struct member_change *change);
 bool member_change_read(const struct entry *entry, struct member_change *out);
 
 /*
- * Applies the change to `members`. Errors: ERR_MEMBER_EXISTS, ERR_SUCCESSOR_EXISTS, ERR_URL_TAKEN,
+ * Applies the change to `members`. Errors: ERR_MEMBER_EXISTS, ERR_SUCCESSOR_EXISTS, ERR_URL_IN_USE,
  * ERR_TOO_MANY_MEMBERS, ERR_TOO_MANY_LEARNERS, ERR_TOO_MANY_WITNESSES, ERR_NO_MEMBER, ERR_NOT_A_LEARNER, ERR_REMOVED (the id belonged to a
  * removed member), ERR_BAD_REQUEST (no peer URL). After an error, `members` may be partly changed.
  * A change adds or removes at most one voter (dissertation §4.1).

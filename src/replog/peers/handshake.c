@@ -50,7 +50,7 @@ static struct member_urls addresses_of_key(const struct peers *peers, const stru
     time_ns oldest = peers_now(peers) - FOUND_KEY_LIFETIME * peers->config->rpc_timeout;
     for (size_t i = 0; i < FOUND_KEYS_MAX && urls.count < MEMBER_URLS_MAX; i++) {
         const struct found_key *found = &peers->found[i];
-        if (public_key_is(&found->key, key) && found->found_at >= oldest) urls.items[urls.count++] = found->url;
+        if (public_key_equal(&found->key, key) && found->found_at >= oldest) urls.items[urls.count++] = found->url;
     }
     return urls;
 }
@@ -221,7 +221,7 @@ static const char *explain_denial(const struct peer_connection *connection, enum
 {
     const struct admission_evidence *evidence = &connection->evidence;
     const struct key_pair *own = connection->peers->keys;
-    if (reason != ERR_UNPROVEN) return error_text(reason);
+    if (reason != ERR_PEER_UNAUTHENTICATED) return error_text(reason);
     if (connection->outgoing && !public_key_is_none(&own[PROOF_OF_JOIN_TOKEN].public) && connection->peers->assumed)
         return "its key isn't among those in this node's join token; is the token for another cluster?";
     if (connection->outgoing && !public_key_is_none(&own[PROOF_OF_CLUSTER_SECRET].public))
@@ -251,7 +251,7 @@ static bool enforce_admission(struct peer_connection *connection, struct admissi
         connection->identity.admitted = decision;
         return true;
     }
-    if (decision.error == ERR_UNPROVEN) peers->unknown_key_seen_at = peers_now(peers);
+    if (decision.error == ERR_PEER_UNAUTHENTICATED) peers->unknown_key_seen_at = peers_now(peers);
     if (decision.error != ERR_REMOVED && !connection->outgoing) schedule_dial_backs(peers);
 
     struct peer_reject rejection = {.reason = decision.error, .removed_member = decision.member};
@@ -268,8 +268,8 @@ static void receive_authenticate(struct peer_connection *connection, const struc
         return;
     }
     if (!verify_proofs(connection, message)) return;
-    if (public_key_is(&message->proofs[PROOF_OF_MEMBER_KEY].key,
-                      &connection->peers->keys[PROOF_OF_MEMBER_KEY].public)) {
+    if (public_key_equal(&message->proofs[PROOF_OF_MEMBER_KEY].key,
+                         &connection->peers->keys[PROOF_OF_MEMBER_KEY].public)) {
         peer_connection_drop(connection, ERR_UNKNOWN_MEMBER, "it is this node itself, or runs on a copy of its files");
         return;
     }
@@ -315,7 +315,7 @@ static void mark_peer_reachable(struct peer_connection *connection)
     struct peer *peer = connection->peer;
     peer->failures = 0;
     peer->rejection.reason = ERR_OK;
-    if (public_key_is(&peers->deferred.key, &connection->identity.key)) peers->deferred.log_at = TIME_NS_NEVER;
+    if (public_key_equal(&peers->deferred.key, &connection->identity.key)) peers->deferred.log_at = TIME_NS_NEVER;
     if (connection->state == HANDSHAKE_ESTABLISHED) {
         peer->duplicate_since = 0;
         peer->duplicate_logged = false;
@@ -412,7 +412,7 @@ static void reject_certificate(struct peer_connection *connection)
 
 static bool is_same_process(const struct peer_identity *first, const struct peer_identity *second)
 {
-    return public_key_is(&first->key, &second->key) && first->hello.incarnation == second->hello.incarnation;
+    return public_key_equal(&first->key, &second->key) && first->hello.incarnation == second->hello.incarnation;
 }
 
 /* If a process is killed, its connection ends; if its machine is lost, the connection soon times out. So while there is
@@ -503,7 +503,7 @@ static void receive_first_hello(struct peer_connection *connection, const struct
         dialed->connection = NULL;
         const struct peer *claimed = peers_find(peers, hello->member);
         bool is_claimed_twice = claimed != NULL && peer_connection_is_identified(claimed->connection) &&
-                                !public_key_is(&claimed->connection->identity.key, &connection->identity.key);
+                                !public_key_equal(&claimed->connection->identity.key, &connection->identity.key);
         dialed->last_dial = is_claimed_twice ? DIAL_WAS_REJECTED : DIAL_FOUND_OTHER;
         peer_record_failure(peers, dialed, true);
     }
@@ -576,7 +576,7 @@ static void receive_reject(struct peer_connection *connection, const struct peer
         peers->handler->rejected(peers->user, &connection->identity, rejection);
     bool had_succeeded = connection->reported; /* which has reset the backoff */
     peer_connection_reset(connection, false);
-    if (peer != NULL && rejection->reason == ERR_UNPROVEN) peer->last_dial = DIAL_WAS_REJECTED;
+    if (peer != NULL && rejection->reason == ERR_PEER_UNAUTHENTICATED) peer->last_dial = DIAL_WAS_REJECTED;
 
     time_ns earliest = peers_now(peers) + PEERS_BACKOFF_MAX / 2;
     if (peer != NULL && had_succeeded && peer->retry_at < earliest) peer->retry_at = earliest;

@@ -150,7 +150,7 @@ void peer_connection_log_rejection(const struct peer_connection *connection, con
     /* Both ends dial, so a member may be rejected on either connection. Log that only once. */
     member_id member = connection->peer != NULL ? connection->peer->id : connection->identity.admitted.member;
     struct deferred_rejection *deferred = &peers->deferred;
-    if (reason != ERR_UNPROVEN) {
+    if (reason != ERR_PEER_UNAUTHENTICATED) {
         log_peer_rejection(peers, member, connection->url.host, event, reason, detail);
     } else if (deferred->log_at == TIME_NS_NEVER) {
         *deferred =
@@ -166,7 +166,8 @@ void peer_connection_log_rejection(const struct peer_connection *connection, con
 void peers_log_deferred_rejection(struct peers *peers)
 {
     struct deferred_rejection *deferred = &peers->deferred;
-    log_peer_rejection(peers, deferred->member, deferred->host, deferred->event, ERR_UNPROVEN, deferred->detail);
+    log_peer_rejection(peers, deferred->member, deferred->host, deferred->event, ERR_PEER_UNAUTHENTICATED,
+                       deferred->detail);
     deferred->log_at = TIME_NS_NEVER;
 }
 

@@ -50,7 +50,7 @@ static bool log_is_up_to_date(const struct raft *raft, raft_index index, raft_te
                     (raft->known_last_term == last_term && raft->known_last_index > last_index);
     if (raft->recovering && had_more) {
         if (!(term > raft->known_last_term || (term == raft->known_last_term && index >= raft->known_last_index))) {
-            PROBE(RECOVERING_REJECTED_VOTE);
+            PROBE(RECOVERING_DENIED_VOTE);
         }
         last_term = raft->known_last_term;
         last_index = raft->known_last_index;
@@ -234,7 +234,7 @@ void election_on_prevote(struct raft *raft, const struct peer_message *message, 
     enum vote_decision decision = decide_prevote(raft, message);
     bool granted = decision == VOTE_GRANTED;
     if (!granted) raft_trace_vote_denial(raft, message, decision);
-    if (!granted && election_is_sticky(raft)) PROBE(PREVOTE_REJECTED_LEADER_LIVES);
+    if (!granted && election_is_sticky(raft)) PROBE(PREVOTE_DENIED_LEADER_ALIVE);
     if (granted && raft->leader_crashed && raft->election_deadline < raft->now + QUICK_RETRY) {
         /* Delay this member's own campaign, so that it doesn't split the vote with the one just granted. */
         raft->election_deadline = raft->now + raft_random_time(raft, QUICK_RETRY, 2 * QUICK_RETRY);
@@ -262,7 +262,7 @@ void election_on_vote(struct raft *raft, const struct peer_message *message, str
     enum vote_decision decision = decide_vote(raft, message);
     bool granted = decision == VOTE_GRANTED;
     if (!granted) raft_trace_vote_denial(raft, message, decision);
-    if (decision == VOTE_DENIED_LOG_BEHIND) PROBE(VOTE_REJECTED_OLDER_LOG);
+    if (decision == VOTE_DENIED_LOG_BEHIND) PROBE(VOTE_DENIED_OLDER_LOG);
     if (granted) {
         raft_set_vote(raft, raft->term, message->from);
         election_reset_timer(raft);

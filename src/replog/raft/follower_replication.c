@@ -55,7 +55,7 @@ static bool follower_append_entries(struct raft *raft, raft_index previous, cons
             }
             logger_info(raft->logger, "cut a conflicting end of the log", "from_index=%llu last_index=%llu",
                         (unsigned long long)index, (unsigned long long)log->last_index);
-            PROBE(FOLLOWER_CUT_CONFLICT);
+            PROBE(FOLLOWER_TRUNCATED_CONFLICT);
             raft_truncate(raft, index);
         }
         if (entry_term(entry) < raft_log_last_term(log)) return false;

@@ -132,10 +132,10 @@ void raft_log_truncate(struct raft_log *log, raft_index index)
         log->last_index--;
     }
     while (log->run_count > 1 && log->runs[log->run_count - 1].first_index >= index) log->run_count--;
-    if (log->durable_index >= index) PROBE(CUT_DURABLE);
+    if (log->durable_index >= index) PROBE(TRUNCATED_DURABLE);
     if (log->durable_index >= index) log->durable_index = index - 1;
     if (log->unwritten_first > index) log->unwritten_first = index;
-    if (log->write_pending && log->write_last >= index) PROBE(CUT_UNDER_WRITE);
+    if (log->write_pending && log->write_last >= index) PROBE(TRUNCATED_DURING_WRITE);
     if (log->write_pending && log->write_last >= index) log->write_last = index - 1;
 }
 

@@ -201,7 +201,7 @@ static void send_watch_response(struct model_feed_client *feed_client, uint64_t 
 {
     const struct cluster *cluster = feed_client->connected;
     struct buffer response = {0};
-    protobuf_append_message_head(&response, WATCH_HEADER, protobuf_size_number(HEADER_CLUSTER, cluster->id));
+    protobuf_append_message_header(&response, WATCH_HEADER, protobuf_size_number(HEADER_CLUSTER, cluster->id));
     protobuf_append_number(&response, HEADER_CLUSTER, cluster->id);
     if (feed_client->watch_revision <= last && feed_client->watch_revision < cluster->compacted) {
         protobuf_append_number(&response, WATCH_CANCELED, 1);

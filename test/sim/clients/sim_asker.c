@@ -291,5 +291,5 @@ void sim_asker_post(struct sim_asker *asker, const char *path, const char *body,
 
 time_ns sim_asker_turn(struct sim_asker *asker)
 {
-    return asker->etcd != NULL ? client_turn(asker->etcd) : sim_rest_turn(&asker->rest);
+    return asker->etcd != NULL ? client_process(asker->etcd) : sim_rest_turn(&asker->rest);
 }

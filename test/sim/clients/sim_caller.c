@@ -40,7 +40,7 @@ void sim_call_ask(struct sim_call *call, struct client *client, enum client_meth
                                                          .has_leader = (row->traits & CALL_NEEDS_LEADER) != 0,
                                                      });
     buffer_clear(&call->message);
-    client_pack(request, &call->message);
+    protobuf_pack(request, &call->message);
     client_send(opened, buffer_bytes(&call->message));
     client_end(opened);
     buffer_clear(&call->message);
@@ -68,7 +68,7 @@ static void sim_caller_timer(void *user)
 static void sim_caller_turn_end(void *user)
 {
     struct sim_caller *caller = user;
-    loop_set_timer(&caller->loop.loop, client_turn(caller->client));
+    loop_set_timer(&caller->loop.loop, client_process(caller->client));
 }
 
 static const struct loop_handler loop_handler = {.timer = sim_caller_timer, .iteration_end = sim_caller_turn_end};

@@ -133,7 +133,7 @@ static void renew(struct sim_holder *holder)
     Etcdserverpb__LeaseKeepAliveRequest request = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
     request.id = (int64_t)holder->lease;
     struct buffer packed = {0};
-    client_pack(&request.base, &packed);
+    protobuf_pack(&request.base, &packed);
     client_send(holder->renewing, buffer_bytes(&packed));
     buffer_free(&packed);
 }

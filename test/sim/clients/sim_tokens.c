@@ -111,7 +111,7 @@ static void sim_tokens_poll(struct sim_event *event)
     struct sim_node *node = &cluster->nodes[tokens->node];
     const struct configured_member *entry = entry_of(cluster, tokens->node);
     struct public_key key = sim_keys.public_of(&tokens->key);
-    bool is_committed = entry != NULL && public_key_is(&entry->key, &key);
+    bool is_committed = entry != NULL && public_key_equal(&entry->key, &key);
     if (!is_committed && !node->absent) {
         request_entry(tokens, &key, entry);
         return;

@@ -55,11 +55,11 @@ static void new_password(struct sim_users *users)
 {
     /* Sends a request with the old token, which must be refused now. */
     struct buffer token = {0};
-    struct bytes old = client_token(users->visitor.client);
+    struct bytes old = client_auth_token(users->visitor.client);
     if (old.size > 0 && !users->visiting) {
         buffer_append(&token, old.data, old.size);
         buffer_append_byte(&token, 0);
-        client_set_token(users->visitor.client, (const char *)token.data);
+        client_set_auth_token(users->visitor.client, (const char *)token.data);
         users->has_old_token = true;
         buffer_free(&token);
         return;
@@ -315,7 +315,7 @@ static void watch(struct sim_users *users)
     request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
     request.create_request = &create;
     struct buffer packed = {0};
-    client_pack(&request.base, &packed);
+    protobuf_pack(&request.base, &packed);
     client_send(users->watch, buffer_bytes(&packed));
     buffer_free(&packed);
 }

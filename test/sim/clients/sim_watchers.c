@@ -134,9 +134,9 @@ static void stop_watching(struct sim_watcher *watcher)
 static void told_of_end(struct sim_watcher *watcher, const Etcdserverpb__WatchResponse *response)
 {
     store_revision compacted = response->compact_revision;
-    if (client_wants_token(client_cancel_reason(response->cancel_reason))) {
+    if (client_needs_auth_token(client_cancel_reason(response->cancel_reason))) {
         /* The stream was opened before there were users. */
-        client_renew_token(watcher->caller.client);
+        client_renew_auth_token(watcher->caller.client);
         stop_watching(watcher);
         return;
     }
@@ -201,7 +201,7 @@ static const struct client_handler stream_handler = {.message = sim_watchers_str
 static void send(struct sim_watcher *watcher, const Etcdserverpb__WatchRequest *request)
 {
     struct buffer packed = {0};
-    client_pack(&request->base, &packed);
+    protobuf_pack(&request->base, &packed);
     client_send(watcher->stream, buffer_bytes(&packed));
     buffer_free(&packed);
 }
@@ -322,7 +322,7 @@ static void do_something(struct sim_watcher *watcher)
 {
     struct random *random = &watcher->caller.random;
     bool hold = random_chance(random, 100);
-    if (watcher->held != hold) client_hold(watcher->caller.client, hold);
+    if (watcher->held != hold) client_pause(watcher->caller.client, hold);
     watcher->held = hold;
     switch (random_below(random, 12)) {
     case 0:
@@ -394,7 +394,7 @@ void sim_watchers_quiet(struct sim_watchers *watchers)
     watchers->active = false;
     for (unsigned i = 0; i < watchers->count; i++) {
         struct sim_watcher *watcher = &watchers->watchers[i];
-        if (watcher->held) client_hold(watcher->caller.client, false);
+        if (watcher->held) client_pause(watcher->caller.client, false);
         watcher->held = false;
     }
 }

@@ -56,7 +56,7 @@ static bool has_informed_voter(const struct sim_attacker *attacker, unsigned vic
         if (i == victim || (attacker->intercepted[victim] >> i & 1) || attacker->cluster->nodes[i].corrupt) continue;
         if (!sim_cluster_status(attacker->cluster, i, &other) || !configuration_is_voter(known, other.self)) continue;
         const struct configured_member *own = configuration_find(other.members, other.self);
-        bool has_same_key = own != NULL && public_key_is(&own->key, &configuration_find(known, other.self)->key);
+        bool has_same_key = own != NULL && public_key_equal(&own->key, &configuration_find(known, other.self)->key);
         if (has_same_key && other.members->policy == ADMISSION_CREDENTIALS) return true;
     }
     return false;
@@ -434,7 +434,7 @@ static bool receive_frame(struct sim_attack *attack, const struct peer_frame *fr
     if (frame->kind != PEER_FRAME_HANDSHAKE || handshake_decode(frame, &message) != ERR_OK) return false;
     const struct peer_reject *reject = &message.reject;
     if (message.kind == HANDSHAKE_REJECT)
-        return reject->reason == ERR_UNPROVEN && reject->removed_member == 0 && reject->detail[0] == 0;
+        return reject->reason == ERR_PEER_UNAUTHENTICATED && reject->removed_member == 0 && reject->detail[0] == 0;
     if (message.kind != HANDSHAKE_AUTHENTICATE) return false;
 
     const struct proof *proofs = message.authenticate.proofs;

@@ -172,7 +172,7 @@ enum options_outcome sim_options_read(int argument_count, char **arguments, stru
     size_t positional_count, problems_before = problems->size;
     uint64_t seeds_default = out->seeds, first_default = out->first;
     enum options_outcome outcome =
-        options_read(&table, argument_count, arguments, NULL, &positional_count, problems, help);
+        options_parse(&table, argument_count, arguments, NULL, &positional_count, problems, help);
     if (outcome == OPTIONS_HELP) append_names(help);
     if (outcome == OPTIONS_HELP) return outcome;
     if (out->jobs == 0) out->jobs = cores > 0 && cores < (long)JOBS_MAX ? (uint64_t)cores : 1;

@@ -25,7 +25,7 @@ struct sim_options {
     bool trace, marks, require_marks, keep_going, json, quiet, list_mutants;
 };
 
-/* Like options_read. With OPTIONS_BAD, `problems` has a line for each mistake. */
+/* Like options_parse. With OPTIONS_BAD, `problems` has a line for each mistake. */
 enum options_outcome sim_options_read(int argument_count, char **arguments, struct sim_options *out,
                                       struct buffer *problems, struct buffer *help);
 

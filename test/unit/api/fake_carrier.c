@@ -137,7 +137,7 @@ const ProtobufCMessage *fake_carrier_take(struct fake_carrier *carrier)
     ProtobufCMessage *message;
     arena_reset(&unpacked);
     CHECK(protobuf_unpack(carrier->stream->method->response, bytes, PROTOBUF_MEMORY_BYTES_MAX, &unpacked, &message,
-                          NULL) == PROTOBUF_GOOD);
+                          NULL) == PROTOBUF_OK);
     carrier->taken_bytes += bytes.size;
     read_up_to(carrier, carrier->taken_bytes);
     return message;

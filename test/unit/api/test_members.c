@@ -206,7 +206,7 @@ static void test_requests_that_make_no_sense(void **state)
         {"POST " MEMBERS, "{\"learner\":1}", ERR_BAD_REQUEST, "true or false"},
         {"POST " MEMBERS, "{\"replaces\":\"node-9\"}", ERR_NO_MEMBER,
          "there is no member \"node-9\"; there are node-1"},
-        {"POST " MEMBERS, "{\"peer_urls\":[\"10.0.0.1:6666\"]}", ERR_URL_TAKEN, "peer URL"},
+        {"POST " MEMBERS, "{\"peer_urls\":[\"10.0.0.1:6666\"]}", ERR_URL_IN_USE, "peer URL"},
         {"PUT " MEMBERS "/node-1", "{\"learner\":true}", ERR_BAD_REQUEST, "\"learner\""},
         {"PUT " MEMBERS "/node-9", "{\"peer_urls\":[\"a:1\"]}", ERR_NO_MEMBER, "there are node-1"},
         {"DELETE " MEMBERS "/node-9", NULL, ERR_NO_MEMBER, "there are node-1"},

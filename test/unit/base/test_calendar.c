@@ -14,7 +14,7 @@
 static int64_t read_time(const char *text)
 {
     int64_t seconds;
-    return calendar_read(bytes_of_string(text), NOW, &seconds) ? seconds : -1;
+    return calendar_parse(bytes_of_string(text), NOW, &seconds) ? seconds : -1;
 }
 
 static void dates_agree_with_the_c_library(void **state)

@@ -66,8 +66,8 @@ static void read_line(struct reading *reading, const char *line, size_t position
         .positional_min = positional_min,
         .positional_max = 2,
     };
-    reading->outcome = options_read(&table, count, words, reading->positional, &reading->positional_count,
-                                    &reading->problems, &reading->help);
+    reading->outcome = options_parse(&table, count, words, reading->positional, &reading->positional_count,
+                                     &reading->problems, &reading->help);
     /* A text value borrows from the words, which are freed at the end of this function. */
     static char kept[64];
     snprintf(kept, sizeof kept, "%s", reading->values.text);
@@ -229,7 +229,7 @@ static void a_command_keeps_its_words(void **state)
             .usage = "", .description = "", .rows = rows, .row_count = 1, .positional_max = 1, .command = &command};
         struct buffer problems = {0}, help = {0}, joined = {0};
         size_t positional_count;
-        options_read(&table, count, words, &positional, &positional_count, &problems, &help);
+        options_parse(&table, count, words, &positional, &positional_count, &problems, &help);
         for (char **word = command; word != NULL && *word != NULL; word++) {
             buffer_append_format(&joined, "%s%s", word == command ? "" : " ", *word);
         }

@@ -12,7 +12,7 @@
 /* Takes as much as the owner may have, in small steps. Returns what the owner has then. */
 static uint64_t take_all(struct shares *shares, uint64_t owner)
 {
-    while (shares_allow(shares, owner, 1, BUDGET)) shares_take(shares, owner, 1);
+    while (shares_allow(shares, owner, 1, BUDGET)) shares_charge(shares, owner, 1);
     return shares_of(shares, owner);
 }
 
@@ -25,11 +25,11 @@ static void greedy_owners_leave_something(void **state)
         uint64_t left = BUDGET - shares.taken;
         assert_int_equal(take_all(&shares, owner), left / 2);
     }
-    assert_int_equal(shares_greediest(&shares), 7);
+    assert_int_equal(shares_largest_owner(&shares), 7);
     /* The first one gives back, and then has to share. */
-    shares_give_back(&shares, 7, BUDGET / 2);
+    shares_release(&shares, 7, BUDGET / 2);
     assert_int_equal(shares_of(&shares, 7), 0);
-    assert_int_equal(shares_greediest(&shares), 8);
+    assert_int_equal(shares_largest_owner(&shares), 8);
     assert_in_range(take_all(&shares, 7), BUDGET / 5, BUDGET / 3);
     shares_free(&shares);
 }
@@ -39,9 +39,9 @@ static void one_thing_always_fits(void **state)
 {
     (void)state;
     struct shares shares = {.taken = 0};
-    shares_take(&shares, 1, BUDGET / 2);
+    shares_charge(&shares, 1, BUDGET / 2);
     assert_true(shares_allow(&shares, 2, BUDGET, BUDGET));
-    shares_take(&shares, 2, BUDGET);
+    shares_charge(&shares, 2, BUDGET);
     assert_false(shares_allow(&shares, 2, 1, BUDGET));
     assert_false(shares_allow(&shares, 1, 1, BUDGET));
     assert_true(shares_allow(&shares, 3, 1, BUDGET));
@@ -53,11 +53,11 @@ static void nobody_in_particular_may_take_all(void **state)
     (void)state;
     struct shares shares = {.taken = 0};
     assert_true(shares_allow(&shares, 0, BUDGET, BUDGET));
-    shares_take(&shares, 0, BUDGET);
+    shares_charge(&shares, 0, BUDGET);
     assert_false(shares_allow(&shares, 0, 1, BUDGET));
     assert_int_equal(shares_of(&shares, 0), 0);
-    assert_int_equal(shares_greediest(&shares), 0);
-    shares_give_back(&shares, 0, BUDGET);
+    assert_int_equal(shares_largest_owner(&shares), 0);
+    shares_release(&shares, 0, BUDGET);
     assert_int_equal(shares.taken, 0);
     shares_free(&shares);
 }
@@ -68,8 +68,8 @@ static void owners_come_and_go(void **state)
     (void)state;
     struct shares shares = {.taken = 0};
     for (uint64_t owner = 1; owner <= 100000; owner++) {
-        shares_take(&shares, owner, owner);
-        if (owner > 100) shares_give_back(&shares, owner - 100, owner - 100);
+        shares_charge(&shares, owner, owner);
+        if (owner > 100) shares_release(&shares, owner - 100, owner - 100);
     }
     for (uint64_t owner = 99901; owner <= 100000; owner++) assert_int_equal(shares_of(&shares, owner), owner);
     assert_int_equal(shares_of(&shares, 99900), 0);

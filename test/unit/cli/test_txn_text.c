@@ -20,7 +20,7 @@ static void check(const char *text, const char *json, const char *expected_probl
     assert_string_equal((char *)problem.data, expected_problem);
     assert_int_equal(request != NULL, json != NULL);
     if (request != NULL) {
-        client_pack(&request->base, &packed);
+        protobuf_pack(&request->base, &packed);
         assert_true(client_to_json(&etcdserverpb__txn_request__descriptor, buffer_bytes(&packed), &out));
         buffer_append_byte(&out, '\0');
         assert_string_equal((char *)out.data, json);

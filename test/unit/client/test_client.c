@@ -99,7 +99,7 @@ static void serve_login(const struct server *server, struct http2_stream *call, 
     Etcdserverpb__AuthenticateResponse response = ETCDSERVERPB__AUTHENTICATE_RESPONSE__INIT;
     response.token = token;
     struct buffer packed = {0};
-    client_pack(&response.base, &packed);
+    protobuf_pack(&response.base, &packed);
     grpc_send(call, buffer_bytes(&packed));
     buffer_free(&packed);
 }
@@ -229,7 +229,7 @@ static void settle(struct world *world)
 {
     for (bool moved = true; moved;) {
         moved = false;
-        world->wanted = client_turn(world->client);
+        world->wanted = client_process(world->client);
         for (unsigned i = 0; i < world->script.stream_count; i++) moved |= exchange(&world->servers[i]);
     }
 }
@@ -507,7 +507,7 @@ static void plain_requests_say_themselves_who_makes_them(void **state)
     path[4] = 'b';
     accepted(world, "a");
     expect(world, "connect 0 a:1\nwrite\n  a: POST /v1/a {}Basic YWxpY2U6b3Blbjogc2VzYW1l\nA: \"a\"\nA: ok from a\n");
-    client_set_token(world->client, "T0");
+    client_set_auth_token(world->client, "T0");
     plain_request(world, 'B', "GET", path, false);
     expect(world, "write\n  a: GET /v1/b Bearer T0\nB: \"a\"\nB: ok from a\n");
     world_free(world);
@@ -644,7 +644,7 @@ static void who_has_a_full_disk_is_left(void **state)
 
 static void expect_token(const struct world *world, const char *token)
 {
-    assert_true(bytes_equal(client_token(world->client), bytes_of_string(token)));
+    assert_true(bytes_equal(client_auth_token(world->client), bytes_of_string(token)));
 }
 
 static void calls_wait_for_a_token(void **state)
@@ -748,7 +748,7 @@ static struct world *begin_password_rotation(struct rotation *rotation)
 
     world->login_rejection =
         (struct rejection){GRPC_INVALID_ARGUMENT, "etcdserver: authentication failed, invalid user ID or password"};
-    client_renew_token(world->client);
+    client_renew_auth_token(world->client);
     open_call(world, 'B', "/echo", TIME_NS_NEVER, false);
     settle(world);
     expect(world, "write\n  a: root with old logs in\n");
@@ -861,7 +861,7 @@ static void a_token_of_the_owners_isnt_replaced(void **state)
 {
     (void)state;
     struct world *world = world_new(1);
-    client_set_token(world->client, "given");
+    client_set_auth_token(world->client, "given");
     world->rejections['a'] = (struct rejection){GRPC_UNAUTHENTICATED, "etcdserver: invalid auth token"};
     write_call(world, 'A', "/echo");
     settle(world);
@@ -966,10 +966,10 @@ static void a_connection_that_went_silent_is_left(void **state)
     expect(world, "write\n");
     assert_true(world->wanted == world->script.now + CLIENT_KEEPALIVE_TIME);
     /* While the owner holds the client, the server may stay silent. */
-    client_hold(world->client, true);
+    client_pause(world->client, true);
     settle(world);
     assert_true(world->wanted == world->script.now - CLIENT_KEEPALIVE_TIME + 60 * TIME_NS_PER_S);
-    client_hold(world->client, false);
+    client_pause(world->client, false);
     server_at(world, "a")->hangs = true;
     pass(world, CLIENT_KEEPALIVE_TIME);
     expect(world, "write\n");
@@ -1063,7 +1063,7 @@ static void who_fails_for_long_is_asked_less_often(void **state)
     time_ns last = 0, waited = 0;
     for (unsigned i = 0; i < 3000; i++) {
         if (!client_endpoints_count_failure(&endpoints)) continue;
-        time_ns pause = client_endpoints_pause(&endpoints);
+        time_ns pause = client_endpoints_backoff(&endpoints);
         assert_true(pause >= last && pause >= CLIENT_RETRY_PAUSE && pause <= CLIENT_RETRY_PAUSE_MAX);
         /* So the pause delays the client only by a fraction of the outage. */
         assert_true(pause <= CLIENT_RETRY_PAUSE + waited / 4);

@@ -124,7 +124,7 @@ static void test_write_and_read(void **state)
         protobuf_append_bytes_present(&out, number, text);
         assert_int_equal(out.size - at, protobuf_size_message(number, text.size));
         at = out.size;
-        protobuf_append_message_head(&out, number, text.size);
+        protobuf_append_message_header(&out, number, text.size);
         buffer_append(&out, text.data, text.size);
         assert_int_equal(out.size - at, protobuf_size_message(number, text.size));
 

@@ -23,7 +23,7 @@ static enum protobuf_verdict check_said(const ProtobufCMessageDescriptor *type, 
     struct arena arena = {0};
     ProtobufCMessage *unpacked;
     assert_int_equal(protobuf_unpack(type, message, PROTOBUF_MEMORY_BYTES_MAX, &arena, &unpacked, NULL), verdict);
-    assert_true((unpacked != NULL) == (verdict == PROTOBUF_GOOD));
+    assert_true((unpacked != NULL) == (verdict == PROTOBUF_OK));
     arena_free(&arena);
     buffer_free(&problem);
     return verdict;
@@ -39,7 +39,7 @@ static void test_unpack(void **state)
                                      LITERAL("\x0a\x01k\x12\x02vv\x18\x07"
                                              "\x20\x01\xfa\x07\x03new"),
                                      PROTOBUF_MEMORY_BYTES_MAX, &arena, &message, &problem),
-                     PROTOBUF_GOOD);
+                     PROTOBUF_OK);
     const Etcdserverpb__PutRequest *put = (const Etcdserverpb__PutRequest *)message;
     assert_true(bytes_equal(bytes_of(put->key.data, put->key.len), bytes_of_string("k")));
     assert_true(bytes_equal(bytes_of(put->value.data, put->value.len), bytes_of_string("vv")));
@@ -63,7 +63,7 @@ static void test_rejected(void **state)
     const ProtobufCMessageDescriptor *watch = &etcdserverpb__watch_create_request__descriptor;
     const ProtobufCMessageDescriptor *member = &etcdserverpb__member_add_request__descriptor;
 
-    assert_int_equal(check_said(put, LITERAL(""), ""), PROTOBUF_GOOD);
+    assert_int_equal(check_said(put, LITERAL(""), ""), PROTOBUF_OK);
     assert_int_equal(check_said(put, LITERAL("\x0a\x05k"), "malformed protobuf in a etcdserverpb.PutRequest"),
                      PROTOBUF_MALFORMED);
     assert_int_equal(
@@ -84,7 +84,7 @@ static void test_rejected(void **state)
                                 "the field peerURLs of a etcdserverpb.MemberAddRequest has a zero byte in it"),
                      PROTOBUF_MALFORMED);
     /* A repeated number may be packed or not. */
-    assert_int_equal(check_said(watch, LITERAL("\x2a\x02\x01\x00\x28\x01"), ""), PROTOBUF_GOOD);
+    assert_int_equal(check_said(watch, LITERAL("\x2a\x02\x01\x00\x28\x01"), ""), PROTOBUF_OK);
     assert_int_equal(check_said(watch, LITERAL("\x2a\x02\x01\x80"),
                                 "the field filters of a etcdserverpb.WatchCreateRequest has malformed numbers"),
                      PROTOBUF_MALFORMED);
@@ -92,7 +92,7 @@ static void test_rejected(void **state)
     assert_int_equal(check_said(&etcdserverpb__put_response__descriptor, LITERAL("\x0a\x00\x0a\x00"),
                                 "the field header of a etcdserverpb.PutResponse comes twice"),
                      PROTOBUF_MALFORMED);
-    assert_int_equal(check_said(txn, LITERAL("\x0a\x00\x12\x00\x0a\x00\x12\x00\x1a\x00"), ""), PROTOBUF_GOOD);
+    assert_int_equal(check_said(txn, LITERAL("\x0a\x00\x12\x00\x0a\x00\x12\x00\x1a\x00"), ""), PROTOBUF_OK);
 }
 
 /* Returns `count` nested transactions. Each is the only operation of the outer one, which adds two levels. The headers
@@ -104,7 +104,7 @@ static struct bytes nested_transactions(size_t count, uint8_t *room, size_t capa
     for (size_t level = 1; level < count; level++) {
         for (int half = 0; half < 2; half++) {
             uint8_t head[16];
-            size_t head_bytes = (size_t)(protobuf_put_message_head(head, half == 0 ? 4 : 2, size) - head);
+            size_t head_bytes = (size_t)(protobuf_put_message_header(head, half == 0 ? 4 : 2, size) - head);
             begin -= head_bytes;
             size += head_bytes;
             memcpy(begin, head, head_bytes);
@@ -122,10 +122,10 @@ static void test_depth(void **state)
 
     /* The maximum depth that etcd allows, with contents in the innermost transaction. */
     struct bytes allowed = nested_transactions(128 + 1, room, sizeof room);
-    assert_int_equal(check_said(txn, allowed, ""), PROTOBUF_GOOD);
+    assert_int_equal(check_said(txn, allowed, ""), PROTOBUF_OK);
     struct arena arena = {0};
     ProtobufCMessage *message;
-    assert_int_equal(protobuf_unpack(txn, allowed, PROTOBUF_MEMORY_BYTES_MAX, &arena, &message, NULL), PROTOBUF_GOOD);
+    assert_int_equal(protobuf_unpack(txn, allowed, PROTOBUF_MEMORY_BYTES_MAX, &arena, &message, NULL), PROTOBUF_OK);
     const Etcdserverpb__TxnRequest *at = (const Etcdserverpb__TxnRequest *)message;
     size_t levels = 1;
     for (; at->n_success == 1; levels++) at = at->success[0]->request_txn;
@@ -137,8 +137,7 @@ static void test_depth(void **state)
     arena_free(&arena);
 
     /* Exactly at the limit. */
-    assert_int_equal(check_said(txn, nested_transactions(PROTOBUF_DEPTH_MAX / 2, room, sizeof room), ""),
-                     PROTOBUF_GOOD);
+    assert_int_equal(check_said(txn, nested_transactions(PROTOBUF_DEPTH_MAX / 2, room, sizeof room), ""), PROTOBUF_OK);
     assert_int_equal(check_said(txn, nested_transactions(PROTOBUF_DEPTH_MAX / 2 + 1, room, sizeof room),
                                 "the message nests deeper than 320 levels"),
                      PROTOBUF_TOO_DEEP);
@@ -159,11 +158,11 @@ static void test_memory(void **state)
         size_t size;
         enum protobuf_verdict verdict;
     } cases[] = {
-        {"\x12\x07\x12\x05\x0a\x01k\x12\x00", 9, PROTOBUF_GOOD}, /* put k */
-        {"\x12\x05\x12\x03\x0a\x01k", 7, PROTOBUF_GOOD},         /* the same without the empty value */
-        {"\x12\x05\x1a\x03\x0a\x01k", 7, PROTOBUF_GOOD},         /* delete k */
-        {"\x12\x02\x0a\x00", 4, PROTOBUF_TOO_LARGE},             /* a range without its key */
-        {"\x0a\x00", 2, PROTOBUF_TOO_LARGE},                     /* an empty comparison */
+        {"\x12\x07\x12\x05\x0a\x01k\x12\x00", 9, PROTOBUF_OK}, /* put k */
+        {"\x12\x05\x12\x03\x0a\x01k", 7, PROTOBUF_OK},         /* the same without the empty value */
+        {"\x12\x05\x1a\x03\x0a\x01k", 7, PROTOBUF_OK},         /* delete k */
+        {"\x12\x02\x0a\x00", 4, PROTOBUF_TOO_LARGE},           /* a range without its key */
+        {"\x0a\x00", 2, PROTOBUF_TOO_LARGE},                   /* an empty comparison */
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct buffer message = {0};
@@ -178,11 +177,11 @@ static void test_memory(void **state)
         /* Unpacking never uses more memory than it is allowed. */
         struct arena arena = {0};
         ProtobufCMessage *unpacked;
-        assert_int_equal(protobuf_check(txn, buffer_bytes(&message), SIZE_MAX, &checked, NULL), PROTOBUF_GOOD);
+        assert_int_equal(protobuf_check(txn, buffer_bytes(&message), SIZE_MAX, &checked, NULL), PROTOBUF_OK);
         assert_int_equal(protobuf_unpack(txn, buffer_bytes(&message), checked - 1, &arena, &unpacked, NULL),
                          PROTOBUF_TOO_LARGE);
         assert_int_equal(arena.used_bytes, 0);
-        assert_int_equal(protobuf_unpack(txn, buffer_bytes(&message), checked, &arena, &unpacked, NULL), PROTOBUF_GOOD);
+        assert_int_equal(protobuf_unpack(txn, buffer_bytes(&message), checked, &arena, &unpacked, NULL), PROTOBUF_OK);
         assert_true(arena.used_bytes <= checked);
         assert_true(arena.used_bytes > checked - checked / 4);
         print_message("case %zu: %zu bytes unpack to %zu, checked as %zu: %.1f for one\n", i, message.size,

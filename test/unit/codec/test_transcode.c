@@ -25,7 +25,7 @@ static void assert_round(const ProtobufCMessageDescriptor *type, const char *jso
         fail_msg("%s: %.*s", json, (int)problem.size, (const char *)problem.data);
     }
     struct bytes encoded = bytes_of(message.data + 6, message.size - 6);
-    assert_int_equal(protobuf_check(type, encoded, PROTOBUF_MEMORY_BYTES_MAX, NULL, NULL), PROTOBUF_GOOD);
+    assert_int_equal(protobuf_check(type, encoded, PROTOBUF_MEMORY_BYTES_MAX, NULL, NULL), PROTOBUF_OK);
     assert_true(transcode_to_json(type, encoded, &out, &problem));
     assert_memory_equal(out.data, "before", 6);
     assert_memory_equal(message.data, "before", 6);

@@ -41,7 +41,7 @@ static void on_call(void *user, struct http2_stream *call, const struct grpc_req
         grpc_finish(call, GRPC_NOT_FOUND,
                     bytes_of_string("no: 100% \xc3\xbc"
                                     "ber"));
-    if (reaction == HOLD) grpc_hold(call);
+    if (reaction == HOLD) grpc_pause(call);
     if (reaction == STREAM) grpc_begin(call);
 }
 

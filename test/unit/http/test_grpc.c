@@ -576,7 +576,7 @@ static void test_held_call(void **state)
     append_data(&rig, 1, bytes_of("c", 1), true);
     rig_turn(&rig);
     rig_expect_events(&rig, "");
-    grpc_release(http2_lookup(rig.grpc, 1));
+    grpc_resume(http2_lookup(rig.grpc, 1));
     rig_expect_events(&rig, "message 1 1 a\nmessage 1 2 bc\nhalf_closed 1\n");
     assert_int_equal(rig.grpc->buffered_bytes, 0);
     grpc_finish(http2_lookup(rig.grpc, 1), GRPC_OK, (struct bytes){0});

@@ -39,7 +39,7 @@ static void on_closed(void *user, struct http2_stream *call, const struct http2_
 {
     struct client_rig *rig = user;
     buffer_append_format(&rig->events, "closed %s %d%s%s", (const char *)http2_stream_user(call), outcome->status,
-                         outcome->answered ? " answered" : "", outcome->unprocessed ? " unprocessed" : "");
+                         outcome->responded ? " answered" : "", outcome->unprocessed ? " unprocessed" : "");
     if (outcome->text.size > 0) {
         buffer_append_format(&rig->events, ": %.*s", (int)outcome->text.size, (const char *)outcome->text.data);
     }
@@ -145,8 +145,8 @@ static void test_plain_requests(void **state)
     begin(&rig);
     /* The second path has the address of the first one. */
     char path[] = "/v1/a?x=1";
-    http2_client_ask(rig.client, "PUT", bytes_of_string(path), bytes_of_string("Bearer t.1"), bytes_of_string("{}"),
-                     "a");
+    http2_client_request(rig.client, "PUT", bytes_of_string(path), bytes_of_string("Bearer t.1"), bytes_of_string("{}"),
+                         "a");
     carry(&rig);
     expect(&rig, "closed a 0 answered: body=2\n");
     char events[256];
@@ -156,7 +156,7 @@ static void test_plain_requests(void **state)
              version_string());
     rig_expect_events(&rig.server, events);
     memcpy(path, "/v1/b", 5);
-    http2_client_ask(rig.client, "GET", bytes_of_string(path), (struct bytes){0}, (struct bytes){0}, "b");
+    http2_client_request(rig.client, "GET", bytes_of_string(path), (struct bytes){0}, (struct bytes){0}, "b");
     unary(&rig, "/t/Unary", "c", bytes_of_string("beside"));
     carry(&rig);
     expect(&rig, "closed b 0 answered: body=0\nmessage c 6 beside\nclosed c 0 answered\n");

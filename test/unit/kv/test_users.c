@@ -68,9 +68,9 @@ static void test_enabling_needs_root(void **state)
     /* The role root exists without being added. */
     assert_int_equal(change(users, USER_GRANT, "root", "root"), ERR_OK);
     assert_int_equal(change(users, USERS_ENABLE, "", ""), ERR_OK);
-    assert_int_equal(change(users, USER_DELETE, "root", ""), ERR_BAD_PERMISSIONS);
-    assert_int_equal(change(users, USER_REVOKE, "root", "root"), ERR_BAD_PERMISSIONS);
-    assert_int_equal(change(users, ROLE_DELETE, "root", ""), ERR_BAD_PERMISSIONS);
+    assert_int_equal(change(users, USER_DELETE, "root", ""), ERR_INVALID_AUTH_CHANGE);
+    assert_int_equal(change(users, USER_REVOKE, "root", "root"), ERR_INVALID_AUTH_CHANGE);
+    assert_int_equal(change(users, ROLE_DELETE, "root", ""), ERR_INVALID_AUTH_CHANGE);
     uint64_t revision = users->revision;
     assert_int_equal(change(users, USERS_DISABLE, "", ""), ERR_OK);
     assert_int_equal(users->revision, revision + 1);
@@ -92,7 +92,7 @@ static void test_changes_say_what_is_wrong(void **state)
     assert_int_equal(change(users, ROLE_ADD, "", ""), ERR_NO_ROLE_NAME);
     assert_int_equal(change(users, ROLE_ADD, "staff", ""), ERR_ROLE_EXISTS);
     assert_int_equal(grant(users, "guests", PERMISSION_READ, text("a"), text("")), ERR_ROLE_NOT_FOUND);
-    assert_int_equal(grant(users, "staff", PERMISSION_READ, text("b"), text("a")), ERR_BAD_PERMISSIONS);
+    assert_int_equal(grant(users, "staff", PERMISSION_READ, text("b"), text("a")), ERR_INVALID_AUTH_CHANGE);
     assert_int_equal(change(users, ROLE_REVOKE, "staff", ""), ERR_PERMISSION_NOT_GRANTED);
     assert_int_equal(change(users, USER_GRANT, "ann", "staff"), ERR_OK); /* a second time, which changes nothing */
     assert_int_equal(users->revision, revision);
@@ -107,7 +107,7 @@ static void test_a_new_password_makes_another_user_of_it(void **state)
     struct caller before = caller_of(users, "ann");
     assert_int_equal(users_check_read(users, &before, text("a"), text("")), ERR_OK);
     assert_int_equal(change(users, USER_PASSWORD, "ann", ""), ERR_OK);
-    assert_int_equal(users_check_read(users, &before, text("a"), text("")), ERR_BAD_TOKEN);
+    assert_int_equal(users_check_read(users, &before, text("a"), text("")), ERR_BAD_AUTH_TOKEN);
     assert_int_equal(may_read(users, "ann", "a", ""), ERR_OK);
     users_free(users);
 }

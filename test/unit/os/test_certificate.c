@@ -59,7 +59,7 @@ static struct certificate_request request_of(const char *common_name, unsigned u
                                              size_t host_count)
 {
     return (struct certificate_request){.common_name = common_name,
-                                        .organisation = "Boats",
+                                        .organization = "Boats",
                                         .hosts = hosts,
                                         .host_count = host_count,
                                         .uses = uses,
@@ -71,14 +71,14 @@ static struct certificate_pair make(const struct certificate_request *request, c
 {
     struct certificate_pair pair;
     text[0] = '\0';
-    enum error error = certificate_make(request, authority, &pair, text);
+    enum error error = certificate_create(request, authority, &pair, text);
     if (error != ERR_OK) fail_msg("%s", text);
     return pair;
 }
 
 static struct certificate_pair make_authority(const char *name)
 {
-    struct certificate_request request = request_of(name, CERTIFICATE_AUTHORITY, NULL, 0);
+    struct certificate_request request = request_of(name, CERTIFICATE_CA, NULL, 0);
     request.days = 3650;
     return make(&request, NULL);
 }
@@ -120,7 +120,7 @@ static void an_authority_signs_for_servers_and_clients(void **state)
     assert_int_equal(node.certificate->host_count, 3);
     for (size_t i = 0; i < 3; i++) assert_string_equal(node.certificate->hosts[i], hosts[i]);
     assert_int_equal(node.certificate->uses, CERTIFICATE_SERVER | CERTIFICATE_CLIENT);
-    assert_int_equal(authority.certificate->uses, CERTIFICATE_AUTHORITY);
+    assert_int_equal(authority.certificate->uses, CERTIFICATE_CA);
     assert_false(node.certificate->is_self_signed);
     assert_true(authority.certificate->is_self_signed);
 
@@ -155,7 +155,7 @@ static void a_client_cannot_pretend_to_be_a_server(void **state)
 
     /* A client's certificate can't sign others. */
     struct certificate_pair mallory;
-    assert_int_equal(certificate_make(&client, &alice, &mallory, text), ERR_CONFIG);
+    assert_int_equal(certificate_create(&client, &alice, &mallory, text), ERR_CONFIG);
     assert_string_equal(text, "CN=alice,O=Boats is no certificate authority, so it can't sign");
     certificate_pair_free(&alice);
     certificate_pair_free(&shop);
@@ -199,7 +199,7 @@ static void it_is_valid_a_little_before_it_was_made(void **state)
     assert_int_equal(node.certificate->end_s, authority.certificate->end_s);
     certificate_pair_free(&node);
     request.now_s = authority.certificate->end_s;
-    assert_int_equal(certificate_make(&request, &authority, &node, text), ERR_CONFIG);
+    assert_int_equal(certificate_create(&request, &authority, &node, text), ERR_CONFIG);
     assert_string_equal(text,
                         "the authority CN=harbour,O=Boats ended on 2036-12-29 00:00 UTC; renew its certificate first");
     certificate_pair_free(&authority);
@@ -208,7 +208,7 @@ static void it_is_valid_a_little_before_it_was_made(void **state)
 static void dates_beyond_2050_have_another_form(void **state)
 {
     (void)state;
-    struct certificate_request request = request_of("harbour", CERTIFICATE_AUTHORITY, NULL, 0);
+    struct certificate_request request = request_of("harbour", CERTIFICATE_CA, NULL, 0);
     request.days = CERTIFICATE_DAYS_MAX;
     struct certificate_pair authority = make(&request, NULL);
     char date[CERTIFICATE_DATE_BYTES];
@@ -221,7 +221,7 @@ static void a_renewed_certificate_keeps_its_key(void **state)
 {
     (void)state;
     struct certificate_pair authority = make_authority("harbour");
-    struct certificate_request request = request_of("harbour", CERTIFICATE_AUTHORITY, NULL, 0);
+    struct certificate_request request = request_of("harbour", CERTIFICATE_CA, NULL, 0);
     request.key = authority.key;
     request.now_s = NOW + 3000 * (int64_t)DAY_S;
     struct certificate_pair renewed = make(&request, NULL);
@@ -250,7 +250,7 @@ static void authorities_with_other_keys_can_sign(void **state)
     (void)state;
     EVP_PKEY *keys[] = {EVP_RSA_gen(2048), EVP_EC_gen("P-384"), EVP_PKEY_Q_keygen(NULL, NULL, "ED25519")};
     for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
-        struct certificate_request request = request_of("harbour", CERTIFICATE_AUTHORITY, NULL, 0);
+        struct certificate_request request = request_of("harbour", CERTIFICATE_CA, NULL, 0);
         request.key = keys[i];
         struct certificate_pair authority = make(&request, NULL);
         struct certificate_request client = request_of("alice", CERTIFICATE_CLIENT, NULL, 0);
@@ -372,7 +372,7 @@ static void hosts_that_are_none_are_rejected(void **state)
         char expected[ERROR_TEXT_BYTES];
         snprintf(expected, sizeof expected,
                  "\"%s\" is neither a DNS name nor an IP address; name a host without scheme and port", hosts[i]);
-        assert_int_equal(certificate_make(&request, NULL, &pair, text), ERR_CONFIG);
+        assert_int_equal(certificate_create(&request, NULL, &pair, text), ERR_CONFIG);
         assert_string_equal(text, expected);
         assert_null(pair.certificate);
     }
@@ -386,10 +386,10 @@ static void hosts_that_are_none_are_rejected(void **state)
     certificate_pair_free(&pair);
     label[63] = 'a';
     label[64] = '\0';
-    assert_int_equal(certificate_make(&request, NULL, &pair, text), ERR_CONFIG);
+    assert_int_equal(certificate_create(&request, NULL, &pair, text), ERR_CONFIG);
     label[64] = 'a';
     label[299] = '\0';
-    assert_int_equal(certificate_make(&request, NULL, &pair, text), ERR_CONFIG);
+    assert_int_equal(certificate_create(&request, NULL, &pair, text), ERR_CONFIG);
 }
 
 /* ---- subjects ---- */
@@ -401,29 +401,29 @@ static void names_are_unicode_and_have_a_limit(void **state)
     memset(long_name, 'n', sizeof long_name);
     long_name[65] = '\0';
     struct certificate_request request = request_of("J\xc3\xbcrgen, Hafen=1", CERTIFICATE_CLIENT, NULL, 0);
-    request.organisation = NULL;
+    request.organization = NULL;
     struct certificate_pair pair = make(&request, NULL);
     assert_string_equal(pair.certificate->common_name, "J\xc3\xbcrgen, Hafen=1");
     assert_string_equal(pair.certificate->subject, "CN=J\xc3\xbcrgen\\, Hafen=1");
     certificate_pair_free(&pair);
 
     request.common_name = long_name;
-    assert_int_equal(certificate_make(&request, NULL, &pair, text), ERR_CONFIG);
+    assert_int_equal(certificate_create(&request, NULL, &pair, text), ERR_CONFIG);
     assert_non_null(strstr(text, "can't be a common name of a certificate, which has 1 to 64 characters"));
     long_name[64] = '\0';
     pair = make(&request, NULL);
     assert_string_equal(pair.certificate->common_name, long_name);
     certificate_pair_free(&pair);
     request.common_name = "";
-    assert_int_equal(certificate_make(&request, NULL, &pair, text), ERR_CONFIG);
+    assert_int_equal(certificate_create(&request, NULL, &pair, text), ERR_CONFIG);
     request.common_name = "\xff";
-    assert_int_equal(certificate_make(&request, NULL, &pair, text), ERR_CONFIG);
+    assert_int_equal(certificate_create(&request, NULL, &pair, text), ERR_CONFIG);
     request.common_name = "a";
     request.days = 0;
-    assert_int_equal(certificate_make(&request, NULL, &pair, text), ERR_CONFIG);
+    assert_int_equal(certificate_create(&request, NULL, &pair, text), ERR_CONFIG);
     assert_string_equal(text, "a certificate is valid for 1 to 36500 days");
     request.days = CERTIFICATE_DAYS_MAX + 1;
-    assert_int_equal(certificate_make(&request, NULL, &pair, text), ERR_CONFIG);
+    assert_int_equal(certificate_create(&request, NULL, &pair, text), ERR_CONFIG);
 }
 
 /* Describes a certificate with these common names, in this order. */

@@ -54,7 +54,7 @@ static void unreduced_encodings_of_small_order_points_are_rejected(void **state)
 static void the_key_of_a_text_never_changes(void **state)
 {
     (void)state;
-    struct private_key key = os_key_of_text(bytes_of_string("a cluster secret"));
+    struct private_key key = os_key_derive(bytes_of_string("a cluster secret"));
     expect_hex(key.bytes, KEY_BYTES, "0c10eaf0d655e01b456abee0bd1e85fcfe1271cd55ab6afdb7b85eac2239076d");
 }
 

@@ -16,7 +16,7 @@
 #define SRV(size, target) "\300\14\0\41\0\1\0\0\0\74\0" size "\0\0\0\5\11\114" target
 #define ADDRESS "\300\14\0\1\0\1\0\0\0\74\0\4\177\0\0\1"
 
-#define READ(message, max) os_srv_read(bytes_of(message, sizeof(message) - 1), found, max, &count)
+#define READ(message, max) os_srv_parse(bytes_of(message, sizeof(message) - 1), found, max, &count)
 
 static struct os_srv found[4];
 static size_t count;

@@ -246,12 +246,12 @@ static struct certificate_pair make_certificate(const char *name, unsigned uses,
     char text[ERROR_TEXT_BYTES];
     const struct certificate_request request = {.common_name = name,
                                                 .hosts = (const char *[]){"localhost"},
-                                                .host_count = uses != CERTIFICATE_AUTHORITY,
+                                                .host_count = uses != CERTIFICATE_CA,
                                                 .uses = uses,
                                                 .now_s = (int64_t)time(NULL),
                                                 .days = 10,
                                                 .key = key};
-    if (certificate_make(&request, authority, &pair, text) != ERR_OK) fail_msg("%s", text);
+    if (certificate_create(&request, authority, &pair, text) != ERR_OK) fail_msg("%s", text);
     write_certificate(name, &pair);
     return pair;
 }
@@ -270,7 +270,7 @@ static void an_intermediate_authority_is_trusted_without_its_root(void **state)
 {
     (void)state;
     struct certificate_pair root = tls_files_authority("root");
-    struct certificate_pair middle = make_certificate("middle", CERTIFICATE_AUTHORITY, NULL, &root);
+    struct certificate_pair middle = make_certificate("middle", CERTIFICATE_CA, NULL, &root);
     struct certificate_pair leaf = make_certificate("leaf", BOTH, NULL, &middle);
     assert_true(members_meet("middle", "leaf"));
     assert_false(members_meet("root", "leaf")); /* the certificate between them is missing */
@@ -346,21 +346,21 @@ static void another_certificate_is_shown_when_connecting(void **state)
     struct os_tls_settings server = tls_files_settings("ca", "server"),
                            client = tls_files_settings("ca", "only-server");
     server.requires_certificates = true;
-    client.dialling_certificate_file = tls_files_path("client.crt");
-    client.dialling_key_file = tls_files_path("client.key");
+    client.client_certificate_file = tls_files_path("client.crt");
+    client.client_key_file = tls_files_path("client.key");
     begin(&server, &client);
     assert_true(talk("localhost"));
     assert_string_equal(net_common_name(test.net, test.servers[0].stream), "client");
     end();
     /* The certificate for outgoing connections isn't shown to clients that connect here. */
-    server.dialling_certificate_file = tls_files_path("client.crt");
-    server.dialling_key_file = tls_files_path("client.key");
+    server.client_certificate_file = tls_files_path("client.crt");
+    server.client_key_file = tls_files_path("client.key");
     begin(&server, &client);
     assert_true(talk("localhost"));
     assert_string_equal(net_common_name(client_net, test.clients[0].stream), "server");
     end();
     char text[ERROR_TEXT_BYTES];
-    server.dialling_key_file = tls_files_path("server.key");
+    server.client_key_file = tls_files_path("server.key");
     assert_null(os_tls_new(&server, &logger_none, text));
     assert_non_null(strstr(text, "doesn't belong to the certificate"));
 }
@@ -437,12 +437,12 @@ static void revoked_certificates_are_rejected(void **state)
     (void)state;
     struct os_tls_settings server = tls_files_settings("ca", "server"), client = tls_files_settings("ca", "client");
     server.requires_certificates = true;
-    server.revocations_file = tls_files_path("revoked.crl");
-    write_revocations("elsewhere", server.revocations_file);
+    server.crl_file = tls_files_path("revoked.crl");
+    write_revocations("elsewhere", server.crl_file);
     begin(&server, &client);
     assert_true(talk("localhost"));
     end();
-    write_revocations("client", server.revocations_file);
+    write_revocations("client", server.crl_file);
     begin(&server, &client);
     assert_false(talk("localhost"));
     await_line("the certificate of CN=client was revoked, says ");
@@ -670,8 +670,8 @@ static void bad_settings_name_the_file(void **state)
                                         "missing.crl", "there is no cipher suite", "has no private key"};
     bad[0].certificate_file = tls_files_path("missing.crt");
     bad[1].key_file = tls_files_path("client.key");
-    bad[2].authorities_file = tls_files_path("ca.key");
-    bad[3].revocations_file = tls_files_path("missing.crl");
+    bad[2].ca_file = tls_files_path("ca.key");
+    bad[3].crl_file = tls_files_path("missing.crl");
     bad[4].cipher_suites = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_WITH_LOVE";
     bad[5].key_file = tls_files_path("server.crt");
     for (size_t i = 0; i < ARRAY_COUNT(bad); i++) {

@@ -66,7 +66,7 @@ static struct certificate_pair make(const char *name, const struct certificate_r
 {
     struct certificate_pair pair;
     char text[ERROR_TEXT_BYTES];
-    if (certificate_make(request, authority, &pair, text) != ERR_OK) fail_msg("%s", text);
+    if (certificate_create(request, authority, &pair, text) != ERR_OK) fail_msg("%s", text);
     write_pair(name, &pair);
     return pair;
 }
@@ -75,7 +75,7 @@ struct certificate_pair tls_files_authority(const char *name)
 {
     /* The authority is old, because some of its certificates have already expired. */
     const struct certificate_request request = {
-        .common_name = name, .uses = CERTIFICATE_AUTHORITY, .now_s = (int64_t)time(NULL) - 100 * 86400, .days = 3650};
+        .common_name = name, .uses = CERTIFICATE_CA, .now_s = (int64_t)time(NULL) - 100 * 86400, .days = 3650};
     return make(name, &request, NULL);
 }
 
@@ -106,7 +106,7 @@ struct os_tls_settings tls_files_settings(const char *authority, const char *cer
     char file[128];
     if (authority != NULL) {
         snprintf(file, sizeof file, "%s.crt", authority);
-        settings.authorities_file = tls_files_path(file);
+        settings.ca_file = tls_files_path(file);
     }
     if (certificate != NULL) {
         snprintf(file, sizeof file, "%s.crt", certificate);

@@ -268,8 +268,9 @@ static void test_an_unauthenticated_client_learns_only_a_public_key(void **unuse
         fake_authenticate(&server, &(struct fake_script){.keys = {&peer_rig_own_key}});
     struct buffer expected = {0};
     handshake_encode(&authenticate, &expected);
-    handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_REJECT, .reject = {.reason = ERR_UNPROVEN}},
-                     &expected);
+    handshake_encode(
+        &(struct handshake_message){.kind = HANDSHAKE_REJECT, .reject = {.reason = ERR_PEER_UNAUTHENTICATED}},
+        &expected);
     assert_true(bytes_equal(buffer_bytes(&fake->received), buffer_bytes(&expected)));
     buffer_free(&expected);
     peer_rig_free(&rig);
@@ -284,7 +285,7 @@ static void test_an_unauthenticated_server_gets_no_hello(void **unused)
     peer_rig_settle(&rig);
     assert_int_equal(fake_frame_count(rig.fakes[0]), 2);
     assert_int_equal(fake_received(rig.fakes[0], HANDSHAKE_AUTHENTICATE, NULL), 1);
-    assert_int_equal(fake_rejection(rig.fakes[0]), ERR_UNPROVEN);
+    assert_int_equal(fake_rejection(rig.fakes[0]), ERR_PEER_UNAUTHENTICATED);
     assert_nothing_reached_the_member();
     peer_rig_free(&rig);
 }
@@ -298,7 +299,7 @@ static void test_a_credential_for_another_member_gets_no_configuration(void **un
     peer_rig_start(&rig);
     unknown.keys[PROOF_OF_JOIN_TOKEN] = &token;
     const struct fake_peer *fake = connect_and_settle(&unknown);
-    assert_int_equal(fake_rejection(fake), ERR_UNPROVEN);
+    assert_int_equal(fake_rejection(fake), ERR_PEER_UNAUTHENTICATED);
     assert_int_equal(fake_received(fake, HANDSHAKE_MEMBERS, NULL), 0);
     assert_nothing_reached_the_member();
     peer_rig_free(&rig);
@@ -421,7 +422,7 @@ static void test_a_new_key_is_admitted_once_it_is_found_at_the_address(void **un
     (void)unused;
     begin_open();
     fake_listen(&rig, &unknown);
-    assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_UNPROVEN);
+    assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_PEER_UNAUTHENTICATED);
     peer_rig_run(&rig, PEERS_DIAL_BACK_INTERVAL);
     assert_int_equal(rig.connected_count, 1);
     assert_int_equal(rig.connected.admitted.credential, ADMITTED_BY_ADDRESS);
@@ -437,7 +438,8 @@ static void test_another_key_at_the_address_admits_nobody_else(void **unused)
     begin_open();
     member.hello.member = 0; /* the member doesn't finish its handshake, so it isn't in the way */
     fake_listen(&rig, &member);
-    for (unsigned i = 0; i < 10; i++) assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_UNPROVEN);
+    for (unsigned i = 0; i < 10; i++)
+        assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_PEER_UNAUTHENTICATED);
     assert_true(rig.accepted_count > 0);
     assert_nothing_reached_the_member();
     peer_rig_free(&rig);
@@ -453,7 +455,7 @@ static void test_a_found_key_is_forgotten(void **unused)
     fake_abort(rig.fakes[0]);
     assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_OK);
     peer_rig_run(&rig, 11 * rig.config.rpc_timeout);
-    assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_UNPROVEN);
+    assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_PEER_UNAUTHENTICATED);
     peer_rig_free(&rig);
 }
 
@@ -467,7 +469,7 @@ static void test_a_stricter_policy_closes_connections(void **unused)
     while (rig.connected_count == 0) peer_rig_run(&rig, PEER_RIG_STEP);
     rig.rules.has_users = true;
     peer_rig_refresh(&rig);
-    assert_int_equal(fake_rejection(rig.fakes[0]), ERR_UNPROVEN);
+    assert_int_equal(fake_rejection(rig.fakes[0]), ERR_PEER_UNAUTHENTICATED);
     assert_int_equal(rig.lost_count, 1);
     peer_rig_free(&rig);
 }
@@ -487,9 +489,9 @@ static void test_a_new_secret_closes_connections(void **unused)
     rig.members.secret_key.bytes[0]++;
     rig.members.index++;
     peer_rig_refresh(&rig);
-    assert_int_equal(fake_rejection(identified), ERR_UNPROVEN);
+    assert_int_equal(fake_rejection(identified), ERR_PEER_UNAUTHENTICATED);
     assert_int_equal(fake_received(identified, HANDSHAKE_MEMBERS, NULL), 1);
-    assert_int_equal(fake_rejection(waiting), ERR_UNPROVEN);
+    assert_int_equal(fake_rejection(waiting), ERR_PEER_UNAUTHENTICATED);
     assert_non_null(pinned->stream);
     peer_rig_free(&rig);
 }

@@ -272,7 +272,7 @@ static void test_the_bootstrap_is_durable(void **unused)
     assert_int_equal(saved.members.policy, ADMISSION_ADDRESSES);
     for (unsigned i = 0; i < 3; i++) {
         struct public_key key = i == 0 ? membership.key : peer_of(i + 1, 0).key;
-        assert_true(public_key_is(&saved.members.items[i].key, &key));
+        assert_true(public_key_equal(&saved.members.items[i].key, &key));
     }
     end();
 }
@@ -354,9 +354,9 @@ static void test_a_rejected_joiner_retries_and_then_says_why(void **unused)
     static const struct {
         enum error reason;
         const char *text;
-    } cases[] = {{ERR_NAME_TAKEN, "give this one another name"},
+    } cases[] = {{ERR_NAME_IN_USE, "give this one another name"},
                  {ERR_JOIN_TOKEN_EXPIRED, "run `coracle member add 10.0.0.1:6666`"},
-                 {ERR_UNPROVEN, "it has neither a join token nor the cluster secret"}};
+                 {ERR_PEER_UNAUTHENTICATED, "it has neither a join token nor the cluster secret"}};
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         struct configuration members;
         char text[ERROR_TEXT_BYTES] = "";
@@ -480,9 +480,9 @@ static void test_a_joiner_is_proposed_according_to_its_credential(void **unused)
                                              .node_id = "node-1",
                                              .peer_url = {.host = "10.0.0.2", .port = 6666},
                                              .cluster_state = PEER_JOINING}};
-    assert_judges_with(log, &joiner, HANDSHAKE_CLOSED, ERR_NAME_TAKEN);
+    assert_judges_with(log, &joiner, HANDSHAKE_CLOSED, ERR_NAME_IN_USE);
     strcpy(joiner.hello.node_id, "node-4");
-    assert_judges_with(log, &joiner, HANDSHAKE_CLOSED, ERR_URL_TAKEN);
+    assert_judges_with(log, &joiner, HANDSHAKE_CLOSED, ERR_URL_IN_USE);
     joiner.hello.peer_url.port++;
     assert_judges_with(log, &joiner, HANDSHAKE_WAITING, ERR_OK);
 
@@ -494,7 +494,7 @@ static void test_a_joiner_is_proposed_according_to_its_credential(void **unused)
         bool is_proposed = membership_build_join_request(&joiner, log, &change, &requester);
         assert_int_equal(is_proposed, credential != ADMITTED_BY_KEY && credential != ADMITTED_BY_JOIN_TOKEN);
         if (!is_proposed) continue;
-        assert_true(public_key_is(&change.member.key, &joiner.key));
+        assert_true(public_key_equal(&change.member.key, &joiner.key));
         assert_int_equal(requester, credential == ADMITTED_BY_ADDRESS ? REPLOG_ANONYMOUS : 0);
     }
     end_with_log();

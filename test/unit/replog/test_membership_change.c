@@ -92,7 +92,7 @@ static void test_members_that_cannot_be_added(void **state)
     (void)state;
     begin(3);
     assert_int_equal(add(3, MEMBER_JOINING, 0, 4), ERR_MEMBER_EXISTS);
-    assert_int_equal(add(4, MEMBER_JOINING, 0, 3), ERR_URL_TAKEN);
+    assert_int_equal(add(4, MEMBER_JOINING, 0, 3), ERR_URL_IN_USE);
     assert_int_equal(add(4, MEMBER_JOINING, 9, 4), ERR_NO_MEMBER);
     assert_int_equal(add(4, MEMBER_VOTER, 0, 4), ERR_BAD_REQUEST); /* it would vote with an empty log */
     struct configured_member nowhere = {.id = 4, .role = MEMBER_JOINING};
@@ -159,7 +159,7 @@ static void test_a_successor_may_have_the_same_address(void **state)
     assert_int_equal(configuration_find(&members, 4)->replaces, 3);
     /* No other member may use the address. */
     struct configured_member other = member_at(2, 3);
-    assert_int_equal(apply(MEMBER_UPDATE, &other), ERR_URL_TAKEN);
+    assert_int_equal(apply(MEMBER_UPDATE, &other), ERR_URL_IN_USE);
 }
 
 /* The new node's disk was wiped as well, before the node could vote. */
@@ -267,7 +267,7 @@ static void test_the_leader_adds_by_address_only_if_the_policy_allows_it(void **
         struct member_change request = {.kind = MEMBER_ADD, .member = member_at(4, 4)};
         request.member.role = MEMBER_LEARNER;
         harness->requester = REPLOG_ANONYMOUS;
-        assert_leader_responds(harness, &request, policy == ADMISSION_ADDRESSES ? ERR_OK : ERR_UNPROVEN);
+        assert_leader_responds(harness, &request, policy == ADMISSION_ADDRESSES ? ERR_OK : ERR_PEER_UNAUTHENTICATED);
         harness->requester = 0;
         if (policy != ADMISSION_ADDRESSES) assert_leader_responds(harness, &request, ERR_OK);
         requests_end(harness);
@@ -307,7 +307,7 @@ static void test_a_policy_is_replicated_and_outlives_other_changes(void **state)
         harness_start(harness, id);
         const struct configuration *recovered = replog_members(harness->members[id].replog);
         assert_int_equal(recovered->policy, ADMISSION_CREDENTIALS);
-        assert_true(public_key_is(&recovered->secret_key, &strict.secret_key));
+        assert_true(public_key_equal(&recovered->secret_key, &strict.secret_key));
     }
     harness_run(harness, 5 * HARNESS_ELECTION_TIMEOUT);
     requests_end(harness);

@@ -371,7 +371,7 @@ static void expected_nodes_are_probed_at_a_limited_rate(void **state)
     fake_listen(&rig, &confused);
     peer_rig_start(&rig);
     for (time_ns until = rig.world.now + 3 * rig.config.rpc_timeout; rig.world.now < until;)
-        assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_UNPROVEN);
+        assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_PEER_UNAUTHENTICATED);
     assert_in_range(rig.accepted_count, 2, 4);
 
     connect_and_settle(&member);

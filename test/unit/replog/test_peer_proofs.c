@@ -36,7 +36,7 @@ static void test_the_signed_content_is_as_documented(void **unused)
     memcpy(content + 64 + sizeof context, binding.exporter, NET_EXPORTER_BYTES);
     struct public_key key = os_keys.public_of(&own);
     struct proof proof = prove(PROOF_OF_CLUSTER_SECRET);
-    assert_true(public_key_is(&proof.key, &key));
+    assert_true(public_key_equal(&proof.key, &key));
     assert_true(os_keys.verify(&key, bytes_of(content, sizeof content), proof.signature));
 }
 

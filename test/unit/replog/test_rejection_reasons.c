@@ -86,12 +86,12 @@ static void assert_both_denied(struct follower *follower, raft_term term, raft_i
     snprintf(expected, sizeof expected, "denied a pre-vote: reason=%s ", reason);
     assert_logged(expected);
 
-    uint64_t probed = probe_count(PROBE_VOTE_REJECTED_OLDER_LOG);
+    uint64_t probed = probe_count(PROBE_VOTE_DENIED_OLDER_LOG);
     receive(follower, PEER_VOTE, 2, term, last_index, 4);
     snprintf(expected, sizeof expected, "denied a vote: reason=%s ", reason);
     assert_logged(expected);
     bool is_probed = probe_is_built() && strcmp(reason, "candidate_log_behind") == 0;
-    assert_int_equal(probe_count(PROBE_VOTE_REJECTED_OLDER_LOG), probed + is_probed);
+    assert_int_equal(probe_count(PROBE_VOTE_DENIED_OLDER_LOG), probed + is_probed);
 }
 
 static void test_a_candidate_with_a_stale_term_or_log(void **state)

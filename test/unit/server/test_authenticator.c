@@ -108,11 +108,11 @@ static void a_token_stands_for_its_user(void **state)
     for (size_t i = 0; i < token.size; i++) {
         uint8_t was = token.data[i];
         token.data[i] = was == '1' ? '2' : '1';
-        assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+        assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
         token.data[i] = was;
     }
     token.size--;
-    assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+    assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
 }
 
 static void a_token_ends_when_nobody_uses_it(void **state)
@@ -124,7 +124,7 @@ static void a_token_ends_when_nobody_uses_it(void **state)
         assert_int_equal(ask_with_token().user, number_of("ann"));
     }
     now += TTL + TIME_NS_PER_S;
-    assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+    assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
 }
 
 /* One user has more tokens than are remembered. */
@@ -158,22 +158,22 @@ static void a_token_ends_with_what_it_was_made_for(void **state)
     (void)state;
     make_token("ann");
     change(USER_PASSWORD, "ann", "", "another hash");
-    assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+    assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
     make_token("ann");
     assert_int_equal(ask_with_token().user, number_of("ann"));
     change(USERS_DISABLE, "", "", "");
     assert_int_equal(ask_with_token().problem, ERR_OK); /* without authentication, any caller is accepted */
     assert_int_equal(awaited_request.wait, API_READ);   /* after checking that it is off everywhere */
     change(USERS_ENABLE, "", "", "");
-    assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+    assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
     assert_int_equal(awaited_request.wait, API_READ); /* this member may have missed the secret */
     make_token("ann");                                /* without a secret, everybody could sign this */
-    assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+    assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
     change(USERS_SECRET, "", "", "another secret");
-    assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+    assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
     make_token("ann");
     change(USER_DELETE, "ann", "", "");
-    assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+    assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
 }
 
 static void a_token_from_the_future_is_asked_about(void **state)
@@ -181,7 +181,7 @@ static void a_token_from_the_future_is_asked_about(void **state)
     (void)state;
     buffer_clear(&token);
     buffer_append_string(&token, "ffff.3e8.00000000000000000000000000000000");
-    assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+    assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
     assert_int_equal(awaited_request.wait, API_READ);
 }
 
@@ -318,10 +318,10 @@ static void a_signed_token_ends_at_its_time(void **state)
     now += TTL - TIME_NS_PER_S;
     assert_int_equal(ask_with_token().user, number_of("ann"));
     now += TIME_NS_PER_S; /* even if the token was used */
-    assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+    assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
     make_token("ann");
     forged = true;
-    assert_int_equal(ask_with_token().problem, ERR_BAD_TOKEN);
+    assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
 }
 
 static void a_signed_token_ends_for_keys_with_any_change(void **state)
@@ -334,7 +334,7 @@ static void a_signed_token_ends_for_keys_with_any_change(void **state)
     change(ROLE_ADD, "staff", "", "");
     assert_int_equal(ask_with_token().problem, ERR_OK);
     assert_int_equal(users_identify(users(), &caller), ERR_OK);
-    assert_int_equal(users_check_read(users(), &caller, text("a"), text("")), ERR_OLD_TOKEN);
+    assert_int_equal(users_check_read(users(), &caller, text("a"), text("")), ERR_STALE_AUTH_TOKEN);
 }
 
 static void a_signed_token_names_somebody(void **state)
@@ -349,7 +349,7 @@ static void a_signed_token_names_somebody(void **state)
     assert_int_equal(ask_with_token().problem, ERR_DENIED);
     change(USER_ADD, "bob", "", "hash");
     struct caller caller = ask_with_token();
-    assert_int_equal(users_check_read(users(), &caller, text("a"), text("")), ERR_OLD_TOKEN);
+    assert_int_equal(users_check_read(users(), &caller, text("a"), text("")), ERR_STALE_AUTH_TOKEN);
 }
 
 int main(void)

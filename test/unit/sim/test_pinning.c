@@ -60,7 +60,7 @@ static bool is_pinned_voter(unsigned node)
 
 static bool has_new_key(unsigned node)
 {
-    return is_pinned_voter(node) && !public_key_is(&entry_of(node)->key, &first_keys[node]);
+    return is_pinned_voter(node) && !public_key_equal(&entry_of(node)->key, &first_keys[node]);
 }
 
 static bool has_left(unsigned node)

@@ -76,7 +76,7 @@ static void on_closed(void *user, struct http2_stream *http2_call, const struct 
 {
     struct rig *rig = user;
     struct call *call = http2_stream_user(http2_call);
-    CHECK(outcome->answered);
+    CHECK(outcome->responded);
     CHECK(outcome->status == (call->fails ? GRPC_NOT_FOUND : GRPC_OK));
     if (call->fails) {
         CHECK(bytes_equal(outcome->text, bytes_of_string("no: 100% \xc3\xbc"

@@ -87,7 +87,7 @@ static void on_call(void *user, struct http2_stream *stream, const struct grpc_r
                     bytes_of_string("no: 100% \xc3\xbc"
                                     "ber"));
     }
-    if (call->method == HOLD) grpc_hold(stream);
+    if (call->method == HOLD) grpc_pause(stream);
     buffer_append_format(&call->info, "timeout_ms=%lld hasleader=%d token=%.*s",
                          request->timeout == TIME_NS_NEVER ? -1LL : (long long)(request->timeout / TIME_NS_PER_MS),
                          request->has_leader, (int)request->token.size, (const char *)request->token.data);

@@ -31,7 +31,7 @@ static bool unpack_and_pack(const ProtobufCMessageDescriptor *type, struct bytes
 {
     struct arena arena = {0};
     ProtobufCMessage *unpacked;
-    bool good = protobuf_unpack(type, message, PROTOBUF_MEMORY_BYTES_MAX, &arena, &unpacked, problem) == PROTOBUF_GOOD;
+    bool good = protobuf_unpack(type, message, PROTOBUF_MEMORY_BYTES_MAX, &arena, &unpacked, problem) == PROTOBUF_OK;
     if (good) protobuf_pack(unpacked, out);
     arena_free(&arena);
     return good;

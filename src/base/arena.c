@@ -33,7 +33,8 @@ void *arena_alloc(struct arena *arena, size_t size_bytes)
         arena->at += rounded;
         return memory;
     }
-    /* A large piece gets a chunk behind the chunk in use, whose rest can then still be used. */
+    /* A large allocation gets its own chunk, linked after the current one so that the current chunk's free space stays
+       usable. */
     if (rounded > ARENA_CHUNK_BYTES / 4 && arena->chunks != NULL) {
         struct arena_chunk *chunk = arena_chunk_new(rounded);
         chunk->next = arena->chunks->next;

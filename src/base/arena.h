@@ -1,8 +1,8 @@
 /*
- * arena.h - memory for many small pieces that are freed together, such as everything that one request is unpacked to.
+ * arena.h - an arena allocator for many small objects that are freed together, such as a decoded request.
  *
- * A single piece isn't freed: arena_reset and arena_free end all pieces at once. All zero is a valid, empty arena,
- * which allocates at the first use.
+ * Allocations can't be freed individually: arena_reset and arena_free release all of them. A zeroed struct is a valid,
+ * empty arena.
  */
 #ifndef CORACLE_BASE_ARENA_H
 #define CORACLE_BASE_ARENA_H
@@ -10,31 +10,31 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* The size of the chunks that an arena takes from the allocator. A larger piece gets a chunk of its own. */
+/* The size of the chunks that an arena requests from the allocator. A larger allocation gets its own chunk. */
 #define ARENA_CHUNK_BYTES 8192u
-/* Enough for pointers and 64-bit numbers. Types that need more don't belong into an arena. */
+/* Sufficient for pointers and 64-bit integers. Don't allocate types with stricter alignment from an arena. */
 #define ARENA_ALIGNMENT 8u
 
 struct arena_chunk;
 struct arena_adopted;
 
 struct arena {
-    struct arena_chunk *chunks; /* the chunk that `at` points into is first */
+    struct arena_chunk *chunks; /* the current chunk, which `at` points into, is first */
     struct arena_adopted *adopted;
     uint8_t *at;
     uint8_t *end;
-    size_t used_bytes; /* all pieces since the last reset, rounded up to ARENA_ALIGNMENT */
+    size_t used_bytes; /* allocated since the last reset, including alignment padding */
 };
 
-/* Returns uninitialised memory that lives until arena_reset or arena_free. Never returns NULL, also for 0 bytes. */
+/* Returns uninitialized memory that is valid until arena_reset or arena_free. Never returns NULL, even for 0 bytes. */
 void *arena_alloc(struct arena *arena, size_t size_bytes);
 
-/* Moves an object of a library into the arena: arena_reset or arena_free calls `release` with it. */
+/* Transfers ownership of `object` to the arena: arena_reset or arena_free calls `release` on it. */
 void arena_adopt(struct arena *arena, void *object, void (*release)(void *object));
 
-/* Ends all pieces; keeps one chunk for the next use. */
+/* Frees all allocations, but keeps one chunk for reuse. */
 void arena_reset(struct arena *arena);
-/* Ends all pieces, and leaves a valid, empty arena. */
+/* Frees all allocations and chunks. Leaves a valid, empty arena. */
 void arena_free(struct arena *arena);
 
 #endif

@@ -11,7 +11,7 @@
 
 #define BUFFER_CAPACITY_MIN 64
 
-/* Longer strings are compared in parts, so that only the bytes that were compared count as work. */
+/* Longer strings are compared in chunks, so that only the bytes actually compared are charged as work. */
 #define COMPARED_BYTES_MAX 4096u
 
 static int bytes_compare_long(const uint8_t *a, const uint8_t *b, size_t size)
@@ -83,7 +83,7 @@ void buffer_append_byte(struct buffer *buffer, uint8_t byte)
 
 void buffer_append_vformat(struct buffer *buffer, const char *format, va_list arguments)
 {
-    /* The reserved room is larger than the text, since vsnprintf also writes a zero. */
+    /* vsnprintf also needs space for the terminating NUL. */
     buffer_reserve(buffer, BUFFER_CAPACITY_MIN);
     size_t available = buffer->capacity - buffer->size;
     va_list again;
@@ -108,7 +108,7 @@ void buffer_append_format(struct buffer *buffer, const char *format, ...)
 
 void buffer_append_decimal(struct buffer *buffer, uint64_t number)
 {
-    char digits[20]; /* as many as UINT64_MAX has */
+    char digits[20]; /* the number of digits in UINT64_MAX */
     size_t at = sizeof digits;
     do {
         digits[--at] = (char)('0' + number % 10);
@@ -173,7 +173,7 @@ void buffer_append_u64(struct buffer *buffer, uint64_t value)
     buffer_append(buffer, &value, sizeof value);
 }
 
-/* Skips `size` bytes and returns where they begin. If fewer are left, returns NULL and sets `failed`. */
+/* Advances by `size` bytes and returns their address. If fewer remain, sets `failed` and returns NULL. */
 static const uint8_t *reader_advance(struct reader *reader, size_t size)
 {
     if (reader->failed || size > reader_left(reader)) {

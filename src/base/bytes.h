@@ -1,8 +1,8 @@
 /*
- * bytes.h - byte strings, growable buffers, and little-endian numbers.
+ * bytes.h - byte strings, growable buffers, and little-endian integers.
  *
- * `struct bytes` is a view: it owns nothing and lives as long as what it points into.
- * `struct buffer` owns its memory. All file and peer formats are little-endian.
+ * `struct bytes` is a non-owning view, valid as long as the memory that it points to. `struct buffer` owns its memory.
+ * All file and peer formats are little-endian.
  */
 #ifndef CORACLE_BASE_BYTES_H
 #define CORACLE_BASE_BYTES_H
@@ -36,8 +36,8 @@ static inline bool bytes_equal(struct bytes a, struct bytes b)
 /* Compares in lexicographic order of unsigned bytes. A prefix sorts first. */
 int bytes_compare(struct bytes a, struct bytes b);
 
-/* Hashes a key of a table in memory. Clients choose such keys, but can't choose colliding ones, since they don't know
-   the seed. A hash is never stored or sent. */
+/* Hashes a key for an in-memory hash table. The secret seed prevents clients from choosing keys that collide. Hashes
+   are never stored or sent. */
 uint64_t bytes_hash(struct bytes bytes, uint64_t seed);
 
 static inline uint16_t get_u16(const uint8_t *p)
@@ -72,7 +72,7 @@ static inline void put_u64(uint8_t *p, uint64_t v)
 }
 _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the formats are little-endian and read in place");
 
-/* A growable byte buffer. All zero is a valid, empty buffer. */
+/* A growable byte buffer. A zeroed struct is a valid, empty buffer. */
 struct buffer {
     uint8_t *data;
     size_t size;
@@ -84,19 +84,19 @@ static inline void buffer_free(struct buffer *buffer)
 {
     if (buffer->data != NULL) buffer_free_memory(buffer); /* most buffers are empty */
 }
-/* Makes room for `more` further bytes. */
+/* Ensures capacity for `more` additional bytes. */
 void buffer_reserve(struct buffer *buffer, size_t more);
 void buffer_append(struct buffer *buffer, const void *data, size_t size);
 void buffer_append_string(struct buffer *buffer, const char *text);
 void buffer_append_byte(struct buffer *buffer, uint8_t byte);
-/* Appends text in the manner of printf, without a copy. */
+/* Appends printf-style formatted text, without a terminating NUL. */
 void buffer_append_format(struct buffer *buffer, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void buffer_append_vformat(struct buffer *buffer, const char *format, va_list arguments)
     __attribute__((format(printf, 2, 0)));
 void buffer_append_decimal(struct buffer *buffer, uint64_t number);
-/* Appends the bytes for people to read: in quotes, with unprintable bytes as \x.., and only the first hundred. */
+/* Appends the first 100 bytes in human-readable form: quoted, with unprintable bytes escaped as \xNN. */
 void buffer_append_quoted(struct buffer *buffer, struct bytes bytes);
-/* Appends the bytes percent-encoded (RFC 3986 §2.1), for a path or a query. Slashes stay. */
+/* Appends the bytes percent-encoded (RFC 3986 §2.1) for a URL path or query. Slashes aren't encoded. */
 void buffer_append_for_url(struct buffer *buffer, struct bytes bytes);
 /* Removes the first `size` bytes, moving the rest to the front. */
 void buffer_consume(struct buffer *buffer, size_t size);
@@ -109,8 +109,8 @@ static inline struct bytes buffer_bytes(const struct buffer *buffer)
     return bytes_of(buffer->data, buffer->size);
 }
 
-/* Reads a byte string with checks of its bounds. After a read past the end, `failed` is true and every further read
-   returns zero. So a parser can check once, at its end. */
+/* A bounds-checked cursor over a byte string. A read past the end sets `failed`, and all later reads return zero, so a
+   parser needs to check for failure only once, at the end. */
 struct reader {
     const uint8_t *at;
     const uint8_t *end;
@@ -119,7 +119,7 @@ struct reader {
 
 static inline struct reader reader_of(struct bytes bytes)
 {
-    /* An empty string may have NULL for `data`, and nothing may be added to NULL. */
+    /* `data` may be NULL for an empty string, and pointer arithmetic on NULL is undefined. */
     return (struct reader){.at = bytes.data, .end = bytes.size == 0 ? bytes.data : bytes.data + bytes.size};
 }
 static inline size_t reader_left(const struct reader *reader)

@@ -11,8 +11,8 @@
 #define HOUR_S 3600
 #define DAY_S 86400
 
-/* The calendar arithmetic is OpenSSL's. gmtime_r and timegm read the machine's zone file, and count leap seconds if it
-   lists them (TZ=right/UTC), so two machines could read the same text as different times. */
+/* Date arithmetic uses OpenSSL. gmtime_r and timegm read the host's time zone file and count leap seconds if it lists
+   them (TZ=right/UTC), so two hosts could parse the same text as different times. */
 static const struct tm epoch = {.tm_year = 70, .tm_mday = 1};
 
 static void format_unix_time(int64_t seconds, const char *format, char out[static CALENDAR_TEXT_BYTES])
@@ -28,9 +28,9 @@ const char *calendar_format(int64_t seconds, char out[static CALENDAR_TEXT_BYTES
     return out;
 }
 
-/* ---- reading ---- */
+/* ---- parsing ---- */
 
-/* Takes the next byte if it is one of `choices`, and returns it. Otherwise returns 0. */
+/* Consumes and returns the next byte if it is one of `choices`. Otherwise returns 0. */
 static uint8_t accept_char(struct reader *reader, const char *choices)
 {
     if (reader_left(reader) == 0 || *reader->at == 0 || strchr(choices, *reader->at) == NULL) return 0;
@@ -42,8 +42,8 @@ static uint8_t accept_digit(struct reader *reader)
     return accept_char(reader, "0123456789");
 }
 
-/* Reads `size` bytes in a format of strptime, and returns the seconds that they stand for. strptime also accepts spaces,
-   missing zeros and February 30, so the result must format as the same text. */
+/* Parses `size` bytes with a strptime format, and returns the result in seconds. strptime also accepts spaces, missing
+   leading zeros and February 30, so the result must format back to the same text. */
 static int64_t parse_time_fields(struct reader *reader, const char *format, size_t size)
 {
     char text[CALENDAR_TEXT_BYTES] = "", again[CALENDAR_TEXT_BYTES];
@@ -61,7 +61,7 @@ static int64_t parse_time_fields(struct reader *reader, const char *format, size
     return seconds;
 }
 
-/* Returns -1, or fails the reader, if the text is malformed. */
+/* If the text is malformed, returns -1 or sets reader->failed. */
 static int64_t parse_rfc_3339(struct reader *reader)
 {
     int64_t seconds = parse_time_fields(reader, "%Y-%m-%d", strlen("2026-12-25"));
@@ -79,7 +79,7 @@ static int64_t parse_rfc_3339(struct reader *reader)
     }
     if (accept_char(reader, "Zz") != 0) return seconds;
 
-    /* A '+' in a query that wasn't encoded arrives as a space. */
+    /* An unencoded '+' in a URL query is decoded as a space. */
     uint8_t sign = accept_char(reader, "+ -");
     if (sign == 0) return -1;
     int64_t offset_s = parse_time_fields(reader, "%H:%M", strlen("01:00"));

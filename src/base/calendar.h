@@ -1,5 +1,5 @@
 /*
- * calendar.h - times of the wall clock as text. A time is a number of seconds since 1970, in UTC. Pure.
+ * calendar.h - parses and formats wall-clock timestamps (Unix time in seconds, UTC). Deterministic.
  */
 #ifndef CORACLE_BASE_CALENDAR_H
 #define CORACLE_BASE_CALENDAR_H
@@ -10,9 +10,9 @@
 #define CALENDAR_SECONDS_MAX INT64_C(253402300799)
 
 /*
- * Reads a time of RFC 3339 §5.6, such as "2026-12-25T14:02:17Z" or "2026-12-25 15:02:17+01:00". A fraction of a second is
- * dropped. Also reads a time before `now_s`, such as "-10m" or "-1h30m", with the units s, m, h and d. Returns false for
- * anything else, and for times before 1970.
+ * Parses an RFC 3339 §5.6 timestamp, such as "2026-12-25T14:02:17Z" or "2026-12-25 15:02:17+01:00". Fractional seconds
+ * are dropped. Also accepts an offset before `now_s`, such as "-10m" or "-1h30m", with the units s, m, h and d. Returns
+ * false for any other text, and for times before 1970.
  */
 bool calendar_parse(struct bytes text, int64_t now_s, int64_t *out);
 

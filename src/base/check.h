@@ -1,8 +1,8 @@
 /*
- * check.h - assertions that stay on in every build.
+ * check.h - assertions that stay enabled in every build.
  *
- * CHECK states a condition that must be true for every input. Damage on disk and bad input are errors (error.h), never
- * a CHECK. A failed CHECK prints the condition and its place, and aborts.
+ * CHECK states an invariant that holds for every input. Disk corruption and invalid input are errors (error.h), never
+ * assertion failures. A failed CHECK prints the condition and its source location, and aborts.
  */
 #ifndef CORACLE_BASE_CHECK_H
 #define CORACLE_BASE_CHECK_H

@@ -1,7 +1,7 @@
 /*
- * crc32c.h - CRC-32C (Castagnoli), as RFC 3720 appendix B.4 defines it.
+ * crc32c.h - CRC-32C (Castagnoli), as defined in RFC 3720 appendix B.4.
  *
- * ISA-L computes it, with the fastest instructions that the processor has.
+ * ISA-L computes it with the fastest instructions that the CPU supports.
  */
 #ifndef CORACLE_BASE_CRC32C_H
 #define CORACLE_BASE_CRC32C_H

@@ -11,7 +11,7 @@
 
 struct digest {
     EVP_MD_CTX *context;
-    OSSL_LIB_CTX *library; /* NULL for the default one */
+    OSSL_LIB_CTX *library; /* NULL for OpenSSL's default library context */
 };
 
 struct hmac {
@@ -33,7 +33,7 @@ void digest_sha256(struct bytes data, uint8_t out[static SHA256_BYTES])
     digest_free(digest);
 }
 
-/* The result owns `library`. */
+/* The returned digest owns `library`. */
 static struct digest *digest_new(const char *name, OSSL_LIB_CTX *library)
 {
     EVP_MD *algorithm = EVP_MD_fetch(library, name, NULL);
@@ -53,7 +53,8 @@ struct digest *digest_new_sha256(void)
 
 struct digest *digest_new_md5(void)
 {
-    /* FIPS providers have no MD5. A checksum protects no secret, so it gets a context that openssl.cnf doesn't affect. */
+    /* FIPS providers lack MD5. It is only used as a checksum here, so use a library context that ignores
+       openssl.cnf. */
     OSSL_LIB_CTX *library = OSSL_LIB_CTX_new();
     CHECK(library != NULL);
     return digest_new("MD5", library);
@@ -106,8 +107,8 @@ void hmac_free(struct hmac *hmac)
 void hmac_compute(struct hmac *hmac, struct bytes key, const struct bytes *parts, size_t part_count,
                   uint8_t out[static SHA256_BYTES])
 {
-    /* For NULL, OpenSSL would keep the previous key, and a FIPS provider may reject an empty one. HMAC pads keys with
-       zeros, so this key gives the same result. */
+    /* Given a NULL key, OpenSSL would reuse the previous one, and a FIPS provider may reject an empty key. HMAC pads
+       keys with zeros, so an all-zero key gives the same result as an empty one. */
     static const uint8_t zeros[SHA256_BYTES];
     if (key.size == 0) key = bytes_of(zeros, sizeof zeros);
 

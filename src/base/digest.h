@@ -13,10 +13,10 @@
 #define SHA256_BYTES 32u
 #define MD5_BYTES 16u
 
-/* Hashes data that is in memory all at once. */
+/* Hashes a single buffer. */
 void digest_sha256(struct bytes data, uint8_t out[static SHA256_BYTES]);
 
-/* ---- data that comes in pieces ---- */
+/* ---- incremental hashing ---- */
 
 struct digest;
 
@@ -28,12 +28,13 @@ void digest_free(struct digest *digest);
 
 void digest_add(struct digest *digest, struct bytes piece);
 
-/* Writes the hash of all pieces so far. More may be added afterwards. `out_bytes` must be the algorithm's size. */
+/* Writes the hash of the data added so far. More may be added later. `out_bytes` must be the algorithm's digest
+   size. */
 void digest_get(const struct digest *digest, uint8_t *out, size_t out_bytes);
 
 /* ---- HMAC ---- */
 
-/* A context for any number of messages and keys. Creating one costs more than using it, so hot paths keep theirs. */
+/* A reusable HMAC context. Creating one costs more than using it, so hot paths keep theirs. */
 struct hmac;
 
 /* The caller frees the result with hmac_free, which accepts NULL. */
@@ -44,7 +45,7 @@ void hmac_free(struct hmac *hmac);
 void hmac_compute(struct hmac *hmac, struct bytes key, const struct bytes *parts, size_t part_count,
                   uint8_t out[static SHA256_BYTES]);
 
-/* Compares in a time that doesn't depend on the contents. */
+/* Compares in constant time. */
 bool hmac_equal(const uint8_t *a, const uint8_t *b, size_t size);
 
 #endif

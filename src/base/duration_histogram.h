@@ -1,5 +1,5 @@
 /*
- * duration_histogram.h - a histogram of durations with fixed bounds, for /metrics, and the mean of recent ones.
+ * duration_histogram.h - a latency histogram with fixed buckets for /metrics, and a moving average of recent durations.
  */
 #ifndef CORACLE_BASE_DURATION_HISTOGRAM_H
 #define CORACLE_BASE_DURATION_HISTOGRAM_H
@@ -8,9 +8,9 @@
 
 #define DURATION_BUCKETS 14
 
-/* All zero is a valid, empty histogram. */
+/* A zeroed struct is a valid, empty histogram. */
 struct duration_histogram {
-    uint64_t buckets[DURATION_BUCKETS]; /* upper bounds 1, 2, 4, … 8192 ms, as etcd's; not cumulative */
+    uint64_t buckets[DURATION_BUCKETS]; /* upper bounds 1, 2, 4, … 8192 ms, as in etcd; not cumulative */
     uint64_t above;
     uint64_t count;
     double sum_seconds;
@@ -19,16 +19,16 @@ void duration_histogram_add(struct duration_histogram *histogram, time_ns durati
 
 #define RECENT_MINUTES 3
 
-/* The durations of this minute and of those just before it. All zero means that there are none. */
+/* Per-minute totals of the durations in the last RECENT_MINUTES minutes. A zeroed struct is empty. */
 struct recent_durations {
     struct {
         int64_t minute, count;
         time_ns sum;
     } minutes[RECENT_MINUTES];
 };
-/* `now` is not negative, and never goes back. */
+/* `now` must be nonnegative and monotonic. */
 void recent_durations_add(struct recent_durations *recent, time_ns now, time_ns duration);
-/* Returns 0 if there was none lately. */
+/* Returns the mean over the last RECENT_MINUTES minutes, or 0 if there are no samples. */
 time_ns recent_durations_mean(const struct recent_durations *recent, time_ns now);
 
 #endif

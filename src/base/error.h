@@ -1,18 +1,18 @@
 /*
  * error.h - the table of all errors.
  *
- * Each row has a name, the code that clients see in JSON, a text, the HTTP status, the gRPC code, whether a client may
- * retry the same request, and the scope: what the error ends (the request, the connection or the node). The
- * operating-system layer (src/os) maps each `errno` to a row; the layers above never see one. New rows go to the end,
- * because members of other releases know an error by its number.
+ * Each row has a name, the code that clients see in JSON, a message, the HTTP status, the gRPC code, whether a client
+ * may safely retry the request, and the scope: whether the error is fatal to the request, the connection or the node.
+ * src/os maps each `errno` to a row, so higher layers never see an errno. Append new rows at the end: members that run
+ * other releases identify an error by its number.
  */
 #ifndef CORACLE_BASE_ERROR_H
 #define CORACLE_BASE_ERROR_H
 
 #include <stdbool.h>
 
-/* The size of every `text` that explains an error to a person, with file and offset. Parameters are declared as
-   text[static ERROR_TEXT_BYTES], so that the compiler refuses a shorter array. */
+/* The size of every buffer for a human-readable error message. Declare parameters as text[static ERROR_TEXT_BYTES], so
+   that the compiler rejects a shorter array. */
 #define ERROR_TEXT_BYTES 768u
 
 /* clang-format off */

@@ -29,7 +29,7 @@ struct hash_link *hash_table_chain(const struct hash_table *table, uint64_t hash
     return table->count == 0 ? NULL : *bucket_of(table, hash);
 }
 
-/* Adds a bucket, and moves its entries there from the bucket that had them so far. Both chains keep their order. */
+/* Adds a bucket, and moves the entries that now map to it out of their old bucket. Both chains keep their order. */
 static void split_bucket(struct hash_table *table, uint64_t (*hash_of)(const struct hash_link *link, uint64_t seed),
                          uint64_t seed)
 {

@@ -23,17 +23,17 @@
 #include <stdint.h>
 
 struct hash_link {
-    struct hash_link *next; /* in the same chain; callers only read it */
+    struct hash_link *next; /* next in the chain; read-only for callers */
 };
 
-/* All zero if it is empty and has no memory. The struct may be moved. Callers may read `count`. */
+/* A zeroed struct is a valid, empty table. The struct may be moved. Callers may read `count`. */
 struct hash_table {
     struct hash_link **buckets; /* its capacity is bucket_count, rounded up to a power of two */
     size_t bucket_count;
-    size_t count; /* of entries */
+    size_t count; /* number of entries */
 };
 
-/* A position in an iteration. All zero at the beginning. */
+/* An iterator. Zero it before the first call of hash_table_next. */
 struct hash_cursor {
     size_t next_bucket;
     struct hash_link *next;
@@ -42,20 +42,21 @@ struct hash_cursor {
 /* Frees the buckets, and leaves an empty table. Doesn't touch the entries, which may have been freed already. */
 void hash_table_free(struct hash_table *table);
 
-/* Returns the first link of the chain that has all entries with this hash, or NULL. The chain may have entries with
-   other hashes, too. Of two entries with the same hash, the one that was inserted later comes first. */
+/* Returns the head of the chain for this hash, or NULL. The chain may also contain entries with other hashes. Entries
+   with equal hashes are ordered newest first. */
 struct hash_link *hash_table_chain(const struct hash_table *table, uint64_t hash);
 
-/* Adds an entry that is in no table; the table borrows `link` until it is removed. `hash_of` is called with `seed` for
-   this entry and for those of one bucket. It must return the same hash for an entry as long as that is in the table. */
+/* Inserts an entry that isn't in any table. The table borrows `link` until it is removed. `hash_of` is called with
+   `seed` for this entry and, on a split, for the entries of one bucket. An entry's hash must not change while it is in
+   the table. */
 void hash_table_insert(struct hash_table *table, struct hash_link *link,
                        uint64_t (*hash_of)(const struct hash_link *link, uint64_t seed), uint64_t seed);
 
 /* Removes an entry, which must be in the table with this hash. Moves no other entry, and frees no memory. */
 void hash_table_remove(struct hash_table *table, struct hash_link *link, uint64_t hash);
 
-/* Merges buckets until at most two are left for each entry, or the minimum, and frees an empty table's memory. Takes
-   time in proportion to the removals since the last call. */
+/* Merges buckets until there are at most two per entry (or the minimum number), and frees the memory of an empty table.
+   Takes time proportional to the number of removals since the last call. */
 void hash_table_shrink(struct hash_table *table);
 
 /* Returns the next entry, or NULL after the last one. Between two calls, the caller may remove and free the entry that

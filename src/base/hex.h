@@ -1,7 +1,7 @@
 /*
- * hex.h - hexadecimal text (RFC 4648 §8, but in lowercase), on OpenSSL's conversions.
+ * hex.h - lowercase hexadecimal encoding (RFC 4648 §8), using OpenSSL.
  *
- * Decoding is strict, so that a token or a file name has one spelling: no uppercase, prefix, sign or white space. All
+ * Decoding is strict, so that each value has exactly one encoding: no uppercase, prefix, sign or whitespace. All
  * arguments are borrowed.
  */
 #ifndef CORACLE_BASE_HEX_H

@@ -1,5 +1,5 @@
 /*
- * key.h - a pair of keys with which a node proves who it is (Ed25519, RFC 8032). port/crypto.h makes signatures with them.
+ * key.h - the Ed25519 key pair (RFC 8032) with which a node authenticates. port/keys.h signs and verifies.
  */
 #ifndef CORACLE_BASE_KEY_H
 #define CORACLE_BASE_KEY_H
@@ -11,7 +11,7 @@
 #define KEY_BYTES 32u
 #define KEY_SIGNATURE_BYTES 64u
 
-/* Any 32 bytes that nobody can guess. */
+/* 32 secret random bytes. */
 struct private_key {
     uint8_t bytes[KEY_BYTES];
 };
@@ -36,8 +36,8 @@ static inline bool public_key_is_none(const struct public_key *key)
     return public_key_equal(key, &none);
 }
 
-/* The first half of a public key, for where space is tight. Finding another key pair with the same id is as hard as
-   breaking Ed25519 (128 bits). All bytes are 0 if there is no key. */
+/* A short identifier: the first half of a public key. Finding another key pair with the same id is as hard as breaking
+   Ed25519 (128 bits). All bytes are 0 if there is no key. */
 #define KEY_ID_BYTES 16u
 struct key_id {
     uint8_t bytes[KEY_ID_BYTES];
@@ -50,7 +50,7 @@ static inline struct key_id key_id_of(const struct public_key *key)
     return id;
 }
 
-/* Returns false if there is no id. */
+/* Returns true if `id` identifies `key`. An all-zero id matches no key. */
 static inline bool key_id_matches(const struct key_id *id, const struct public_key *key)
 {
     static const struct key_id none;

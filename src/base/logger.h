@@ -1,14 +1,14 @@
 /*
- * logger.h - the logging interface: structured, levelled lines.
+ * logger.h - the interface for structured, leveled logging.
  *
- * A module that logs is given a `struct logger` (borrowed for its lifetime). The owner of the logger decides where the
- * lines go: the server prints them to stderr, and the simulator adds them to its trace. A line is an event name, in
- * lower case with spaces, and key=value pairs.
+ * A module that logs borrows a `struct logger` for its lifetime. The logger's owner decides where lines go: the server
+ * prints them to stderr, and the simulator adds them to its trace. A line is a lowercase event name followed by
+ * key=value pairs.
  *
- *     logger_warn(logger, "sync was slow", "file=%s ms=%d cause=\"%s\"", path, ms, text);
+ *     logger_warn(logger, "slow fsync", "file=%s ms=%d cause=\"%s\"", path, ms, text);
  *
- * A value ends before the next " key=". A value that is prose stands in quotes. Quotes within it need no escapes: the
- * value ends at the quote before " key=" or before the end of the line.
+ * A value ends before the next " key=". Put free text in quotes. Embedded quotes need no escaping: the value ends at
+ * the quote that precedes " key=" or the end of the line.
  */
 #ifndef CORACLE_BASE_LOGGER_H
 #define CORACLE_BASE_LOGGER_H
@@ -18,11 +18,11 @@
 
 enum logger_level { LOGGER_LEVEL_DEBUG, LOGGER_LEVEL_INFO, LOGGER_LEVEL_WARN, LOGGER_LEVEL_ERROR };
 
-/* The longest `fields` of a line, in bytes. Longer ones are cut. */
+/* The maximum length of `fields`, in bytes. Longer text is truncated. */
 #define LOGGER_FIELDS_BYTES_MAX 1024
 
 struct logger {
-    enum logger_level level; /* lines below it are not formatted */
+    enum logger_level level; /* lines below this level are skipped before formatting */
     void (*write)(struct logger *logger, enum logger_level level, const char *event, const char *fields);
 };
 

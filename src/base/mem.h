@@ -1,16 +1,15 @@
 /*
  * mem.h - the allocator that all modules use.
  *
- * Running out of memory ends the process with a message; no caller handles it. Admission limits make sure that no
- * request can cause it (see each module's limits).
+ * If memory runs out, the process aborts with a message, so callers never handle allocation failure. Each module's
+ * admission limits keep requests from exhausting memory.
  */
 #ifndef CORACLE_BASE_MEM_H
 #define CORACLE_BASE_MEM_H
 
 #include <stddef.h>
 
-/* These functions never return NULL if the size is above 0. The memory is uninitialised, except for
-   mem_alloc_zero's. */
+/* These functions never return NULL for a nonzero size. Only mem_alloc_zero initializes the memory. */
 void *mem_alloc(size_t size_bytes);
 void *mem_alloc_zero(size_t size_bytes);
 void *mem_realloc(void *memory, size_t size_bytes);
@@ -19,8 +18,8 @@ void *mem_alloc_aligned(size_t alignment, size_t size_bytes);
 char *mem_copy_string(const char *text);
 void mem_free(void *memory);
 
-/* Makes room for one more item in an array that has room for `capacity` items and holds `count`. Both numbers can have
-   any unsigned type. A new array is NULL, with 0 for both. */
+/* Grows `array`, which holds `count` of `capacity` items, if that is necessary to append one more. Both numbers can
+   have any unsigned type. Start with NULL, 0 and 0. */
 #define MEM_GROW(array, count, capacity)                                                                               \
     do {                                                                                                               \
         if ((count) < (capacity)) break;                                                                               \

@@ -3,7 +3,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-/* Makes letters equal if people mix them up without a typing mistake: capitals and small letters, '-' and '_'. */
+/* Folds case and maps '-' to '_', so that these differences don't count as typos. */
 static char normalize_letter(char letter)
 {
     if (letter >= 'A' && letter <= 'Z') return (char)(letter - 'A' + 'a');
@@ -12,8 +12,8 @@ static char normalize_letter(char letter)
 
 unsigned nearest_distance(const char *a, size_t a_size, const char *b, size_t b_size)
 {
-    /* Computes the optimal string alignment distance, which counts insertions, deletions, changes, and swaps of
-       neighbours. Three rows of its table are enough. */
+    /* Computes the optimal string alignment distance, which counts insertions, deletions, substitutions and
+       transpositions of adjacent characters. Only the last three rows of the matrix are kept. */
     enum { SIZE_MAX_COMPARED = 63 };
     if (a_size > SIZE_MAX_COMPARED || b_size > SIZE_MAX_COMPARED) return 255;
     unsigned rows[3][SIZE_MAX_COMPARED + 1];
@@ -38,7 +38,7 @@ unsigned nearest_distance(const char *a, size_t a_size, const char *b, size_t b_
 
 struct nearest nearest_to(const char *name, size_t size)
 {
-    /* A name that differs in more than a third of its letters is another word, not a typing mistake. */
+    /* A name that differs in more than a third of its characters is a different word, not a typo. */
     size_t limit = size / 3 < 2 ? 2 : size / 3;
     if (limit >= size) limit = size > 0 ? size - 1 : 0;
     return (struct nearest){.name = name, .size = size, .best_distance = (unsigned)limit + 1};

@@ -1,8 +1,9 @@
 /*
- * node_id.h - the rule for a member's name (--id, etcd's --name).
+ * ---- member names (--id, etcd's --name) ----
  *
- * Names end up in logs, terminals, URLs, file names and suggested shell commands. Check every name where it enters the
- * process. A data directory of 0.4 may still hold a name that breaks the rule, so output is escaped as well.
+ * Names end up in logs, terminals, URLs, file names and suggested shell commands, so validate every name where it
+ * enters the process. A data directory written by release 0.4 may still contain an invalid name, so output is escaped
+ * as well.
  */
 #ifndef CORACLE_BASE_NODE_ID_H
 #define CORACLE_BASE_NODE_ID_H

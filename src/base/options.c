@@ -17,7 +17,7 @@ static const struct option_row *find_option(const struct option_table *table, co
     return NULL;
 }
 
-/* Returns the flag that was probably meant, or NULL. */
+/* Returns the closest known flag, for a "did you mean" hint, or NULL. */
 static const char *nearest_flag(const struct option_table *table, const char *name, size_t size)
 {
     struct nearest nearest = nearest_to(name, size);
@@ -91,7 +91,7 @@ static const struct {
     const char *name;
 } letters[] = {{'w', "write-out"}, {'l', "listen"}, {'i', "interactive"}, {'d', "discovery-srv"}};
 
-/* Returns '\0' if the flag has no letter. */
+/* Returns the flag's short option letter, or '\0' if it has none. */
 static char letter_of(const struct option_row *row)
 {
     for (size_t i = 0; i < ARRAY_COUNT(letters); i++) {
@@ -108,12 +108,12 @@ static const struct option_row *find_letter(const struct option_table *table, ch
     return NULL;
 }
 
-/* An argument that is a flag, taken apart. */
+/* A flag argument, split into name and value. */
 struct parsed_flag {
     const char *name; /* without dashes */
     size_t size;
-    const char *value;            /* NULL if it has none; it may be the next argument */
-    const struct option_row *row; /* NULL if there is no such flag */
+    const char *value;            /* NULL without "=value"; the next argument may hold the value */
+    const struct option_row *row; /* NULL if the flag is unknown */
 };
 
 static bool split_flag(const struct option_table *table, const char *argument, struct parsed_flag *out)
@@ -125,7 +125,7 @@ static bool split_flag(const struct option_table *table, const char *argument, s
         *out = (struct parsed_flag){row->name, strlen(row->name), *value != '\0' ? value : NULL, row};
         return true;
     }
-    /* A word after a single dash is a mistake: as an argument, it would be taken for a key or a value. */
+    /* Treat "-word" as a mistyped flag. As a positional argument, it would silently become a key or a value. */
     bool is_mistaken = (argument[1] >= 'a' && argument[1] <= 'z') || (argument[1] >= 'A' && argument[1] <= 'Z');
     if (argument[1] != '-' && !is_mistaken) return false;
     const char *name = argument + (is_mistaken ? 1 : 2);
@@ -135,14 +135,14 @@ static bool split_flag(const struct option_table *table, const char *argument, s
     return true;
 }
 
-/* Returns the flag's value if the next argument is one, or else NULL. */
+/* Returns the next argument if it is this flag's value, otherwise NULL. */
 static const char *separate_value(const struct parsed_flag *flag, int count, char **arguments, int i)
 {
     bool needs_one = flag->row->kind != OPTION_SWITCH && flag->row->implied == NULL && flag->value == NULL;
     return needs_one && i + 1 < count && strncmp(arguments[i + 1], "--", 2) != 0 ? arguments[i + 1] : NULL;
 }
 
-/* Reads the flag at arguments[*i]. Increments *i if the flag's value is the next argument. */
+/* Parses the flag at arguments[*i]. Increments *i if the flag's value is the next argument. */
 static void parse_flag(const struct option_table *table, const struct parsed_flag *flag, int count, char **arguments,
                        int *i, struct buffer *problems)
 {
@@ -235,7 +235,7 @@ static void append_command_help(const struct option_table *table, struct buffer 
     if (table->examples != NULL) buffer_append_format(out, "\nExamples:\n%s", table->examples);
 }
 
-/* Returns the number of arguments before the words of the command that is run. */
+/* Returns the number of arguments that precede the child command (see option_table.command). */
 static int count_own_arguments(const struct option_table *table, int count, char **arguments)
 {
     size_t positional_count = 0;
@@ -259,7 +259,7 @@ static void set_child_command(const struct option_table *table, int count, char 
     if (marked && count == 1) buffer_append_format(problems, "arguments: no command follows \"--\"\n");
 }
 
-/* Returns the name of an argument in the usage, such as "KEY" for number 0 of "coracle put KEY [VALUE]". */
+/* Returns the placeholder of a positional argument, such as "KEY" for argument 0 of "coracle put KEY [VALUE]". */
 static struct bytes name_of_argument(const char *usage, size_t number)
 {
     for (const char *word = usage; *word != '\0'; word += strspn(word, " ")) {
@@ -284,7 +284,7 @@ enum options_outcome options_parse(const struct option_table *table, int argumen
     if (positional_count == NULL) positional_count = &ignored;
     if (table->command != NULL) set_child_command(table, argument_count - own, arguments + own, problems);
     *positional_count = 0;
-    /* --help comes first, so that it shows the defaults and not the values of other flags. */
+    /* Handle --help first, so that it shows the defaults rather than values set by other flags. */
     for (int i = 0; i < own && strcmp(arguments[i], "--") != 0; i++) {
         if (strcmp(arguments[i], "--help") != 0 && strcmp(arguments[i], "-h") != 0) continue;
         append_command_help(table, help);

@@ -1,9 +1,9 @@
 /*
- * options.h - parses the flags of a command, and makes the text of --help, from a table.
+ * options.h - table-driven parsing of command-line flags, --help text, and suggestions for misspelled names.
  *
- * Flags are --name=value or --name value, anywhere among the arguments; after "--" no argument is a flag. A separate
- * value can't begin with "--". Flags that have a letter in etcdctl have the same letter here: -w value. Other words after
- * a single dash are refused; numbers such as -5 are arguments.
+ * Flags have the form --name=value or --name value, and may appear anywhere before "--". A separate value can't begin
+ * with "--". Short options are the same as in etcdctl: -w value. Any other word after a single dash is rejected, but
+ * negative numbers such as -5 are positional arguments.
  */
 #ifndef CORACLE_BASE_OPTIONS_H
 #define CORACLE_BASE_OPTIONS_H
@@ -13,7 +13,7 @@
 enum option_kind {
     OPTION_TEXT,   /* const char *, borrowed from the arguments */
     OPTION_NUMBER, /* uint64_t, from low to high */
-    OPTION_SIZE,   /* uint64_t, bytes; takes KiB, MiB, GiB */
+    OPTION_SIZE,   /* uint64_t, in bytes; accepts KiB, MiB, GiB */
     OPTION_SWITCH, /* bool */
 };
 
@@ -23,18 +23,18 @@ struct option_row {
     void *value;             /* holds the default; set if the flag is given */
     const char *placeholder; /* "PORT"; NULL for a switch */
     const char *help;        /* one or two sentences; NULL if --help doesn't list the flag */
-    uint64_t low, high;      /* limits of numbers and sizes; 0 for `high` means no limit */
-    const char *second_name; /* another name of the flag, or NULL */
-    const char *mistaken;    /* a wrong name that people try, or NULL; the error names the right one */
-    const char *implied;     /* a text's value if the flag has none; NULL if it needs one */
-    bool is_common;          /* many commands have the flag, and a page of its own describes it instead of --help */
+    uint64_t low, high;      /* range of a number or size; `high` = 0 means unlimited */
+    const char *second_name; /* an alias, or NULL */
+    const char *mistaken;    /* a common wrong name, or NULL; the error suggests `name` */
+    const char *implied;     /* value of a text flag given without one; NULL if required */
+    bool is_common;          /* shared by many commands; has its own help page */
 };
 
 /*
- * Rows for the kinds. Other fields may follow:
+ * Initializers for each kind of flag. Designated initializers for other fields may follow:
  *
- *     OPT_SWITCH("once", &once, "Renew it once, and exit."),
- *     OPT_NUMBER("ttl", &ttl_s, "SECONDS", "How long others have to wait.", .low = 1),
+ *     OPT_SWITCH("once", &once, "Renew the lease once, and exit."),
+ *     OPT_NUMBER("ttl", &ttl_s, "SECONDS", "The lease's time to live.", .low = 1),
  */
 #define OPT_SWITCH(flag, variable, text, ...)                                                                          \
     {                                                                                                                  \
@@ -50,27 +50,27 @@ struct option_row {
 
 struct option_table {
     const char *usage;       /* for example "coracle put KEY VALUE [flags]" */
-    const char *description; /* the purpose of the command, ended by a newline */
-    const char *examples;    /* example lines, each ended by a newline; or NULL */
+    const char *description; /* what the command does; ends with a newline */
+    const char *examples;    /* example lines, each ending with a newline; or NULL */
     const struct option_row *rows;
     size_t row_count;
-    size_t positional_min, positional_max; /* arguments that aren't flags */
-    const char *environment;               /* a paragraph on variables, or NULL */
-    /* For a command that runs another one. Set to the words of that other command, or to NULL. These words aren't
-       parsed. The first one follows "--", or is the first argument beyond positional_max. */
+    size_t positional_min, positional_max; /* number of non-flag arguments */
+    const char *environment;               /* help on environment variables, or NULL */
+    /* For a command that runs a child command. Receives the child's unparsed argument vector, or NULL if there is none.
+       The vector starts after "--", or at the first positional argument beyond positional_max. */
     char ***command;
 };
 
 enum options_outcome {
     OPTIONS_OK,
-    OPTIONS_HELP, /* --help was asked for */
+    OPTIONS_HELP, /* --help was given */
     OPTIONS_BAD,
 };
 
 /*
- * Sets the values of the flags. Stores the other arguments in `positional`, which has room for positional_max, and
- * their number in *positional_count, which may be NULL. Appends one line for each problem to `problems`. Appends the
- * text of --help to `help` if that was asked for.
+ * Parses the arguments and sets the flags' values. Stores the non-flag arguments in `positional`, which must hold
+ * positional_max entries, and their number in *positional_count (optional). Appends one line per error to `problems`.
+ * If --help was given, appends the help text to `help`.
  */
 enum options_outcome options_parse(const struct option_table *table, int argument_count, char **arguments,
                                    const char **positional, size_t *positional_count, struct buffer *problems,
@@ -79,7 +79,7 @@ enum options_outcome options_parse(const struct option_table *table, int argumen
 /* Appends a paragraph for each flag, as --help shows it. */
 void options_describe(const struct option_row *rows, size_t row_count, struct buffer *out);
 
-/* Accepts digits only. */
+/* Parses an unsigned decimal number. Returns false on any non-digit or on overflow. */
 bool options_parse_number(const char *text, uint64_t *out);
 
 #endif

@@ -1,15 +1,14 @@
 /*
- * probe.h - counts how often the simulator reaches places where bugs may hide.
+ * probe.h - coverage probes, which count how often the simulator reaches rare states.
  *
- * Examples are a follower that cuts a conflict, and a snapshot over a longer log. Each such state has a row here, and a
- * MARK(NAME) where it happens, in the product or in the simulator. `./dev sim --long` fails if no seed reaches a mark,
- * because the simulation then tests less than it seems to.
+ * Examples are a follower that truncates conflicting entries, and a snapshot installed over a longer log. `./dev sim
+ * --long` fails if no seed hits a probe, because the simulation then covers less than it appears to.
  *
- * To add a mark, add a row to MARKS, and MARK(NAME) at the place, which may be in any folder.
+ * To add a probe, add a row to PROBES, and put PROBE(NAME) where the state occurs, in the product or in the simulator.
  *
- * Only builds with -Dsimulation=true count. In all other builds MARK does nothing, and the texts aren't in the binary.
- * The counters are plain globals, since a simulation has one thread. These counters are the one exception to the rule
- * that pure folders have no globals, and nothing in those folders can read them.
+ * Probes count only in builds with -Dsimulation=true. In other builds PROBE does nothing, and the descriptions aren't
+ * in the binary. The counters are plain globals, since a simulation is single-threaded. They are an exception to the
+ * rule that deterministic modules have no globals, which is safe because those modules never read them.
  */
 #ifndef CORACLE_BASE_PROBE_H
 #define CORACLE_BASE_PROBE_H
@@ -125,7 +124,7 @@ extern uint64_t probe_counts[PROBE_COUNT];
 #define PROBE(name) ((void)PROBE_##name)
 #endif
 
-/* Returns false if this build has no marks. The functions below then know none. */
+/* Returns false if probes are compiled out. The functions below then return "" or 0. */
 bool probe_is_built(void);
 const char *probe_name(enum probe probe);
 const char *probe_text(enum probe probe);

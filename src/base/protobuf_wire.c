@@ -1,6 +1,6 @@
 #include "base/protobuf_wire.h"
 
-/* Tags and lengths have 32 bits. Longer encodings of them exist, but no encoder uses them. */
+/* Tags and lengths are 32-bit values. Longer encodings are possible, but no encoder produces them. */
 #define VARINT32_BYTES_MAX 5u
 
 static bool protobuf_reader_fail(struct protobuf_reader *reader)
@@ -18,7 +18,7 @@ static bool read_varint_slowly(struct protobuf_reader *reader, size_t bytes_max,
         uint8_t byte = reader->at[i];
         value |= (uint64_t)(byte & 0x7f) << 7 * i;
         if (byte < 0x80) {
-            /* The tenth byte has room for one bit. */
+            /* The tenth byte can contribute only one bit to a 64-bit value. */
             if (i == PROTOBUF_VARINT_BYTES_MAX - 1 && byte > 1) break;
             reader->at += i + 1;
             *out = value;
@@ -108,7 +108,7 @@ bool protobuf_next_packed(struct protobuf_reader *reader, uint64_t *out)
 
 /* ---- writing into a buffer ---- */
 
-/* Two varints, the first of which is a tag. */
+/* A field header is two varints: the tag, and a length or value. */
 #define FIELD_HEADER_BYTES_MAX (VARINT32_BYTES_MAX + PROTOBUF_VARINT_BYTES_MAX)
 
 static uint8_t *reserve_tail(struct buffer *out, size_t size)

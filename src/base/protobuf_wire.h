@@ -1,10 +1,9 @@
 /*
- * protobuf_wire.h - reads and writes protobuf's wire format by hand, for the hot path: key-value requests, responses
- * and events, and log replication. Everything else uses protobuf-c. test/unit/layers lists the files that may include this.
+ * protobuf_wire.h - a hand-written protobuf wire codec for the hot path: key-value requests, responses and events, and
+ * log replication. Everything else uses protobuf-c. test/unit/layers lists the files that may include this header.
  *
- * The caller reads a message in a loop over its fields. Nothing is allocated: bytes are views into the message. A field
- * is skipped if the caller's switch has no case for it. So is a known field with another wire type, as the format
- * demands:
+ * To decode a message, loop over its fields. Nothing is allocated: bytes are views into the message. Unknown fields,
+ * and known fields with the wrong wire type, match no case and are skipped, as the format requires:
  *
  *     struct protobuf_reader reader = protobuf_reader_of(message);
  *     struct protobuf_field field;
@@ -16,15 +15,15 @@
  *     }
  *     if (reader.failed) ...
  *
- * If a singular field comes twice, its last value counts. Groups, which proto3 doesn't have, are malformed here.
+ * If a singular field is repeated, the last value wins. Groups, which proto3 doesn't have, are treated as malformed.
  *
- * The caller writes a message in two steps. First it adds up the message's length with protobuf_size_*, so that the
- * head can be written first and nothing is moved. Then it writes the same fields with protobuf_put_*, which write at a
- * pointer without checks, and return the end of what they wrote. protobuf_append_* do both for a buffer. All but the
- * _present functions leave out a default (0, empty), as proto3 does. Use the _present ones for the members of a
- * repeated field or of a oneof, which are always written.
+ * Encoding takes two passes. First compute the message's length with protobuf_size_*, so that the length prefix can be
+ * written first and nothing has to move. Then write the same fields with protobuf_put_*, which write to a pointer
+ * without bounds checks and return the new end. protobuf_append_* do both for a buffer. Default values (0, empty) are
+ * omitted, as in proto3. Use the _present variants for elements of a repeated field and members of a oneof, which are
+ * always written.
  *
- * Cast int64 and enum values from int64_t to uint64_t. A negative one takes ten bytes.
+ * Cast int64 and enum values from int64_t to uint64_t. A negative value takes ten bytes.
  *
  * Source: protobuf.dev, 'Encoding'.
  */
@@ -36,7 +35,7 @@
 enum protobuf_wire_type {
     PROTOBUF_VARINT = 0,
     PROTOBUF_FIXED64 = 1,
-    PROTOBUF_BYTES = 2, /* bytes, strings, submessages and packed numbers, after their length */
+    PROTOBUF_BYTES = 2, /* length-delimited: bytes, strings, submessages, packed numbers */
     PROTOBUF_FIXED32 = 5,
 };
 
@@ -60,7 +59,7 @@ struct protobuf_field {
 
 static inline struct protobuf_reader protobuf_reader_of(struct bytes message)
 {
-    /* An empty message may have NULL for `data`, and nothing may be added to NULL. */
+    /* `data` may be NULL for an empty message, and pointer arithmetic on NULL is undefined. */
     const uint8_t *end = message.size == 0 ? message.data : message.data + message.size;
     return (struct protobuf_reader){.at = message.data, .end = end};
 }
@@ -78,8 +77,8 @@ static inline enum protobuf_wire_type protobuf_field_type(const struct protobuf_
 /* Reads the next field. Returns false at the end of the message and on failure. */
 bool protobuf_next(struct protobuf_reader *reader, struct protobuf_field *out);
 
-/* For small messages of which few fields matter. These return the last value of a field, or 0 or no bytes if it isn't
-   there. They ignore what follows malformed bytes, so the caller checks the message first if that matters. */
+/* Look up one field of a small message. These functions return the field's last value, or 0 or empty bytes if it is
+   absent. They stop silently at malformed input; call protobuf_is_valid first if that matters. */
 uint64_t protobuf_number_in(struct bytes message, uint32_t field_number);
 struct bytes protobuf_bytes_in(struct bytes message, uint32_t field_number);
 bool protobuf_is_valid(struct bytes message);
@@ -91,8 +90,7 @@ bool protobuf_next_packed(struct protobuf_reader *reader, uint64_t *out);
 
 static inline size_t protobuf_varint_bytes(uint64_t value)
 {
-    /* A byte holds seven bits. Nine sixty-fourths of a byte for each bit, rounded up, give the same result without a
-       division. */
+    /* Each byte holds seven bits. For 1 to 64 bits, this formula equals ceil(bits / 7) and avoids a division. */
     unsigned bits = 64 - (unsigned)__builtin_clzll(value | 1);
     return (bits * 9 + 64) / 64;
 }
@@ -107,8 +105,7 @@ static inline size_t protobuf_size_number(uint32_t number, uint64_t value)
     return value == 0 ? 0 : protobuf_size_number_present(number, value);
 }
 
-/* Returns the size of a submessage of `size` bytes with its head. Bytes and strings that are present have the same
-   size. */
+/* Returns the encoded size of a length-delimited field with `size` bytes of content, including its tag and length. */
 static inline size_t protobuf_size_message(uint32_t number, size_t size)
 {
     return protobuf_varint_bytes((uint64_t)number << 3) + protobuf_varint_bytes(size) + size;
@@ -142,7 +139,7 @@ static inline uint8_t *protobuf_put_number(uint8_t *at, uint32_t number, uint64_
     return value == 0 ? at : protobuf_put_number_present(at, number, value);
 }
 
-/* Writes the head of a submessage. The caller writes its `size` bytes next. */
+/* Writes the tag and length of a submessage. The caller writes its `size` bytes next. */
 static inline uint8_t *protobuf_put_message_header(uint8_t *at, uint32_t number, size_t size)
 {
     at = protobuf_put_varint(at, PROTOBUF_TAG(number, PROTOBUF_BYTES));

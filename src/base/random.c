@@ -43,7 +43,7 @@ uint64_t random_u64(struct random *random)
 uint64_t random_below(struct random *random, uint64_t bound)
 {
     CHECK(bound > 0);
-    /* Values below 2^64 mod bound would make the low results more likely, so they are drawn again. */
+    /* Values below 2^64 mod bound would cause modulo bias, so reject them and draw again. */
     uint64_t biased = (0 - bound) % bound;
     uint64_t value;
     do {

@@ -1,7 +1,8 @@
 /*
- * random.h - a seeded generator (xoshiro256**), so that a run can be repeated from its seed.
+ * random.h - a seeded pseudorandom number generator (xoshiro256**), so that a run can be reproduced from its seed.
  *
- * Don't use it for secrets. The seed comes from the entropy port, or from the simulation's seed.
+ * It is not cryptographically secure: don't use it for secrets. The seed comes from loop_entropy or from the
+ * simulation's seed.
  */
 #ifndef CORACLE_BASE_RANDOM_H
 #define CORACLE_BASE_RANDOM_H
@@ -21,7 +22,7 @@ uint64_t random_below(struct random *random, uint64_t bound);
 uint64_t random_between(struct random *random, uint64_t low, uint64_t high);
 /* Returns true with probability per_mille / 1000. */
 bool random_chance(struct random *random, unsigned per_mille);
-/* Mixes 64 bits bijectively (the finaliser of splitmix64). */
+/* Mixes 64 bits bijectively (the finalizer of splitmix64). */
 uint64_t random_mix(uint64_t value);
 
 #endif

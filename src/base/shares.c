@@ -12,7 +12,7 @@ void shares_free(struct shares *shares)
     *shares = (struct shares){.taken = 0};
 }
 
-/* Returns the owner's place, or the free place where it belongs. */
+/* Returns the owner's slot, or the free slot where it would be inserted (linear probing). */
 static struct share *shares_find_slot(const struct shares *shares, uint64_t owner)
 {
     uint64_t at = random_mix(owner);
@@ -22,7 +22,7 @@ static struct share *shares_find_slot(const struct shares *shares, uint64_t owne
     }
 }
 
-/* Makes a new table, without the owners that have given everything back. */
+/* Rebuilds the table, dropping owners whose usage is zero. */
 static void shares_rehash(struct shares *shares)
 {
     struct share *before = shares->items;

@@ -34,14 +34,14 @@ void sort_numbers(int64_t *array, size_t count)
     if (count > 1) qsort(array, count, sizeof array[0], compare_int64);
 }
 
-/* ---- in steps: a merge sort that begins with runs of one pointer ---- */
+/* ---- incremental bottom-up merge sort ---- */
 
 static size_t least(size_t a, size_t b)
 {
     return a < b ? a : b;
 }
 
-/* Moves one pointer to its place in the merged run. */
+/* Appends the next pointer to the merged run. */
 static void merge_one(struct sort_steps *steps)
 {
     size_t begin = steps->at - steps->left - steps->right;

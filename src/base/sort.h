@@ -1,8 +1,7 @@
 /*
- * sort.h - two sorts: the C library's, for layers that use nothing else of that library, and one in steps, for long
- * arrays.
+ * sort.h - wrappers of qsort for the deterministic modules, and an incremental sort for long arrays.
  *
- * If the result must be the same everywhere, the order must not make any two elements equal.
+ * qsort isn't stable. For a deterministic result, no two elements may compare equal.
  */
 #ifndef CORACLE_BASE_SORT_H
 #define CORACLE_BASE_SORT_H
@@ -20,23 +19,23 @@ void sort_pointers(const void **array, size_t count, sort_compare compare, const
 void sort_numbers(int64_t *array, size_t count);
 
 /*
- * Sorts an array of `count` pointers in steps, so that other work can go on in between. The caller sets the first five
- * members and zeroes the others. `scratch` has room for `count` pointers. Steps exchange the two arrays; after the last
- * step, `array` is the sorted one.
+ * The state of an incremental sort of `count` pointers, which lets other work run between steps. The caller sets the
+ * first five fields and zeroes the rest. `scratch` must hold `count` pointers. Steps swap the two arrays; after the
+ * last step, `array` points to the sorted one.
  */
 struct sort_steps {
     const void **array, **scratch;
     size_t count;
     sort_compare compare;
     const void *user;
-    size_t run_size;    /* length of the runs that are sorted already; 0 before the first step */
-    size_t at;          /* pointers that were merged into runs of twice run_size */
-    size_t left, right; /* pointers taken from each of the two runs that are being merged */
+    size_t run_size;    /* length of the sorted runs; 0 before the first step */
+    size_t at;          /* number of pointers merged in the current pass */
+    size_t left, right; /* pointers consumed from each of the two runs being merged */
 };
-/* A step ends after this number of comparisons, or earlier if they did WORK_STEP_MAX of work (base/work.h). A single
-   comparison may exceed that. */
+/* A step stops after this many comparisons, or earlier once it has done WORK_STEP_MAX of work (base/work.h). A single
+   comparison may exceed that limit. */
 #define SORT_STEP_COMPARES 16384u
-/* Returns true when the array is sorted. */
+/* Runs one step. Returns true when the array is sorted. */
 bool sort_step(struct sort_steps *steps);
 
 #endif

@@ -16,8 +16,8 @@ uint64_t name_hash(const char *name)
         hash ^= *at;
         hash *= FNV_PRIME;
     }
-    /* FNV-1a gives names that differ only in their last byte hashes that are close together. The mix spreads them, so
-       that ids also serve as seeds. */
+    /* With FNV-1a, names that differ only in their last byte get similar hashes. Mix the bits, so that ids can also
+       serve as random seeds. */
     hash = random_mix(hash);
     return hash == 0 ? 1 : hash;
 }

@@ -1,7 +1,7 @@
 /*
- * types.h - the scalar types that all modules share.
+ * types.h - the scalar types, names and addresses that all modules share.
  *
- * Typedefs exist only for scalars that carry a meaning; everything else is a spelled-out struct.
+ * Typedefs are used only for scalars that carry a meaning. Structs are always spelled out.
  */
 #ifndef CORACLE_BASE_TYPES_H
 #define CORACLE_BASE_TYPES_H
@@ -19,7 +19,7 @@ typedef uint64_t raft_index;
 /* A point in the store's history. An empty store has revision 1, and the first change makes revision 2. */
 typedef int64_t store_revision;
 
-/* Monotonic time, or a duration, in nanoseconds. The pure layers only get it in events. */
+/* Monotonic time, or a duration, in nanoseconds. Deterministic modules receive the time only through events. */
 typedef int64_t time_ns;
 
 #define TIME_NS_PER_MS ((time_ns)1000000)
@@ -27,37 +27,36 @@ typedef int64_t time_ns;
 #define TIME_NS_NEVER INT64_MAX
 
 /*
- * The id of a member, which never changes. A member that joins a cluster chooses a random id. The id of a founding
- * member is the hash of its name, so that the founding members know each other's ids before they connect. 0 means no
- * member.
+ * A member's permanent id. A node that joins a cluster chooses a random id. The id of an initial member is the hash of
+ * its name, so that the initial members know each other's ids before they connect. 0 means no member.
  */
 typedef uint64_t member_id;
 
-/* Never returns 0. */
+/* Returns a stable 64-bit hash of `name`, never 0. */
 uint64_t name_hash(const char *name);
 
 /* A cluster has at most this many voters. */
 #define VOTERS_MAX 7
-/* The most members of a cluster: the voters, a new member that replaces a voter, and two learners. Sizes arrays of
+/* The maximum number of members: the voters, one replacement for a voter, and two learners. Sizes the arrays of
    per-member state. */
 #define MEMBERS_MAX (VOTERS_MAX + 3)
 
-/* The longest node id, and the longest host name with port, in bytes without the terminating zero. */
+/* Maximum lengths of a node id and of a host name with port, in bytes, excluding the terminating NUL. */
 #define NODE_ID_BYTES_MAX 255
 #define ADDRESS_BYTES_MAX 271
 
-/* Room for any host of up to ADDRESS_BYTES_MAX bytes, its port, and a zero byte. */
+/* Buffer size for a host of up to ADDRESS_BYTES_MAX bytes, its port, and the terminating NUL. */
 #define ADDRESS_TEXT_BYTES (ADDRESS_BYTES_MAX + sizeof "[]:65535")
-/* Writes "host:port", with brackets around an IPv6 address. If `size` is too small for that, cuts the host. `size` is
-   at least 9. */
+/* Writes "host:port", with brackets around an IPv6 address. Truncates the host to fit `size`, which must be at least
+   9. */
 void address_format(char *out, size_t size, const char *host, uint16_t port);
 /* Returns true if the host is an IPv6 address, without brackets. */
 bool address_is_ipv6(const char *host);
-/* Returns a number for the machine at this address, which address_format has written. All IPv6 addresses with the same
-   first 64 bits have the same number, since one machine can usually take any of them. */
+/* Returns a hash that identifies the host of an address from address_format. IPv6 addresses in the same /64 get the
+   same hash, since one host can usually use any of them. */
 uint64_t address_origin(const char *address);
 
-/* The version of etcd whose interface this server offers. */
+/* The etcd version whose API this server implements. */
 #define ETCD_VERSION "3.7.3"
 
 #define ARRAY_COUNT(a) (sizeof(a) / sizeof((a)[0]))

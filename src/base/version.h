@@ -1,7 +1,7 @@
 /*
- * version.h - the version of this binary.
+ * ---- the version of this binary ----
  *
- * Meson writes it into one object file (version.c.in). A new version therefore costs one compilation and a link, and the
+ * Meson compiles it into a single object file (version.c.in), so a version change costs one compilation and a link. The
  * upgrade tests link the same objects as `coracle-next`, with the next release number. All strings are static.
  */
 #ifndef CORACLE_BASE_VERSION_H

@@ -1,16 +1,15 @@
 /*
- * work.h - counts the work that is done for clients, so that no client delays the others for long.
+ * work.h - deterministic accounting of CPU time, so that no client delays the others for long.
  *
- * The parts that must behave the same in every simulation can't measure time. So the code that may do much for one
- * request counts its work: looks at keys and records, and bytes that are compared, copied or read. One unit is about a
- * nanosecond. Work that takes about as long for every request is counted once for each request (WORK_REQUEST).
+ * Deterministic modules can't read a clock. Instead, code that can be expensive for a single request counts its work:
+ * key visits, and bytes compared, copied or read. One unit is about a nanosecond. The fixed overhead of a request is
+ * charged once (WORK_REQUEST).
  *
- * Code that must end soon calls work_done() when it begins, and ends when the counter has grown enough. server/scheduler.h
- * divides a turn of the loop that way.
+ * Time-sliced code reads work_done() when it starts, and yields when the counter has advanced by its budget.
+ * server/scheduler.h divides a loop iteration this way.
  *
- * Each thread has its own counter, and only the growth of the counter means anything. The count isn't part of the
- * replicated state. The count may decide how far a slice of work gets, but never the final result, nor the effect of a
- * log entry.
+ * Each thread has its own counter, and only differences are meaningful. The counter isn't replicated state. It may
+ * determine how far one step gets, but never the final result or the effect of a log entry.
  */
 #ifndef CORACLE_BASE_WORK_H
 #define CORACLE_BASE_WORK_H
@@ -18,30 +17,31 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* A look at a key or record that isn't in the processor's cache. */
+/* Visiting one key or record, assuming a CPU cache miss. */
 #define WORK_KEY_VISIT 32u
-/* A comparison while sorting. Sorted items are soon in the cache, since they are looked at again and again. */
+/* One comparison during a sort. Sorting revisits its items, so they are usually in the CPU cache. */
 #define WORK_COMPARE 8u
-/* A request and its answer, for all kinds of requests. */
+/* The fixed overhead of any request and its response. */
 #define WORK_REQUEST 2000u
 #define WORK_BYTES_PER_UNIT 8u
-/* For each byte of text that is read or written, or that is split into many small parts. */
+/* The cost per byte of encoding or decoding JSON and protobuf. */
 #define WORK_JSON_BYTE 4u
 #define WORK_PROTOBUF_BYTE 4u
-/* What nghttp2 takes for any frame, and for a byte of a header block that is made to be slow. */
+/* nghttp2's cost per frame, and its worst-case cost per byte of a header block. */
 #define WORK_HTTP2_FRAME 100u
 #define WORK_HPACK_BYTE 16u
-/* For each frame and each open stream. nghttp2 finds streams by a fixed hash, so a client can choose ids that collide.
-   That takes several times as long as this, but other clients are charged too. */
+/* Charged per frame for each open stream. nghttp2 looks up streams with a fixed hash function, so a client can choose
+   ids that collide. The worst case is several times this cost, but well-behaved clients are charged too. */
 #define WORK_HTTP2_STREAM 4u
-/* What jansson takes to build a tree and to free it. */
+/* jansson's cost of building and freeing a tree. */
 #define WORK_JSON_PARSE_BYTE 25u
 #define WORK_JSON_PARSE_VALUE 400u
 
-/* The work that may be done at once before other work has a turn: about a tenth of a turn. */
+/* The budget of one step of time-sliced work: about a tenth of a loop iteration's budget. */
 #define WORK_STEP_MAX 1000000u
 
-extern _Thread_local uint64_t work_counter __attribute__((tls_model("initial-exec"))); /* one load, without a call */
+/* The TLS model makes access a single load. */
+extern _Thread_local uint64_t work_counter __attribute__((tls_model("initial-exec")));
 
 static inline uint64_t work_done(void)
 {
@@ -58,7 +58,7 @@ static inline void work_add_key_visits(uint64_t visit_count)
     work_counter += visit_count * WORK_KEY_VISIT;
 }
 
-/* For bytes that are compared or copied. */
+/* Charges for comparing or copying `bytes` bytes. */
 static inline void work_add_bytes(uint64_t bytes)
 {
     work_counter += bytes / WORK_BYTES_PER_UNIT;

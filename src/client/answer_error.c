@@ -19,11 +19,11 @@ static const struct {
     {"etcdserver: too many requests", ERR_OVERLOADED},
     {"etcdserver: no leader", ERR_NO_LEADER},
     {"etcdserver: not capable", ERR_OLD_MEMBERS},
-    {"etcdserver: not leader", ERR_NO_LEADER}, /* another member may be the leader, and this one did nothing */
+    {"etcdserver: not leader", ERR_NO_LEADER}, /* not executed; another member may be the leader */
     {"etcdserver: leader changed", ERR_LEADER_CHANGED},
     {"etcdserver: rpc not supported for learner", ERR_LEARNER}, /* a voting member can serve the call */
     {"coracle: a witness serves no clients", ERR_WITNESS},
-    {"etcdserver: user name is empty", ERR_ANONYMOUS}, /* of the caller, or of a user that is to be added */
+    {"etcdserver: user name is empty", ERR_ANONYMOUS}, /* the caller's name, or that of a user being added */
     {"etcdserver: invalid auth token", ERR_BAD_AUTH_TOKEN},
     {"etcdserver: revision of auth store is old", ERR_STALE_AUTH_TOKEN},
     {"etcdserver: authentication failed, invalid user ID or password", ERR_BAD_PASSWORD},
@@ -41,7 +41,7 @@ static const struct {
 
 enum error client_call_error(enum grpc_status status, struct bytes text)
 {
-    /* One text stands for two errors: see api/etcd/etcd_error.h. */
+    /* This message is used for two errors; see api/etcd/error.h. */
     if (status == GRPC_UNAVAILABLE && bytes_equal(text, bytes_of_string(NO_SPACE_TEXT))) return ERR_NO_SPACE;
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         if (bytes_equal(text, bytes_of_string(texts[i].text))) return texts[i].error;
@@ -64,7 +64,7 @@ enum error client_call_error(enum grpc_status status, struct bytes text)
         return ERR_TOO_LARGE; /* one message was too large; "too many requests" has its own text */
     case GRPC_UNIMPLEMENTED:
         return ERR_UNSUPPORTED;
-    case GRPC_UNAVAILABLE: /* also 'server stopped', which etcd sends for requests that it may have proposed */
+    case GRPC_UNAVAILABLE: /* includes 'server stopped', which etcd may send after proposing the request */
     case GRPC_DEADLINE_EXCEEDED:
     case GRPC_CANCELLED:
         return ERR_TIMEOUT;

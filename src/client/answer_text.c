@@ -10,8 +10,8 @@
 
 /* ---- fields of any message ---- */
 
-/* Returns the number of values of a field, and sets *at to the first one; the others follow it. A message that is
-   absent has no value. A number that is absent is 0. */
+/* Returns the number of values in a field, and points *at to the array of them. An absent submessage has no values. An
+   absent number has the single value 0. */
 static size_t field_values(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, const uint8_t **at)
 {
     const uint8_t *base = (const uint8_t *)message;
@@ -83,7 +83,7 @@ static bool is_zero_field(const ProtobufCFieldDescriptor *field, const uint8_t *
     return is_text_field(field) ? text_at(field, at).size == 0 : number_at(field, at) == 0;
 }
 
-/* Returns true if the field is the id of a member or a cluster. Ids of leases don't count, since they are signed. */
+/* Returns true if the field is a member or cluster id. Lease ids, which are signed, don't match. */
 static bool is_id_field(const ProtobufCFieldDescriptor *field)
 {
     static const char *const names[] = {"cluster_id", "member_id", "ID", "memberID"};
@@ -161,7 +161,7 @@ static void json_keys(const Etcdserverpb__LeaseTimeToLiveResponse *lease, struct
     buffer_append_string(out, lease->n_keys > 0 ? "]" : "null");
 }
 
-/* Appends an answer for which etcd's library has its own struct. Returns false for all other answers. */
+/* Appends a response for which etcd's Go client has its own struct. Returns false for all other responses. */
 static bool json_of_library(const ProtobufCMessage *response, struct buffer *out)
 {
     const ProtobufCMessageDescriptor *type = response->descriptor;
@@ -224,11 +224,11 @@ enum field_form {
     FORM_POSITIVE, /* no line if it is 0 */
     FORM_LIST,     /* all values in one line, as [a b] */
     FORM_ROW,      /* all values in one line, as "a" "b" */
-    FORM_PART,     /* a submessage; the names of its lines begin with this text */
-    FORM_ENDPOINT, /* not a field, but the node that answered */
+    FORM_PART,     /* a submessage; `text` prefixes the names of its fields */
+    FORM_ENDPOINT, /* not a field: the endpoint that responded */
 };
 
-/* The fields in the order of their lines. A field that isn't in this table has no line. */
+/* The fields in output order. Fields that aren't listed aren't printed. */
 static const struct {
     const char *name, *text;
     enum field_form form;

@@ -1,21 +1,21 @@
 /*
- * answer_text.h - writes answers of the etcd interface exactly as etcdctl 3.7 does, for scripts that read its output:
- * -w json and -w fields.
+ * response_text.h - formats etcd API responses exactly as etcdctl 3.7 does with -w json and -w fields, for scripts that
+ * parse its output.
  *
- * This JSON differs from that of etcd's gateway (client_to_json): numbers and enums are numbers, each request of a
- * transaction is in a "Response", and answers about leases have the header's fields instead of a "header".
+ * This JSON differs from that of etcd's gateway (client_to_json): integers and enums are JSON numbers, each result in a
+ * transaction is wrapped in "Response", and lease responses inline the header's fields.
  */
 #ifndef CORACLE_CLIENT_ANSWER_TEXT_H
 #define CORACLE_CLIENT_ANSWER_TEXT_H
 
 #include "client/methods.h"
 
-/* Appends an answer, or a part of one, as a JSON object. If `hex_ids` is true, ids are hexadecimal strings. etcdctl
-   writes them that way only in answers about members. */
+/* Appends a response, or one of its submessages, as a JSON object. With `hex_ids`, ids are hexadecimal strings; etcdctl
+   uses those only in member responses. */
 void response_text_json(const ProtobufCMessage *response, bool hex_ids, struct buffer *out);
 
-/* Appends a line "Name" : value for each field. `endpoint` is the node that answered if the answer is about one node,
-   or else NULL. */
+/* Appends a line "Name" : value for each field. `endpoint` is the responding node for per-node responses, otherwise
+   NULL. */
 void response_text_fields(const ProtobufCMessage *response, const char *endpoint, bool hex_ids, struct buffer *out);
 
 /* Appends text in quotes, as Go's %q does. */

@@ -9,18 +9,18 @@
 #include "codec/base64.h"
 #include "http/http2_client.h"
 
-/* The most times that a call is sent again with a new token. More than one may be needed, since a token that is valid
-   on one server may have ended on the next one, whose clock differs. */
+/* The maximum number of retries with a new auth token. One may not suffice: a token that is valid on one server may
+   have expired on the next, whose clock differs. */
 #define NEW_TOKENS_MAX 5u
 
-/* The pause before a rejected password is read and tried again. Each attempt costs the server a password hash. */
+/* The delay before a rejected password is reloaded and retried. Each attempt costs the server a password hash. */
 #define LOGIN_PAUSE TIME_NS_PER_S
 
-/* The most bytes that are given to the network at once, and that may wait there. */
+/* Limits both the size of one network write and the bytes queued on the stream. */
 #define OUT_BYTES_MAX (256u * 1024)
 
-/* A connection to one endpoint. The client's `current` connection takes new calls. Other connections stay open until
-   their last call has ended. */
+/* A connection to one endpoint. New calls use the client's `current` connection. Other connections are draining: they
+   stay open until their last call finishes. */
 struct client_connection {
     struct client *client;
     LIST_ENTRY(client_connection) in_draining;
@@ -28,32 +28,32 @@ struct client_connection {
     struct net_stream *stream;
     uint32_t endpoint;
     bool connected, got_preface;
-    time_ns last_received_at; /* when bytes last arrived, or when it began to connect */
-    time_ns pinged_at;        /* 0 if there was no ping since `heard` */
+    time_ns last_received_at; /* or when the connection attempt started */
+    time_ns pinged_at;        /* 0 if no ping is outstanding */
 };
 
 TAILQ_HEAD(call_list, client_call);
 
 struct client_call {
     struct client *client;
-    const struct client_handler *handler; /* NULL if the owner has cancelled the call */
+    const struct client_handler *handler; /* NULL if the owner has canceled the call */
     void *user;
     TAILQ_ENTRY(client_call) in_all; /* client->timed or ->untimed */
     TAILQ_ENTRY(client_call) in_waiting;
-    const char *method; /* of a plain request; NULL for a call of the etcd interface */
-    const char *path;   /* owned by a plain request, static for a call */
+    const char *method; /* of a plain request; NULL for a gRPC call */
+    const char *path;   /* owned for a plain request, static for a gRPC call */
     time_ns deadline;
-    uint32_t failures_max;                       /* the request ends after this number of failed endpoints in a row */
-    struct client_connection *connection;        /* NULL if it waits for one */
-    struct http2_stream *http2;                  /* likewise */
-    const struct client_endpoint *last_endpoint; /* the endpoint to which it was last sent; NULL before that */
-    struct buffer messages; /* copies to be sent again, each after its size; until an answer arrives */
+    uint32_t failures_max;                       /* fail when the client's consecutive failures reach this */
+    struct client_connection *connection;        /* NULL while the call is waiting */
+    struct http2_stream *http2;                  /* NULL while the call is waiting */
+    const struct client_endpoint *last_endpoint; /* NULL until the call is first sent */
+    struct buffer messages;                      /* length-prefixed copies for retries, until a response arrives */
     bool idempotent, has_leader;
     bool ended;
     bool responded;        /* a message has arrived */
-    bool in_doubt;         /* an attempt may have carried it out */
-    uint32_t token_number; /* number of the token with which it was sent */
-    unsigned new_tokens;   /* how often it was sent again with a new token */
+    bool in_doubt;         /* an earlier attempt may have been executed */
+    uint32_t token_number; /* generation of the auth token that was sent */
+    unsigned new_tokens;   /* number of retries with a new auth token */
 
     /* The result of the last attempt, if there was one: */
     enum error error;
@@ -62,7 +62,7 @@ struct client_call {
 };
 
 enum token_state {
-    TOKEN_VALID, /* valid as far as is known, or not needed */
+    TOKEN_VALID, /* presumed valid, or not needed */
     TOKEN_NEEDED,
     TOKEN_REQUESTED,
 };
@@ -78,23 +78,23 @@ struct client {
     struct call_list waiting;
     struct buffer out;
     time_ns resume_at; /* nothing is sent before this time */
-    bool due;          /* the next turn has something to do */
+    bool due;          /* client_process has work to do */
     bool paused;
 
     const struct client_credential_source *source; /* NULL if there is none */
     void *source_user;
     uint64_t connection_number;
-    time_ns untrusted_until; /* the end of the grace period of rejected certificates; 0 if they aren't rejected */
-    time_ns login_until;     /* the same for a rejected password */
+    time_ns untrusted_until; /* end of the grace period for rejected certificates, or 0 */
+    time_ns login_until;     /* end of the grace period for a rejected password, or 0 */
     bool has_logged_in, password_can_change;
 
     char *user_name;             /* NULL if there is no user */
-    struct buffer login;         /* the request for a token; empty if there is no user */
-    struct buffer token;         /* empty if calls have none */
-    struct buffer authorization; /* the header that says who makes a plain request; empty if there is no user */
+    struct buffer login;         /* the encoded Authenticate request; empty without a user */
+    struct buffer token;         /* the auth token; may be empty */
+    struct buffer authorization; /* Authorization header for plain requests; may be empty */
     enum token_state token_state;
-    uint32_t token_number;          /* number of the current token */
-    struct client_call *token_call; /* asks for a token; other calls wait for it */
+    uint32_t token_number;          /* generation of the current auth token */
+    struct client_call *token_call; /* the Authenticate call in flight; other calls wait for it */
 };
 
 /* ---- lists ---- */
@@ -104,7 +104,7 @@ static struct call_list *deadline_list_of(struct client_call *call)
     return call->deadline == TIME_NS_NEVER ? &call->client->untimed : &call->client->timed;
 }
 
-/* The search begins at the end, because most calls have the same timeout, and belong there. */
+/* Searches backward: most calls have the same timeout, so a new call usually belongs at the end. */
 static void insert_by_deadline(struct client_call *call)
 {
     struct call_list *list = deadline_list_of(call);
@@ -127,7 +127,7 @@ static void client_free_call(struct client_call *call)
     mem_free(call);
 }
 
-/* Ends all callbacks of the call. Its memory is freed when the connection no longer knows the call. */
+/* Stops all callbacks for the call. If it has a stream, the call is freed when that stream closes. */
 static void detach_call(struct client_call *call)
 {
     TAILQ_REMOVE(deadline_list_of(call), call, in_all);
@@ -154,7 +154,7 @@ static void record_endpoint_failure(const struct client_connection *connection, 
     client_endpoints_record_failure(&connection->client->endpoints, connection->endpoint, trouble);
 }
 
-/* A call that was never sent may have waited for a token. Then the failure of the login is the reason. */
+/* If an unsent call was waiting for an auth token, reports the login's error as the call's error. */
 static void inherit_login_error(struct client_call *call)
 {
     const struct client_call *login = call->client->token_call;
@@ -207,7 +207,7 @@ static void time_out_call(struct client_call *call)
     buffer_free(&text);
 }
 
-/* Makes a waiting call end in the next turn, with the outcome that it has so far. */
+/* Makes a waiting call time out in the next client_process, with its current error. */
 static void expire_call_soon(struct client_call *call)
 {
     TAILQ_REMOVE(deadline_list_of(call), call, in_all);
@@ -226,7 +226,7 @@ static void time_out_calls(struct client *client)
         time_out_call(TAILQ_FIRST(&client->timed));
 }
 
-/* ---- the token ---- */
+/* ---- authentication ---- */
 
 static void client_store_password(struct client *client, const char *password)
 {
@@ -247,7 +247,7 @@ static void reload_password(struct client *client)
     if (password != NULL) client_store_password(client, password);
 }
 
-/* Starts the grace period that ends at `*until`, unless it has started. Returns true if it is over. */
+/* Starts the grace period if *until is 0. Returns true if the grace period has expired. */
 static bool grace_is_over(const struct client *client, time_ns *until)
 {
     time_ns now = loop_now(client->loop);
@@ -267,7 +267,8 @@ static void client_token_message(void *user, struct bytes message)
     arena_free(&arena);
 }
 
-/* Gives all waiting calls this outcome. They end with it in the next turn if `at_once`, otherwise if they time out. */
+/* Sets the error of all waiting calls. They fail in the next client_process if `at_once`, otherwise at their
+   deadlines. */
 static void fail_waiting_calls(struct client *client, const struct client_outcome *outcome, bool at_once)
 {
     struct client_call *call;
@@ -297,7 +298,7 @@ static void client_token_closed(void *user, const struct client_outcome *outcome
         return;
     }
 
-    /* The cluster and the password's source can't change at the same instant. */
+    /* During a password rotation, the cluster and the credential source briefly disagree. */
     bool may_be_rotating = outcome->error == ERR_BAD_PASSWORD && client->has_logged_in && client->password_can_change &&
                            !grace_is_over(client, &client->login_until);
     if (may_be_rotating) client->resume_at = loop_now(client->loop) + LOGIN_PAUSE;
@@ -312,7 +313,7 @@ static void request_auth_token(struct client *client)
         .path = client_method_row(ETCD_AUTHENTICATE)->path,
         .handler = &handler,
         .user = client,
-        .timeout = TIME_NS_NEVER, /* the timeouts of the waiting calls count */
+        .timeout = TIME_NS_NEVER, /* the waiting calls have their own timeouts */
         .idempotent = true,
         .has_leader = true,
     };
@@ -323,28 +324,27 @@ static void request_auth_token(struct client *client)
     client_end(client->token_call);
 }
 
-/* Returns true if a refused call may succeed with a new token, and then asks for one. */
+/* Returns true if a rejected call may succeed with a new auth token, and schedules the renewal. */
 static bool needs_new_token(struct client_call *call, struct bytes text)
 {
     struct client *client = call->client;
     if (client->login.size == 0 || call->new_tokens == NEW_TOKENS_MAX || !client_needs_auth_token(text)) return false;
     call->new_tokens++;
-    /* Another call may have asked for a new token already. */
+    /* Another call may already have renewed the token. */
     if (call->token_number == client->token_number) client_renew_auth_token(client);
     return true;
 }
 
 /* ---- endpoints ---- */
 
-/* Makes the current connection take no new calls. */
+/* Stops using the current connection for new calls. */
 static void drain_current_connection(struct client *client)
 {
     LIST_INSERT_HEAD(&client->draining, client->current, in_draining);
     client->current = NULL;
 }
 
-/* Goes on to the next endpoint after the current one has failed. If all endpoints have failed in turn, it pauses
-   first. */
+/* Fails over to the next endpoint. Backs off first if all endpoints have failed in this round. */
 static void fail_endpoint(struct client *client)
 {
     if (client_endpoints_count_failure(&client->endpoints)) {
@@ -372,8 +372,8 @@ static void unlink_connection(struct client_connection *connection)
     }
 }
 
-/* Ends a connection. Its calls are sent again on another one, or are closed. An endpoint that never answered has
-   failed, even if all calls have timed out before. But a server may end a connection that is idle. */
+/* Closes a connection. Its calls are retried on another connection, or fail. An endpoint that never sent its HTTP/2
+   preface counts as failed, even if no calls remain. A server that closes an idle connection doesn't. */
 static void client_close_connection(struct client_connection *connection)
 {
     struct client *client = connection->client;
@@ -401,19 +401,19 @@ static void client_call_message(void *user, struct http2_stream *http2_call, str
     call->handler->message(call->user, message);
 }
 
-/* Stores the result of this attempt, in case the call times out before the next one. The result of an earlier attempt
-   without an answer isn't replaced, since the server may have carried out the call. */
+/* Records the result of this attempt, in case the call times out before the next one. An earlier indeterminate result
+   is kept, since the server may have executed the call. */
 static void record_attempt(struct client_call *call, enum error error, enum grpc_status status, struct bytes text)
 {
     if (call->in_doubt) return;
-    if (error == ERR_WITNESS && call->error != ERR_NETWORK) return; /* what another member said tells more */
+    if (error == ERR_WITNESS && call->error != ERR_NETWORK) return; /* another member's error is more informative */
     call->error = error;
     call->status = status;
     buffer_clear(&call->text);
     buffer_append(&call->text, text.data, text.size);
 }
 
-/* Returns the outcome of an attempt. `message` gets the text of a plain answer. */
+/* Returns the outcome of an attempt. For a plain request, `message` receives the error message. */
 static struct client_outcome attempt_outcome(const struct client_connection *connection,
                                              const struct http2_client_outcome *http2, struct buffer *message)
 {
@@ -446,7 +446,8 @@ static void client_call_closed(void *user, struct http2_stream *http2_call, cons
     struct buffer message = {0};
     struct client_outcome outcome = attempt_outcome(connection, http2, &message);
     bool again = error_may_retry(outcome.error) || (call->idempotent && outcome.status == GRPC_UNAVAILABLE);
-    if (outcome.error == ERR_WITNESS && client->endpoints.count == 1) again = false; /* it stays a witness */
+    /* Retrying the same witness is useless. */
+    if (outcome.error == ERR_WITNESS && client->endpoints.count == 1) again = false;
     bool new_token = !call->responded && needs_new_token(call, outcome.text);
     if ((again || new_token) && !call->responded) {
         if (new_token) {
@@ -500,7 +501,7 @@ static void client_stream_closed(void *user, enum net_close_reason reason)
     client_close_connection(connection);
 }
 
-/* The rest is done at the end of the turn. */
+/* client_process does the rest at the end of the loop iteration. */
 static void client_stream_connected(void *user)
 {
     struct client_connection *connection = user;
@@ -519,7 +520,7 @@ static const struct net_stream_handler stream_handler = {
     .closed = client_stream_closed,
 };
 
-/* ---- a turn ---- */
+/* ---- processing ---- */
 
 static void connect_current(struct client *client)
 {
@@ -572,8 +573,9 @@ static void send_call(struct client_call *call, struct client_connection *connec
     if (call->ended) http2_finish(call->http2, NULL, 0);
 }
 
-/* Returns true if the call can be sent now. A node that waits for the other members greets only clients that send a plain
-   request, so one that changes nothing is sent before the greeting. */
+/* Returns true if the call can be sent now. Calls normally wait for the server's HTTP/2 preface. A node that is still
+   waiting for its peers sends the preface only in response to a plain request, so a GET, which is harmless, is sent
+   first. */
 static bool may_send_call(const struct client_call *call, const struct client_connection *connection)
 {
     const struct client *client = call->client;
@@ -611,7 +613,7 @@ static void flush_client_connection(struct client_connection *connection)
     }
 }
 
-/* Returns the latest time at which the connection must be looked after. */
+/* Returns the time of the connection's next connect timeout, keep-alive ping or ping timeout. */
 static time_ns connection_deadline(const struct client_connection *connection)
 {
     const struct client *client = connection->client;
@@ -626,7 +628,7 @@ static time_ns connection_deadline(const struct client_connection *connection)
     return connection->last_received_at + CLIENT_KEEPALIVE_TIME;
 }
 
-/* Sends what waits, and pings a silent server. Returns false if the connection must end. */
+/* Flushes pending output, and pings a silent server. Returns false if the connection must be closed. */
 static bool service_connection(struct client_connection *connection)
 {
     struct client *client = connection->client;
@@ -675,7 +677,7 @@ time_ns client_process(struct client *client)
     return deadline;
 }
 
-/* ---- the owner's calls ---- */
+/* ---- the public interface ---- */
 
 struct client *client_new(struct net *net, struct loop *loop, const struct client_endpoint *endpoints,
                           uint32_t endpoint_count, uint32_t first)

@@ -1,31 +1,31 @@
 /*
- * client.h - the client of a cluster: calls of the etcd interface, and plain requests for REST, both over HTTP/2. It uses
- * the ports of network and time, so commands and the simulator share it.
+ * client.h - the cluster client: gRPC calls to the etcd API and plain REST requests, both over HTTP/2. It uses only the
+ * network and loop ports, so the CLI and the simulator share it.
  *
- * The client has a list of endpoints, and keeps one connection to the endpoint that it uses. This connection carries
- * any number of calls, including streams. client_process sends all calls and messages of one turn of the loop in one
- * write. Callbacks are called by client_process or by the network, never within another function here.
+ * The client keeps one connection to one of its endpoints, and multiplexes all calls on it, including streams.
+ * client_process sends the calls and messages of a loop iteration in one write. Callbacks run from client_process or
+ * from network events, never from another function of this header.
  *
- * One rule decides when a request is sent again:
+ * The retry policy:
  *
- *     which     one that surely did nothing: no server has read it, or the server's error says so (base/error.h,
- *               'retry'). An `idempotent` request also if its outcome is unknown. After the first message of the
- *               answer, only the owner knows how to go on
- *     where     at the next endpoint. If all have failed in turn, the client first pauses, longer each time
- *     how long  until its timeout; with `once`, until each endpoint has failed once. If the client's certificate or
- *               password is rejected, or it doesn't trust the servers, the request ends: at once if the credentials
- *               have never worked, otherwise after CLIENT_CREDENTIALS_GRACE, since they may be in the middle of a rotation
+ *     which     Requests that certainly weren't executed: no server read them, or the error is retryable
+ *               (base/error.h). `idempotent` requests are also retried if their outcome is unknown. Nothing is
+ *               retried after the first response message, since only the owner knows how to resume.
+ *     where     On the next endpoint. After all endpoints have failed, the client backs off, with growing delays.
+ *     how long  Until the timeout; with `once`, until each endpoint has failed once. If a certificate or the
+ *               password is rejected, the request fails: immediately if the credentials have never worked,
+ *               otherwise after CLIENT_CREDENTIALS_GRACE, since a rotation may be in progress.
  *
- * An owner learns how the last attempt ended, and at which endpoint. If an earlier attempt may have done something, the
- * outcome stays unknown.
+ * The owner receives the result and endpoint of the last attempt. If an earlier attempt may have been executed, the
+ * outcome is reported as unknown.
  *
- * If an endpoint says goodbye, or that it can't serve, it gets no new calls, and its current calls stay there until
- * they end. A server that hangs still accepts connections and bytes. So calls are sent only after the server's
- * greeting, except for a GET, and a connection on which nothing arrives is pinged.
+ * An endpoint that sends GOAWAY or reports that it is unavailable gets no new calls, but its open calls continue. A
+ * hung server still accepts connections and data, so calls other than a GET wait for the server's HTTP/2 preface, and
+ * silent connections are pinged.
  *
- * If there is a user, the client asks for a token before it sends any call. If a server no longer accepts the token, the
- * client asks for another one and sends the call again, up to five times. A plain request has the password itself, since
- * a node without a leader can't make tokens.
+ * If a user is set, the client obtains an auth token before its first call. If a server rejects the token, the client
+ * obtains a new one and retries, up to five times. Plain requests carry the password instead, since a node without a
+ * leader can't issue tokens.
  */
 #ifndef CORACLE_CLIENT_CLIENT_H
 #define CORACLE_CLIENT_CLIENT_H
@@ -36,48 +36,50 @@
 #include "port/loop.h"
 #include "port/net.h"
 
-/* The largest answer. */
+/* The maximum size of a response message. */
 #define CLIENT_MESSAGE_BYTES_MAX (1024u * 1024 * 1024)
-/* If the server sends nothing for CLIENT_KEEPALIVE_TIME while calls wait for it, it is pinged, and must answer
-   within CLIENT_KEEPALIVE_TIMEOUT. etcd allows a ping every 5 s. */
+/* If the server is silent for CLIENT_KEEPALIVE_TIME while calls are open, it is pinged, and must respond within
+   CLIENT_KEEPALIVE_TIMEOUT. etcd allows one ping every 5 s. */
 #define CLIENT_KEEPALIVE_TIME (6 * TIME_NS_PER_S)
 #define CLIENT_KEEPALIVE_TIMEOUT (3 * TIME_NS_PER_S)
-/* How long credentials that have worked before may be rejected until waiting calls end. */
+/* How long previously accepted credentials may be rejected before waiting calls fail. */
 #define CLIENT_CREDENTIALS_GRACE (15 * TIME_NS_PER_S)
 
 struct client;
-struct client_call; /* lives from client_open until `closed` returns, or until it is cancelled */
+struct client_call; /* valid from client_open until `closed` returns or the call is canceled */
 
-/* The end of a call. */
+/* The result of a call. */
 struct client_outcome {
-    enum error error; /* ERR_OK. ERR_NETWORK: no endpoint could be reached, and nothing was done. ERR_TIMEOUT: it is
-                         unknown whether anything was done. Any other error is the server's */
-    /* The server's, or else that of this client. GRPC_UNAUTHENTICATED after ERR_NETWORK: certificates are rejected */
+    /* ERR_NETWORK: no endpoint was reachable, and nothing was executed. ERR_TIMEOUT: the outcome is unknown. Other
+       errors come from the server. */
+    enum error error;
+    /* The server's status, or a local one. GRPC_UNAUTHENTICATED with ERR_NETWORK means that a certificate was
+       rejected. */
     enum grpc_status status;
-    /* For people; lives until `closed` returns. After ERR_NETWORK, it says what is wrong with each endpoint */
+    /* A human-readable message, valid until `closed` returns. With ERR_NETWORK, it lists each endpoint's failure. */
     struct bytes text;
-    /* The endpoint to which the call was last sent, or else the one that was last tried. Lives as long as the client */
+    /* The endpoint to which the call was last sent, or else the last one tried. Valid as long as the client. */
     const struct client_endpoint *endpoint;
 };
 
 struct client_handler {
-    /* A message has arrived. The view lives until this callback returns. */
+    /* A message has arrived. The view is valid until the callback returns. */
     void (*message)(void *user, struct bytes message);
     /* The last callback of this call. The callback may open the next call. */
     void (*closed)(void *user, const struct client_outcome *outcome);
 };
 
 struct client_request {
-    /* The method of a plain request, such as "GET"; static. The body is the message that is sent, if there is one. The body of a
-       good answer is its only message. NULL for a call of the etcd interface */
+    /* The HTTP method of a plain request, such as "GET" (static), or NULL for a gRPC call. A plain request sends its
+       one message, if any, as the body, and receives a successful response's body as its only message. */
     const char *method;
-    const char *path; /* for example "/etcdserverpb.KV/Put", which must be static. That of a plain request is copied */
+    const char *path; /* static for gRPC ("/etcdserverpb.KV/Put"); copied for a plain request */
     const struct client_handler *handler;
     void *user;
     time_ns timeout; /* for the whole call, retries included; above 0; TIME_NS_NEVER if there is none */
-    bool once;       /* ends when each endpoint has failed once, and doesn't wait until one of them works again */
-    bool idempotent; /* may be carried out twice */
-    bool has_leader; /* a member that knows no leader refuses or ends the call instead of letting it wait */
+    bool once;       /* fail once each endpoint has failed, instead of retrying */
+    bool idempotent; /* safe to execute twice */
+    bool has_leader; /* a member without a leader fails the call instead of queuing it */
 };
 
 /* `net` and `loop` are borrowed. The endpoints (1 to CLIENT_ENDPOINTS_MAX) are copied. `first` is the one that is tried
@@ -88,8 +90,8 @@ struct client *client_new(struct net *net, struct loop *loop, const struct clien
 void client_free(struct client *client);
 
 /*
- * Sets the user of all later calls. Both texts are copied. If the cluster has no authentication, or if it is off, calls
- * have no token. If the password is wrong, the waiting calls end with the server's error.
+ * Sets the credentials for all later calls. Both strings are copied. If authentication is disabled or unsupported,
+ * calls carry no auth token. If the password is wrong, waiting calls fail with the server's error.
  */
 void client_set_user(struct client *client, const char *name, const char *password);
 
@@ -104,39 +106,39 @@ struct client_credential_source {
 /* `source` is static. */
 void client_set_credential_source(struct client *client, const struct client_credential_source *source, void *user);
 
-/* Appends the value of the header "authorization" that names the user of a plain request (RFC 7617). */
+/* Appends the value of a Basic Authorization header (RFC 7617). */
 void client_write_basic(const char *name, const char *password, struct buffer *out);
-/* Sets a token that the owner already has. The client can't replace this token with a new one. */
+/* Uses an existing auth token, which is copied. The client can't renew it. */
 void client_set_auth_token(struct client *client, const char *token);
-/* Returns the token that calls have now, or an empty view if they have none. The view lives until the next turn. */
+/* Returns the current auth token, or an empty view. The view is valid until the next loop iteration. */
 struct bytes client_auth_token(const struct client *client);
-/* Makes the client ask for a new token before the next call. For a stream whose messages say that the server no longer
-   accepts the old one. */
+/* Makes the client obtain a new auth token before the next call. Use it when a message within a stream reports that the
+   token was rejected. */
 void client_renew_auth_token(struct client *client);
 
 /*
- * Does everything that is due: connects, sends, and ends calls that have timed out. The owner calls it at the end of
- * each turn of the loop, and after it has opened calls outside of a turn. Returns the latest time of the next call of
- * this function, or TIME_NS_NEVER.
+ * Does all pending work: connects, sends, and fails calls that have timed out. Call it at the end of each loop
+ * iteration, and after opening calls outside the loop. Returns the deadline for the next call of this function, or
+ * TIME_NS_NEVER.
  */
 time_ns client_process(struct client *client);
 
-/* Returns how many connections the client has begun. While it stays the same, all new calls go to one server process. */
+/* Returns the number of connection attempts so far. While it is unchanged, all new calls go to the same server
+   process. */
 uint64_t client_connection_number(const struct client *client);
 
-/* For an owner that misses an answer: later calls go to the next endpoint. */
+/* Fails over: later calls go to the next endpoint. Use it when an expected response is overdue. */
 void client_next_endpoint(struct client *client);
 
-/* While `hold` is true, nothing is delivered, and the server soon has to stop sending. For an owner that is busy with
-   earlier messages. */
+/* Pauses or resumes reading. While paused, no messages are delivered, and backpressure soon stops the server. */
 void client_pause(struct client *client, bool paused);
 
 struct client_call *client_open(struct client *client, const struct client_request *request);
-/* Sends a copy of the message. Another copy is kept until the first answer, in case the call is sent again. */
+/* Sends a copy of the message. Another copy is kept for retries until the first response arrives. */
 void client_send(struct client_call *call, struct bytes message);
-/* Ends our side: no further message follows. A unary call is client_open, client_send, client_end. */
+/* Half-closes the call: no further message follows. A unary call is client_open, client_send, client_end. */
 void client_end(struct client_call *call);
-/* Cancels the call and tells the server. There are no more callbacks. */
+/* Cancels the call and resets its stream. No more callbacks follow. */
 void client_cancel(struct client_call *call);
 
 #endif

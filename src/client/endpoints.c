@@ -17,7 +17,7 @@ static bool parse_endpoint_port(const char *text, size_t size, uint16_t *port)
     return value > 0 && value <= UINT16_MAX;
 }
 
-/* Removes the scheme from the beginning, whatever its case. Returns false if the text has another one, or none. */
+/* Strips `scheme` from the start of the text, ignoring case. Returns false if the text doesn't start with it. */
 static bool strip_scheme(struct bytes *text, const char *scheme)
 {
     size_t size = strlen(scheme);
@@ -37,7 +37,7 @@ static bool parse_socket(struct bytes path, struct client_endpoint *out)
     return true;
 }
 
-/* The port is 0 if there is none. Ignores a user before the host of a URL, as etcd's clients do. */
+/* Sets the port to 0 if it is absent. Ignores the userinfo of a URL, as etcd's clients do. */
 static bool parse_endpoint(struct bytes endpoint, struct client_endpoint *out)
 {
     if (strip_scheme(&endpoint, "unix://")) return parse_socket(endpoint, out);
@@ -197,7 +197,7 @@ void client_endpoints_record_close(struct client_endpoints *endpoints, uint32_t 
     endpoints->untrusted[number][size] = '\0';
 }
 
-/* A port with TLS answers an alert (RFC 8446 §6), or a sentence over HTTP. */
+/* A TLS port responds to plaintext with an alert (RFC 8446 §6), or with an HTTP error that mentions TLS. */
 static bool response_requires_tls(struct bytes first)
 {
     bool is_alert = first.size > 2 && first.data[0] == 21 && first.data[1] == 3;

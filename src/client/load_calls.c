@@ -5,7 +5,7 @@
 #include "http/http2_client.h"
 
 #define MESSAGE_BYTES_MAX (64u * 1024 * 1024)
-/* The most bytes that are returned at once. The owner sends them before it asks for more. */
+/* Limits the output of one load_calls_out. The owner sends it before requesting more. */
 #define OUT_BYTES_MAX (256u * 1024)
 
 struct load_calls {
@@ -128,7 +128,8 @@ static uint64_t header_revision_in(struct bytes message)
     return protobuf_number_in(protobuf_bytes_in(message, 1), 3);
 }
 
-/* Returns the revision in a TxnResponse. For a put, this is the header's revision, and for a get, the key's own. */
+/* Returns the key's revision from a TxnResponse: the header's revision after a put, else the mod_revision that was
+   read. */
 static uint64_t revision_in(struct bytes message, bool updated)
 {
     if (updated) return header_revision_in(message);
@@ -146,7 +147,7 @@ static uint64_t lease_in(struct bytes message)
     return id;
 }
 
-/* Reads a WatchResponse: a watcher was created or cancelled, or there are events. */
+/* Handles a WatchResponse, which reports a created or canceled watcher, or events. */
 static void handle_watch_response(struct load_caller *caller, struct bytes message, load_response_callback *on_response,
                                   void *user)
 {

@@ -1,9 +1,9 @@
 /*
- * load_calls.h - cheap calls of the etcd interface for a load generator, which reports every failure.
+ * load_calls.h - a minimal etcd API client for the load generator.
  *
- * There is one connection, whose bytes the owner sends and receives. Nothing is sent again, there is no failover and no
- * timeout, and responses with keys are read in place, so that the generator takes little CPU from the servers that it
- * measures. All other users should use client.h.
+ * It has one connection, whose I/O the owner performs. There are no retries, failover or timeouts, so every failure is
+ * reported. Responses are parsed in place, so that the generator takes little CPU away from the servers that it
+ * measures. All other code should use client.h.
  */
 #ifndef CORACLE_CLIENT_LOAD_CALLS_H
 #define CORACLE_CLIENT_LOAD_CALLS_H
@@ -14,19 +14,19 @@
 
 struct load_calls; /* one connection */
 
-/* A caller, which has one call at a time. The struct is part of a struct of the owner's. All zero is a valid, new
-   caller, also after its connection was freed. */
+/* A logical client with at most one call in flight, embedded in a struct of the owner. A zeroed struct is a valid new
+   caller; zero it again to reuse it after its connection is freed. */
 struct load_caller {
     void *call;                /* the current call, or the stream that renews the lease */
     enum client_method method; /* of that call */
     uint64_t lease;            /* the caller's lease; 0 before it was granted */
 };
 
-/* An answer, or only the status of an error. */
+/* A response. After an error, only `status` is set. */
 struct load_response {
     int status; /* gRPC's status; 0 if the call succeeded */
-    /* The value of a get, with NULL data if there is no such key; or the value of a watch's event. A view until the
-       callback returns */
+    /* The value from a get (NULL data if the key doesn't exist) or from a watch event. Valid until the callback
+       returns. */
     struct bytes value;
     uint64_t revision; /* for a put or update: the key's current revision */
     bool updated;      /* for an update: the key had the expected revision */
@@ -36,15 +36,15 @@ struct load_response {
 /* Called in load_calls_feed and load_calls_out. The callback may begin the caller's next call. */
 typedef void load_response_callback(void *user, struct load_caller *caller, const struct load_response *response);
 
-/* Reads one response to the caller's method, and calls `answered` once, or once for each event of a watch. This is the
-   part of load_calls_feed that test/fuzz/fuzz_kv_responses.c compares with protobuf-c. */
+/* Parses one response, and calls `on_response` once, or once per watch event. Exported so that
+   test/fuzz/fuzz_kv_responses.c can compare it with protobuf-c. */
 void load_caller_handle_response(struct load_caller *caller, struct bytes message, load_response_callback *on_response,
                                  void *user);
 
-/* `secured` is as in http2_client_new. `token` identifies the user, and is borrowed. NULL means no user. */
+/* `secured` is as in http2_client_new. `token` is a borrowed auth token, or NULL. */
 struct load_calls *load_calls_new(const char *authority, bool secured, const char *token,
                                   load_response_callback *on_response, void *user);
-/* Current calls get no answer. */
+/* Calls in flight get no callback. */
 void load_calls_free(struct load_calls *calls);
 /* Returns false if the connection must be closed. */
 bool load_calls_feed(struct load_calls *calls, struct bytes bytes);
@@ -61,8 +61,8 @@ void load_call_update(struct load_calls *calls, struct load_caller *caller, stru
                       uint64_t expected_revision);
 /* Grants a lease on the first call. Later calls renew it, on a stream. */
 void load_call_lease(struct load_calls *calls, struct load_caller *caller, uint64_t ttl_s);
-/* Adds a watcher of a key to the caller's stream, from a revision on; 0 means now. Each created watcher and each event
-   is an answer. */
+/* Adds a watcher for `key` to the caller's stream, starting at `from_revision` (0 means now). The callback runs for the
+   watcher's creation and for each event. */
 void load_call_watch(struct load_calls *calls, struct load_caller *caller, struct bytes key, uint64_t from_revision);
 
 #endif

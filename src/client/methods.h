@@ -1,7 +1,7 @@
 /*
- * methods.h - the methods and messages of the etcd v3 interface, for callers that use client/client.h.
+ * methods.h - the methods and messages of the etcd v3 API, for users of client/client.h.
  *
- * Messages are protobuf-c's structs. The caller initialises a request with its …__INIT, fills it in, and packs it.
+ * Messages are protobuf-c structs. Initialize a request with its …__INIT macro, fill it in, and call protobuf_pack.
  */
 #ifndef CORACLE_CLIENT_METHODS_H
 #define CORACLE_CLIENT_METHODS_H
@@ -15,12 +15,12 @@
 #include "proto/etcd/v3lock.pb-c.h"
 
 enum {
-    CALL_IDEMPOTENT = 1,   /* may be carried out twice; locks and campaigns are told apart by their leases */
-    CALL_NEEDS_LEADER = 2, /* needs a leader */
-    CALL_STREAM = 4,       /* the client may send more than one message */
+    CALL_IDEMPOTENT = 1, /* safe to execute twice; a lease identifies a repeated lock or campaign */
+    CALL_NEEDS_LEADER = 2,
+    CALL_STREAM = 4, /* the client may send more than one message */
 };
 
-/* X(NAME, path, answer, flags). RANGE_SERIALIZABLE is for serializable ranges, which any member answers. */
+/* X(NAME, path, response type, flags). RANGE_SERIALIZABLE is for serializable reads, which need no leader. */
 #define ETCD_METHODS(X)                                                                                                \
     X(RANGE, "/etcdserverpb.KV/Range", etcdserverpb__range_response, CALL_IDEMPOTENT | CALL_NEEDS_LEADER)              \
     X(RANGE_SERIALIZABLE, "/etcdserverpb.KV/Range", etcdserverpb__range_response, CALL_IDEMPOTENT)                     \
@@ -102,17 +102,16 @@ const struct client_method_row *client_method_row(enum client_method method);
 /* Returns a struct of `type`, which is entirely in `arena`. Returns NULL if the bytes are malformed. */
 ProtobufCMessage *client_unpack(const ProtobufCMessageDescriptor *type, struct bytes message, struct arena *arena);
 
-/* These functions write and read JSON as etcd's gateway does (codec/transcode.h). client_from_json returns false, with a
-   sentence in `problem`, if the text can't be read. */
+/* Convert to and from the JSON of etcd's gateway (codec/transcode.h). If the text is invalid, client_from_json returns
+   false and appends a message to `problem`. */
 bool client_to_json(const ProtobufCMessageDescriptor *type, struct bytes message, struct buffer *out);
 bool client_from_json(const ProtobufCMessageDescriptor *type, struct bytes text, struct buffer *out,
                       struct buffer *problem);
 
 /*
- * Returns the revision at which a watch must begin again, if its stream ends after `response`, so that it neither
- * misses an event nor gets one twice. `start_revision` is where the watch began; 0 means now. For watches without
- * `fragment`. The header's revision can't be used instead: it is the store's, and a watch that is catching up hasn't
- * reached it.
+ * Returns the revision from which to resume a watch whose stream closes after `response`, without missing or repeating
+ * an event. `start_revision` is the watch's current start revision; 0 means now. Not for watches with `fragment`. The
+ * header's revision won't do: it is the store's revision, which a lagging watch hasn't reached.
  */
 int64_t client_watch_next(int64_t start_revision, const Etcdserverpb__WatchResponse *response);
 

@@ -20,8 +20,8 @@ size_t base64_decoded_bytes(struct bytes text)
     return text.size / 4 * 3 - (text.data[text.size - 2] == '=' ? 2 : 1);
 }
 
-/* Decodes groups of four digits. OpenSSL takes '=' for a zero anywhere, and skips white space at both ends, which
-   makes its result shorter. */
+/* Decodes groups of four digits. OpenSSL accepts '=' anywhere as a zero, and skips whitespace at both ends, which
+   shortens its result. Reject both. */
 static bool decode_groups(const uint8_t *digits, size_t count, uint8_t *out)
 {
     if (count == 0) return true;
@@ -35,7 +35,7 @@ static bool decode_padded(struct bytes text, bool allows_unused_bits, uint8_t *o
     if (!decode_groups(text.data, groups * 4, out)) return false;
     if (rest == 0) return true;
 
-    /* OpenSSL always writes three bytes, for which `out` may be too short. */
+    /* OpenSSL always writes three bytes per group, which could overflow `out`. */
     uint8_t digits[4] = {'A', 'A', 'A', 'A'}, last[3];
     memcpy(digits, text.data + groups * 4, rest + 1);
     if (!decode_groups(digits, sizeof digits, last)) return false;

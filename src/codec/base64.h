@@ -1,8 +1,8 @@
 /*
- * base64.h - RFC 4648 §4: the standard alphabet, padded. OpenSSL converts; this module makes it strict.
+ * base64.h - base64 with the standard alphabet and padding (RFC 4648 §4), using OpenSSL.
  *
- * Decoding is strict, so that each byte string has exactly one text: no white space, padding required, and the bits
- * that the last character doesn't use must be zero. base64_decode_any also accepts what other encoders write.
+ * base64_decode is strict, so that each byte string has exactly one encoding: whitespace is rejected, padding is
+ * required, and unused trailing bits must be zero. base64_decode_any is lenient.
  */
 #ifndef CORACLE_CODEC_BASE64_H
 #define CORACLE_CODEC_BASE64_H
@@ -16,12 +16,11 @@ static inline size_t base64_encoded_bytes(size_t size)
 
 void base64_encode(struct bytes bytes, struct buffer *out);
 
-/* Returns how many bytes `text` decodes to, judging by its length and padding. Returns SIZE_MAX if these can't be
-   right. */
+/* Returns the decoded size of `text`, computed from its length and padding, or SIZE_MAX if the length is invalid. */
 size_t base64_decoded_bytes(struct bytes text);
 
 /* Writes base64_decoded_bytes(text) bytes, which must not be SIZE_MAX, to `out`. Returns false if the text is invalid;
-   the bytes in `out` then have no meaning. */
+   the contents of `out` are then undefined. */
 bool base64_decode(struct bytes text, uint8_t *out);
 
 /*

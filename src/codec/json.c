@@ -6,8 +6,8 @@
 #define EACH_BYTE 0x0101010101010101u
 #define HIGH_BITS 0x8080808080808080u
 
-/* Returns how many bytes at the beginning may stand unchanged in a JSON string: ASCII without control characters,
-   quotes and backslashes. */
+/* Returns the length of the prefix that needs no escaping in a JSON string: ASCII other than control characters, quotes
+   and backslashes. */
 static size_t plain_bytes(const uint8_t *at, size_t size)
 {
     size_t i = 0;
@@ -15,7 +15,7 @@ static size_t plain_bytes(const uint8_t *at, size_t size)
         uint64_t word = get_u64(at + i);
         uint64_t quote = word ^ EACH_BYTE * '"';
         uint64_t backslash = word ^ EACH_BYTE * '\\';
-        /* Each subtraction sets the high bit of a byte that is too small. A borrow can only spoil bytes after the first
+        /* Each subtraction sets the high bit of a byte that underflows. A borrow only affects bytes after the first
            hit. */
         uint64_t hits = ((word - EACH_BYTE * 0x20) | (quote - EACH_BYTE) | (backslash - EACH_BYTE) | word) & HIGH_BITS;
         if (hits != 0) return i + (size_t)__builtin_ctzll(hits) / 8;

@@ -1,5 +1,5 @@
 /*
- * json.h - writes JSON (RFC 8259). json_parse.h reads it.
+ * ---- writing ----
  */
 #ifndef CORACLE_CODEC_JSON_H
 #define CORACLE_CODEC_JSON_H
@@ -14,16 +14,15 @@ size_t json_string_bytes(struct bytes text);
 void json_write_string(struct buffer *out, struct bytes text);
 
 /*
- * Appends JSON that is written out in `format`, with ' instead of ". Its conversions are those of printf, but there are
- * only these:
- *     %s       text, which becomes a string with its quotes; NULL becomes null
- *     %hhd     a flag, which becomes true or false
- *     %d %u %x %g, also with a precision, and with l or z for 64 bits
- * A comma at the begin of `format` is left out if nothing stands before it in this list or object.
+ * Appends JSON from a template, in which ' stands for ". Only these printf conversions are supported:
+ *     %s       a quoted and escaped string; NULL becomes null
+ *     %hhd     a bool, as true or false
+ *     %d %u %x %g, optionally with a precision, and with l or z for 64 bits
+ * A leading comma in `format` is omitted at the start of an array or object.
  */
 void json_append_format(struct buffer *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* Appends a list with one string for each line. Each line ends with '\n'. */
+/* Appends an array with one string per line. Each line must end with '\n'. */
 void json_append_lines(struct buffer *out, struct bytes lines);
 
 #endif

@@ -5,7 +5,7 @@
 #include "base/work.h"
 #include "codec/json.h"
 
-/* The first byte of a string that holds a number's spelling. It isn't UTF-8, so no parsed string has it. */
+/* Marks a string that holds a number's source text. 0xff is invalid UTF-8, so no parsed string starts with it. */
 #define SPELLING_MARKER 0xff
 
 void json_parse_init(uint32_t seed)
@@ -16,8 +16,8 @@ void json_parse_init(uint32_t seed)
 
 /* ---- the limits ---- */
 
-/* Returns the next byte outside of strings, or 0 at the end. Validation is left to jansson, which stops at the first
-   error. Up to there, both agree on where the strings are. */
+/* Returns the next byte outside a string, or 0 at the end. Validation is left to jansson, which stops at the first
+   error. Up to that point, both scanners agree on where the strings are. */
 static uint8_t next_outside_strings(struct reader *reader)
 {
     uint8_t byte = reader_u8(reader);
@@ -29,7 +29,7 @@ static uint8_t next_outside_strings(struct reader *reader)
     return byte;
 }
 
-/* Moves behind the first object or array, and counts its values. Returns NULL, or the limit that it exceeds. */
+/* Skips the first object or array and counts its values. Returns an error message if it exceeds a limit, else NULL. */
 static const char *check_json_limits(struct reader *reader, size_t *value_count)
 {
     uint16_t name_counts[JSON_DEPTH_MAX];
@@ -74,11 +74,11 @@ static bool multiply_by_power_of_ten(uint64_t *value, int64_t power)
     return true;
 }
 
-/* Does what json_integer_of_text does, for a number that jansson has accepted. */
+/* Like json_integer_of_text, for a number that jansson has already validated. */
 static bool to_integer(struct bytes number, bool *negative, uint64_t *magnitude)
 {
     const uint8_t *at = number.data + (number.data[0] == '-'), *end = number.data + number.size, *point = NULL;
-    int64_t zeros = 0; /* trailing zeros wait, because a negative exponent may cancel them */
+    int64_t zeros = 0; /* trailing zeros are deferred: a negative exponent may cancel them */
     *magnitude = 0;
     for (; at < end && *at != 'e' && *at != 'E'; at++) {
         if (*at == '.') {
@@ -140,7 +140,8 @@ static json_t *next_exact_number(struct reader *reader)
     return value;
 }
 
-/* Returns a new reference to `value` with exact numbers. The tree has its numbers in the same order as the text. */
+/* Returns a new reference to `value`, with its numbers reparsed exactly from `text`, where they are in the same
+   order. */
 static json_t *restore_exact_numbers(json_t *value, struct reader *text)
 {
     if (json_is_real(value)) return next_exact_number(text);

@@ -6,9 +6,8 @@
 #include "codec/utf8.h"
 
 /*
- * The memory that protobuf-c takes besides the structs. While it parses a message, there is a record for each field:
- * the first 16 are on its stack, and the others in slabs, each twice as large as the one before. There is also a record
- * for each unknown field.
+ * protobuf-c's memory overhead beyond the structs. While parsing, it keeps a record for each field: the first 16 on the
+ * stack, the rest in slabs that double in size. It also keeps a record for each unknown field.
  */
 #define SLAB_RECORD_BYTES 32u
 #define SLAB_RECORDS_ON_STACK 16u
@@ -35,12 +34,12 @@ reject_protobuf(struct buffer *problem, enum protobuf_verdict verdict, const cha
     return verdict;
 }
 
-/* Counts the memory of a field's value, without that of a submessage. Returns NULL, or what is wrong with it. */
+/* Validates a field and accounts for its memory, excluding submessages. Returns an error message, or NULL. */
 static const char *check_protobuf_field(struct validator *validator, const ProtobufCFieldDescriptor *field,
                                         const struct protobuf_field *read, bool again)
 {
     bool repeated = protobuf_is_repeated(field);
-    if (repeated && !again) validator->memory_bytes += ARENA_ALIGNMENT; /* the most that rounding up the array takes */
+    if (repeated && !again) validator->memory_bytes += ARENA_ALIGNMENT; /* worst-case alignment padding of the array */
     if (protobuf_field_type(read) == PROTOBUF_BYTES && repeated && protobuf_is_number(field)) {
         struct protobuf_reader packed = protobuf_reader_of(read->bytes);
         for (uint64_t n; protobuf_next_packed(&packed, &n);) validator->memory_bytes += protobuf_value_bytes(field);
@@ -84,7 +83,7 @@ static enum protobuf_verdict check_protobuf_message(struct validator *validator,
         const ProtobufCFieldDescriptor *field =
             protobuf_c_message_descriptor_get_field(type, protobuf_field_number(&read));
         if (field == NULL) {
-            /* A value takes at most ten bytes, unless it is PROTOBUF_BYTES. Then its length counts, too. */
+            /* A scalar takes at most ten bytes. A length-delimited field also takes its content. */
             validator->memory_bytes += sizeof(ProtobufCMessageUnknownField) + arena_rounded_size(read.bytes.size + 16);
             continue;
         }
@@ -144,8 +143,8 @@ enum protobuf_verdict protobuf_unpack(const ProtobufCMessageDescriptor *type, st
     if (verdict != PROTOBUF_OK) return verdict;
     ProtobufCAllocator allocator = {.alloc = unpack_alloc, .free = unpack_free, .allocator_data = arena};
     *out = protobuf_c_message_unpack(type, &allocator, message.size, message.data);
-    /* The check is stricter than protobuf-c, as fuzz_protobuf shows. But a message's bytes can't be trusted, so this is
-       an error and not an assertion. */
+    /* fuzz_protobuf shows that our validation is stricter than protobuf-c's, so unpacking shouldn't fail. The input is
+       untrusted, though, so return an error rather than assert. */
     return *out != NULL ? PROTOBUF_OK
                         : reject_protobuf(problem, PROTOBUF_MALFORMED, "malformed protobuf in a %s", type->name);
 }

@@ -1,12 +1,12 @@
 /*
- * protobuf_message.h - unpacks whole messages into protobuf-c's structs, after a check that makes this safe.
+ * protobuf_message.h - validates untrusted protobuf messages and unpacks them into protobuf-c structs.
  *
- * protobuf-c recurses, copies, and takes up to a hundred times a message's bytes. So each message is checked first,
- * without allocation. The check limits its depth, and the memory that it would take. Strings must be
- * UTF-8 (as proto3 says) without zero bytes (which C's strings can't hold). A singular submessage may come only once
- * (no encoder writes it twice, and protobuf-c's merging takes quadratic time).
+ * protobuf-c recurses, copies, and can allocate a hundred times a message's size. Each message is therefore validated
+ * first, without allocating, against limits on depth and memory. Strings must be UTF-8 (as proto3 requires) without NUL
+ * bytes (which C strings can't hold). A singular submessage may occur only once: no encoder repeats it, and protobuf-c
+ * merges repeats in quadratic time.
  *
- * Unknown fields are ignored. A known field with another wire type makes the message malformed.
+ * Unknown fields are ignored. A known field with the wrong wire type makes the message malformed.
  */
 #ifndef CORACLE_CODEC_PROTOBUF_MESSAGE_H
 #define CORACLE_CODEC_PROTOBUF_MESSAGE_H
@@ -37,13 +37,13 @@ enum protobuf_verdict {
 };
 
 /*
- * Checks that `message` may be unpacked as `type`. Sets *memory_bytes (if not NULL) to the most memory that it may take
- * in an arena. If the check fails, appends a sentence for the client to *problem (if not NULL).
+ * Validates `message` as `type`. Sets *memory_bytes (if not NULL) to an upper bound on the arena memory needed to
+ * unpack it. On failure, appends an error message for the client to *problem (if not NULL).
  */
 enum protobuf_verdict protobuf_check(const ProtobufCMessageDescriptor *type, struct bytes message,
                                      size_t memory_bytes_max, size_t *memory_bytes, struct buffer *problem);
 
-/* Does the same check for a message that is read in place: without a limit for memory, and with zero bytes in strings. */
+/* Like protobuf_check, for a message that is read in place: memory is unlimited, and strings may contain NUL bytes. */
 bool protobuf_is_well_formed(const ProtobufCMessageDescriptor *type, struct bytes message, struct buffer *problem);
 
 /*
@@ -54,7 +54,7 @@ enum protobuf_verdict protobuf_unpack(const ProtobufCMessageDescriptor *type, st
                                       size_t memory_bytes_max, struct arena *arena, ProtobufCMessage **out,
                                       struct buffer *problem);
 
-/* Returns true if the field's values are numbers, which a list may pack into one field. The others have a length: strings,
+/* Returns true for numeric fields, which may be packed when repeated. The other fields are length-delimited: strings,
    bytes and messages. */
 static inline bool protobuf_is_number(const ProtobufCFieldDescriptor *field)
 {
@@ -72,7 +72,7 @@ static inline bool protobuf_is_oneof(const ProtobufCFieldDescriptor *field)
     return (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0;
 }
 
-/* Returns the members of the field's oneof as one bit for each index in type->fields, or 0 if it is in none. */
+/* Returns a bit mask, indexed like type->fields, of the members of the field's oneof, or 0 if it isn't in a oneof. */
 static inline uint64_t protobuf_oneof_members(const ProtobufCMessageDescriptor *type,
                                               const ProtobufCFieldDescriptor *field)
 {

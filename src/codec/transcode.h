@@ -28,33 +28,32 @@
 /*
  * Appends the message as a JSON object. `message` may have at most PROTOBUF_DEPTH_MAX levels.
  *
- * Returns false if `message` fails protobuf_is_well_formed. Then a sentence is appended to *problem, if that isn't NULL,
- * and `out` is unchanged.
+ * If `message` fails protobuf_is_well_formed, returns false, leaves `out` unchanged, and appends an error message to
+ * *problem (if not NULL).
  */
 bool transcode_to_json(const ProtobufCMessageDescriptor *type, struct bytes message, struct buffer *out,
                        struct buffer *problem);
 
 /*
- * Does the same for a message that is too large for memory, one part after the other. Each part has whole fields. Only
- * a list may be spread over several parts, and no part has a field that belongs after the end of an unfinished list.
- * The struct must be all zero before the first part. transcode_parts_end
- * closes the object.
+ * Like transcode_to_json, but streams a message that is too large for memory. Each part must contain complete fields.
+ * Only a repeated field may span parts, and no part may contain a field that sorts after an unfinished repeated field.
+ * Zero the struct before the first part. transcode_parts_end closes the JSON object.
  */
 struct transcode_parts {
     bool begun;
-    const ProtobufCFieldDescriptor *list; /* the list that is open; NULL if there is none */
+    const ProtobufCFieldDescriptor *list; /* the repeated field whose array is open, or NULL */
 };
 bool transcode_part_to_json(const ProtobufCMessageDescriptor *type, struct transcode_parts *parts, struct bytes part,
                             struct buffer *out, struct buffer *problem);
 void transcode_parts_end(struct transcode_parts *parts, struct buffer *out);
 
 /*
- * Appends the JSON object at the beginning of `text` as protobuf. The result has each singular field at most once.
- * The fields are in the text's order. *used_bytes is set to the length of the object in the text. If `used_bytes` is
- * NULL, only white space may follow.
+ * Converts the JSON object at the start of `text` to protobuf, and appends it to `out`. Fields keep their source order,
+ * and each singular field occurs at most once. Sets *used_bytes to the length of the object. If `used_bytes` is NULL,
+ * only whitespace may follow the object.
  *
- * Returns false if the text is invalid. Then a sentence for the client, which says what is wrong, is appended
- * to *problem, if that isn't NULL, and `out` is unchanged.
+ * If the text is invalid, returns false, leaves `out` unchanged, and appends an error message to *problem (if not
+ * NULL).
  */
 bool transcode_from_json(const ProtobufCMessageDescriptor *type, struct bytes text, size_t *used_bytes,
                          struct buffer *out, struct buffer *problem);

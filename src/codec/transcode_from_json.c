@@ -6,20 +6,20 @@
 #include "codec/protobuf_message.h"
 #include "codec/transcode.h"
 
-/* The length of a submessage comes before its content, but is known only after it. So its head is kept aside, and all
-   heads are merged in at the end. Each byte is then copied once, however deep it lies. */
+/* A submessage's length precedes its content, but is known only afterward. So headers (tag and length) are collected
+   separately and merged in at the end. Each byte is then copied once, regardless of nesting depth. */
 struct submessage_header {
     size_t offset; /* in `content` */
     uint32_t field_number;
-    size_t size; /* of the submessage, with the heads in it */
+    size_t size; /* of the submessage, including nested headers */
 };
 
 struct json_transcoder {
-    struct buffer content; /* the message without the heads of submessages */
+    struct buffer content; /* the message without submessage headers */
     struct submessage_header *headers;
     size_t header_count, header_capacity;
-    size_t header_bytes;   /* the encoded size of the heads whose submessages are complete */
-    struct buffer decoded; /* the last value in base64 */
+    size_t header_bytes;   /* encoded size of the headers of completed submessages */
+    struct buffer decoded; /* scratch buffer for base64 decoding */
     struct buffer *problem;
 };
 
@@ -29,7 +29,7 @@ static bool reject_json_field(struct json_transcoder *encoder, const ProtobufCFi
     return false;
 }
 
-/* Reads a number, or a string with a number in it. Returns false unless it fits the field's type exactly. */
+/* Parses a number, or a string that contains one. Returns false unless it fits the field's type exactly. */
 static bool read_json_integer(const ProtobufCFieldDescriptor *field, const json_t *value, uint64_t *out)
 {
     *out = (uint64_t)json_integer_value(value);

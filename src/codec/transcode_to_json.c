@@ -1,4 +1,4 @@
-/* A message is checked first, so nothing fails while it is written. */
+/* ---- protobuf to JSON; the message is validated first, so writing can't fail ---- */
 #include "base/check.h"
 #include "base/protobuf_wire.h"
 #include "base/work.h"
@@ -90,8 +90,8 @@ static void write_json_array(struct buffer *out, struct transcode_parts *object,
     }
 }
 
-/* Writes the fields in the order of their numbers, whatever their order in the message is. Only the last value of a
-   singular field counts, and only the last member of a oneof. */
+/* Writes the fields in field number order, regardless of their order in the message. For a singular field or a oneof,
+   the last value wins. */
 static void write_json_fields(struct buffer *out, struct transcode_parts *object,
                               const ProtobufCMessageDescriptor *type, struct bytes message)
 {

@@ -1,6 +1,5 @@
 /*
- * utf8.h - writes characters as UTF-8, and checks whether text is valid UTF-8. (RFC 3629: no overlong forms, no
- * surrogates, nothing above U+10FFFF)
+ * utf8.h - UTF-8 encoding and validation (RFC 3629: no overlong forms, no surrogates, nothing above U+10FFFF).
  */
 #ifndef CORACLE_CODEC_UTF8_H
 #define CORACLE_CODEC_UTF8_H
@@ -13,11 +12,11 @@ size_t utf8_character_bytes(struct bytes text);
 
 bool utf8_valid(struct bytes text);
 
-/* Appends the character with this code point, which is at most U+10FFFF and no surrogate. */
+/* Appends a code point, which must be at most U+10FFFF and not a surrogate. */
 void utf8_append(uint32_t point, struct buffer *out);
 
-/* Replaces control characters, line ends included, and bytes that aren't UTF-8 by '?'. Doesn't write to a text that has
-   none, so protobuf-c's constant empty string may be passed. */
+/* Replaces control characters, including newlines, and invalid UTF-8 with '?'. Never writes to a clean string, so
+   protobuf-c's constant empty string may be passed. */
 void utf8_sanitize(char *text);
 
 #endif

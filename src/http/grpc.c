@@ -6,25 +6,25 @@
 #include "http/http2_internal.h"
 #include "http/http_text.h"
 
-/* The grpc_state of a stream: a call, or a plain request whose body is arriving. */
+/* A stream's grpc_state: a gRPC call, or a plain request whose body is still arriving. */
 struct grpc_call {
     struct http2_stream *stream;
     size_t buffer_counted;
 
     struct grpc_frame frame;
-    struct buffer paused; /* data that arrived while the call was held */
-    bool delivering;      /* `deliver` is running, and goes on with the messages if the call is released */
-    bool half_closed_due; /* the client's side ended while the call was held */
-    bool hidden;          /* the owner doesn't know the call */
+    struct buffer paused; /* data received while the call was paused */
+    bool delivering;      /* the delivery loop is running; a resume must not reenter it */
+    bool half_closed_due; /* the client half-closed while the call was paused */
+    bool hidden;          /* the handler was never notified of this call */
     enum error rejection; /* see grpc_rejection */
     struct http2_field trailers[2];
-    struct buffer status_text; /* of the second trailer */
+    struct buffer status_text; /* value of the grpc-message trailer */
 
     bool plain;
     struct http1_request *head; /* of a plain request, without its body */
     size_t head_bytes;
     struct buffer body;
-    size_t expected_bytes; /* size of the body for which bytes were asked for, if its length isn't known */
+    size_t expected_bytes; /* without content-length: body size requested so far */
 };
 
 static void account_call_buffers(struct grpc_call *call)
@@ -43,7 +43,7 @@ static struct grpc_call *grpc_call_new(struct http2_stream *stream)
     return call;
 }
 
-/* Discards the incomplete request, and returns its share of the connection's budgets. */
+/* Discards the incomplete request, and releases its share of the connection's budgets. */
 static void free_call_buffers(struct grpc_call *call)
 {
     grpc_frame_free(&call->frame);
@@ -64,14 +64,15 @@ static void grpc_call_free(struct grpc_call *call)
     http2_release(call->stream->http2, call);
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static const struct http2_field content_type_field = {
     {(const uint8_t *)"content-type", 12}, {(const uint8_t *)"application/grpc", 16}, .constant = true};
 static const char status_numbers[][3] = {"0", "1",  "2",  "3",  "4",  "5",  "6",  "7", "8",
                                          "9", "10", "11", "12", "13", "14", "15", "16"};
 
-/* Ends the stream: with trailers if headers were sent, and otherwise with headers alone, which have `http_status`. */
+/* Ends the stream with a gRPC status: in trailers if headers were sent, else in a trailers-only response with
+   `http_status`. */
 static void finish_with_status(struct http2_stream *stream, int http_status, enum grpc_status status, struct bytes text)
 {
     CHECK((size_t)status < ARRAY_COUNT(status_numbers));
@@ -173,7 +174,7 @@ static void reject_grpc_frame(struct grpc_call *call, enum grpc_frame_result res
     buffer_free(&text);
 }
 
-/* Delivers the messages in `bytes` until the call is held or finished, and buffers the rest. */
+/* Delivers the messages in `bytes` until the call is paused or finished, and buffers the rest. */
 static void deliver_grpc_messages(struct grpc_call *call, struct bytes bytes)
 {
     const struct http2 *http2 = call->stream->http2;
@@ -250,7 +251,7 @@ static struct http1_request plain_request(const struct http2_request *request)
     return plain;
 }
 
-/* Gives a plain request to the owner, who owns the stream from then on. */
+/* Passes a complete plain request to the handler, which owns the stream from then on. */
 static void dispatch_plain_request(struct grpc_call *call)
 {
     const struct http2 *http2 = call->stream->http2;
@@ -271,7 +272,7 @@ static void reject_plain(struct grpc_call *call, enum error error)
     free_call_buffers(call);
 }
 
-/* Asks for more of a body whose length isn't known, so that it can become twice as large. */
+/* Requests flow-control credit for a body of unknown length, enough for it to double in size. */
 static void request_body_window(struct grpc_call *call)
 {
     if (call->body.size < call->expected_bytes) return;
@@ -302,7 +303,7 @@ static void plain_data(struct grpc_call *call, struct bytes data)
 
 #define GRPC_CONTENT_TYPE "application/grpc"
 
-/* The headers that matter for a call. */
+/* The headers that gRPC interprets. */
 struct call_headers {
     struct bytes content_type, timeout, encoding, token, authorization;
     bool has_leader;
@@ -321,7 +322,7 @@ static void read_grpc_headers(const struct http2_request *request, struct call_h
     }
 }
 
-/* Answers a request that doesn't become a call. `quoted` is added in quotes after `before`. */
+/* Rejects a request before it becomes a call. The error message is `before`, `quoted` in quotes, and `after`. */
 static void reject_grpc_call(struct grpc_call *call, int http_status, enum grpc_status status, const char *before,
                              struct bytes quoted, const char *after)
 {

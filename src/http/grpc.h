@@ -1,17 +1,16 @@
 /*
- * grpc.h - the calls of one client connection: gRPC over HTTP/2, and plain HTTP/2 requests beside it.
+ * grpc.h - gRPC over HTTP/2, and plain HTTP/2 requests on the same connection.
  *
- * This layer uses http/http2.h, whose functions for streams also work for calls. The server uses it for every connection whose first bytes are HTTP2_PREFACE. A request
- * whose content-type begins with "application/grpc" is a call. Any other request is a plain request, which is passed on
- * whole, as http1_parser_next does. (github.com/grpc/grpc: doc/PROTOCOL-HTTP2.md. Where that document leaves a choice,
- * this layer does what grpc-go's server does.)
+ * This layer builds on http/http2.h, whose stream functions also work for calls. The server uses it for every
+ * connection that starts with HTTP2_PREFACE. A request whose content-type begins with "application/grpc" is a call. Any
+ * other request is a plain request, and is delivered once its body is complete. Source: github.com/grpc/grpc,
+ * doc/PROTOCOL-HTTP2.md. Where that leaves a choice, this layer follows grpc-go's server.
  *
- * This layer itself answers a method other than POST (405), a content-type that only begins like gRPC's (415), a
- * timeout that can't be read (400), an encoding other than identity (UNIMPLEMENTED), a compressed or malformed frame
- * (INTERNAL), a message above the limit (RESOURCE_EXHAUSTED), and a body that ends within a message (INTERNAL). The
- * owner decides whether a path exists.
+ * This layer rejects a method other than POST (405), an invalid gRPC content-type (415), a malformed timeout (400), an
+ * encoding other than identity (UNIMPLEMENTED), a compressed or malformed frame (INTERNAL), an oversized message
+ * (RESOURCE_EXHAUSTED), and a body that ends mid-message (INTERNAL). The owner does the routing.
  *
- * Not done: compression, deadlines (the owner has the timeout and a clock), authentication.
+ * Not handled here: compression, deadlines (the owner has the clock), authentication.
  */
 #ifndef CORACLE_HTTP_GRPC_H
 #define CORACLE_HTTP_GRPC_H
@@ -39,13 +38,13 @@ enum grpc_status {
     GRPC_DATA_LOSS = 15,
     GRPC_UNAUTHENTICATED = 16,
 };
-/* Returns the name that Go's library and metrics use, such as "PermissionDenied". */
+/* Returns the name used by grpc-go and in metrics, such as "PermissionDenied". */
 const char *grpc_status_name(enum grpc_status status);
 
-/* All views live until the callback returns. */
+/* All views are valid until the callback returns. */
 struct grpc_request {
     struct bytes path;  /* for example "/etcdserverpb.KV/Put" */
-    struct bytes token; /* etcd's header "token", or else "authorization"; NULL data if there is none */
+    struct bytes token; /* auth token: header "token", else "authorization"; NULL data if absent */
     time_ns timeout;    /* relative, may be 0; TIME_NS_NEVER if there is none */
     bool has_leader;    /* the client sent "hasleader: true" */
     const struct http2_request *http;
@@ -54,25 +53,24 @@ struct grpc_request {
 /* The rules of struct http2_handler apply; `message` and `half_closed` also run inside grpc_resume. Only http_head
    and `rejected` may be NULL. */
 struct grpc_handler {
-    /* A call has begun. Set its user pointer here. The call may also be answered here. */
+    /* A call has started. Set its user pointer here. The callback may respond immediately. */
     void (*call)(void *user, struct http2_stream *stream, const struct grpc_request *request);
-    /* A whole message has arrived, which may be empty. The view lives until this callback returns. */
+    /* A complete message, possibly empty, has arrived. The view is valid until the callback returns. */
     void (*message)(void *user, struct http2_stream *stream, struct bytes message);
-    /* The client sends nothing more. Not called for a call that is finished. A unary call can be answered as soon as
-       its message arrives. */
+    /* The client has finished sending. Not called for a finished call. The owner may respond to a unary call as soon as
+       its message arrives, without waiting for this callback. */
     void (*half_closed)(void *user, struct http2_stream *stream);
 
-    /* The head of a plain request has arrived, and its body follows. The views live until this callback returns. */
+    /* The headers of a plain request have arrived, and a body follows. The views are valid during the callback. */
     void (*http_head)(void *user, const struct http1_request *request);
-    /* A plain request has arrived with its whole body. Answer it with http2_respond, or with http2_begin and the
-       functions that follow it. The owner can set the stream's mark at any time, and from here on owns its user
-       pointer. The views live until this callback returns. `request->keep_alive` is true. */
+    /* A plain request has arrived with its complete body. Respond with http2_respond, or with http2_begin, http2_send
+       and http2_finish. From now on, the stream's user pointer belongs to the owner. The views are valid until the
+       callback returns. `request->keep_alive` is true. */
     void (*http_request)(void *user, struct http2_stream *stream, const struct http1_request *request);
 
-    /* These are for calls and plain requests. The number of bytes that wait to be sent has fallen to the mark: */
+    /* The send buffer of a call or plain request has drained to its low-water mark. */
     void (*drained)(void *user, struct http2_stream *stream);
-    /* The last callback of this stream. The whole response was sent (NO_ERROR), or the call was canceled, or
-       the connection ended. */
+    /* The stream's last callback: the response was sent (NO_ERROR), the call was canceled, or the connection closed. */
     void (*closed)(void *user, struct http2_stream *stream, uint32_t error);
 
     /* A request was rejected before it reached `call` or `http_request`. */
@@ -91,28 +89,28 @@ void grpc_begin(struct http2_stream *stream);
 /* Queues a message, after the headers if they weren't sent yet. Does nothing if the call is finished. */
 void grpc_send(struct http2_stream *stream, struct bytes message);
 /*
- * Does the same without a copy. Append the message to the buffer that grpc_message_begin returns, then call
- * grpc_message_end. No other function may be called for this stream in between.
+ * Like grpc_send, without a copy. Append the message to the buffer that grpc_message_begin returns, then call
+ * grpc_message_end. Don't call any other function on this stream in between.
  */
 struct buffer *grpc_message_begin(struct http2_stream *stream);
 void grpc_message_end(struct http2_stream *stream);
 
 /*
- * Begins a message of `size` bytes that is too large to be held in memory. Until it is complete, each message that is
- * sent becomes the next part of it. If the call ends before that, the client gets an incomplete message, which most
- * clients report as an error of their own.
+ * Starts a message of `size` bytes that is too large to buffer. Until it is complete, each send appends to this message
+ * instead of starting a new one. If the call finishes early, the client receives a truncated message, which most
+ * clients report as a local error.
  */
 void grpc_begin_large_message(struct http2_stream *stream, uint32_t size);
 
 /* Ends the call. `text` is the error message in UTF-8, which is percent-encoded here. `text` may be "" or NULL. */
 void grpc_finish(struct http2_stream *stream, enum grpc_status status, struct bytes text);
-/* Returns ERR_TOO_LARGE or ERR_BAD_REQUEST if this layer has ended the call because of a message, else ERR_OK. */
+/* Returns ERR_TOO_LARGE or ERR_BAD_REQUEST if this layer failed the call because of an invalid message, else ERR_OK. */
 enum error grpc_rejection(const struct http2_stream *stream);
 
 /*
- * Back-pressure for requests: while a call is held, no message is delivered, and the client can send at most one
- * window. grpc_resume delivers the data that has arrived meanwhile, and then calls half_closed if it is due. If a
- * callback holds the call again, the rest waits.
+ * Backpressure on requests. While a call is paused, no message is delivered, and the client can send at most one
+ * window. grpc_resume delivers the buffered data, and then a pending half_closed. If a callback pauses the call again,
+ * the rest stays buffered.
  */
 void grpc_pause(struct http2_stream *stream);
 void grpc_resume(struct http2_stream *stream);

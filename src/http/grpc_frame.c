@@ -15,7 +15,7 @@ void grpc_frame_prefix(uint8_t prefix[GRPC_PREFIX_BYTES], uint32_t length)
     put_u32(prefix + 1, __builtin_bswap32(length));
 }
 
-/* Returns the size of the message with which `bytes` begin, with its prefix. Until the prefix is complete, its size. */
+/* Returns the size of the first message in `bytes`, with its prefix; only the prefix size if that is incomplete. */
 static size_t framed_bytes(struct bytes bytes)
 {
     return GRPC_PREFIX_BYTES +
@@ -56,7 +56,7 @@ size_t grpc_frame_missing_bytes(const struct grpc_frame *frame)
     return frame->partial.size == 0 ? 0 : framed_bytes(buffer_bytes(&frame->partial)) - frame->partial.size;
 }
 
-/* ---- texts ---- */
+/* ---- the grpc-timeout and grpc-message headers ---- */
 
 static const struct {
     uint8_t letter;

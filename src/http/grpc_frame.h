@@ -1,14 +1,13 @@
 /*
- * grpc_frame.h - gRPC messages in a stream of bytes, and the texts around them.
+ * ---- message framing ----
  *
  *     offset  size
  *     0       1     compressed: 0 or 1
  *     1       4     length of the message, big-endian
  *     5       n     the message
  *
- * `struct grpc_frame` puts together the messages of one direction of a call. The struct takes bytes as they arrive, and
- * returns whole messages. A message is a view into the new bytes if it is complete there. Otherwise it is a view into a
- * buffer, which exists only while a message is incomplete.
+ * `struct grpc_frame` reassembles the messages of one direction of a call. A message that arrives in one piece is
+ * returned as a view into the input. Only fragmented messages are buffered.
  */
 #ifndef CORACLE_HTTP_GRPC_FRAME_H
 #define CORACLE_HTTP_GRPC_FRAME_H
@@ -17,17 +16,17 @@
 #include "base/types.h"
 
 #define GRPC_PREFIX_BYTES 5u
-#define GRPC_TEXT_BYTES_MAX 4096u /* a longer error message is truncated; it is only for people */
+#define GRPC_TEXT_BYTES_MAX 4096u /* longer error messages are truncated */
 
 enum grpc_frame_result {
-    GRPC_FRAME_MORE,       /* all bytes were taken, and more are needed */
+    GRPC_FRAME_MORE,       /* all input was consumed, and more is needed */
     GRPC_FRAME_MESSAGE,    /* *message is complete */
     GRPC_FRAME_TOO_LARGE,  /* its size is in `length` */
     GRPC_FRAME_COMPRESSED, /* compressed messages aren't supported */
     GRPC_FRAME_MALFORMED,  /* the first byte is neither 0 nor 1; it is in `flag` */
 };
 
-/* All zero is a valid, new one. */
+/* A zeroed struct is a valid initial state. */
 struct grpc_frame {
     struct buffer partial; /* includes the prefix */
     bool delivered;        /* `partial` holds the message that was returned last */
@@ -38,8 +37,8 @@ struct grpc_frame {
 void grpc_frame_free(struct grpc_frame *frame);
 
 /*
- * Takes bytes from the front of *input, and leaves the rest there. A message's view lives until the next call, or until
- * the bytes that were passed are freed. After an error, the struct can only be freed.
+ * Consumes bytes from the front of *input. The returned message is valid until the next call, or until the input is
+ * freed. After an error, the struct can only be freed.
  */
 enum grpc_frame_result grpc_frame_next(struct grpc_frame *frame, struct bytes *input, size_t message_bytes_max,
                                        struct bytes *message);

@@ -18,12 +18,12 @@
 
 enum parse_stage { REQUEST_LINE, HEADERS, LENGTH_BODY, CHUNK_LINE, CHUNK_DATA, CHUNK_END, TRAILERS, COMPLETE };
 
-/* All that is known about the current request. All zero before its first byte. */
+/* The parse state of the current request. Zeroed before its first byte. */
 struct incoming {
     enum parse_stage parse_stage;
     struct buffer head;           /* the target and the header lines, each followed by LF */
     struct buffer body;           /* without chunk framing */
-    struct http1_header *headers; /* views into `head`, made when it has stopped growing */
+    struct http1_header *headers; /* views into `head`, created once it is complete */
     struct http1_request request; /* without the body */
     uint64_t missing_bytes;       /* of the body or the chunk */
     size_t header_bytes;          /* counted toward HTTP1_HEADERS_BYTES_MAX */
@@ -35,10 +35,10 @@ struct incoming {
 
 struct http1_parser {
     size_t body_bytes_max;
-    enum error error; /* ERR_OK, or the error that ended the connection */
+    enum error error; /* sticky parse error, or ERR_OK */
     struct buffer input;
     size_t parsed_bytes;   /* at the front of `input` */
-    size_t searched_bytes; /* after those, known to have no LF; so a line that trickles in takes linear time */
+    size_t searched_bytes; /* unparsed bytes known to contain no LF; avoids quadratic rescans */
     struct incoming incoming;
 };
 
@@ -80,7 +80,7 @@ static void drop_parsed(struct http1_parser *parser)
     parser->parsed_bytes = 0;
 }
 
-/* Takes the next line, which may have `bytes_max` bytes with its CRLF. *line is without the CRLF. */
+/* Consumes the next line, of at most `bytes_max` bytes including CRLF. *line excludes the CRLF. */
 static enum error read_crlf_line(struct http1_parser *parser, size_t bytes_max, struct bytes *line)
 {
     struct bytes rest = unparsed(parser);
@@ -123,9 +123,9 @@ static enum error read_request_line(struct http1_parser *parser)
 
     struct bytes method = http_split(&line, ' ');
     struct bytes target = http_split(&line, ' ');
-    /* Other parsers take the bytes after the head of a CONNECT for a tunnel, whatever its headers say. */
+    /* Other parsers treat the bytes after a CONNECT's headers as a tunnel, regardless of Content-Length. */
     if (!is_http_token(method) || bytes_equal(method, bytes_of_string("CONNECT"))) return ERR_BAD_REQUEST;
-    /* A target may have the characters that a person types into a path, but no fragment: clients never send one. */
+    /* Accept unencoded characters that users type into URLs, but no fragment: clients never send one. */
     if (target.size == 0 || !nghttp2_check_path(target.data, target.size)) return ERR_BAD_REQUEST;
     if (memchr(target.data, '#', target.size) != NULL) return ERR_BAD_REQUEST;
     error = check_http_version(line);
@@ -139,7 +139,7 @@ static enum error read_request_line(struct http1_parser *parser)
     return ERR_OK;
 }
 
-/* Checks a host and port (RFC 3986 §3.2.2). With user information or a list, two parsers could see different hosts. */
+/* Validates a host and port (RFC 3986 §3.2.2). With userinfo or a list, two parsers could see different hosts. */
 static bool is_valid_host(struct bytes host)
 {
     return nghttp2_check_authority(host.data, host.size) && memchr(host.data, '@', host.size) == NULL &&
@@ -173,7 +173,7 @@ static struct bytes trim_whitespace(struct bytes text)
     return text;
 }
 
-/* Takes a valid field line, or the empty line after the last one. */
+/* Consumes a valid field line, or the empty line after the last one. */
 static enum error read_field_line(struct http1_parser *parser, struct bytes *line)
 {
     enum error error = read_crlf_line(parser, HTTP1_HEADERS_BYTES_MAX - parser->incoming.header_bytes, line);
@@ -211,8 +211,8 @@ static bool has_connection_close(const struct http1_request *request)
     return false;
 }
 
-/* Decides where the body ends (RFC 9112 §6.3). At most one header may say so: with two, another parser might believe
-   the other one. */
+/* Determines the body's length (RFC 9112 §6.3). At most one framing header is allowed: given two, a proxy might use the
+   other one (request smuggling). */
 static enum error begin_body(struct http1_parser *parser)
 {
     struct incoming *incoming = &parser->incoming;
@@ -230,7 +230,7 @@ static enum error begin_body(struct http1_parser *parser)
     return incoming->missing_bytes <= parser->body_bytes_max ? ERR_OK : ERR_TOO_LARGE;
 }
 
-/* Makes the request from the complete head. */
+/* Builds the request once the header section is complete. */
 static enum error end_head(struct http1_parser *parser)
 {
     struct incoming *incoming = &parser->incoming;
@@ -272,7 +272,8 @@ static enum error parse_header_line(struct http1_parser *parser)
     return ERR_OK;
 }
 
-/* Drops a trailer. Those about framing are forbidden (RFC 9110 §6.5.1), and other parsers might obey them. */
+/* Discards a trailer. Framing headers are forbidden as trailers (RFC 9110 §6.5.1), since other parsers might obey
+   them. */
 static enum error read_trailer(struct http1_parser *parser)
 {
     struct bytes line;
@@ -286,7 +287,7 @@ static enum error read_trailer(struct http1_parser *parser)
 
 /* ---- the body ---- */
 
-/* Moves the missing bytes to the body, as far as they have arrived. After the last one, `next` is the stage. */
+/* Moves the available input to the body, up to missing_bytes. Switches to stage `next` when none are missing. */
 static enum error read_body_data(struct http1_parser *parser, enum parse_stage next)
 {
     struct incoming *incoming = &parser->incoming;
@@ -310,8 +311,8 @@ static enum error read_body_data(struct http1_parser *parser, enum parse_stage n
     return ERR_OK;
 }
 
-/* Checks NAME, NAME=TOKEN or NAME="TEXT" (RFC 9112 §7.1.1). The text has no escapes: a parser that missed its closing
-   quote would read on into the chunk. */
+/* Validates NAME, NAME=TOKEN or NAME="TEXT" (RFC 9112 §7.1.1). Escapes are rejected: a parser that missed the closing
+   quote would read into the chunk data. */
 static bool is_chunk_extension(struct bytes text)
 {
     if (!is_http_token(http_split(&text, '='))) return false;
@@ -427,7 +428,7 @@ enum error http1_parser_next(struct http1_parser *parser, struct http1_request *
         parser->parsed_bytes = parser->input.size;
         reset_message(incoming);
     }
-    /* Not between pipelined requests, where each would copy all that follow it. */
+    /* Don't compact the input between pipelined requests: that would take quadratic time. */
     if (error != ERR_OK || unparsed(parser).size == 0) drop_parsed(parser);
     if (error != ERR_OK) return error;
 

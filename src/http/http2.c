@@ -1,24 +1,24 @@
 /*
- * http2.c - the part of a connection that both sides share: its memory, its streams, and sending.
+ * http2.c - the code shared by HTTP/2 clients and servers: memory, streams, and sending.
  *
- * A stream gives nghttp2 a DATA item only while it has bytes to send. Trailers are submitted directly, so that they
- * don't wait for a closed window. nghttp2 never copies a body: it passes the frame's header to http2_on_send_data,
- * which appends header and payload to the caller's output.
+ * A stream submits a DATA item to nghttp2 only while it has bytes to send. Trailers are submitted directly, so that
+ * flow control doesn't block them. nghttp2 never copies a body: it passes the frame header to http2_on_send_data, which
+ * appends header and payload to the caller's output.
  */
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/work.h"
 #include "http/http2_internal.h"
 
-/* Sent bytes are removed from the front of a buffer once they are this many, and half of it. */
+/* Compact a send buffer once its sent prefix reaches this size and half of the buffer. */
 #define COMPACT_BYTES_MIN (64u * 1024)
 /* nghttp2 silently drops a larger header block. This is above the largest grpc-message, percent-encoded. */
 #define SENT_HEADER_BYTES_MAX (1024u * 1024)
 
 /* ---- memory ---- */
 
-/* A call allocates a dozen small blocks, and many calls are in flight at once, which overflows malloc's thread cache.
-   So free blocks are pooled by size until the next sweep. Not under sanitizers: it would hide use after free. */
+/* A call allocates a dozen small blocks, so many concurrent calls overflow malloc's thread cache. Free blocks are
+   therefore pooled by size until the next sweep. Sanitized builds disable the pool, which would hide use after free. */
 #define POOL_CLASS_BYTES 64u
 #define SEND_BUFFER_BYTES_MIN (HTTP2_POOL_CLASSES * POOL_CLASS_BYTES) /* so that it fits the largest class */
 #ifdef CORACLE_SANITIZED
@@ -131,7 +131,7 @@ static void count_send_buffer(struct http2_stream *stream)
 
 static void free_send_buffer(struct http2_stream *stream)
 {
-    if (stream->out.capacity == SEND_BUFFER_BYTES_MIN) { /* it becomes a block of the pool */
+    if (stream->out.capacity == SEND_BUFFER_BYTES_MIN) { /* return it to the pool */
         struct http2_block *block = (struct http2_block *)stream->out.data;
         stream->http2->memory_bytes += block->size_bytes = SEND_BUFFER_BYTES_MIN;
         http2_release(stream->http2, block + 1);
@@ -177,8 +177,8 @@ void http2_stream_set_low_water_mark(struct http2_stream *stream, size_t bytes)
     check_low_water_mark(stream);
 }
 
-/* Calls `drained` at most once per stream: one that sets a new mark waits for the next round. Returns true if it made
-   a call. */
+/* Calls `drained` at most once per stream; a stream that sets a new low-water mark waits for the next round. Returns
+   true if it made a call. */
 static bool deliver_drained(struct http2 *http2)
 {
     if (http2->full) return false;
@@ -243,7 +243,8 @@ bool http2_stream_finished(const struct http2_stream *stream)
     return stream->finished;
 }
 
-/* The callback comes later, since the caller may be the stream's owner. nghttp2 must not refer to the stream again. */
+/* Defers the `closed` callback, since the caller may be the stream's owner. nghttp2 must no longer refer to the
+   stream. */
 static void http2_close_stream(struct http2_stream *stream, uint32_t error)
 {
     struct http2 *http2 = stream->http2;
@@ -376,7 +377,7 @@ int http2_on_frame_send(nghttp2_session *session, const nghttp2_frame *frame, vo
 struct buffer *http2_send_buffer(struct http2_stream *stream)
 {
     CHECK(stream->begun || stream->finished);
-    if (stream->out.data == NULL) { /* takes over a block of the pool, with its header */
+    if (stream->out.data == NULL) { /* reuse a pool block, including its header */
         struct http2_block *block = http2_alloc(stream->http2, SEND_BUFFER_BYTES_MIN - sizeof *block);
         stream->out = (struct buffer){.data = (uint8_t *)(block - 1), .capacity = SEND_BUFFER_BYTES_MIN};
         stream->http2->memory_bytes -= SEND_BUFFER_BYTES_MIN;
@@ -447,8 +448,8 @@ bool http2_out(struct http2 *http2, struct buffer *out, size_t bytes_max, time_n
 
 /* ---- the connection ---- */
 
-/* Feeds the bytes up to the end of one frame, and returns how many. nghttp2 itself can pause only at a header field or
-   within a body, and has no callback for the frames that it ignores, so it would process a flood in one go. */
+/* Feeds input up to the end of one frame, and returns the bytes consumed. nghttp2 can pause only at a header field or
+   within a body, and has no callback for frames that it ignores, so it would process a flood without yielding. */
 static size_t feed_frame(struct http2 *http2, const uint8_t *data, size_t size)
 {
     for (size_t i = 0; i < size && http2->frame_offset + i < sizeof http2->frame_head; i++) {
@@ -492,8 +493,8 @@ void http2_abort(struct http2 *http2, uint32_t error, const char *reason)
 {
     if (http2->state != HTTP2_OPEN) return;
     http2->state = HTTP2_ABORTING;
-    /* Terminating makes nghttp2 ignore its input, but the GOAWAY that it queues has no debug data. Ours goes first, and
-       nothing is sent after it. */
+    /* Terminating the session makes nghttp2 ignore its input, but queues a GOAWAY without debug data. So submit our own
+       GOAWAY first; nothing is sent after it. */
     int32_t last_id = nghttp2_session_get_last_proc_stream_id(http2->session);
     nghttp2_submit_goaway(http2->session, NGHTTP2_FLAG_NONE, last_id, error, (const uint8_t *)reason, strlen(reason));
     nghttp2_session_terminate_session(http2->session, error);
@@ -526,8 +527,8 @@ struct http2 *http2_new(bool is_server, void (*configure)(nghttp2_session_callba
     nghttp2_session_callbacks_set_on_frame_send_callback(callbacks, http2_on_frame_send);
     nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, http2_on_stream_close);
     nghttp2_option_set_max_send_header_block_length(option, SENT_HEADER_BYTES_MAX);
-    /* nghttp2's rate limiters read the real clock, and disconnect gRPC clients that cancel many calls. A bucket of this
-       size never runs dry. The server has its own limit, which runs on the caller's clock. */
+    /* nghttp2's rate limiters read the real clock, and disconnect gRPC clients that cancel many calls. Disable them
+       with a token bucket that never empties. The server has its own rate limit, driven by the caller's clock. */
     nghttp2_option_set_stream_reset_rate_limit(option, UINT64_MAX, 0);
 #ifdef HAVE_NGHTTP2_GLITCH_RATE_LIMIT
     nghttp2_option_set_glitch_rate_limit(option, UINT64_MAX, 0);

@@ -37,7 +37,7 @@
 
 /* Counts names, values, and 32 bytes for each field (RFC 9113 §6.5.2). */
 #define HTTP2_HEADER_LIST_BYTES_MAX HTTP1_HEADERS_BYTES_MAX
-#define HTTP2_HEADER_COUNT_MAX 100u /* beside four pseudo-headers */
+#define HTTP2_HEADER_COUNT_MAX 100u /* excluding the four pseudo-headers */
 #define HTTP2_CONTINUATIONS_MAX 8u
 #define HTTP2_STREAMS_MAX_DEFAULT 1000u
 
@@ -49,14 +49,14 @@ struct http2_limits {
     size_t message_bytes_max;     /* the largest gRPC request */
     size_t http_body_bytes_max;   /* the largest body of a plain request */
     uint32_t streams_max;         /* SETTINGS_MAX_CONCURRENT_STREAMS */
-    uint32_t stream_window_bytes; /* what a client may send on a stream without a grant */
+    uint32_t stream_window_bytes; /* what a client may send on a stream without a grant of extra window */
     uint32_t connection_window_bytes;
     size_t granted_bytes_max;  /* all grants together; at least the size of the largest body */
     size_t buffered_bytes_max; /* all incomplete request bodies together; at least granted_bytes_max */
     size_t response_bytes_max; /* all send buffers together; see http2_is_full */
     time_ns ping_interval_min; /* as grpc-go's keepalive MinTime */
-    /* From the first byte of a header block, message or body to its last, plus one second for each
-       HTTP_BYTES_PER_SECOND_MIN that arrived */
+    /* The time limit for receiving a header block, message or body, from its first byte. It grows by one second per
+       HTTP_BYTES_PER_SECOND_MIN bytes received. */
     time_ns request_time_max;
     time_ns stall_time_max; /* how long a response may make no progress */
 };
@@ -68,7 +68,7 @@ struct http2_stream;
 /* All views are valid until the callback returns. */
 struct http2_request {
     struct bytes method, path; /* the path includes the query, and is never empty */
-    /* Names are in lower case. There are no pseudo-headers; `host` has the value of :authority, if that was sent */
+    /* Names are lowercase. Pseudo-headers are excluded; `host` has the value of :authority, if that was sent. */
     const struct http1_header *headers;
     uint32_t header_count;
     uint64_t content_length; /* HTTP2_LENGTH_UNKNOWN if there is none */
@@ -115,10 +115,10 @@ bool http2_wants_in(const struct http2 *http2);
 /* Returns true if there is nothing left to send or to receive. The caller then closes the socket. */
 bool http2_done(const struct http2 *http2);
 
-/* Starts a graceful shutdown (RFC 9113 §6.8). Streams that the client opens within one round trip are still served.
-   The caller must close the connection if the client doesn't acknowledge it. */
+/* Starts a graceful shutdown (RFC 9113 §6.8). Streams that the client opens within one round trip are still served. The
+   caller must close the connection if the client doesn't acknowledge the shutdown. */
 void http2_shutdown(struct http2 *http2);
-/* Call it when the socket is gone. Frees all send buffers, and discards whatever is sent later. */
+/* Call when the socket is closed. Frees all send buffers, and discards any later output. */
 void http2_abandon(struct http2 *http2);
 /* Enforces the timeouts, and frees pooled memory. Takes O(streams): call it about once a second. */
 void http2_sweep(struct http2 *http2, time_ns now);
@@ -126,7 +126,7 @@ void http2_sweep(struct http2 *http2, time_ns now);
 uint32_t http2_stream_count(const struct http2 *http2);
 /* Returns the size of all incomplete request bodies. */
 size_t http2_buffered_bytes(const struct http2 *http2);
-/* Returns all memory of the connection, including nghttp2's and what owners have buffered. */
+/* Returns the connection's total memory usage, including nghttp2's allocations and buffered request bodies. */
 size_t http2_memory_bytes(const struct http2 *http2);
 
 /* ---- streams ---- */
@@ -168,8 +168,8 @@ void http2_reset(struct http2_stream *stream, uint32_t error);
 
 /* ---- backpressure on responses ---- */
 
-/* Becomes true when the send buffers exceed response_bytes_max, and false at half of that. Meanwhile owners should send
-   only a few bytes, and `drained` isn't called. */
+/* Becomes true when the send buffers exceed response_bytes_max, and false again at half of that. While it is true,
+   owners should send as little as possible, and `drained` isn't called. */
 bool http2_is_full(const struct http2 *http2);
 /* Returns how often http2_is_full has become true. */
 uint64_t http2_full_count(const struct http2 *http2);
@@ -177,16 +177,18 @@ uint64_t http2_full_count(const struct http2 *http2);
 size_t http2_response_bytes(const struct http2 *http2);
 /* Returns the bytes in the send buffer, which wait for the peer's window or for http2_out. */
 size_t http2_stream_waiting_bytes(const struct http2_stream *stream);
-/* Requests one call of `drained`, from http2_out, once at most `bytes` are waiting. Streams are called in the order in
-   which they reach their marks. Set a mark only if there is more to send. */
+/* Requests one `drained` callback, from http2_out, once at most `bytes` remain unsent. Streams are notified in the
+   order in which they reach their low-water marks. Call this only if there is more to send. */
 void http2_stream_set_low_water_mark(struct http2_stream *stream, size_t bytes);
 
 /* ---- flow control of request bodies ---- */
 
-/* Reports that the owner has processed `bytes` of the body, so that the client may send as many more. */
+/* Reports that the owner has processed `bytes` of the body, which returns that much flow-control credit to the
+   client. */
 void http2_stream_consume(struct http2_stream *stream, size_t bytes);
-/* Reports that the owner can't consume anything until `missing_bytes` more have arrived. If the window is too small for
-   that, the stream queues for a grant from granted_bytes_max. Each call, also with 0, returns the previous grant. */
+/* Reports that the owner needs `missing_bytes` more before it can consume anything. If the window is too small, the
+   stream queues for a grant: extra window from the granted_bytes_max budget. Each call, even with 0, releases the
+   previous grant. */
 void http2_stream_expect(struct http2_stream *stream, size_t missing_bytes);
 /* Reports the size of the incomplete body that the owner buffers, which starts the request's timeout. Returns false,
    and changes nothing, if that would exceed buffered_bytes_max; the owner must then fail the request. */

@@ -15,10 +15,10 @@ struct http2_client_call {
     bool plain; /* not a gRPC call */
 
     struct grpc_frame frame;
-    struct buffer text; /* the status' text; for a plain request, the body of the answer */
+    struct buffer text; /* the status message; for a plain request, the response body */
     int http_status;
     int status;  /* -1 until it arrives */
-    bool failed; /* ended by this client, with `status` and `text` */
+    bool failed; /* failed locally, with `status` and `text` */
 };
 
 /* The user pointer of a connection. */
@@ -27,10 +27,10 @@ struct http2_client {
     void *user;
     char *authority;
     const char *scheme;
-    bool closing; /* calls that are still open end with the connection */
+    bool closing; /* the connection is being freed, which fails all open calls */
 };
 
-/* Ends a call with a status that this client sets. */
+/* Fails a call with a locally generated status. */
 static void fail_call_locally(struct http2_client_call *call, enum grpc_status status, const char *text)
 {
     if (call->stream->closed) return;
@@ -41,7 +41,7 @@ static void fail_call_locally(struct http2_client_call *call, enum grpc_status s
     http2_reset(call->stream, NGHTTP2_CANCEL);
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static int client_on_header(nghttp2_session *session, const nghttp2_frame *frame, const uint8_t *name_data,
                             size_t name_size, const uint8_t *value_data, size_t value_size, uint8_t flags, void *user)
@@ -60,7 +60,7 @@ static int client_on_header(nghttp2_session *session, const nghttp2_frame *frame
     } else if (!call->plain && BYTES_ARE(name, "grpc-message")) {
         if (value.size > GRPC_TEXT_BYTES_MAX) value.size = GRPC_TEXT_BYTES_MAX;
         buffer_clear(&call->text);
-        http1_percent_decode(value, &call->text); /* up to an invalid escape */
+        http1_percent_decode(value, &call->text); /* stops at an invalid escape */
     }
     return 0;
 }

@@ -11,13 +11,13 @@
 
 #include "http/grpc.h"
 
-/* The end of a call. */
+/* The result of a call. */
 struct http2_client_outcome {
-    enum grpc_status status; /* for a plain request, the status that stands for http_status */
-    int http_status;         /* for a plain request that was answered */
-    struct bytes text;       /* decoded; lives until `closed` returns. For a plain request, the body of the answer */
+    enum grpc_status status; /* for a plain request, mapped from http_status */
+    int http_status;         /* for a plain request that got a response */
+    struct bytes text;       /* status message, or body of a plain response; valid during `closed` */
     bool responded;          /* the status comes from the server, not from this client or the connection */
-    bool unprocessed;        /* the server has certainly done nothing, so the call can be repeated on another server */
+    bool unprocessed;        /* the server didn't process the call, so a retry is safe */
 };
 
 /* The rules of struct http2_handler apply. A stream is valid until its one call of `closed` returns. */
@@ -40,8 +40,8 @@ bool http2_client_done(const struct http2 *http2);
 /* Sends a PING. etcd's servers allow one every 5 s. */
 void http2_client_ping(struct http2 *http2);
 
-/* Opens a call, unless the connection is draining, which is a bug. `path` must outlive the connection. `timeout` is
-   sent to the server; TIME_NS_NEVER means none. `user` becomes the stream's user pointer. */
+/* Opens a call. The connection must not be draining. `path` must outlive the connection. `timeout` is sent to the
+   server; TIME_NS_NEVER means none. `user` becomes the stream's user pointer. */
 struct http2_stream *http2_client_open(struct http2 *http2, struct bytes path, time_ns timeout,
                                        const struct http2_field *metadata, size_t metadata_count, void *user);
 /* Sends a complete plain request; the outcome has the response. `method` is static, the rest is copied.

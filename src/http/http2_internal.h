@@ -15,7 +15,7 @@
 
 TAILQ_HEAD(http2_queue, http2_stream);
 
-/* Is the user data of nghttp2's stream until it is closed, which after a reset is earlier than in nghttp2. */
+/* A stream. It is the user data of nghttp2's stream until we close it; after a reset, nghttp2's stream lives longer. */
 struct http2_stream {
     struct http2 *http2;
     void *user;
@@ -23,7 +23,7 @@ struct http2_stream {
     TAILQ_ENTRY(http2_stream) in_connection; /* `streams` or `closed` */
     int32_t id;
     uint32_t error; /* for the callback `closed` */
-    bool hidden;    /* the handler doesn't know the stream */
+    bool hidden;    /* the handler was never notified of this stream */
     bool queued;    /* a request that nghttp2 hasn't sent yet */
     bool ended;     /* END_STREAM was received */
     bool begun;     /* our headers were submitted */
@@ -53,10 +53,10 @@ struct http2_stream {
     size_t consumed_bytes; /* since the last WINDOW_UPDATE */
     size_t buffered_bytes;
     time_ns buffered_since;
-    bool paused; /* by grpc_pause; the delay isn't the client's, so the request doesn't time out */
+    bool paused; /* by grpc_pause; suspends the request timeout */
 };
 
-/* In this order: pseudo-headers, other fields that may come only once, the rest. */
+/* The order matters: pseudo-headers, then other fields that must be unique, then the rest. */
 enum http2_field_kind {
     FIELD_METHOD,
     FIELD_SCHEME,
@@ -84,15 +84,15 @@ struct http2 {
     enum {
         HTTP2_OPEN,
         HTTP2_ABORTING, /* input is discarded, and a GOAWAY is queued */
-        HTTP2_CLOSED,   /* nothing is sent either */
+        HTTP2_CLOSED,   /* no input or output */
     } state;
 
     size_t memory_bytes; /* without the send buffers */
     SLIST_HEAD(, http2_block) pool[HTTP2_POOL_CLASSES];
 
     struct http2_queue streams;
-    struct http2_queue closed;  /* waiting for the callback */
-    struct http2_queue drained; /* the same */
+    struct http2_queue closed;  /* waiting for the `closed` callback */
+    struct http2_queue drained; /* waiting for the `drained` callback */
     uint32_t stream_count;      /* in `streams` and `closed` */
     struct http2_stream *last;  /* caches the last lookup */
 
@@ -105,10 +105,10 @@ struct http2 {
     struct buffer *out; /* during http2_out */
     size_t out_bytes_max;
 
-    /* The rest is the server's. */
+    /* Server only. */
     struct http2_queue grants;
     size_t granted_bytes, buffered_bytes;
-    struct http2_received_field *fields; /* first those of the block that is arriving, then older ones */
+    struct http2_received_field *fields; /* the current header block, then cached fields of earlier ones */
     uint32_t field_count, cached_count, field_capacity;
     size_t header_list_bytes;
     uint32_t continuations;
@@ -143,7 +143,7 @@ void http2_deliver_closed(struct http2 *http2);
 /* Converts at most HTTP2_FIELDS_MAX fields. */
 void http2_to_nv(const struct http2_field *fields, size_t count, nghttp2_nv *out);
 
-/* The callbacks that both sides need. A side that sets its own must call these. */
+/* Callbacks common to client and server. Overrides must call them. */
 int http2_on_frame_send(nghttp2_session *session, const nghttp2_frame *frame, void *user);
 int http2_on_stream_close(nghttp2_session *session, int32_t id, uint32_t error, void *user);
 

@@ -36,18 +36,19 @@ struct http2_limits http2_limits_default(void)
  * ---- the rate limit ----
  *
  * Floods (rapid reset, SETTINGS, PING, empty or tiny frames) consist of legal frames that do no useful work. Each such
- * frame takes tokens from a bucket, which time and useful work refill. So a busy client may cancel any number of calls,
- * as long as it also gets responses. A client whose bucket is empty is disconnected with ENHANCE_YOUR_CALM.
+ * frame is charged to a token bucket, which is refilled by time and by useful work. A busy client may thus cancel any
+ * number of calls, as long as it also receives responses. When the bucket is empty, the client is disconnected with
+ * ENHANCE_YOUR_CALM.
  */
 
 #define TOKENS_MAX 10000
 #define TOKEN_INTERVAL TIME_NS_PER_MS
 #define COST_FRAME 1
-#define COST_RESET 10    /* a request without a response, whichever side reset it: 1,000 at once, then 100 a second */
-#define COST_SETTINGS 20 /* and one more for ten streams, since it may change all their windows */
+#define COST_RESET 10    /* a stream reset by either side: a burst of 1,000, then 100 per second */
+#define COST_SETTINGS 20 /* plus 1 per ten streams, since it may change all their windows */
 #define REFUND_RESPONSE 20
 #define REFUND_DATA 4        /* pays for the window updates that a DATA frame causes */
-#define TINY_DATA_BYTES 256u /* a smaller part of a longer response is neither useful work nor progress */
+#define TINY_DATA_BYTES 256u /* smaller non-final DATA frames earn no refund and aren't progress */
 #define PING_STRIKES_MAX 2u  /* as grpc-go's maxPingStrikes */
 
 static void rate_limit_refund(struct http2 *http2, int64_t bucket_tokens)
@@ -121,7 +122,8 @@ static void reset_malformed_stream(struct http2_stream *stream)
 
 /* ---- flow control ---- */
 
-/* Opens the stream's window to one window beyond what the owner has consumed, or to the end of the grant. */
+/* Extends the stream's window to stream_window_bytes beyond the consumed data, or to the end of the grant if that is
+   larger. */
 static void update_window(struct http2_stream *stream)
 {
     nghttp2_session *session = stream->http2->session;
@@ -231,8 +233,8 @@ static int server_on_begin_headers(nghttp2_session *session, const nghttp2_frame
     return 0;
 }
 
-/* A gRPC client repeats its fields from HPACK's table, so nghttp2 passes the same immutable buffers as for the previous
-   request. They are still referenced from there, and needn't be checked again. */
+/* gRPC clients repeat their fields from the HPACK table, so nghttp2 passes the same immutable buffers as for the
+   previous request. The field cache still references those buffers, so they needn't be validated again. */
 static void store_field(struct http2 *http2, nghttp2_rcbuf *name, nghttp2_rcbuf *value)
 {
     if (http2->field_count == http2->cached_count) {
@@ -257,7 +259,7 @@ static int server_on_header(nghttp2_session *session, const nghttp2_frame *frame
     (void)session, (void)frame, (void)flags;
     struct http2 *http2 = user;
     size_t field_bytes = nghttp2_rcbuf_get_buf(name).len + nghttp2_rcbuf_get_buf(value).len + FIELD_OVERHEAD_BYTES;
-    work_add(field_bytes); /* one byte of HPACK may stand for thousands */
+    work_add(field_bytes); /* one byte of HPACK can expand to thousands */
     http2->header_list_bytes += field_bytes;
     if (http2->header_list_bytes > 2 * HTTP2_HEADER_LIST_BYTES_MAX) {
         http2_abort(http2, NGHTTP2_ENHANCE_YOUR_CALM, "too_large_headers");
@@ -413,7 +415,7 @@ static int server_on_frame_recv(nghttp2_session *session, const nghttp2_frame *f
     return 0;
 }
 
-/* nghttp2 has rejected a frame. The reset of a stream that we know is charged when that is closed. */
+/* nghttp2 has rejected a frame. Only streams over the limit are charged here; others are charged when they close. */
 static int server_on_invalid_frame(nghttp2_session *session, const nghttp2_frame *frame, int error, void *user)
 {
     (void)session, (void)frame;
@@ -437,7 +439,8 @@ static int server_on_frame_send(nghttp2_session *session, const nghttp2_frame *f
     struct http2 *http2 = user;
     http2_on_frame_send(session, frame, user);
     if (frame->hd.type == NGHTTP2_GOAWAY && http2->shutdown == SHUTDOWN_NOTICE) {
-        nghttp2_submit_ping(session, NGHTTP2_FLAG_NONE, shutdown_ping); /* only now, or it would overtake the GOAWAY */
+        /* Not earlier, or it would overtake the GOAWAY. */
+        nghttp2_submit_ping(session, NGHTTP2_FLAG_NONE, shutdown_ping);
     }
     struct http2_stream *stream = frame->hd.type <= NGHTTP2_HEADERS ? http2_lookup(http2, frame->hd.stream_id) : NULL;
     if (stream == NULL) return 0;

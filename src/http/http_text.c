@@ -4,7 +4,7 @@
 
 struct bytes http_skip(struct bytes text, size_t count)
 {
-    return count > 0 ? bytes_of(text.data + count, text.size - count) : text; /* nothing may be added to NULL */
+    return count > 0 ? bytes_of(text.data + count, text.size - count) : text; /* avoid arithmetic on NULL */
 }
 
 struct bytes http_split(struct bytes *text, uint8_t separator)

@@ -1,12 +1,12 @@
 /*
- * http_text.h - the syntax elements that all versions of HTTP share. (RFC 9110 §8.6, §9) Internal to http/.
+ * ---- syntax shared by all HTTP versions (RFC 9110 §8.6, §9); internal to src/http ----
  */
 #ifndef CORACLE_HTTP_HTTP_TEXT_H
 #define CORACLE_HTTP_HTTP_TEXT_H
 
 #include "http/http1.h"
 
-/* Returns the text without its first `count` bytes, which it must have. */
+/* Returns `text` without its first `count` bytes. `count` must not exceed its size. */
 struct bytes http_skip(struct bytes text, size_t count);
 
 /* Works like strsep(3) on a view. Returns the part before the first separator, and leaves the part after it in *text.

@@ -1,7 +1,7 @@
 /*
- * aead.h - authenticated encryption, by OpenSSL: AES-256-GCM, with keys from HKDF-SHA256 (RFC 5869).
+ * ---- authenticated encryption: AES-256-GCM, with keys from HKDF-SHA256 (RFC 5869) ----
  *
- * A key and a nonce must never seal two different contents.
+ * Never use the same key and nonce for two different plaintexts.
  */
 #ifndef CORACLE_OS_AEAD_H
 #define CORACLE_OS_AEAD_H
@@ -12,13 +12,13 @@
 #define AEAD_NONCE_BYTES 12u
 #define AEAD_TAG_BYTES 16u
 
-/* Fills `out` with bytes that depend on all three inputs. */
+/* Derives `size` bytes with HKDF. `purpose` is HKDF's info parameter. */
 void aead_derive(struct bytes secret, struct bytes salt, const char *purpose, uint8_t *out, size_t size);
 
-/* Encrypts `size` bytes in place, and writes the tag behind them. */
+/* Encrypts `size` bytes in place, and writes the tag (AEAD_TAG_BYTES) after them. */
 void aead_seal(const uint8_t key[static AEAD_KEY_BYTES], const uint8_t nonce[static AEAD_NONCE_BYTES],
                struct bytes associated, uint8_t *data, size_t size);
-/* Decrypts `size` bytes in place. Returns false if the tag behind them is wrong; the bytes must not be used then. */
+/* Decrypts `size` bytes in place, and verifies the tag after them. If it returns false, don't use the data. */
 bool aead_open(const uint8_t key[static AEAD_KEY_BYTES], const uint8_t nonce[static AEAD_NONCE_BYTES],
                struct bytes associated, uint8_t *data, size_t size);
 

@@ -13,10 +13,9 @@ struct background_write {
     void (*completed)(void *user, int64_t result);
     void *user;
     struct io_uring ring;
-    uv_poll_t ring_poll; /* readable when the write has ended */
+    uv_poll_t ring_poll; /* readable when the write has completed */
     bool active;
-    bool
-        submit_failed; /* a submission has failed; its request may still be in the ring, so nothing more is submitted */
+    bool submit_failed; /* the failed request may still be in the ring, so submit no more */
 };
 
 static void complete_background_write(struct background_write *write, struct io_uring_cqe *completion)
@@ -76,8 +75,8 @@ bool background_write_begin(struct background_write *write, int fd, uint64_t off
     CHECK(request != NULL);
     io_uring_prep_write(request, fd, data, (unsigned)size, offset);
     request->rw_flags = RWF_DSYNC;
-    /* Without this flag, the kernel would begin the write on this thread, and some file systems would wait for their
-       journal there. */
+    /* Without this flag, the kernel would start the write on this thread, where some file systems block on their
+       journal. */
     io_uring_sqe_set_flags(request, IOSQE_ASYNC);
     write->active = io_uring_submit(&write->ring) == 1;
     write->submit_failed = !write->active;

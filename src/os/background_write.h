@@ -1,8 +1,8 @@
 /*
- * background_write.h - a write that the kernel does by itself while the loop goes on: io_uring(7).
+ * ---- asynchronous writes with io_uring(7) ----
  *
- * A background write needs no hand-over to another thread and back, which saves almost half of the CPU time of a small
- * write. The caller never waits, even if the disk stalls or the file system is frozen: only a thread of the kernel
+ * A background write avoids the handoff to the writer thread and back, which saves almost half of the CPU time of a
+ * small write. The caller never blocks, even if the disk stalls or the file system is frozen: only a kernel thread
  * waits.
  */
 #ifndef CORACLE_OS_BACKGROUND_WRITE_H
@@ -15,17 +15,17 @@
 
 struct background_write;
 
-/* `ended` is called on the loop with the result of pwritev2(2), or with -errno. Returns NULL if the system has no such
-   writes or forbids them, as many containers do. */
+/* `completed` is called on the loop with the result of pwritev2(2), or -errno. Returns NULL if io_uring is unavailable
+   or forbidden, as in many containers. */
 struct background_write *background_write_new(struct os_loop *loop, void (*completed)(void *user, int64_t result),
                                               void *user);
-/* Call it only when no write is under way. */
+/* No write may be in flight. Accepts NULL. */
 void background_write_free(struct background_write *write);
 
-/* Begins a write that is durable when it ends, if the file system obeys RWF_DSYNC. The data must stay valid until then,
-   and no other write can begin before. Returns false if the write can't begin. */
+/* Starts a write that is durable on completion, provided that the file system honors RWF_DSYNC. `data` must stay valid
+   until then. Only one write may be in flight. Returns false if the write can't be submitted. */
 bool background_write_begin(struct background_write *write, int fd, uint64_t offset, const void *data, size_t size);
-/* Waits for the end of the write, if one is under way, and calls `ended`. */
+/* Waits for the write in flight, if any, and calls `completed`. */
 void background_write_finish(struct background_write *write);
 
 #endif

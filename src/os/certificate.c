@@ -82,8 +82,8 @@ static char *text_of_name(const X509_NAME *name)
     return bio_into_string(out);
 }
 
-/* Returns the common name exactly as the authority signed it, or "", because users are told apart by it. If a subject
-   has several, the last one counts, as in etcd. */
+/* Returns the common name exactly as the CA signed it, since it identifies a user, or "" if it is absent or invalid. If
+   the subject has several, the last one is used, as in etcd. */
 static char *read_common_name(const X509_NAME *subject)
 {
     int last = -1;
@@ -109,8 +109,8 @@ static char *text_of_address(const ASN1_OCTET_STRING *address)
     return mem_copy_string(text);
 }
 
-/* Returns NULL if the name is an IP address. Some certificates have addresses as names, but clients don't accept them
-   there. */
+/* Returns NULL if the DNS name is really an IP address. Some certificates contain such names, but clients don't accept
+   them. */
 static char *text_of_host_name(const ASN1_IA5STRING *name)
 {
     uint8_t address[16];
@@ -144,7 +144,7 @@ static bool parse_asn1_time(const ASN1_TIME *time, int64_t *out)
     return true;
 }
 
-/* The signature of a self-signed certificate doesn't matter, since nothing depends on it. */
+/* The signature of a self-signed certificate is ignored, since no trust derives from it. */
 static bool is_weak(X509 *x509, bool is_self_signed)
 {
     int signature_bits = 0;
@@ -170,7 +170,7 @@ struct certificate *certificate_of_x509(X509 *x509)
     certificate->issuer = text_of_name(X509_get_issuer_name(x509));
     certificate->common_name = read_common_name(subject);
     read_subject_alt_names(certificate);
-    /* OpenSSL makes the same checks when it verifies a peer. */
+    /* OpenSSL applies the same checks when it verifies a peer. */
     if (X509_check_purpose(x509, X509_PURPOSE_SSL_SERVER, 0) == 1) certificate->uses |= CERTIFICATE_SERVER;
     if (X509_check_purpose(x509, X509_PURPOSE_SSL_CLIENT, 0) == 1) certificate->uses |= CERTIFICATE_CLIENT;
     if (X509_check_ca(x509) > 0) certificate->uses |= CERTIFICATE_CA;
@@ -192,7 +192,7 @@ void certificate_free(struct certificate *certificate)
     mem_free(certificate);
 }
 
-/* Copies a host without its brackets, and without the dot that may end a full DNS name. */
+/* Copies a host without IPv6 brackets, and without the trailing dot of a fully qualified name. */
 static bool normalize_host(const char *host, char out[static HOST_BYTES_MAX + 1])
 {
     size_t size = strlen(host);
@@ -380,7 +380,7 @@ enum error certificate_file_parse(struct bytes pem, const char *path, struct cer
     return error;
 }
 
-/* Reads one byte more than the allowed size at most, so that a larger file is noticed. */
+/* Reads up to one byte more than the size limit, so that an oversized file is detected. */
 static enum error read_pem_file(const char *path, struct buffer *out, bool *is_public, char *text)
 {
     struct stat status;
@@ -452,7 +452,7 @@ void certificate_pair_free(struct certificate_pair *pair)
     *pair = (struct certificate_pair){0};
 }
 
-/* ---- making certificates ---- */
+/* ---- creating certificates ---- */
 
 /* Returns false if the last label has only digits, since the name is then a mistyped IPv4 address. */
 static bool is_dns_name(const char *name)
@@ -593,7 +593,7 @@ static bool set_serial(X509 *x509)
 
 static bool sign_certificate(X509 *x509, EVP_PKEY *key)
 {
-    /* Other kinds of keys sign any digest, but these two choose their own. */
+    /* Ed25519 and Ed448 have a built-in digest, so OpenSSL requires NULL for them. */
     bool has_digest = EVP_PKEY_is_a(key, "ED25519") || EVP_PKEY_is_a(key, "ED448");
     return X509_sign(x509, key, has_digest ? NULL : EVP_sha256()) > 0;
 }
@@ -612,7 +612,7 @@ static enum error check_ca_can_sign(const struct certificate_pair *ca, char *tex
     return ERR_OK;
 }
 
-/* Fills in the fields that the request names, and signs the certificate. */
+/* Fills in the certificate from the request, and signs it. */
 static enum error fill_and_sign_certificate(X509 *x509, EVP_PKEY *key, const struct certificate_request *request,
                                             const struct certificate_pair *ca, char *text)
 {
@@ -677,7 +677,7 @@ static bool fsync_pem_directory(const char *path)
     return good;
 }
 
-/* Gives the file its name. If `replace` is false, it uses a link, which fails if the name is taken. */
+/* Moves the temporary file to `path`. Without `replace`, uses link(2), which fails if `path` exists. */
 static bool publish_pem_file(const char *temporary, const char *path, bool replace)
 {
     return replace ? rename(temporary, path) == 0 : link(temporary, path) == 0 && unlink(temporary) == 0;

@@ -1,15 +1,14 @@
 /*
- * certificate.h - X.509 certificates and private keys in PEM files: makes them, reads them, and tells what they can be
- * used for.
+ * certificate.h - creates, reads and inspects X.509 certificates and private keys in PEM files.
  *
- * This module verifies no chain and no peer; OpenSSL does that for each connection (tls_context.c). New keys are ECDSA
- * keys on P-256. Every kind of key that OpenSSL knows can be read.
+ * This module doesn't verify chains or peers; see tls_context.c. New keys are ECDSA P-256. Any key type that OpenSSL
+ * supports can be read.
  *
- * - A function that can fail writes one sentence to `text`. The sentence names the file, and says what to do.
- * - Every function can be called on any thread, and leaves OpenSSL's queue of errors empty.
- * - A `struct certificate` never changes. Its texts have no control characters, so they can be printed as they are.
+ * - On failure, functions write a message to `text` that names the file and a remedy.
+ * - All functions may be called on any thread, and leave OpenSSL's error queue empty.
+ * - A `struct certificate` is immutable. Its strings contain no control characters, so they are safe to print.
  *
- * Sources: RFC 5280 (certificates), RFC 7468 (PEM), RFC 6125 (which hosts a certificate covers).
+ * Sources: RFC 5280 (certificates), RFC 7468 (PEM), RFC 6125 (host name matching).
  */
 #ifndef CORACLE_OS_CERTIFICATE_H
 #define CORACLE_OS_CERTIFICATE_H
@@ -17,22 +16,22 @@
 #include "base/bytes.h"
 #include "base/error.h"
 
-/* The largest file that is read. The authorities that Debian trusts take 220 KiB. */
+/* The maximum file size. For comparison, Debian's CA bundle is 220 KiB. */
 #define CERTIFICATE_FILE_BYTES_MAX (1u << 20)
-/* RFC 5280's limit for common names and organisations. */
+/* RFC 5280's limit for common names and organization names. */
 #define CERTIFICATE_NAME_CHARACTERS_MAX 64u
 #define CERTIFICATE_DAYS_MAX 36500u
-/* A new certificate is valid from this long before it is made, so that machines whose clocks are behind accept it. */
+/* New certificates are backdated by this much, so that hosts with slow clocks accept them. */
 #define CERTIFICATE_CLOCK_SKEW_S 3600
 
-/* Types of OpenSSL: X509 and EVP_PKEY. */
+/* OpenSSL's X509 and EVP_PKEY. */
 struct x509_st;
 struct evp_pkey_st;
 
 enum certificate_use {
-    CERTIFICATE_SERVER = 1, /* a server can show it to its clients */
-    CERTIFICATE_CLIENT = 2, /* a client can show it to a server */
-    CERTIFICATE_CA = 4,     /* it can sign other certificates */
+    CERTIFICATE_SERVER = 1, /* valid for server authentication */
+    CERTIFICATE_CLIENT = 2, /* valid for client authentication */
+    CERTIFICATE_CA = 4,     /* may sign other certificates */
 };
 
 struct certificate {
@@ -41,47 +40,46 @@ struct certificate {
     char *common_name;      /* the common name of the subject; "" if there is none, or if it has control characters */
     char **hosts;           /* the DNS names and IP addresses that it covers */
     size_t host_count;
-    unsigned uses;          /* of enum certificate_use */
-    int64_t begin_s, end_s; /* Unix times between which it is valid */
+    unsigned uses;          /* a mask of enum certificate_use */
+    int64_t begin_s, end_s; /* the validity period, in Unix time */
     bool is_self_signed;
-    bool is_weak; /* its key or its signature has less than 112 bits of security, and OpenSSL refuses it on Debian */
+    bool is_weak; /* key or signature below 112 bits of security; Debian's OpenSSL rejects it */
 };
 
 /* ---- reading ---- */
 
 /* The contents of a PEM file. */
 struct certificate_file {
-    struct certificate **certificates; /* in the file's order: a node's own, then its authorities' */
+    struct certificate **certificates; /* in file order: the leaf first, then its issuers */
     size_t certificate_count;
     struct evp_pkey_st *key; /* the first private key; NULL if there is none */
     size_t revocation_list_count;
-    bool is_public; /* every user of the machine can read the file */
+    bool is_public; /* the file is world-readable */
 };
 
-/* ERR_NO_FILE, ERR_NO_PERMISSION, ERR_IO. ERR_CORRUPT_FILE if the file isn't PEM, has neither a certificate, a key nor a
-   revocation list, or has an encrypted key. After an error, `out` needs no certificate_file_free. */
+/* Reads a PEM file. Errors: ERR_NO_FILE, ERR_NO_PERMISSION, ERR_IO, and ERR_CORRUPT_FILE if the file isn't PEM,
+   contains no certificate, key or CRL, or contains an encrypted key. On error, `out` needn't be freed. */
 enum error certificate_file_read(const char *path, struct certificate_file *out, char text[static ERROR_TEXT_BYTES]);
-/* Does the same with the bytes of a file. `path` is only used in `text`. */
+/* Like certificate_file_read, for contents in memory. `path` is only used in error messages. */
 enum error certificate_file_parse(struct bytes pem, const char *path, struct certificate_file *out,
                                   char text[static ERROR_TEXT_BYTES]);
 void certificate_file_free(struct certificate_file *file);
 
-/* Describes a certificate of OpenSSL's, for instance a peer's, and takes a reference of its own. Returns NULL if the
-   dates can't be read. */
+/* Wraps an X509, such as a peer's, and increments its reference count. Returns NULL if its dates can't be parsed. */
 struct certificate *certificate_of_x509(struct x509_st *x509);
 void certificate_free(struct certificate *certificate);
 
-/* Returns true if the certificate covers a DNS name or an IP address. `host` may be in brackets. "*.example.com" covers
-   one label. The common name doesn't count. */
+/* Returns true if a subject alternative name matches `host`, a DNS name or an IP address with optional brackets.
+   "*.example.com" matches one label. The common name is ignored. */
 bool certificate_covers_host(const struct certificate *certificate, const char *host);
 bool certificate_has_key(const struct certificate *certificate, const struct evp_pkey_st *key);
-/* Returns true if the certificate was signed with this authority's key. Doesn't check dates. */
+/* Returns true if the certificate was signed with this CA's key. Doesn't check validity dates. */
 bool certificate_is_signed_by(const struct certificate *certificate, const struct certificate *ca);
 
-/* Returns the key, which is borrowed from the certificate and has no private half. */
+/* Returns the public key, borrowed from the certificate. */
 struct evp_pkey_st *certificate_public_key(const struct certificate *certificate);
 
-/* ---- making ---- */
+/* ---- creating ---- */
 
 /* A certificate and its private key. */
 struct certificate_pair {
@@ -96,15 +94,15 @@ struct certificate_request {
     size_t host_count;
     unsigned uses;           /* either CERTIFICATE_CA alone, or one or both of the other two */
     int64_t now_s;           /* Unix time */
-    uint64_t days;           /* how long the certificate is valid; it ends no later than its authority */
-    struct evp_pkey_st *key; /* borrowed; needs a private half only to sign itself; NULL makes a new key */
+    uint64_t days;           /* validity period; capped at the CA's expiry */
+    struct evp_pkey_st *key; /* borrowed; NULL generates a key; must be private for self-signing */
 };
 
 /* Returns true if a request may contain this host. */
 bool certificate_host_is_valid(const char *host);
 
-/* Makes a certificate. `authority` signs it; if that is NULL, it is signed with its own key. ERR_CONFIG if the request
-   or the authority can't be used. The caller frees `out`. */
+/* Creates a certificate signed by `ca`, or a self-signed one if that is NULL. Returns ERR_CONFIG if the request or the
+   CA is invalid. The caller frees `out`. */
 enum error certificate_create(const struct certificate_request *request, const struct certificate_pair *ca,
                               struct certificate_pair *out, char text[static ERROR_TEXT_BYTES]);
 
@@ -114,9 +112,9 @@ enum error certificate_pair_read(const char *certificate_path, const char *key_p
                                  char text[static ERROR_TEXT_BYTES]);
 void certificate_pair_free(struct certificate_pair *pair);
 
-/* These functions write a new file atomically and durably. Everybody can read a certificate's file, but only the owner
-   can read a key's. ERR_EXISTS if the file exists and `replace` is false. ERR_NO_FILE if there is no such directory.
-   ERR_NO_PERMISSION, ERR_NO_SPACE, ERR_IO. */
+/* These functions write a file atomically and durably, with mode 0644 for a certificate and 0600 for a key. Errors:
+   ERR_EXISTS if the file exists and `replace` is false, ERR_NO_FILE if the directory doesn't exist, ERR_NO_PERMISSION,
+   ERR_NO_SPACE, ERR_IO. */
 enum error certificate_write(const struct certificate *certificate, const char *path, bool replace,
                              char text[static ERROR_TEXT_BYTES]);
 enum error certificate_write_key(const struct evp_pkey_st *key, const char *path, bool replace,

@@ -1,5 +1,5 @@
 /*
- * clock.h - the time on a clock that only goes forward, for code that runs outside a loop.
+ * ---- the monotonic clock, for code that runs outside a loop ----
  */
 #ifndef CORACLE_OS_CLOCK_H
 #define CORACLE_OS_CLOCK_H
@@ -8,7 +8,7 @@
 
 #include "base/types.h"
 
-/* Returns the time since an unknown moment. In a loop, loop_now is cheaper. */
+/* Returns CLOCK_MONOTONIC in nanoseconds. Within a loop, loop_now is cheaper. */
 static inline time_ns clock_now(void)
 {
     struct timespec now;

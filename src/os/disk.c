@@ -43,7 +43,7 @@ struct disk_file {
 
 struct disk_lock {
     int fd;
-    int name_fd; /* the socket that takes the lock's place; -1 if the file is locked */
+    int name_fd; /* the fallback lock socket; -1 if flock succeeded */
 };
 
 static enum error error_of_path(int number)
@@ -66,7 +66,7 @@ static enum error error_of_path(int number)
     }
 }
 
-/* Returns the error of an operation on an open file. The path can't be the cause any more. */
+/* Maps the errno of an operation on an open file, where path errors no longer apply. */
 static enum error error_of_file(int number)
 {
     return number == ENOSPC || number == EDQUOT ? ERR_NO_SPACE : ERR_IO;
@@ -106,7 +106,8 @@ static int open_retrying(const char *path, int flags)
     return fd;
 }
 
-/* The writer opens files with this function, because a node must not end if another process has too many files open. */
+/* Opens a file, waiting for a free descriptor if `waits_for_files` is set. A node must not exit because some process
+   has too many files open. */
 static int open_waiting_for_fds(struct disk *port, const char *path, int flags)
 {
     struct os_disk *disk = CONTAINER_OF(port, struct os_disk, port);
@@ -123,8 +124,8 @@ static int open_waiting_for_fds(struct disk *port, const char *path, int flags)
     return fd;
 }
 
-/* Returns true if a write with RWF_DSYNC is durable when it returns. Some file systems, such as FUSE, ignore the flag.
-   So this returns true only for those that are known to obey it. */
+/* Returns true if a write with RWF_DSYNC is durable when it returns. Some file systems, such as FUSE, ignore the flag,
+   so only those known to honor it qualify. */
 static bool obeys_dsync(int fd)
 {
     struct statfs status;
@@ -186,7 +187,7 @@ static enum error posix_size(struct disk *disk, struct disk_file *file, uint64_t
 
 static int sync_retrying(int fd)
 {
-    /* EINTR means that the sync wasn't done, not that it failed. */
+    /* EINTR means that fdatasync was interrupted, not that writeback failed, so retrying is safe. */
     int result;
     do {
         result = fdatasync(fd);
@@ -214,8 +215,8 @@ static void begin_read_ahead(struct disk *disk, struct disk_file *file, uint64_t
     if (os_disk->ahead != NULL) read_ahead_begin(os_disk->ahead, file->direct_fd, offset, size);
 }
 
-/* Returns true if the whole range was read ahead. A shorter result may not mean the end of the file, so the range is
-   then read again. */
+/* Returns true if the entire range was read ahead. After a short result, which may not mean EOF, the caller reads the
+   range again. */
 static bool use_read_ahead(struct disk *disk, struct disk_file *file, uint64_t offset, void *data, size_t size,
                            size_t *got)
 {
@@ -253,8 +254,7 @@ static enum error posix_read(struct disk *disk, struct disk_file *file, uint64_t
         }
         if (count < 0) return file_failed(disk, "read", file);
         *got += (size_t)count;
-        /* A direct read that ends at an unaligned offset has reached the end of the file, and can't go on from
-           there. */
+        /* A direct read that stops at an unaligned offset has reached EOF, and can't be continued from there. */
         if (count == 0 || (direct && *got % DISK_ALIGNMENT != 0)) break;
     }
     if (direct && *got == size) begin_read_ahead(disk, file, offset + size, size);
@@ -272,7 +272,7 @@ static enum error pwrite_all(struct disk *disk, struct disk_file *file, uint64_t
 {
     CHECK(offset <= INT64_MAX && size <= INT64_MAX - offset);
     struct read_ahead *ahead = CONTAINER_OF(disk, struct os_disk, port)->ahead;
-    if (ahead != NULL) read_ahead_end(ahead); /* the long sequential reads are over */
+    if (ahead != NULL) read_ahead_end(ahead); /* the first write marks the end of startup's sequential reads */
     const uint8_t *at = data;
     while (size > 0) {
         bool direct = file->direct_fd >= 0 && is_aligned(at, offset, size);
@@ -313,8 +313,8 @@ static enum error posix_sync(struct disk *disk, struct disk_file *file)
     return sync_retrying(file->fd) == 0 ? ERR_OK : file_failed(disk, "fdatasync", file);
 }
 
-/* Makes one call instead of two. If the device supports it, the write bypasses the device's cache, so the cache needn't
-   be flushed. */
+/* Writes durably with one system call (RWF_DSYNC) if possible, else with write and fdatasync. On devices with FUA
+   support, this also avoids flushing the device cache. */
 static enum error posix_write_through(struct disk *disk, struct disk_file *file, uint64_t offset, const void *data,
                                       size_t size)
 {
@@ -336,7 +336,7 @@ bool os_disk_background_ended(struct disk_write *write, int64_t result)
     write->outcome.error = ERR_OK;
     if (result >= 0) return (uint64_t)result == write->size;
     int number = (int)-result;
-    /* The kernel hasn't written anything in these cases. ECANCELED means that it got no thread for the write. */
+    /* Nothing was written in these cases. ECANCELED means that the kernel couldn't start a worker thread. */
     if (number == EAGAIN || number == EINTR || number == EINVAL || number == EOPNOTSUPP || number == ECANCELED) {
         return false;
     }
@@ -391,7 +391,7 @@ static bool posix_is_directory(struct disk *disk, const char *path)
     return stat(path, &status) == 0 && S_ISDIR(status.st_mode);
 }
 
-/* Makes one directory in an existing parent, and makes its entry in the parent durable. */
+/* Creates one directory, and fsyncs its existing parent. */
 static enum error posix_make_directory(struct disk *disk, char *path)
 {
     if (mkdir(path, DIRECTORY_MODE) != 0) {
@@ -463,7 +463,7 @@ static enum error posix_list(struct disk *disk, const char *path, void (*visit)(
     return error;
 }
 
-/* Sets an error text that names the owner of the lock, if the file contains its process id. */
+/* Sets an error message that names the lock holder's process id, if the file contains one. */
 static enum error lock_is_held(struct disk *disk, const char *path, int fd)
 {
     char text[24] = {0};
@@ -477,7 +477,7 @@ static enum error lock_is_held(struct disk *disk, const char *path, int fd)
     return ERR_LOCKED;
 }
 
-/* Opens a lock file, whose contents will be replaced. So it refuses symbolic links, devices and pipes. */
+/* Opens a lock file. Its contents will be overwritten, so symbolic links, devices and pipes are rejected. */
 static enum error open_lock(struct disk *disk, const char *path, int *out)
 {
     struct stat status;
@@ -493,11 +493,12 @@ static enum error open_lock(struct disk *disk, const char *path, int *out)
     return ERR_EXISTS;
 }
 
-/* Opens a socket whose name no other process of this network namespace can take meanwhile. Returns -1 with errno if it is taken. */
+/* Binds an abstract Unix socket named after the file's inode, which acts as a lock within this network namespace.
+   Returns -1 with errno if the name is in use. */
 static int bind_lock_socket(int fd)
 {
     struct stat status;
-    struct sockaddr_un address = {.sun_family = AF_UNIX}; /* the name begins with a zero, so it is no file (unix(7)) */
+    struct sockaddr_un address = {.sun_family = AF_UNIX}; /* a leading NUL selects the abstract namespace (unix(7)) */
     if (fstat(fd, &status) != 0) return -1;
     snprintf(address.sun_path + 1, sizeof address.sun_path - 1, "coracle-lock-%llx-%llx",
              (unsigned long long)status.st_dev, (unsigned long long)status.st_ino);
@@ -533,8 +534,8 @@ static enum error posix_lock(struct disk *disk, const char *path, struct disk_lo
         return error;
     }
 
-    /* A full disk must not prevent the lock. Without the process id, only the error text of other processes says
-       less. */
+    /* Ignore write errors, so that locking works on a full disk. The process id only improves other processes' error
+       messages. */
     char text[24];
     int size = snprintf(text, sizeof text, "%ld\n", (long)getpid());
     if (ftruncate(fd, 0) == 0) {
@@ -566,7 +567,7 @@ static enum error posix_free_space(struct disk *disk, const char *path, uint64_t
     return ERR_OK;
 }
 
-/* Inode numbers are reused, and some file systems invent them. So the file's time of birth is part of its identity. */
+/* Inode numbers are reused, and some file systems synthesize them, so the identity includes the file's birth time. */
 static uint64_t posix_identity(struct disk *disk, const char *path)
 {
     (void)disk;
@@ -577,14 +578,14 @@ static uint64_t posix_identity(struct disk *disk, const char *path)
     return random_mix(status.stx_ino ^ random_mix(born)) | 1;
 }
 
-/* ---- copies ---- */
+/* ---- detecting file-level backups ---- */
 
-/* How long a copy may take after the directory was listed. If it is listed again and again, somebody watches the files
-   and doesn't copy them. So the answer changes after COPY_TIME_MAX. */
+/* After another process lists the directory, assume for COPY_TIME that it is copying the files. Continual listings
+   suggest monitoring rather than a backup, so the assumption expires after COPY_TIME_MAX. */
 #define COPY_TIME (10 * 60 * TIME_NS_PER_S)
 #define COPY_TIME_MAX (3 * COPY_TIME)
 
-/* Reads all events. Returns true if another process has listed the directory or one below it. */
+/* Drains the inotify events. Returns true if another process has listed the directory or a subdirectory. */
 static bool was_listed(int listings)
 {
     _Alignas(struct inotify_event) char events[16 * (sizeof(struct inotify_event) + NAME_MAX + 1)];

@@ -1,13 +1,13 @@
 /*
- * disk.h - the real disk: POSIX calls, made directly on the calling thread.
+ * disk.h - the disk port on POSIX system calls, which run synchronously on the calling thread.
  *
  * - New files have mode 0600, and new directories 0700.
- * - An uncached read uses O_DIRECT, and reads the next slice ahead if reads are sequential. If the file system has no
- *   O_DIRECT, the range is first written back and dropped from the page cache.
- * - make_directories also syncs the parent of each directory that it makes, so that the new directories are durable.
- * - A lock is flock(2) on a file that contains the owner's process id, for the error messages of other processes. The
- *   file stays when the lock ends, since removing it would race with the next owner. If the file system has no locks, as
- *   NFS may be, a Unix socket takes the lock's place. It only keeps out the processes of this machine.
+ * - Uncached reads use O_DIRECT, with read-ahead if they are sequential. If the file system lacks O_DIRECT, the range
+ *   is first written back and evicted from the page cache.
+ * - make_directories fsyncs the parent of each directory that it creates, so that the new directories are durable.
+ * - A lock is flock(2) on a file that contains the holder's process id, for other processes' error messages. The file
+ *   isn't removed on unlock, since that would race with the next holder. If the file system lacks locks, as NFS may, an
+ *   abstract Unix socket is used instead, which only excludes processes on this host.
  */
 #ifndef CORACLE_OS_DISK_H
 #define CORACLE_OS_DISK_H
@@ -19,30 +19,29 @@ struct read_ahead;
 
 struct os_disk {
     struct disk port;
-    struct read_ahead *ahead; /* for sequential uncached reads; NULL before the first one */
-    struct logger *logger;    /* borrowed; for warnings; may be NULL */
-    _Atomic bool
-        waits_for_files;   /* if too many files are open, opening one waits instead of failing; needs the logger */
-    bool avoid_direct;     /* never use O_DIRECT, as if no file system supported it */
-    bool avoid_read_ahead; /* for reads that close the file after each slice, or to save memory */
-    int listings;          /* tells if another process lists the node's directory (inotify(7)); -1 if nobody watches */
-    time_ns listed_at, copied_since; /* the last listing, and the first one of those that may belong to a copy */
+    struct read_ahead *ahead;        /* for sequential uncached reads; NULL before the first one */
+    struct logger *logger;           /* borrowed; for warnings; may be NULL */
+    _Atomic bool waits_for_files;    /* on EMFILE or ENFILE, open waits instead of failing; needs `logger` */
+    bool avoid_direct;               /* never use O_DIRECT, as if no file system supported it */
+    bool avoid_read_ahead;           /* saves memory; also for callers that close the file after each read */
+    int listings;                    /* inotify descriptor that reports directory listings, or -1 */
+    time_ns listed_at, copied_since; /* the last listing, and the start of the suspected copy */
 };
 
-/* One thread at a time can use the disk. */
+/* Only one thread at a time may use the disk. */
 void os_disk_init(struct os_disk *disk);
 /* All files must be closed. */
 void os_disk_destroy(struct os_disk *disk);
 
-/* Watches the directory from now on, so that disk_is_being_copied can tell if somebody may be copying the files in it and
-   below it. This process must not list it any more. Needs the logger. */
+/* Starts watching the directory for listings, so that disk_is_copied can detect a file-level backup in progress. From
+   then on, this process must not list the directory itself. Requires `logger`. */
 void os_disk_watch_for_copies(struct os_disk *disk, const char *directory);
 
-/* For os/disk_queue.c, while no other thread uses the disk. Returns the descriptor with which background_write.h can do
-   the write. Returns -1 if it can't. */
+/* Returns the descriptor to use for an io_uring write, or -1 if the write isn't eligible. For os/disk_queue.c, and only
+   while no other thread uses the disk. */
 int os_disk_background_fd(const struct disk_write *write);
-/* Sets the write's outcome. Returns false if disk_write_through must still do the write, because it was done only in
-   part, or not at all. */
+/* Sets the outcome of a background write. Returns false if it was short or never started, and must be redone with
+   disk_write_through. */
 bool os_disk_background_ended(struct disk_write *write, int64_t result);
 
 #endif

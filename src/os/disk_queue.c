@@ -16,10 +16,10 @@ struct os_disk_queue {
     struct os_loop *loop;
     struct os_disk *disk;
     uv_async_t finished_async;
-    struct background_write *background; /* NULL if the system has no background writes */
-    struct disk_job *writing;            /* the job whose write is under way in the background */
-    struct disk_jobs deferred;           /* jobs for the writer; they wait here during a background write */
-    size_t writer_job_count;             /* jobs that the writer was given, and whose `done` wasn't called yet */
+    struct background_write *background; /* NULL if io_uring is unavailable */
+    struct disk_job *writing;            /* the job whose background write is in flight */
+    struct disk_jobs deferred;           /* jobs for the writer, deferred during a background write */
+    size_t writer_job_count;             /* jobs passed to the writer whose `done` hasn't run yet */
     pthread_t writer;
 
     pthread_mutex_t mutex; /* protects all that follows */
@@ -27,9 +27,9 @@ struct os_disk_queue {
     struct disk_jobs urgent;
     struct disk_jobs ordinary;
     struct disk_jobs finished;
-    bool writer_waits; /* so that submitting to a busy writer needs no system call */
+    bool writer_waits; /* avoids a system call when submitting to a busy writer */
     bool stopping;
-    const char *log_directory, *snapshot_directory; /* NULL if nobody asks for the free space */
+    const char *log_directory, *snapshot_directory; /* NULL unless free space is monitored */
     time_ns measure_at;
     struct disk_space space;
 };
@@ -42,7 +42,7 @@ static struct disk_job *pop_disk_job(struct disk_jobs *jobs)
     return job;
 }
 
-/* The caller holds the mutex. It is released meanwhile, because a file system may never answer. */
+/* The caller holds the mutex. It is released during the measurement, because a file system may hang. */
 static void measure_space(struct os_disk_queue *queue)
 {
     const char *log = queue->log_directory, *snapshots = queue->snapshot_directory;
@@ -123,7 +123,7 @@ static void finished_arrived(uv_async_t *async)
     complete_finished_jobs(async->data);
 }
 
-/* Moves all jobs of `held` to the writer. Submits them under one lock, so that the urgent ones run first. */
+/* Moves all deferred jobs to the writer in one critical section, so that the urgent ones run first. */
 static void submit_to_writer(struct os_disk_queue *queue)
 {
     pthread_mutex_lock(&queue->mutex);
@@ -139,8 +139,8 @@ static void submit_to_writer(struct os_disk_queue *queue)
     if (wake) pthread_cond_signal(&queue->submitted);
 }
 
-/* Returns false if the writer must do the job. The writer does it if it has other jobs, so that background writes don't
-   change the order of jobs. */
+/* Returns false if the job must go to the writer thread. That includes any time the writer has other jobs, so that
+   background writes never reorder jobs. */
 static bool begin_background_write(struct os_disk_queue *queue, struct disk_job *job)
 {
     const struct disk_write *write = job->write;

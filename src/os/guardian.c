@@ -15,11 +15,11 @@
 
 #include "os/clock.h"
 
-/* The system only reports the end of our own children, so the guardian looks again after this time. */
+/* SIGCHLD only covers direct children, so the supervisor polls for other descendants at this interval. */
 #define POLL_INTERVAL (100 * TIME_NS_PER_MS)
-/* The most processes that are signalled at once, and the most sessions that they have. */
+/* The maximum number of processes or sessions that are tracked. */
 #define IDS_MAX 4096u
-/* The most steps from a process up to us. A step is repeated if a process on the way has just ended. */
+/* Bounds the traversal of a process's ancestors, which restarts if an ancestor exits meanwhile. */
 #define STEPS_MAX 1000u
 
 struct pid_set {
@@ -29,15 +29,15 @@ struct pid_set {
 
 struct supervisor {
     pid_t self, child;
-    int exit_code;  /* -1 while the program runs */
-    int command_fd; /* -1 when the pipe of orders has ended */
-    sigset_t sent;  /* signals that orders told us to pass on */
-    bool stopping;  /* the whole program was told to end */
+    int exit_code;  /* -1 while the child runs */
+    int command_fd; /* -1 after EOF on the command pipe */
+    sigset_t sent;  /* signals that the parent has asked us to forward */
+    bool stopping;  /* SIGTERM was sent to all supervised processes */
     time_ns stop_at, kill_at;
-    struct pid_set sessions; /* sessions that a part of the program was in */
+    struct pid_set sessions; /* sessions in which a supervised process was seen */
 };
 
-/* ---- all processes of the program ---- */
+/* ---- the supervisor: finding the child's descendants ---- */
 
 struct proc_stat {
     char state;
@@ -55,7 +55,7 @@ static bool read_proc_stat(pid_t pid, struct proc_stat *out)
     close(file);
     if (size <= 0) return false;
     text[size] = '\0';
-    /* The format is "PID (NAME) STATE PARENT GROUP SESSION …". The name may contain brackets. */
+    /* The format is "PID (NAME) STATE PARENT GROUP SESSION …". The name may contain parentheses. */
     const char *behind = strrchr(text, ')');
     return behind != NULL && sscanf(behind, ") %c %d %*d %d", &out->state, &out->parent, &out->session) == 3;
 }
@@ -68,7 +68,7 @@ static bool pid_set_contains(const struct pid_set *pid_set, pid_t id)
     return false;
 }
 
-/* Returns false if the id is there already, or if there is no room. */
+/* Returns false if the id is already in the set, or if the set is full. */
 static bool pid_set_add(struct pid_set *pid_set, pid_t id)
 {
     if (pid_set->count == IDS_MAX || pid_set_contains(pid_set, id)) return false;
@@ -76,7 +76,7 @@ static bool pid_set_add(struct pid_set *pid_set, pid_t id)
     return true;
 }
 
-/* Returns true if the process is below us, but not below a daemon. */
+/* Returns true if the process is our descendant, and neither a daemon nor a daemon's descendant. */
 static bool is_supervised(const struct supervisor *supervisor, pid_t pid, pid_t *session)
 {
     struct proc_stat process;
@@ -88,14 +88,14 @@ static bool is_supervised(const struct supervisor *supervisor, pid_t pid, pid_t 
             return at == supervisor->child || pid_set_contains(&supervisor->sessions, process.session);
         at = process.parent;
         if (read_proc_stat(at, &process)) continue;
-        at = pid; /* its parent has just ended, so it has a new one */
+        at = pid; /* an ancestor has just exited; restart after reparenting */
         if (!read_proc_stat(at, &process)) return false;
     }
     return false;
 }
 
-/* Finds all processes of the program, and returns false if there are none. Remembers their sessions, because a process
-   whose parent has ended may look like a daemon. */
+/* Finds all supervised processes, and returns false if there are none. Records their sessions, so that orphans aren't
+   later mistaken for daemons. */
 static bool find_supervised(struct supervisor *supervisor, struct pid_set *out)
 {
     out->count = 0;
@@ -108,11 +108,11 @@ static bool find_supervised(struct supervisor *supervisor, struct pid_set *out)
         pid_set_add(&supervisor->sessions, session);
     }
     if (entries != NULL) closedir(entries);
-    if (supervisor->exit_code < 0) pid_set_add(out, supervisor->child); /* finds the program even without /proc */
+    if (supervisor->exit_code < 0) pid_set_add(out, supervisor->child); /* works even without /proc */
     return out->count > 0;
 }
 
-/* Repeats until no new process is found, because a process may start another one before it gets the signal. */
+/* Repeats until no new process is found, because a process may fork before it receives the signal. */
 static void signal_supervised(struct supervisor *supervisor, int signal_number)
 {
     struct pid_set found, done = {.count = 0};
@@ -127,7 +127,7 @@ static void signal_supervised(struct supervisor *supervisor, int signal_number)
     }
 }
 
-/* ---- signals and orders ---- */
+/* ---- the supervisor: signals and commands ---- */
 
 static void wait_for_command_or_exit(const struct supervisor *supervisor)
 {
@@ -142,8 +142,8 @@ static void wait_for_command_or_exit(const struct supervisor *supervisor)
     ppoll(&command_fd, 1, until == TIME_NS_NEVER ? NULL : &timeout, &blocked);
 }
 
-/* Returns true if a terminal sent the signal. A terminal sends Ctrl-C to all processes in its foreground: to us, and to
-   the program too. */
+/* Returns true if a terminal sent the signal. Ctrl-C goes to the entire foreground process group, so the child has
+   already received it. */
 static bool terminal_sent(int signal_number)
 {
     sigset_t one;
@@ -174,8 +174,8 @@ static void read_commands(struct supervisor *supervisor)
     supervisor->stop_at = 0;
 }
 
-/* Returns true if the signal was sent to us or the program. A signal to the whole process group may reach the program
-   before our order does. */
+/* Returns true if the signal was forwarded or is pending here. A signal to the process group may reach the child before
+   the parent's command reaches the supervisor. */
 static bool was_signal_sent(const struct supervisor *supervisor, int signal_number)
 {
     sigset_t pending;
@@ -191,7 +191,7 @@ static void reap_children(struct supervisor *supervisor)
         if (pid != supervisor->child) continue;
         supervisor->exit_code = WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
         if (was_signal_sent(supervisor, SIGTERM)) {
-            supervisor->stopping = true; /* some programs end at once on a second SIGTERM */
+            supervisor->stopping = true; /* don't resend: some processes exit uncleanly on a second SIGTERM */
         } else if (WIFSIGNALED(status) || was_signal_sent(supervisor, SIGINT) || was_signal_sent(supervisor, SIGHUP)) {
             supervisor->stop_at = 0;
         }
@@ -214,18 +214,17 @@ static void supervise(struct supervisor *supervisor)
     }
 }
 
-/* ---- start ---- */
+/* ---- the supervisor: startup ---- */
 
-/* Closes all other files that this process has inherited. Otherwise a connection, for example, would stay open here
-   after the program and our parent have closed it. */
+/* Closes all other inherited descriptors. Otherwise the supervisor would keep sockets open after the parent closes
+   them. */
 static void close_all_but(int command_fd)
 {
     if (command_fd > STDERR_FILENO + 1) close_range(STDERR_FILENO + 1, (unsigned)command_fd - 1, 0);
     close_range((unsigned)command_fd + 1, ~0u, 0);
 }
 
-/* Changes our name, so that killing all programs of the old name doesn't kill the guardian, which must end the
-   processes that they leave. */
+/* Renames the process, so that `killall coracle` spares the supervisor, which must then terminate the child. */
 static void set_process_name(void)
 {
     static const char name[] = "guardian";
@@ -251,8 +250,8 @@ static _Noreturn void exec_child(char *const *arguments, char **environment, pid
 {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != parent) _exit(1);
-    /* Resets the signals that we handle or ignore. Signals that our parent was told to ignore, as by nohup, stay
-       ignored. */
+    /* Restores the default action of the signals that Coracle handles or ignores. Signals that were ignored at startup,
+       as under nohup, stay ignored. */
     for (int number = 1; number < NSIG; number++) {
         struct sigaction action;
         bool ours = number == SIGPIPE || number == SIGXFSZ;
@@ -265,6 +264,9 @@ static _Noreturn void exec_child(char *const *arguments, char **environment, pid
     exit_with_errno(failure);
 }
 
+/* Runs `arguments` with `environment` under supervision. Call it after fork, with all signals blocked. Exits with the
+   child's exit code, or 128 plus the number of the signal that killed it. `command_fd` is the read end of a
+   non-blocking pipe. If exec fails, errno is written to `failure`; otherwise `failure` is closed. */
 _Noreturn void supervisor_run(char *const *arguments, char **environment, int command_fd, int failure)
 {
     struct supervisor supervisor = {.self = getpid(),
@@ -279,8 +281,8 @@ _Noreturn void supervisor_run(char *const *arguments, char **environment, int co
     if (supervisor.child == 0) exec_child(arguments, environment, supervisor.self, failure);
     if (supervisor.child < 0) exit_with_errno(failure);
     pid_set_add(&supervisor.sessions, getsid(0));
-    pid_set_add(&supervisor.sessions, supervisor.child); /* in case the program makes its own session */
-    close(failure); /* our parent waits until the program and this process have both closed it */
+    pid_set_add(&supervisor.sessions, supervisor.child); /* in case the child calls setsid */
+    close(failure);                                      /* the parent waits for EOF on this pipe */
     close_all_but(command_fd);
     set_process_name();
     supervise(&supervisor);

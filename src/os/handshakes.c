@@ -17,22 +17,24 @@
 #define WORKER_NICENESS 5
 #define JOBS_MAX 2u
 #define PEER_PORT_JOBS_MAX 1u /* for accepted connections */
-#define HANDSHAKES_MIN 8u     /* accepted even if file descriptors are scarce */
-#define LOG_INTERVAL_MS 1000  /* between two log lines about failures */
-#define DROP_BYTES 4096       /* size of one read from a refused peer */
+#define HANDSHAKES_MIN 8u     /* allowed even if file descriptors are scarce */
+#define LOG_INTERVAL_MS 1000  /* minimum interval between logged failures */
+#define DROP_BYTES 4096       /* read size for draining a rejected peer */
 
 /*
- *     WAITS: for the socket --> QUEUED: for a worker --> WORKS --> done
- *       ^                                                 |
- *       +-------------------------------------------------+--> REFUSED: drops what still comes --> closed
+ * The states of a handshake:
+ *
+ *     WAITING (for the socket) --> QUEUED (for a worker) --> RUNNING --> done
+ *       ^                                                      |
+ *       +------------------------------------------------------+--> REJECTED (discards input) --> CLOSED
  */
 enum tls_handshake_state { WAITING, QUEUED, RUNNING, REJECTED, CLOSED };
 
-/* How far the other end has come. Only that of accepted connections matters. */
+/* The peer's progress. Only used for accepted connections. */
 enum handshake_stage {
     STAGE_SILENT,    /* nothing has arrived */
     STAGE_HELLO,     /* its first flight is incomplete, or waits for a worker */
-    STAGE_RESPONDED, /* we have sent our flight, and need one more of the other end */
+    STAGE_RESPONDED, /* we have sent our flight, and are waiting for the peer's next one */
     STAGE_COUNT,
 };
 
@@ -40,7 +42,7 @@ struct source_address {
     uint8_t bytes[16];
 };
 
-/* An address from which handshakes come. It exists as long as it has one. */
+/* A source address with at least one handshake in progress. */
 struct handshake_source {
     struct source_address address;
     size_t count, stage_counts[STAGE_COUNT];
@@ -53,7 +55,7 @@ struct tls_handshake {
     struct os_connection connection;
     enum tls_handshake_state state;
     enum handshake_stage stage;
-    bool abandoned; /* cancelled while a worker has it; closed when the worker is done */
+    bool abandoned; /* canceled while running on a worker; closed when the job completes */
     handshake_done *done;
     void *user;
     uint64_t deadline_ms;
@@ -72,9 +74,9 @@ struct handshakes {
     bool accepts;
     bool has_low_priority;
     size_t count_max, job_count_max;
-    int reserved_fd_min; /* the lowest file descriptor that is left to others */
+    int reserved_fd_min; /* descriptors from this number up are reserved for other uses */
 
-    TAILQ_HEAD(, tls_handshake) all; /* the oldest first, which is also the order of deadlines */
+    TAILQ_HEAD(, tls_handshake) all; /* oldest first, which is also deadline order */
     TAILQ_HEAD(, tls_handshake) queue;
     LIST_HEAD(, handshake_source) sources;
     size_t count, stage_counts[STAGE_COUNT];
@@ -82,9 +84,9 @@ struct handshakes {
     enum handshake_stage last_job_stage;
     struct random random;
 
-    size_t references; /* the owner's, the timer's, and one for each handshake's memory */
+    size_t references; /* the owner, the timer, and each allocated handshake */
     uv_timer_t timer;
-    uint64_t logged_ms; /* of the last failure that was logged; 0 before the first */
+    uint64_t logged_ms; /* when a failure was last logged; 0 if never */
     size_t unlogged_count;
 };
 
@@ -98,7 +100,7 @@ static void handshakes_unref(struct handshakes *all)
 
 /* ---- counting by source and stage ---- */
 
-/* All peers on Unix sockets are one source. One machine usually has a complete /64 of IPv6 addresses. */
+/* All Unix socket peers count as one source. So does an IPv6 /64, which usually belongs to one host. */
 static struct source_address source_address_of(int fd)
 {
     struct source_address address = {0};
@@ -157,7 +159,7 @@ static void advance_stage(struct tls_handshake *handshake, enum handshake_stage 
     handshake->source->stage_counts[stage]++;
 }
 
-/* ---- the end of a handshake ---- */
+/* ---- closing ---- */
 
 static void handshake_poll_closed(uv_handle_t *handle)
 {
@@ -307,8 +309,8 @@ static void handshake_job_done(uv_work_t *job, int status)
     start_handshake_jobs(all);
 }
 
-/* Returns the first queued handshake of the sources that have the fewest. Stages take turns, so that neither new
-   handshakes nor trickling ones can starve the others. */
+/* Returns the first queued handshake from the least busy source. Ties alternate between stages, so that neither new nor
+   slow handshakes can starve the others. */
 static struct tls_handshake *next_handshake_job(const struct handshakes *all)
 {
     struct tls_handshake *best = TAILQ_FIRST(&all->queue), *handshake;
@@ -334,8 +336,8 @@ static void start_handshake_jobs(struct handshakes *all)
     }
 }
 
-/* Handshakes are done in order. In a flood the newest hello comes first: the oldest ones are evicted anyway, and an honest
-   client then doesn't wait behind others. */
+/* The queue is normally FIFO. During a flood, new hellos are served LIFO: the oldest would be evicted anyway, and a
+   legitimate client then doesn't wait behind the backlog. */
 static void enqueue_handshake(struct tls_handshake *handshake)
 {
     struct handshakes *all = handshake->all;
@@ -349,7 +351,7 @@ static void enqueue_handshake(struct tls_handshake *handshake)
     start_handshake_jobs(all);
 }
 
-/* Reads and drops the data that a refused peer still sends. */
+/* Reads and discards what a rejected peer is still sending. */
 static void drain_rejected_peer(struct tls_handshake *handshake)
 {
     char dropped[DROP_BYTES];
@@ -377,7 +379,8 @@ static void handshake_ready(uv_poll_t *poll, int status, int events)
 
 /* ---- eviction ---- */
 
-/* Returns the size of the handshake's group. If all sources have equally few, the fullest stage counts as largest. */
+/* Returns the eviction priority: the size of the handshake's (source, stage) group, with ties broken by the total size
+   of the stage. */
 static size_t eviction_weight(const struct tls_handshake *handshake)
 {
     if (handshake->state == RUNNING) return 0;
@@ -385,8 +388,8 @@ static size_t eviction_weight(const struct tls_handshake *handshake)
     return group_count * (HANDSHAKES_MAX + 1) + handshake->all->stage_counts[handshake->stage];
 }
 
-/* Returns a rejected connection if there is one. Otherwise returns a random one of the older half of the largest group:
-   if the oldest were evicted, a flood that fills the table within a round trip would let nobody through. */
+/* Prefers a rejected connection. Otherwise picks randomly from the older half of the largest group. If the oldest were
+   always evicted, a flood that fills the table within one round trip would lock everyone out. */
 static struct tls_handshake *choose_victim(struct handshakes *all)
 {
     struct tls_handshake *handshake;
@@ -410,7 +413,8 @@ static struct tls_handshake *choose_victim(struct handshakes *all)
     return handshake;
 }
 
-/* Evicts a handshake if the accepted socket exceeds a limit. Returns the socket, perhaps under another number. */
+/* Evicts a handshake if the accepted socket exceeds a limit. Returns the socket's descriptor, which may have
+   changed. */
 static int evict_if_full(struct handshakes *all, int fd)
 {
     bool is_reserved = fd >= all->reserved_fd_min;
@@ -424,7 +428,7 @@ static int evict_if_full(struct handshakes *all, int fd)
     }
     close_handshake(victim);
 
-    /* Take the victim's number. Otherwise the next socket would, and a flood would fill the reserve one by one. */
+    /* Move to the victim's lower descriptor. Otherwise a flood would gradually use up the reserved descriptors. */
     int moved = is_reserved ? fcntl(fd, F_DUPFD_CLOEXEC, 0) : -1;
     if (moved < 0) return fd;
     close(moved < fd ? fd : moved);

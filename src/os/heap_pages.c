@@ -24,13 +24,13 @@
 #define MADV_POPULATE_WRITE 23
 #endif
 
-/* The least amount by which the heap grows. */
+/* The minimum heap growth while prefaulting. */
 #define STEP_BYTES (32 * 1024 * 1024)
 #define HUGE_PAGE_BYTES ((uintptr_t)2 * 1024 * 1024)
 #define PAUSE_NS 200000
 
-/* By default, malloc adjusts its thresholds when it frees a large buffer. Setting one of them stops that, so both get
-   the values that malloc would reach. */
+/* By default, malloc raises its thresholds when it frees a large buffer. Setting any of them disables that, so set both
+   to the values that malloc would reach. */
 #define MMAP_THRESHOLD_BYTES (4 * 1024 * 1024)
 #define TRIM_THRESHOLD_BYTES (2 * MMAP_THRESHOLD_BYTES)
 #define TOP_PAD_BYTES_DEFAULT (128 * 1024)
@@ -38,8 +38,8 @@
 
 void os_prefer_huge_pages(char **arguments)
 {
-    /* The loader removes the variable from a program that has more rights than its user. This program would then start
-       itself again and again. */
+    /* The dynamic loader removes the variable for setuid and other privileged binaries, which would then re-execute
+       forever. */
     if (getauxval(AT_SECURE) != 0 || getenv(TUNABLES) != NULL) return;
     char program[PATH_MAX];
     ssize_t length = readlink("/proc/self/exe", program, sizeof program - 1);
@@ -61,12 +61,12 @@ void os_keep_heap_small(void)
 
 struct heap_prefault {
     pthread_t thread;
-    bool started; /* false if the system refuses the thread; a start then takes longer */
+    bool started; /* false if the thread couldn't be created, which only slows startup */
     uintptr_t from;
     atomic_bool ended;
 };
 
-/* Returns the end of the last whole huge page of the heap. */
+/* Returns the end of the heap, rounded down to a huge page. */
 static uintptr_t heap_end(void)
 {
     return (uintptr_t)sbrk(0) & ~(HUGE_PAGE_BYTES - 1);

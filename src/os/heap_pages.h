@@ -1,31 +1,30 @@
 /*
- * heap_pages.h - makes the heap's pages cheaper, which halves the time of a start (docs/PERFORMANCE.md).
+ * ---- heap tuning ----
  *
- * A start fills hundreds of megabytes, and the kernel clears each page when it is first touched. Huge pages cause fewer
- * of these faults, and fewer misses afterwards. A thread can also touch the next pages while the core thread fills the
- * pages before them.
+ * Startup fills hundreds of megabytes, and the kernel zeroes each page on its first fault. Huge pages reduce page
+ * faults and TLB misses, and a thread can prefault pages ahead of the core thread. Together, these halve the startup
+ * time (docs/PERFORMANCE.md).
  *
- * Needs glibc's malloc and, for the thread, a Linux with MADV_POPULATE_WRITE (5.14). Does nothing on other systems.
+ * Requires glibc's malloc and, for prefaulting, MADV_POPULATE_WRITE (Linux 5.14). Has no effect on other systems.
  */
 #ifndef CORACLE_OS_HEAP_PAGES_H
 #define CORACLE_OS_HEAP_PAGES_H
 
 /*
- * Asks for a heap of huge pages. glibc reads the setting (glibc.malloc.hugetlb=1: madvise) from the environment, before
- * main. So this function sets the variable and executes the program again, once. The process id, arguments and open
- * files stay the same. Returns if the variable GLIBC_TUNABLES is already set, or if the program can't be executed
- * again.
+ * Enables transparent huge pages for the heap. glibc reads the setting (glibc.malloc.hugetlb=1) from the environment
+ * before main, so this function sets GLIBC_TUNABLES and re-executes the binary once, keeping the process id, arguments
+ * and open files. Returns only if the variable is already set or exec fails.
  */
 void os_prefer_huge_pages(char **arguments);
 
-/* The opposite, for a process that has to stay small: no huge pages from now on, and freed memory is returned soon. */
+/* Minimizes the memory footprint: disables huge pages, and makes malloc return freed memory promptly. */
 void os_keep_heap_small(void);
 
 struct heap_prefault;
 
-/* Until heap_prefault_end, the heap grows in larger steps, and a thread touches the new pages. */
+/* Until heap_prefault_end, the heap grows in larger increments, and a thread prefaults the new pages. */
 struct heap_prefault *heap_prefault_begin(void);
-/* Returns unused memory to the system. */
+/* Stops the thread, frees `prefault`, and returns unused memory to the system. */
 void heap_prefault_end(struct heap_prefault *prefault);
 
 #endif

@@ -59,8 +59,9 @@ static void ed25519_sign(const struct key_pair *keys, struct bytes text, uint8_t
     EVP_PKEY_free(loaded);
 }
 
-/* Anybody can sign for a point of small order, and OpenSSL accepts them. These are their y coordinates, without the sign
-   of x. OpenSSL also accepts coordinates that aren't reduced modulo p, so 0 and 1 have a second encoding. */
+/* Anyone can forge signatures for a point of small order, and OpenSSL accepts such keys. The table lists their y
+   coordinates, without the sign bit of x. OpenSSL also accepts coordinates that aren't reduced modulo p, so 0 and 1
+   have a second encoding. */
 static bool has_small_order(const struct public_key *key)
 {
     static const char *const points[] = {
@@ -95,7 +96,7 @@ static bool ed25519_verify(const struct public_key *key, struct bytes text,
                     EVP_DigestVerify(context, signature, KEY_SIGNATURE_BYTES, text.data, text.size) == 1;
     EVP_MD_CTX_free(context);
     EVP_PKEY_free(loaded);
-    ERR_clear_error(); /* TLS on this thread would take what is left for its own error */
+    ERR_clear_error(); /* TLS on this thread would mistake leftover errors for its own */
     return is_valid;
 }
 

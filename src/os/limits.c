@@ -17,7 +17,7 @@
 #define MEMBERSHIP "/proc/self/cgroup"
 #define CGROUPS "/sys/fs/cgroup"
 
-/* In cgroup v1, the largest whole number of pages means "no limit". */
+/* cgroup v1 reports "no limit" as a huge number, rounded down to a page. */
 #define UNLIMITED_BYTES ((uint64_t)1 << 60)
 
 uint64_t os_raise_open_files_limit(void)
@@ -61,8 +61,7 @@ static uint64_t least(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-/* Above memory.high the kernel slows a process down until it hardly runs, because none of its memory can be swapped
-   out. */
+/* memory.high counts as a limit too: without swap, the kernel throttles a process above it almost to a halt. */
 static uint64_t read_memory_v2(const char *directory)
 {
     return least(read_cgroup_limit(directory, "memory.max"), read_cgroup_limit(directory, "memory.high"));
@@ -73,7 +72,7 @@ static uint64_t read_memory_v1(const char *directory)
     return read_cgroup_limit(directory, "memory.limit_in_bytes");
 }
 
-/* Both versions have the same files. */
+/* cgroup v1 and v2 use the same file names here. */
 static uint64_t read_threads_left(const char *directory)
 {
     uint64_t limit = read_cgroup_limit(directory, "pids.max");
@@ -82,7 +81,7 @@ static uint64_t read_threads_left(const char *directory)
 
 typedef uint64_t group_reader(const char *directory);
 
-/* Returns the lowest limit from the group up to the root of its hierarchy. Changes `group`. */
+/* Returns the lowest limit on the path from the cgroup to the root of its hierarchy. Modifies `group`. */
 static uint64_t lowest_limit_to_root(const char *root, const char *hierarchy, char *group, group_reader *read)
 {
     uint64_t found = OS_NO_LIMIT;
@@ -112,7 +111,7 @@ static bool lists_controller(const char *controllers, size_t size, const char *n
     return false;
 }
 
-/* Returns the lowest number that the readers find for the process, in the hierarchies that have this controller. */
+/* Returns the minimum that read_v2 or read_v1 reports for any of the process's cgroups with this controller. */
 static uint64_t lowest_cgroup_limit(const char *membership, const char *root, const char *controller,
                                     group_reader *read_v2, group_reader *read_v1)
 {
@@ -160,7 +159,7 @@ static uint64_t threads_left_to_user(void)
     struct rlimit limit;
     struct stat tasks;
     if (getuid() == 0 || getrlimit(RLIMIT_NPROC, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY) return OS_NO_LIMIT;
-    /* Each thread is a directory, and so a link to its parent. */
+    /* Each thread is a subdirectory, so it adds one to the link count. */
     if (stat("/proc/self/task", &tasks) != 0 || tasks.st_nlink < 2) return OS_NO_LIMIT;
     return limit.rlim_cur - least(limit.rlim_cur, tasks.st_nlink - 2);
 }
@@ -246,7 +245,7 @@ struct os_free_memory os_free_memory(void)
     };
 }
 
-/* ---- giving way to other processes ---- */
+/* ---- limiting this process ---- */
 
 static bool lower_rlimit(int resource, uint64_t value)
 {
@@ -267,7 +266,7 @@ bool os_limit_growth(uint64_t heap_bytes, uint64_t file_bytes)
 
 void os_lower_priority(void)
 {
-    /* ioprio_set(2): the lowest level of the best-effort class. The idle class might never get its turn. */
+    /* ioprio_set(2): the lowest level of the best-effort class. The idle class could starve. */
     enum { NICE = 10, WHO_PROCESS = 1, LOWEST_BEST_EFFORT = 2 << 13 | 7 };
     if (getpriority(PRIO_PROCESS, 0) < NICE) setpriority(PRIO_PROCESS, 0, NICE);
     syscall(SYS_ioprio_set, WHO_PROCESS, 0, LOWEST_BEST_EFFORT);
@@ -304,7 +303,7 @@ static uint64_t count_open_files(void)
     return count >= 3 ? count - 3 : 0;
 }
 
-/* Linux draws this id at each start of the machine. Containers see the id of their host. */
+/* Linux generates a random boot_id at each boot. Containers see their host's id. */
 static uint64_t host_boot_hash(void)
 {
     char id[37] = "";

@@ -23,7 +23,7 @@ struct listener {
     void *user;
     LIST_ENTRY(listener) in_all;
     int fd;
-    int files_end; /* connections with this descriptor or a higher one are refused */
+    int files_end; /* connections with this descriptor or a higher one are rejected */
     bool closed;
     uint16_t port;
     struct sockaddr_storage address;
@@ -92,7 +92,7 @@ static void pause_accepting(struct listeners *all, int number)
 }
 
 /* Returns the lowest descriptor that accepted connections must not use. A new descriptor is always the lowest free one
-   (POSIX, 'File Descriptor Allocation'), so its number tells how many are in use. */
+   (POSIX, 'File Descriptor Allocation'), so its number shows how many are in use. */
 static int files_end(uint32_t reserved_fds)
 {
     uint32_t all = (uint32_t)open_files_max();
@@ -121,7 +121,7 @@ static void admit_accepted_socket(struct listener *listener, int fd, const struc
     listener->accepted(listener->user, fd, text);
 }
 
-/* Accepts the connections that wait, at most `max`. */
+/* Accepts up to `max` pending connections. */
 static void accept_backlog(struct listener *listener, int max)
 {
     for (int i = 0; i < max && !listener->closed; i++) {
@@ -136,7 +136,7 @@ static void accept_backlog(struct listener *listener, int max)
         } else if (errno == EAGAIN || errno == EWOULDBLOCK) {
             return;
         }
-        /* All other errors concern a single connection, which is gone already. */
+        /* Any other error affects only one connection, which has already been dropped. */
     }
 }
 
@@ -153,8 +153,8 @@ static void listener_ready(uv_poll_t *poll, int status, int events)
 
 /* ---- opening and closing ---- */
 
-/* Removes the file of a Unix socket. No other process listens there, since a node is the only user of its data
-   directory, and so of its sockets. */
+/* Unlinks a Unix socket. No other process can be listening on it, since a node has exclusive use of its data directory
+   and sockets. */
 static void remove_socket(const struct sockaddr_storage *address)
 {
     const char *path = ((const struct sockaddr_un *)address)->sun_path;
@@ -201,8 +201,7 @@ enum error listener_open(struct listeners *all, const char *host, uint16_t port,
     int fd = -1, number = EADDRNOTAVAIL;
     for (size_t i = 0; i < addresses.count && fd < 0; i++) {
         fd = listen_on(&addresses.at[i]);
-        /* The first address's failure is the most useful one. For example, "::1" always fails on a machine without
-           IPv6. */
+        /* Report the first address's error. Later ones are less useful: "::1" always fails on a host without IPv6. */
         if (fd < 0 && i == 0) number = errno;
         if (fd < 0 && number == EADDRINUSE) break;
     }

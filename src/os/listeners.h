@@ -1,8 +1,8 @@
 /*
- * listeners.h - sockets that wait for connections, for net.c.
+ * ---- listening sockets ----
  *
  * If the process runs out of descriptors or memory, all listeners of a loop pause for LISTENER_PAUSE_MS. Otherwise a
- * waiting connection would wake the loop again at once.
+ * pending connection would make the loop spin.
  */
 #ifndef CORACLE_OS_LISTENERS_H
 #define CORACLE_OS_LISTENERS_H
@@ -12,7 +12,7 @@
 #include "os/loop.h"
 
 #define LISTENER_BACKLOG 1024
-#define LISTENER_ACCEPTS_PER_EVENT 32 /* after that, streams have their turn */
+#define LISTENER_ACCEPTS_PER_EVENT 32 /* so that accepting can't starve established streams */
 #define LISTENER_PAUSE_MS 100         /* after running out of descriptors or memory */
 
 struct listeners;
@@ -27,14 +27,13 @@ struct listeners *listeners_new(struct os_loop *loop, struct logger *logger);
 /* Close all listeners first. */
 void listeners_free(struct listeners *listeners);
 
-/* The port and the errors are as in net_listen. `reserved_fds` is as in net_listener_handler. Looking up the name may
-   take a while. */
+/* `port` and the errors are as in net_listen, and `reserved_fds` as in net_listener_handler. May block on DNS
+   resolution. */
 enum error listener_open(struct listeners *listeners, const char *host, uint16_t port, uint32_t reserved_fds,
                          listener_accepted *accepted, void *user, struct listener **out,
                          char text[static ERROR_TEXT_BYTES]);
 uint16_t listener_port(const struct listener *listener);
-/* Can also be called in the listener's callback. If `drains_backlog` is true, accepts the connections that wait, before
-   it returns. */
+/* May be called from the listener's callback. With `drains_backlog`, accepts all pending connections first. */
 void listener_close(struct listener *listener, bool drains_backlog);
 
 #endif

@@ -17,7 +17,7 @@
 #define RECENT_LINES_MAX 16
 #define REPEAT_SPAN (10 * TIME_NS_PER_S)
 
-/* A warning or error that was written recently, and how often it was kept back since. */
+/* A recently logged warning or error, and the number of repeats suppressed since then. */
 struct recent_line {
     enum logger_level level;
     time_ns written_at;
@@ -32,7 +32,7 @@ struct os_logger {
     pthread_mutex_t mutex; /* protects all that follows */
     struct buffer line;    /* reused, to save allocations */
     uint64_t dropped;      /* lines that were dropped since the last one that was written */
-    bool torn;             /* only the beginning of the last line was written */
+    bool torn;             /* the last line was only partially written */
     struct recent_line recent[RECENT_LINES_MAX];
 };
 
@@ -54,8 +54,8 @@ static void append_log_time(struct buffer *line, time_ns at, bool with_micros)
                          nanos / (with_micros ? 1000 : 1000000));
 }
 
-/* Appends the byte as it is. Escapes control characters, which could change a terminal or begin a new line. U+0080 to
-   U+009F are control characters, too: in UTF-8 they are 0xc2 and this byte, and in other encodings this byte alone. */
+/* Appends a byte, escaping control characters, which could manipulate a terminal or forge a log line. That includes C1
+   controls (U+0080 to U+009F): 0xc2 and this byte in UTF-8, or this byte alone in other encodings. */
 static void append_escaped_byte(struct buffer *line, unsigned char byte)
 {
     uint8_t before = line->size > 0 ? line->data[line->size - 1] : 0;
@@ -85,7 +85,7 @@ static size_t utf8_size(const unsigned char *at, size_t left)
     for (size_t i = 1; i < size; i++) {
         if ((at[i] & 0xc0) != 0x80) return 0;
     }
-    /* Refuses overlong forms, surrogates, and characters beyond U+10FFFF. */
+    /* Reject overlong forms, surrogates, and code points above U+10FFFF. */
     if (first == 0xe0 && at[1] < 0xa0) return 0;
     if (first == 0xed && at[1] >= 0xa0) return 0;
     if (first == 0xf0 && at[1] < 0x90) return 0;
@@ -125,7 +125,8 @@ struct log_field {
     size_t value_size;
 };
 
-/* Returns the length of the key if `text` begins with "key=", or else 0. Only the names of flags contain dashes. */
+/* Returns the length of the key if `text` begins with "key=", or else 0. Keys may contain dashes, since some are flag
+   names. */
 static size_t key_size(const char *text)
 {
     size_t size = 0;
@@ -141,8 +142,7 @@ static bool field_ends_at(const char *at)
     return *at == 0 || (*at == ' ' && key_size(at + 1) > 0);
 }
 
-/* Returns the quote that ends the value. Quotes within the value aren't escaped, so the last quote is the one after
-   which the field ends. */
+/* Returns the value's closing quote: the first quote that ends the field. Embedded quotes aren't escaped. */
 static const char *closing_quote(const char *value)
 {
     for (const char *at = value + 1; *at != 0; at++) {
@@ -166,7 +166,7 @@ static bool next_log_field(const char **fields, struct log_field *out)
         out->value++;
         out->value_size -= 2;
     } else if (*value == '"' && memchr(value + 1, '"', value_size - 1) == NULL) {
-        /* The line was too long, and its end was cut. */
+        /* The line was truncated, so the closing quote is missing. */
         out->value++;
         out->value_size--;
     }
@@ -174,7 +174,7 @@ static bool next_log_field(const char **fields, struct log_field *out)
     return true;
 }
 
-/* Returns true if a reader of the line couldn't tell where the value begins and ends. */
+/* Returns true if the value would be ambiguous without quotes. */
 static bool needs_quotes(const struct log_field *field)
 {
     for (size_t i = 0; i < field->value_size; i++) {
@@ -240,7 +240,7 @@ static void append_json_fields(struct buffer *line, const char *fields)
 
 /* ---- lines ---- */
 
-/* Returns true if PIPE_BUF bytes can be written without waiting, or if writing would fail at once. */
+/* Returns true if a write of PIPE_BUF bytes wouldn't block. */
 static bool is_writable_now(int fd)
 {
     struct pollfd ready = {.fd = fd, .events = POLLOUT};
@@ -317,7 +317,7 @@ static void format_log_line(struct os_logger *logger, time_ns at, enum logger_le
     buffer_append_byte(line, '\n');
 }
 
-/* Writes the formatted line as far as possible without waiting. Returns false if a part is left. */
+/* Writes as much of the formatted line as possible without blocking. Returns false if any of it remains. */
 static bool flush_log_line(struct os_logger *logger)
 {
     struct bytes rest = buffer_bytes(&logger->line);
@@ -356,7 +356,7 @@ static void write_log_line(struct os_logger *logger, time_ns at, enum logger_lev
 
 static bool is_in_repeat_window(const struct recent_line *recent, time_ns at)
 {
-    /* If the clock was set back, lines must not be kept back for longer. */
+    /* If the clock stepped backward, don't extend the suppression. */
     return at >= recent->written_at && at - recent->written_at < REPEAT_SPAN;
 }
 
@@ -367,7 +367,7 @@ static void clear_recent_line(struct recent_line *recent)
     *recent = (struct recent_line){0};
 }
 
-/* Writes the counts of lines that weren't repeated for REPEAT_SPAN. */
+/* Logs the repeat counts of lines whose REPEAT_SPAN has expired, or of all lines if `all` is set. */
 static void write_old_counts(struct os_logger *logger, time_ns at, bool all)
 {
     for (size_t i = 0; i < RECENT_LINES_MAX; i++) {
@@ -380,8 +380,8 @@ static void write_old_counts(struct os_logger *logger, time_ns at, bool all)
     }
 }
 
-/* Returns true if the line must only be counted. Otherwise sets *repeated to the number of lines that were counted
-   before. */
+/* Returns true if the line is a repeat that must be suppressed. Otherwise sets *repeated to the number of repeats
+   suppressed earlier. */
 static bool suppress_repeat(struct os_logger *logger, time_ns at, enum logger_level level, const char *event,
                             const char *fields, uint64_t *repeated)
 {

@@ -1,24 +1,24 @@
 /*
- * logger.h - the logger of real processes: one line for each event.
+ * log_output.h - the logger of real processes, which writes one line per event.
  *
- *     2026-11-24T13:00:00.123Z WARN sync was slow file=/d/log/3 ms=12
- *     {"time":"2026-11-24T13:00:00.123Z","level":"warn","event":"sync was slow","file":"/d/log/3","ms":12}
+ *     2026-11-24T13:00:00.123Z WARN slow fsync file=/d/log/3 ms=12
+ *     {"time":"2026-11-24T13:00:00.123Z","level":"warn","event":"slow fsync","file":"/d/log/3","ms":12}
  *
- * There are also etcd's formats, for programs that read etcd's log. `caller` has no meaning here:
+ * etcd's formats are also supported, for tools that parse etcd's log. `caller` is a constant:
  *
- *     {"level":"warn","ts":"2026-11-24T13:00:00.123456Z","caller":"coracle","msg":"sync was slow","file":"/d/log/3","ms":12}
- *     2026-11-24T13:00:00.123456Z<tab>warn<tab>coracle<tab>sync was slow<tab>{"file":"/d/log/3","ms":12}
+ *     {"level":"warn","ts":"2026-11-24T13:00:00.123456Z","caller":"coracle","msg":"slow fsync","ms":12}
+ *     2026-11-24T13:00:00.123456Z<tab>warn<tab>coracle<tab>slow fsync<tab>{"ms":12}
  *
- * `fields` is split into pairs (base/logger.h). A value with a space, a quote or a control character is put in quotes, and
- * its quotes, backslashes and control characters are escaped as \", \\ and \x0a. In JSON the pairs become members, and
- * decimal integers become numbers. Data from a peer or client can't begin a new line.
+ * `fields` is split into pairs (base/logger.h). A value that contains a space, a quote or a control character is
+ * quoted, and escaped with \", \\ and \x0a. In JSON the pairs become members, and decimal integers become numbers. Data
+ * from a peer or client can't inject a new line.
  *
- * A warning or error is only counted if the same event and fields were written less than 10 s ago. The count
- * ("repeated=12") is written with the next such line. If there is none after 10 s, the count is written as a separate
- * line, before the next line of any kind or when the logger ends. No timer is used.
+ * A warning or error is suppressed if the same event and fields were logged less than 10 s ago. The count
+ * ("repeated=12") is added to the next occurrence. If none follows within 10 s, the count is logged on its own, before
+ * the next line of any kind or when the logger is freed. No timer is used.
  *
- * Logging never waits for the reader of the log. If a pipe is full, lines are dropped. When it has room again, a
- * warning with their number is written first. (A terminal with room for only a part of a line may still block.)
+ * Logging never blocks on the log's reader. If the pipe is full, lines are dropped, and a warning with their number is
+ * logged once it drains. (A terminal that accepts only part of a line may still block.)
  *
  * Any thread may log.
  */
@@ -34,14 +34,14 @@ struct os_logger_options {
     enum logger_level level;
     enum os_log_format format;
     int fd; /* borrowed; 2 is stderr */
-    /* Returns the time since 1970. NULL means the system's clock. */
+    /* Returns Unix time in nanoseconds. NULL selects the system clock. */
     time_ns (*clock)(void);
 };
 
 /* Free the logger with os_logger_free. */
 struct logger *os_logger_new(const struct os_logger_options *options);
 
-/* Writes the counts that weren't written yet, if the log takes them without waiting. */
+/* Logs the pending repeat counts, if that is possible without blocking, and frees the logger. */
 void os_logger_free(struct logger *logger);
 
 #endif

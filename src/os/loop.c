@@ -23,7 +23,7 @@ struct os_loop {
     void *signalled_user;
     bool handles_signals;
 
-    time_ns now; /* time of this turn; 0 until it is asked for */
+    time_ns now; /* cached time of this iteration; 0 until first read */
     time_ns deadline;
     bool timer_due; /* libuv's timer has fired for `deadline` */
 
@@ -64,7 +64,7 @@ static void loop_timer_fired(uv_timer_t *timer)
 {
     struct os_loop *loop = timer->data;
     loop->timer_due = true;
-    /* Timers also fire before libuv waits. This call makes it check for events without waiting. */
+    /* libuv also runs timers just before it polls. uv_stop keeps that poll from blocking. */
     uv_stop(&loop->uv);
 }
 
@@ -79,13 +79,13 @@ static void loop_port_set_timer(struct loop *port, time_ns deadline)
         return;
     }
     if (deadline <= loop_port_now(port)) {
-        /* The timer is due in the next turn, without a wait. libuv would wait for at least a millisecond. */
+        /* Fire in the next iteration without blocking. A libuv timer would wait at least a millisecond. */
         uv_timer_stop(&loop->timer);
         loop->timer_due = true;
         return;
     }
-    /* libuv counts in whole milliseconds of a cached clock. The absolute time is rounded up, so that the deadline has
-       really passed when the timer fires. */
+    /* libuv's timers use a cached clock with millisecond resolution. Round the absolute time up, so that the timer
+       never fires before the deadline. */
     uint64_t deadline_ms = (uint64_t)deadline / TIME_NS_PER_MS + (deadline % TIME_NS_PER_MS != 0);
     uint64_t now_ms = uv_now(&loop->uv);
     CHECK(uv_timer_start(&loop->timer, loop_timer_fired, deadline_ms > now_ms ? deadline_ms - now_ms : 0, 0) == 0);
@@ -235,7 +235,7 @@ static void run_timer(struct os_loop *loop)
 static void run_tasks(struct os_loop *loop)
 {
     struct os_task *task = STAILQ_FIRST(&loop->tasks);
-    STAILQ_INIT(&loop->tasks); /* tasks that are queued from here on run in the next turn */
+    STAILQ_INIT(&loop->tasks); /* tasks queued from now on run in the next iteration */
     while (task != NULL) {
         struct os_task *next = STAILQ_NEXT(task, in_loop); /* `run` may free the task */
         task->queued = false;

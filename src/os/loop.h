@@ -1,15 +1,16 @@
 /*
- * loop.h - the real event loop: libuv, one timer, signals.
+ * loop.h - the event loop port on libuv, with one timer and signal handling.
  *
- * In each turn, the loop
- *   1. waits until something is ready, and delivers everything that is ready;
- *   2. calls `timer` if the deadline has passed;
- *   3. runs the tasks that were deferred in this turn (os_loop_defer);
- *   4. calls `iteration_end` once, unless nothing happened in this turn.
- * Bytes are delivered before the timer. So a process that was paused hears its leader's waiting heartbeats before its
- * own election timeout.
+ * In each iteration, the loop
+ * 1. waits for I/O, and delivers all ready events;
+ * 2. calls `timer` if the deadline has passed;
+ * 3. runs the tasks deferred in this iteration (os_loop_defer);
+ * 4. calls `iteration_end` once, unless nothing happened.
  *
- * Only the core thread, which runs the loop, uses these functions.
+ * I/O is delivered before the timer, so a process that was paused receives its leader's queued heartbeats before its
+ * election timeout fires.
+ *
+ * Only the core thread, which runs the loop, may call the os_loop and os_signal functions.
  */
 #ifndef CORACLE_OS_LOOP_H
 #define CORACLE_OS_LOOP_H
@@ -22,10 +23,10 @@
 struct os_loop;
 
 /*
- * Ignores SIGPIPE and SIGXFSZ in the whole process, since the write that causes them returns an error. If `signalled`
- * isn't NULL, it is called on the loop for each SIGINT, SIGTERM and SIGHUP. Before the first run, or if it is NULL,
- * these signals keep their effect, so that they can end long work such as loading data. A SIGHUP that is ignored, as
- * with nohup, stays ignored. Never returns NULL. Free the loop with os_loop_free.
+ * Creates a loop; never returns NULL. Ignores SIGPIPE and SIGXFSZ process-wide, since the failing write returns an
+ * error anyway. If `signalled` isn't NULL, it is called on the loop for each SIGINT, SIGTERM and SIGHUP. The handlers
+ * are installed by the first os_loop_run, so that these signals can still interrupt long startup work. An ignored
+ * SIGHUP, as under nohup, stays ignored.
  */
 struct os_loop *os_loop_new(void (*signalled)(void *user, int signal_number), void *user);
 
@@ -33,14 +34,14 @@ struct os_loop *os_loop_new(void (*signalled)(void *user, int signal_number), vo
 struct loop *os_loop_port(struct os_loop *loop);
 
 /*
- * Runs turns until loop_stop. Begins with a `iteration_end`, for work that was prepared before the run. Outside of a run,
- * loop_now returns the real time at each call. Can be called again after it has returned.
+ * Runs the loop until loop_stop. Calls `iteration_end` first, for work queued before the run. May be called again after
+ * it returns. Outside a run, loop_now reads the clock on each call.
  */
 void os_loop_run(struct os_loop *loop);
 
 /*
- * Frees the loop. Its users (os_net, os_disk_queue) must be freed before. If a thread that looks up a name or reads
- * certificates is still busy after half a second, that thread and the loop's memory are left as they are.
+ * Frees the loop. Free its users (os_net, os_disk_queue) first. If a pool thread is still resolving a name or reading
+ * certificates after half a second, the thread is abandoned and the loop's memory is leaked.
  */
 void os_loop_free(struct os_loop *loop);
 
@@ -54,19 +55,19 @@ void os_signal_free(struct os_signal *heard);
 
 uv_loop_t *os_loop_uv(struct os_loop *loop);
 
-/* Notes that an event happened in this turn, so that `iteration_end` is called. Every callback from libuv calls this
-   function first. */
+/* Records that an event occurred in this iteration, so that `iteration_end` is called. Every libuv callback calls this
+   first. */
 void os_loop_note_event(struct os_loop *loop);
 
-/* Work that runs later in this turn, such as reports that must not be made during a call. */
+/* Work deferred to the end of the iteration, such as a callback that must not run reentrantly. */
 struct os_task {
     void (*run)(struct os_task *task);
     STAILQ_ENTRY(os_task) in_loop;
     bool queued; /* true from os_loop_defer until `run`; the task must stay alive meanwhile */
 };
 
-/* Does nothing if the task is queued already. If a task or `iteration_end` defers a task, it runs in the next turn, which
-   then begins without waiting. */
+/* Queues the task, unless it is already queued. A task deferred from another task or from `iteration_end` runs in the
+   next iteration, which then doesn't block. */
 void os_loop_defer(struct os_loop *loop, struct os_task *task);
 
 #endif

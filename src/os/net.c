@@ -17,20 +17,22 @@
 #include "os/net_address.h"
 #include "os/thread.h"
 
-#define READS_PER_EVENT 4            /* full buffers that are read before other streams have their turn */
-#define READS_TO_END 256             /* the same for a stream that broke; more than any socket buffers */
+#define READS_PER_EVENT 4            /* full buffers read per event before yielding to other streams */
+#define READS_TO_END 256             /* limit for draining a broken stream; exceeds any socket buffer */
 #define QUEUE_KEPT_BYTES (64 * 1024) /* an empty queue that has grown larger than this is freed */
 
 /*
+ * The states of a stream:
+ *
  *                    +--- next address ---+
  *                    v                    |
  *   net_connect -> CONNECTING ------------+--> closed      (on a secured port, a TLS handshake follows)
  *                    |
- *   accepted -----> OPEN --> net_close: sends the queue --> ENDED: waits for the peer's end --> GONE
+ *   accepted -----> OPEN --> net_close: flushes the queue --> ENDED: waits for the peer's EOF --> GONE
  *                    |
- *                    +-----> the stream ends or breaks, or net_abort --------------------------> GONE
+ *                    +-----> EOF, an error, or net_abort ---------------------------------------> GONE
  *
- * A GONE stream is freed when nothing refers to it any more: see `free_stream_if_unused`.
+ * A GONE stream is freed once nothing refers to it; see free_stream_if_unused.
  */
 enum stream_state { CONNECTING, OPEN, ENDED, GONE };
 
@@ -41,15 +43,15 @@ struct connect_attempt {
     uint16_t port;
     size_t next; /* index of the next address to try */
     enum net_close_reason failure;
-    struct handshakes *handshakes;   /* of its port; NULL if the connection isn't secured */
-    struct tls_handshake *handshake; /* has the socket while it is under way */
-    bool secures;                    /* the handshake begins when libuv has released the socket */
+    struct handshakes *handshakes;   /* NULL if the port doesn't use TLS */
+    struct tls_handshake *handshake; /* owns the socket during the TLS handshake */
+    bool secures;                    /* start the TLS handshake once libuv has released the socket */
     struct os_addresses addresses;
 };
 
 struct net_stream {
     struct os_net *net;
-    struct net *port;                         /* the port through which it was dialled or accepted */
+    struct net *port;                         /* the port through which it was dialed or accepted */
     const struct net_stream_handler *handler; /* NULL before net_attach, and after the user has closed the stream */
     void *user;
     LIST_ENTRY(net_stream) in_net; /* in net->streams, until GONE */
@@ -60,17 +62,17 @@ struct net_stream {
     bool poll_exists; /* from uv_poll_init until libuv has released it */
     bool resolving;
     bool paused;
-    bool partitioned;     /* its port was cut off; its task resets it */
+    bool partitioned;     /* its port was partitioned; its task will reset it */
     bool closing;         /* the user has closed the stream; queued bytes are still sent */
     bool broken;          /* a send failed, or the socket has an error: `received` may still come, then `closed` */
-    bool reset;           /* the failed send has consumed the socket's error, so recv would report an orderly end */
-    bool peer_ended;      /* the peer sends nothing more */
-    uint64_t deadline_ms; /* of a closing stream, or of the address that is being tried; 0 if there is none */
+    bool reset;           /* a send consumed the socket's error, so recv would report a clean EOF */
+    bool peer_ended;      /* EOF was received */
+    uint64_t deadline_ms; /* for closing, or for the current connect attempt; 0 if none */
     size_t dropped_bytes; /* bytes that arrived after net_close */
-    uint64_t ended_ms;    /* when we ended our direction */
+    uint64_t ended_ms;    /* when we shut down the sending direction */
 
     struct buffer queue;
-    size_t queue_sent; /* bytes at the front of `queue` that the system has taken */
+    size_t queue_sent; /* bytes at the front of `queue` that were already sent */
 
     uv_poll_t poll;
     struct os_task task;
@@ -123,7 +125,7 @@ static void net_unref(struct os_net *net)
     mem_free(net);
 }
 
-/* ---- the life of a stream ---- */
+/* ---- stream lifecycle ---- */
 
 static void net_run_stream_task(struct os_task *task);
 
@@ -181,8 +183,8 @@ static void close_socket(struct net_stream *stream)
 }
 
 /*
- * Ends all activity of the stream. Its memory stays valid until the current callback from libuv or the current task has
- * ended. So the code that called the user can still look at the stream's state.
+ * Stops all activity on the stream. Its memory stays valid until the current libuv callback or task returns, so code
+ * that invoked a handler can still inspect the stream's state.
  */
 static void stream_teardown(struct net_stream *stream)
 {
@@ -202,7 +204,7 @@ static void stream_teardown(struct net_stream *stream)
     if (!stream->poll_exists && !stream->resolving) os_loop_defer(stream->net->loop, &stream->task);
 }
 
-/* Does the same as stream_teardown, but resets the connection. */
+/* Like stream_teardown, but sends a TCP reset. */
 static void stream_reset(struct net_stream *stream)
 {
     if (stream->connection.fd >= 0) connection_reset_when_closed(stream->connection.fd);
@@ -253,8 +255,8 @@ static void update_stream_poll(struct net_stream *stream)
     }
 }
 
-/* Returns true if the connection attempt has a result. After this process was paused, there may be a result whose event
-   wasn't delivered yet. */
+/* Returns true if the connect has completed or failed. If this process was paused, the event may not have been
+   delivered yet. */
 static bool connect_has_result(const struct net_stream *stream)
 {
     struct pollfd ready = {.fd = stream->connection.fd, .events = POLLOUT};
@@ -291,7 +293,7 @@ static void set_stream_deadline(struct net_stream *stream, uint64_t in_ms)
     }
 }
 
-/* Reports the end of the stream to the user. */
+/* Reports EOF or an error to the stream's handler. */
 static void report_stream_closed(struct net_stream *stream, enum net_close_reason reason)
 {
     const struct net_stream_handler *handler = stream->handler;
@@ -303,7 +305,7 @@ static void report_stream_closed(struct net_stream *stream, enum net_close_reaso
         return;
     }
     if (reason == NET_CLOSED_BY_PEER && !stream->broken && queued_bytes(stream) > 0) {
-        /* The peer may have ended only its own direction, and may still wait for the answer. */
+        /* The peer may have only half-closed the connection, and still be waiting for the response. */
         stream->handler = NULL;
         stream->closing = true;
         stream->peer_ended = true;
@@ -315,7 +317,7 @@ static void report_stream_closed(struct net_stream *stream, enum net_close_reaso
     if (handler != NULL && handler->closed != NULL) handler->closed(user, reason);
 }
 
-/* Returns true if the stream works and the user hasn't closed it. */
+/* Returns true if the stream is open, has no error, and hasn't been closed by its owner. */
 static bool stream_is_live(const struct net_stream *stream)
 {
     return stream->state == OPEN && !stream->closing && !stream->broken;
@@ -329,7 +331,7 @@ static ssize_t stream_receive(struct net_stream *stream)
     return connection->operations->receive(connection, stream->net->received, NET_RECEIVE_BYTES);
 }
 
-/* A peer may refuse a connection only after the handshake. The stream then counts as never connected. */
+/* With TLS 1.3, a peer may reject our certificate after the handshake. Report that as a handshake failure. */
 static enum net_close_reason stream_failure_reason(struct net_stream *stream)
 {
     const char *why = stream->connection.operations->failure(&stream->connection);
@@ -354,13 +356,13 @@ static void read_ready(struct net_stream *stream)
             return;
         }
         deliver_received(stream, size);
-        /* If the buffer isn't full, nothing more has arrived, and another recv would be useless. */
+        /* A short read has drained the socket, so skip the next recv. */
         if (size < NET_RECEIVE_BYTES || !stream_is_live(stream) || stream->paused) break;
     }
     update_stream_poll(stream);
 }
 
-/* Handles a broken stream: delivers what the peer sent before the break, then reports the break. */
+/* Delivers the data that arrived before the stream broke, then reports the error. */
 static void read_to_end(struct net_stream *stream)
 {
     stream->broken = true;
@@ -401,7 +403,7 @@ static void discard_received(struct net_stream *stream)
 
 /* ---- sending ---- */
 
-/* Sends as much as the system takes, and sets *sent to the number of bytes. Returns false if the stream is broken. */
+/* Sends as much as the kernel accepts, and sets *sent to the number of bytes. Returns false if the stream is broken. */
 static bool send_parts(struct net_stream *stream, const struct bytes *parts, size_t part_count, size_t *sent)
 {
     *sent = 0;
@@ -412,7 +414,7 @@ static bool send_parts(struct net_stream *stream, const struct bytes *parts, siz
         ssize_t taken = wanted > 0 ? connection->operations->send(connection, parts, count) : 0;
         if (taken < 0) {
             if (connection_would_block(errno)) return true;
-            stream->reset = errno != EPIPE; /* EPIPE only comes after the peer's end was received */
+            stream->reset = errno != EPIPE; /* EPIPE occurs only after the peer's EOF was received */
             return false;
         }
         *sent += (size_t)taken;
@@ -423,7 +425,7 @@ static bool send_parts(struct net_stream *stream, const struct bytes *parts, siz
     return true;
 }
 
-/* Sends as many queued bytes as the system takes. Returns false if the stream is broken. */
+/* Sends as many queued bytes as the kernel accepts. Returns false if the stream is broken. */
 static bool send_queued(struct net_stream *stream)
 {
     struct bytes rest = bytes_of(stream->queue.data + stream->queue_sent, queued_bytes(stream));
@@ -478,7 +480,7 @@ static void write_ready(struct net_stream *stream)
 
 /* ---- closing ---- */
 
-/* Ends our direction after everything was sent. */
+/* Shuts down the sending direction once the queue is empty. */
 static void shut_down_sending(struct net_stream *stream)
 {
     if (!stream->connection.operations->end(&stream->connection) || stream->peer_ended) {
@@ -542,8 +544,8 @@ static bool adopt_connection(struct net_stream *stream, struct os_connection con
     return true;
 }
 
-/* Notes why connecting failed, for an errno. A refused connection says more than an address that can't be reached, and
-   a failed handshake says most. */
+/* Records a connect errno, keeping the most informative failure: a handshake error, then ECONNREFUSED, then any
+   other. */
 static void record_connect_failure(struct connect_attempt *connect_attempt, int number)
 {
     if (connect_attempt->failure == NET_CONNECTION_REFUSED || net_close_has_error_text(connect_attempt->failure))
@@ -566,7 +568,7 @@ static bool try_address(struct net_stream *stream, const struct sockaddr_storage
         close(fd);
         return false;
     }
-    record_connect_failure(stream->connect_attempt, ETIMEDOUT); /* holds until there is another reason */
+    record_connect_failure(stream->connect_attempt, ETIMEDOUT); /* the default, in case the attempt times out */
     return adopt_connection(stream, connection_plain(fd));
 }
 
@@ -636,8 +638,8 @@ static struct net_stream *net_port_connect(struct net *port, const char *host, u
     return stream;
 }
 
-/* Returns true if the socket is connected to itself, which can happen if a process connects to a port of its own
-   machine on which nobody listens (RFC 9293 §3.5, simultaneous open). */
+/* Returns true if the socket is connected to itself, which can happen when connecting to an unused local port (RFC 9293
+   §3.5, simultaneous open). */
 static bool is_self_connected(int fd)
 {
     struct sockaddr_storage own = {0}, peer = {0};
@@ -712,7 +714,7 @@ static void stream_connected(struct net_stream *stream)
     /* Queued bytes are sent at the next event, which comes at once, because the socket is writable. */
 }
 
-/* Reports results that a call found but couldn't report itself. */
+/* Delivers results that were deferred to avoid reentrant callbacks. */
 static void net_run_stream_task(struct os_task *task)
 {
     struct net_stream *stream = CONTAINER_OF(task, struct net_stream, task);

@@ -1,5 +1,5 @@
 /*
- * net_address.h - socket addresses: reads them from text and from the resolver, and formats them as text.
+ * ---- parsing, resolving and formatting socket addresses ----
  */
 #ifndef CORACLE_OS_NET_ADDRESS_H
 #define CORACLE_OS_NET_ADDRESS_H
@@ -10,9 +10,9 @@
 #include <sys/socket.h>
 #include <sys/un.h>
 
-#define NET_ADDRESSES_MAX 16 /* the most addresses of one name that are tried */
+#define NET_ADDRESSES_MAX 16 /* maximum number of addresses tried per host name */
 
-/* Room for the longest text: an IPv6 address with its zone in brackets, and a port. */
+/* Fits the longest address: IPv6 with a zone, in brackets, and a port. */
 #define NET_ADDRESS_TEXT_BYTES 80
 
 struct os_addresses {
@@ -21,14 +21,13 @@ struct os_addresses {
 };
 
 /*
- * Reads a host that needs no look-up: an IPv4 or IPv6 address, which may be in brackets, or "localhost", which gives
- * both loopback addresses (RFC 6761 §6.3). A host with a slash is the path of a Unix socket, which has no port. Returns
- * false if the host is none of these.
+ * Parses a host that needs no DNS lookup: an IPv4 or IPv6 address, optionally in brackets, or "localhost", which yields
+ * both loopback addresses (RFC 6761 §6.3). A host that contains a slash is the path of a Unix socket. Returns false for
+ * any other host.
  */
 bool os_addresses_numeric(const char *host, uint16_t port, struct os_addresses *out);
 
-/* Finds the addresses on which a server with this host listens. Looking up a name may take a while. Returns 0, or
-   getaddrinfo's error. */
+/* Resolves the addresses to listen on. May block on DNS. Returns 0, or getaddrinfo's error code. */
 int os_addresses_to_listen(const char *host, uint16_t port, struct os_addresses *out);
 
 /* Copies the addresses that the resolver found, without duplicates, as many as fit. */
@@ -37,7 +36,7 @@ void os_addresses_resolved(const struct addrinfo *found, uint16_t port, struct o
 socklen_t os_address_size(const struct sockaddr_storage *address);
 uint16_t os_address_port(const struct sockaddr_storage *address);
 
-/* Formats an address as "127.0.0.1:80" or "[::1]:80". An IPv4 address within IPv6 is written as IPv4. A Unix socket is
+/* Formats an address as "127.0.0.1:80" or "[::1]:80". An IPv4-mapped address is written as IPv4, and a Unix socket as
    "unix". */
 void os_address_format(const struct sockaddr_storage *address, char out[NET_ADDRESS_TEXT_BYTES]);
 

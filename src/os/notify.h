@@ -5,7 +5,7 @@
 #ifndef CORACLE_OS_NOTIFY_H
 #define CORACLE_OS_NOTIFY_H
 
-/* Sends a state such as "READY=1". Does nothing if no service manager asked for it. */
+/* Sends a state such as "READY=1". Does nothing if NOTIFY_SOCKET isn't set. */
 void os_notify(const char *state);
 
 #endif

@@ -17,15 +17,15 @@
 #define PRIORITY 10 /* a `nice` value */
 #define KEY_BYTES 32u
 #define DIGEST_BYTES 32u
-/* Counts of recent hashes, by user and by machine. The number is a power of two. Two users may share a tally by chance,
-   but nobody can choose whose tally to share. */
+/* The size of the table that counts recent hashes per user and per client host; a power of two. Two users may collide
+   on a counter, but the index is keyed with a secret, so an attacker can't choose a collision. */
 #define COUNTER_COUNT 4096u
-/* After this number of hashes, all tallies are halved. So a count gets old by the work for others, not by time. */
+/* All counters are halved after this many hashes, so they decay with load rather than with time. */
 #define DECAY_INTERVAL_HASHES 1024u
 
 struct password_job {
     TAILQ_ENTRY(password_job) in_queue;
-    uint32_t *of_user, *of_origin; /* tallies */
+    uint32_t *of_user, *of_origin; /* point into `counters` */
     uint8_t digest[DIGEST_BYTES];
     passwords_done done;
     void *user;
@@ -34,7 +34,7 @@ struct password_job {
     bool compares; /* compares the password with `hash`; if false, makes a new hash */
     char hash[PASSWORD_HASH_BYTES];
     size_t password_bytes;
-    char password[]; /* ends with a zero */
+    char password[]; /* NUL-terminated */
 };
 
 TAILQ_HEAD(password_jobs, password_job);
@@ -55,11 +55,11 @@ struct os_passwords {
     struct password_jobs waiting, finished;
     size_t waiting_count;
     uint32_t counters[COUNTER_COUNT];
-    uint32_t hashes_since_decay; /* hashes since the tallies were halved */
+    uint32_t hashes_since_decay;
     bool stopping;
 };
 
-/* ---- the order of hashing ---- */
+/* ---- fair scheduling ---- */
 
 static uint32_t *hash_counter_of(struct os_passwords *passwords, uint64_t who)
 {
@@ -73,7 +73,7 @@ static uint64_t recent_hash_count(const struct password_job *job)
     return (uint64_t)*job->of_user + *job->of_origin;
 }
 
-/* Returns the job with the lowest tallies, and the oldest one if several have the same. */
+/* Returns the job with the fewest recent hashes. Ties go to the oldest job. */
 static struct password_job *highest_priority_job(struct os_passwords *passwords)
 {
     struct password_job *next = TAILQ_FIRST(&passwords->waiting), *job;
@@ -102,9 +102,9 @@ static void count_hash(struct os_passwords *passwords, const struct password_job
     ++*job->of_origin;
 }
 
-/* ---- remembering correct passwords ---- */
+/* ---- the cache of verified passwords ---- */
 
-/* bcrypt ignores the end of a longer password, so a longer password isn't remembered. */
+/* Only verifications are cached, and only for passwords that bcrypt doesn't truncate. */
 static bool is_cacheable(const struct password_job *job)
 {
     return job->compares && job->password_bytes <= BCRYPT_BYTES_MAX;
@@ -146,15 +146,15 @@ static enum error run_bcrypt(struct password_job *job, unsigned cost)
 {
     char setting[CRYPT_GENSALT_OUTPUT_SIZE];
     bool is_unknown_user = strcmp(job->hash, "*") == 0, compares = job->compares && !is_unknown_user;
-    if (strlen(job->password) < job->password_bytes) return ERR_BAD_PASSWORD; /* no password has a zero in it */
-    /* bcrypt ignores the bytes beyond this limit, and crypt refuses very long passwords. */
+    if (strlen(job->password) < job->password_bytes) return ERR_BAD_PASSWORD; /* passwords can't contain NUL */
+    /* bcrypt ignores the bytes beyond this limit, and crypt rejects very long passwords. */
     if (job->password_bytes > BCRYPT_BYTES_MAX) job->password[BCRYPT_BYTES_MAX] = 0;
     if (!compares && crypt_gensalt_rn("$2b$", cost, NULL, 0, setting, (int)sizeof setting) == NULL) return ERR_INTERNAL;
     enum error error = ERR_INTERNAL;
     struct crypt_data *data = mem_alloc_zero(sizeof *data);
     const char *result = crypt_rn(job->password, compares ? job->hash : setting, data, (int)sizeof *data);
     if (result != NULL && compares) {
-        /* The time that this comparison takes reveals nothing useful, since it compares hashes. */
+        /* A constant-time comparison isn't needed, since both sides are hashes. */
         error = strcmp(result, job->hash) == 0 ? ERR_OK : ERR_BAD_PASSWORD;
     } else if (result != NULL) {
         CHECK(strlen(result) < sizeof job->hash);
@@ -196,8 +196,8 @@ static void *password_thread_main(void *user)
     return NULL;
 }
 
-/* Ends all waiting jobs with the same correct password. There may be several, since a client that gets no answer soon
-   asks again. */
+/* Completes all queued jobs with the same, now verified, password. There may be several, since clients retry when a
+   login is slow. */
 static void complete_identical_jobs(struct os_passwords *passwords, const struct password_job *right)
 {
     pthread_mutex_lock(&passwords->mutex);
@@ -230,7 +230,7 @@ static void passwords_finished(uv_async_t *async)
     }
 }
 
-/* Returns false if there is no room. */
+/* If the queue is full, evicts a job of lower priority. Returns false if there is none. */
 static bool enqueue_password_job(struct os_passwords *passwords, struct password_job *job)
 {
     if (passwords->waiting_count == PASSWORDS_WAITING_MAX) {

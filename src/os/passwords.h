@@ -1,15 +1,14 @@
 /*
- * passwords.h - hashes passwords with bcrypt (libcrypt), on its own threads.
+ * bcrypt.h - hashes and verifies passwords with bcrypt (libcrypt) on dedicated threads.
  *
  * A client that guesses passwords doesn't delay other clients:
  *
- * - There are few threads, and they have a low priority. So other requests aren't delayed.
- * - The next password to be hashed is the one whose user and machine together had the fewest hashed lately. So guesses
- *   at other users don't delay a login, and the guesses of one machine don't delay the logins of another.
- * - A correct password is remembered, as a digest whose key only this process has. The next time, it is answered at
- *   once, and so are the same passwords that are already waiting. The digest includes the hash that the password was
- *   compared with, so it ends when the user's password changes. The last PASSWORDS_REMEMBERED correct passwords are
- *   kept. A wrong password always takes as long as its hash.
+ * - The threads are few and have a low priority, so other requests aren't delayed.
+ * - The next job is the one whose user and client host have had the fewest recent hashes. So guesses against other
+ *   users, or from other hosts, don't delay a login.
+ * - The last PASSWORDS_REMEMBERED verified passwords are cached, as HMACs under a per-process key. A cache hit
+ *   completes immediately, and so do identical jobs that are already queued. The HMAC covers the stored hash, so a
+ *   password change invalidates the entry. A wrong password always costs a full hash.
  */
 #ifndef CORACLE_OS_PASSWORDS_H
 #define CORACLE_OS_PASSWORDS_H
@@ -18,7 +17,7 @@
 #include "port/crypto.h"
 
 #define PASSWORDS_THREADS 2u
-/* If more passwords wait, one of them ends with ERR_OVERLOADED. */
+/* The queue limit. Beyond it, the job with the lowest priority fails with ERR_OVERLOADED. */
 #define PASSWORDS_WAITING_MAX 1024u
 #define PASSWORDS_REMEMBERED 1024u
 /* bcrypt's cost, the binary logarithm of its rounds. Each step doubles the time. */
@@ -28,7 +27,7 @@
 
 struct os_passwords;
 
-/* Starts the threads. Returns NULL if the system refuses them. `loop` is borrowed. */
+/* Starts the threads. Returns NULL if they can't be created. `loop` is borrowed. */
 struct os_passwords *os_passwords_new(struct os_loop *loop, unsigned cost);
 /* Returns the port, which lives until os_passwords_free. */
 struct passwords *os_passwords_port(struct os_passwords *passwords);

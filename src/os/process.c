@@ -13,10 +13,10 @@
 #include "os/guardian.h"
 
 struct os_process {
-    uv_signal_t children; /* reports the end of a child process */
+    uv_signal_t children; /* SIGCHLD */
     struct os_loop *loop;
     pid_t supervisor;
-    int command_fd; /* a pipe to the guardian */
+    int command_fd; /* a pipe to the supervisor */
     os_process_exited *ended;
     void *user;
     bool has_exited;
@@ -50,7 +50,7 @@ static char **environment_with(char *const *variables)
     return all;
 }
 
-/* Returns 0, or the errno that tells why the program can't be run. */
+/* Returns 0, or the errno of the failed pipe, fork or exec. */
 static int spawn_supervisor(struct os_process *process, char *const *arguments, char **environment)
 {
     int failure[2], command_fd[2], reason = 0;
@@ -61,8 +61,8 @@ static int spawn_supervisor(struct os_process *process, char *const *arguments, 
         close(failure[1]);
         return reason;
     }
-    /* All signals are blocked during the fork. Otherwise libuv's handler could run in the new process, and would notify
-       our loop. */
+    /* Block all signals across the fork. Otherwise libuv's handler could run in the new process and wake the parent's
+       loop. */
     sigset_t all, before;
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
@@ -73,7 +73,7 @@ static int spawn_supervisor(struct os_process *process, char *const *arguments, 
     process->command_fd = command_fd[1];
     close(command_fd[0]);
     close(failure[1]);
-    /* The pipe ends when the program has started. */
+    /* EOF on this pipe means that exec succeeded. */
     ssize_t got = -1;
     while (reason == 0 && (got = read(failure[0], &reason, sizeof reason)) < 0 && errno == EINTR) continue;
     close(failure[0]);
@@ -107,7 +107,8 @@ enum error os_process_start(struct os_loop *loop, char *const *arguments, char *
     process->user = user;
     process->children.data = process;
     CHECK(uv_signal_init(os_loop_uv(loop), &process->children) == 0);
-    CHECK(uv_signal_start(&process->children, on_sigchld, SIGCHLD) == 0); /* before there is a child to miss */
+    /* Before the fork, so that no exit is missed. */
+    CHECK(uv_signal_start(&process->children, on_sigchld, SIGCHLD) == 0);
     char **environment = environment_with(variables);
     int reason = spawn_supervisor(process, arguments, environment);
     mem_free(environment);
@@ -119,8 +120,8 @@ enum error os_process_start(struct os_loop *loop, char *const *arguments, char *
     return reason == ENOENT ? ERR_NO_FILE : reason == EACCES ? ERR_NO_PERMISSION : ERR_IO;
 }
 
-/* Writes an order without checking the result. The pipe has room for the orders of hours, and nobody reads them after
-   the program has ended. */
+/* Sends a command, ignoring errors. The pipe can buffer hours of commands, and they don't matter once the child has
+   exited. */
 static void send_supervisor_command(struct os_process *process, struct supervisor_command command)
 {
     ssize_t written = write(process->command_fd, &command, sizeof command);

@@ -21,7 +21,7 @@ struct read_ahead_block {
 
 struct read_ahead {
     aio_context_t context;
-    /* `count` consecutive slices of the file, from slices[first] on, that are being read or are done. */
+    /* A ring of `count` consecutive file blocks, starting at blocks[first], that are in flight or complete. */
     struct read_ahead_block blocks[READ_AHEAD_BLOCKS_MAX];
     uint32_t first, count;
     uint32_t wanted;
@@ -76,6 +76,7 @@ static bool submit_aio_read(struct read_ahead *ahead, int fd, uint64_t offset, s
     return true;
 }
 
+/* Prefetches the blocks of `size` bytes from `offset` on, unless they are already in flight. `fd` uses O_DIRECT. */
 void read_ahead_begin(struct read_ahead *ahead, int fd, uint64_t offset, size_t size)
 {
     if (ahead->count > 0 && !block_matches(block_at(ahead, 0), fd, offset, size)) read_ahead_drop(ahead);
@@ -84,7 +85,8 @@ void read_ahead_begin(struct read_ahead *ahead, int fd, uint64_t offset, size_t 
     while (ahead->count < ahead->wanted && submit_aio_read(ahead, fd, offset + ahead->count * size, size)) continue;
 }
 
-/* Waits until the first slice is done. Others may be done earlier. */
+/* Waits for the first block. Reads may complete out of order. +*read_ahead_new( Returns NULL if native AIO is
+   unavailable. */
 static void wait_for_first_block(struct read_ahead *ahead)
 {
     CHECK(ahead->count > 0);
@@ -106,6 +108,8 @@ static void remove_first_block(struct read_ahead *ahead)
     ahead->count--;
 }
 
+/* Waits for this range, copies it to `data`, and returns its length, which is short at EOF. Returns -1 if the range
+   wasn't prefetched or the read failed; the caller then reads synchronously. */
 int64_t read_ahead_take(struct read_ahead *ahead, int fd, uint64_t offset, void *data, size_t size)
 {
     if (ahead->count == 0 || !block_matches(block_at(ahead, 0), fd, offset, size)) return -1;
@@ -116,6 +120,7 @@ int64_t read_ahead_take(struct read_ahead *ahead, int fd, uint64_t offset, void 
     return block->length;
 }
 
+/* Waits for the reads in flight, and discards their data. */
 void read_ahead_drop(struct read_ahead *ahead)
 {
     while (ahead->count > 0) {
@@ -125,6 +130,7 @@ void read_ahead_drop(struct read_ahead *ahead)
     ahead->wanted = 0;
 }
 
+/* Like read_ahead_drop, but also frees the buffers. */
 void read_ahead_end(struct read_ahead *ahead)
 {
     read_ahead_drop(ahead);

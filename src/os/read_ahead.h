@@ -1,22 +1,21 @@
 /*
- * read_ahead.h - reads the next slices of a file from the device while the caller works on the last one.
+ * ---- read-ahead ----
  *
- * Used for the long sequential reads of a start, since the kernel doesn't read ahead with O_DIRECT. Several slices are
- * read at a time, because a device is faster with several requests. Linux's native AIO (io_submit(2)) does this without
- * a thread. If it isn't available, nothing is read ahead.
+ * The kernel doesn't read ahead with O_DIRECT, so the long sequential reads at startup prefetch their next blocks here.
+ * Several reads are in flight at once, which raises the device's throughput. This uses Linux native AIO (io_submit(2)),
+ * and does nothing if that is unavailable.
  *
- * The owner must drop what was read ahead before it writes or closes a file.
+ * Prefetched data must be dropped before a file is written or closed.
  */
 #ifndef CORACLE_OS_READ_AHEAD_H
 #define CORACLE_OS_READ_AHEAD_H
 
 #include "base/types.h"
 
-/* Smaller slices aren't worth it, and larger ones aren't read ahead. */
+/* Only reads within this size range trigger read-ahead. */
 #define READ_AHEAD_BYTES_MIN (256u * 1024)
 #define READ_AHEAD_BYTES_MAX (4u * 1024 * 1024)
-/* The most slices that are read at a time. The first read of a file is followed by one slice, and each further read by
-   one more. */
+/* The maximum read-ahead depth. The depth starts at one block, and grows by one with each sequential read. */
 #define READ_AHEAD_BLOCKS_MAX 4u
 
 struct read_ahead;

@@ -21,7 +21,7 @@ static const struct algorithm {
     const char *name;
     enum family family;
     const char *digest;  /* NULL if the key determines it */
-    size_t number_bytes; /* size of each of the two numbers of an EC signature */
+    size_t number_bytes; /* size of r and of s in an ECDSA signature */
 } algorithms[] = {
     {"HS256", FAMILY_HMAC, "SHA256", 0},    {"HS384", FAMILY_HMAC, "SHA384", 0},
     {"HS512", FAMILY_HMAC, "SHA512", 0},    {"RS256", FAMILY_RSA, "SHA256", 0},
@@ -35,8 +35,8 @@ static const struct algorithm {
 struct os_signer {
     struct signer port;
     const struct algorithm *algorithm;
-    struct buffer secret;       /* the key of HS */
-    EVP_PKEY *private, *public; /* NULL if there is none; the private key can also check signatures */
+    struct buffer secret;       /* the HMAC key */
+    EVP_PKEY *private, *public; /* either may be NULL; the private key can also verify */
 };
 
 /* ---- keys ---- */
@@ -127,7 +127,7 @@ static bool load_jwt_keys(struct os_signer *signer, const char *private_file, co
 
 /* ---- signatures ---- */
 
-/* Converts an EC signature from OpenSSL's ASN.1 to two numbers of a fixed length (RFC 7518 §3.4). */
+/* Converts an ECDSA signature from OpenSSL's DER encoding to fixed-length r and s (RFC 7518 §3.4). */
 static void ecdsa_der_to_raw(const struct algorithm *algorithm, struct buffer *signature, size_t begin)
 {
     const uint8_t *at = signature->data + begin;
@@ -229,7 +229,7 @@ static bool signer_port_verify(struct signer *port, struct bytes text, struct by
 
 static const struct signer_operations operations = {.sign = signer_port_sign, .verify = signer_port_verify};
 
-/* ---- making and freeing a signer ---- */
+/* ---- creating and freeing ---- */
 
 struct os_signer *os_signer_new(const char *algorithm, const char *private_file, const char *public_file,
                                 time_ns token_ttl, char text[static ERROR_TEXT_BYTES])

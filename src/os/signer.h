@@ -1,6 +1,6 @@
 /*
- * signer.h - signs tokens, by OpenSSL, with the algorithms of RFC 7518 §3.1 and RFC 8037: HS, RS, PS and ES with 256,
- * 384 or 512 bits, and EdDSA (Ed25519).
+ * jwt_signature.h - creates and verifies JWT signatures with OpenSSL. Supports the algorithms of RFC 7518 §3.1 and RFC
+ * 8037: HS, RS, PS and ES with 256, 384 or 512 bits, and EdDSA (Ed25519).
  */
 #ifndef CORACLE_OS_SIGNER_H
 #define CORACLE_OS_SIGNER_H
@@ -11,9 +11,9 @@
 struct os_signer;
 
 /*
- * A key file is PEM. A public key may also be in a certificate. HS has one key: the bytes of the private file. Without
- * a private key, tokens can only be checked. The paths may be NULL. Returns NULL if a key can't be used; `text` then
- * names the file and the reason.
+ * Loads the keys from PEM files; either path may be NULL. The public key may be in a certificate. The HS algorithms use
+ * the raw bytes of `private_file`. Without a private key, the signer can only verify. If a key is unusable, returns
+ * NULL and writes the file and the reason to `text`.
  */
 struct os_signer *os_signer_new(const char *algorithm, const char *private_file, const char *public_file,
                                 time_ns token_ttl, char text[static ERROR_TEXT_BYTES]);

@@ -24,7 +24,7 @@ bool os_srv_parse(struct bytes message, struct os_srv *out, size_t max, size_t *
         if (ns_rr_rdlen(record) <= TARGET_OFFSET ||
             dn_expand(ns_msg_base(parsed), ns_msg_end(parsed), data + TARGET_OFFSET, host, sizeof host) < 0)
             return false;
-        /* A target of a single dot, which is "" here, means that there is no such service. */
+        /* The target ".", which expands to "", means that the service isn't available. */
         if (host[0] == '\0' || strlen(host) > ADDRESS_BYTES_MAX) continue;
         if (*count < max) {
             struct os_srv *found = &out[*count];

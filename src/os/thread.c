@@ -19,8 +19,8 @@
 
 #define POOL_THREADS 4 /* libuv's default */
 
-/* Docker before 20.10.10 answers clone3 with EPERM, and glibc then starts no thread. This filter answers with ENOSYS, so
-   that glibc uses clone instead. It also holds for the threads that this thread starts. */
+/* Docker before 20.10.10 fails clone3 with EPERM, so glibc can't create threads. This seccomp filter returns ENOSYS
+   instead, which makes glibc fall back to clone. New threads inherit the filter. */
 static bool hide_clone3(void)
 {
     struct sock_filter program[] = {
@@ -52,7 +52,7 @@ static void *wait_for_gate(void *user)
     return (void *)(intptr_t)gettid();
 }
 
-/* Returns true if the system allows as many further threads at once as the pool has. */
+/* Returns true if POOL_THREADS more threads can run at once, which it tests by creating them. */
 static bool can_start_pool_threads(void)
 {
     pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER;
@@ -64,7 +64,7 @@ static bool can_start_pool_threads(void)
     for (size_t i = 0; i < count; i++) {
         void *id;
         CHECK(pthread_join(threads[i], &id) == 0);
-        /* A joined thread still counts until the kernel has forgotten its number. */
+        /* A joined thread still counts toward the limit until the kernel releases its thread id. */
         while (tgkill(getpid(), (pid_t)(intptr_t)id, 0) == 0) sched_yield();
     }
     return count == POOL_THREADS;

@@ -1,6 +1,6 @@
 /*
- * thread.h - starts threads other than the core thread. A system may refuse them, for example if a container has reached
- * its limit of processes. So a node starts all its threads before it serves.
+ * thread.h - starts helper threads. Thread creation can fail, for example at a container's pids limit, so a node starts
+ * all its threads before it begins serving.
  */
 #ifndef CORACLE_OS_THREAD_H
 #define CORACLE_OS_THREAD_H
@@ -14,15 +14,15 @@
     "the system refuses a thread; raise TasksMax= of the systemd service, the container's limit of pids, or ulimit -u"
 
 /*
- * Starts a thread that gets no signals, so that signals interrupt only the core thread. `name` has at most 15 bytes,
- * and is shown by `top -H`. The caller joins the thread. Returns false if the system refuses it.
+ * Starts a thread with all signals blocked, so that signals interrupt only the core thread. `name` has at most 15
+ * bytes, and is shown by `top -H`. The caller joins the thread. Returns false if the thread can't be created.
  */
 bool os_thread_start(const char *name, void *(*run)(void *user), void *user, pthread_t *out);
 
 /*
- * Starts the threads of libuv's pool, which resolve names and do the cryptography of handshakes. Call it before the
- * pool's first use, because libuv would abort the process if the system refused a thread. Returns false in this case.
- * Does nothing if the pool has started.
+ * Starts libuv's thread pool, which resolves names and runs TLS handshakes, unless it is already running. Call it
+ * before the pool's first use: libuv aborts the process if it can't create a thread, whereas this function returns
+ * false.
  */
 bool os_thread_start_pool(uv_loop_t *loop);
 

@@ -31,7 +31,7 @@
     "the other end isn't a member: it lacks the ALPN protocol " OS_TLS_PEER_PROTOCOL                                   \
     "; members use rpc_port, clients use api_port"
 
-/* Identifies a version of the files. */
+/* File metadata for detecting changes to the certificate files. */
 struct files_state {
     struct {
         uint64_t device, inode, size;
@@ -41,7 +41,7 @@ struct files_state {
 
 struct os_tls {
     struct connection_security security;
-    struct os_tls_settings settings; /* the texts are owned */
+    struct os_tls_settings settings; /* owns its strings */
     struct logger *logger;
     atomic_size_t references; /* the owner, and each handshake, timer and job */
 
@@ -52,42 +52,42 @@ struct os_tls {
     struct os_loop *loop;
     uv_timer_t timer;
     struct os_tls_report report;
-    int64_t warned_days; /* days that were left at the last warning */
+    int64_t warned_days; /* days until expiry at the last warning */
 
-    /* Used by the job while there is one, and otherwise by the loop: */
+    /* Owned by the reload job while it runs, and otherwise by the loop: */
     bool has_job;
     uv_work_t job;
     struct files_state seen;
-    bool is_settled; /* the files weren't modified just before they were read, so a later change will show */
+    bool is_settled; /* the files were old enough that any later change will alter their timestamps */
     bool has_changed, is_good, is_reported;
     struct tls_context loaded;
     char problem[ERROR_TEXT_BYTES];
 };
 
-/* The data of one connection. */
+/* The state of one TLS connection. */
 struct tls_session {
-    struct os_tls *tls; /* a reference */
+    struct os_tls *tls; /* holds a reference */
     SSL *ssl;           /* NULL before the peer's first bytes */
     int fd;
     int failure; /* errno of the last failed call */
-    /* errno of a failure after a part of the data was already received or sent, or 0. The next call returns this errno,
-       since the socket reports it only once. */
+    /* The errno of a failure that followed a partial transfer, or 0. The socket reports an error only once, so it is
+       saved here for the next call. */
     int receive_failure, send_failure;
     bool socket_is_empty;
     bool peer_ended_socket;
-    bool pending; /* there may be decrypted data, or an end, to receive */
+    bool pending; /* decrypted data or EOF may be waiting */
     bool dialed;
     bool is_verified;               /* see tls_verdict */
-    uint64_t received_bytes;        /* of data */
+    uint64_t received_bytes;        /* application data */
     uint64_t control_message_count; /* received after the handshake */
     /* Only on a peer port: see send_batches. */
     bool is_batching;
-    struct buffer batch; /* records that the socket hasn't taken completely */
+    struct buffer batch; /* encrypted records that aren't fully sent yet */
     size_t batch_sent_bytes;
     uint32_t sent_record_count;
     char *common_name;
     char *why;
-    char *host; /* the host that was dialled; this and `verdict` are NULL after the handshake */
+    char *host; /* the dialed host; this and `verdict` are NULL after the handshake */
     struct tls_verdict *verdict;
 };
 
@@ -106,7 +106,7 @@ static void tls_unref(struct os_tls *tls)
     mem_free(tls);
 }
 
-/* ---- the socket for OpenSSL ---- */
+/* ---- the socket BIO ---- */
 
 static int socket_write(BIO *bio, const char *data, int size)
 {
@@ -131,15 +131,15 @@ static int socket_read(BIO *bio, char *data, int size)
     BIO_clear_retry_flags(bio);
     ssize_t received = -1;
     errno = EAGAIN;
-    /* If the last recv didn't fill its buffer, nothing more has arrived, and another one would be useless. */
+    /* A short read has drained the socket, so skip the next recv. */
     while (!session->socket_is_empty) {
         received = recv(session->fd, data, (size_t)size, 0);
         if (received < 0 && errno == EINTR) continue;
         session->socket_is_empty = received > 0 && received < size;
         break;
     }
-    /* A socket reports a reset only once. If a write got the report, a read returns 0, as if the peer had ended in
-       order. */
+    /* A socket reports a reset only once. If a write consumed the error, recv returns 0, which looks like a clean
+       EOF. */
     if (received == 0 && session->send_failure != 0 && session->send_failure != EPIPE) {
         errno = session->send_failure;
         received = -1;
@@ -222,7 +222,7 @@ static void explain_alert(struct tls_session *session, int alert)
                           other);
         break;
     default:
-        if (own == NULL) { /* only commands have none */
+        if (own == NULL) { /* only CLI clients have no certificate */
             set_session_error(
                 session,
                 "the server refuses this connection (%s); if it wants a certificate, give one with --cert "
@@ -235,7 +235,7 @@ static void explain_alert(struct tls_session *session, int alert)
     }
 }
 
-/* Sends a readable answer to a client that uses HTTP without TLS. */
+/* Sends a plaintext HTTP error to a client that speaks HTTP without TLS. */
 static void respond_to_plain_http(struct tls_session *session)
 {
     /* client/endpoints.c recognizes these texts by "rpc_port" and "TLS". */
@@ -276,7 +276,8 @@ static enum connection_step explain_handshake_failure(struct tls_session *sessio
         return CONNECTION_FAILED;
     }
     if (settings->is_peer_port) {
-        /* Members hang up whenever they stop or abandon an attempt. The layer above reports those that stay away. */
+        /* Members disconnect whenever they shut down or abort a connection attempt, so don't log it. The peer layer
+           reports members that stay unreachable. */
         if (session->peer_ended_socket || ssl_error == SSL_ERROR_SYSCALL) return CONNECTION_WRONG_PROTOCOL;
         if (reason == SSL_R_UNSUPPORTED_PROTOCOL || reason == SSL_R_VERSION_TOO_LOW) {
             set_session_error(session, "the other end lacks TLS 1.3, which members always use; clients use api_port");
@@ -354,7 +355,8 @@ static void tls_session_free(struct tls_session *session)
     mem_free(session);
 }
 
-/* Makes the SSL only after the first bytes have arrived, since it takes as much memory as all the rest. */
+/* Creates the SSL object. For accepted connections, this waits for the first bytes, since it doubles the connection's
+   memory. */
 static bool start_ssl(struct tls_session *session)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
@@ -384,7 +386,8 @@ static void record_peer_identity(struct tls_session *session)
     X509 *x509 = SSL_get0_peer_certificate(session->ssl);
     const struct os_tls_settings *settings = &session->tls->settings;
     session->is_verified = session->verdict->is_verified;
-    /* Without a CA for members, a dialed member is verified against the system's CAs, whose names mean nothing here. */
+    /* Without a peer CA, a dialed member is verified against the system's CAs. Don't trust common names issued by
+       those. */
     bool has_name = session->is_verified && (!settings->is_peer_port || settings->requires_certificates);
     struct certificate *certificate = has_name ? certificate_of_x509(x509) : NULL;
     if (certificate != NULL && certificate->common_name[0] != '\0') {
@@ -400,7 +403,8 @@ static bool has_too_many_control_messages(const struct tls_session *session)
     return session->control_message_count > OS_TLS_CONTROL_MESSAGES_MAX + session->received_bytes / RECORD_BYTES;
 }
 
-/* SSL_read handles key updates and session tickets until data follows, so a peer could keep it from returning. */
+/* SSL_read loops over key updates and session tickets until application data arrives, so a peer could keep it from
+   returning. */
 static void count_control_message(int is_sent, int version, int type, const void *data, size_t size, SSL *ssl,
                                   void *user)
 {
@@ -408,7 +412,8 @@ static void count_control_message(int is_sent, int version, int type, const void
     struct tls_session *session = user;
     if (is_sent || type != SSL3_RT_HANDSHAKE) return;
     session->control_message_count++;
-    if (has_too_many_control_messages(session)) SSL_set_shutdown(ssl, SSL_RECEIVED_SHUTDOWN); /* ends SSL_read */
+    /* Makes SSL_read return. */
+    if (has_too_many_control_messages(session)) SSL_set_shutdown(ssl, SSL_RECEIVED_SHUTDOWN);
 }
 
 static bool has_peer_protocol(const struct tls_session *session)
@@ -454,7 +459,7 @@ static enum connection_step tls_handshake(struct os_connection *connection)
         return CONNECTION_FAILED;
     }
     if (outcome == 1) {
-        /* No data follows that could carry the acknowledgement, and some clients wait for it before they send their
+        /* No data follows to piggyback the TCP ACK on, and some clients wait for that ACK before they send their
            request. */
         setsockopt(session->fd, IPPROTO_TCP, TCP_QUICKACK, &(int){1}, sizeof(int));
         SSL_set_msg_callback(session->ssl, count_control_message);
@@ -484,7 +489,7 @@ static int failure_of(struct tls_session *session, int ssl_error)
 {
     unsigned long error = ERR_peek_error();
     int reason = ERR_GET_LIB(error) == ERR_LIB_SSL ? ERR_GET_REASON(error) - SSL_AD_REASON_OFFSET : 0;
-    /* With TLS 1.3, a server checks the client's certificate after the client has ended its handshake. */
+    /* With TLS 1.3, a server verifies the client's certificate after the client has completed its handshake. */
     bool is_rejected = reason > 0 && reason < 256 && session->dialed && session->received_bytes == 0;
     if (is_rejected && session->why == NULL) explain_alert(session, reason);
     ERR_clear_error();
@@ -497,8 +502,8 @@ static ssize_t data_failed(struct tls_session *session, int ssl_error)
     return -1;
 }
 
-/* SSL_get_error needs an empty error queue. Clearing the queue takes as long as a tenth of a record, and is rarely
-   needed. */
+/* SSL_get_error needs an empty error queue. Clearing it costs a tenth as much as processing a record, so check
+   first. */
 static void clear_openssl_errors(void)
 {
     if (ERR_peek_error() != 0) ERR_clear_error();
@@ -521,7 +526,7 @@ static ssize_t tls_receive(struct os_connection *connection, void *data, size_t 
             total += received;
             session->received_bytes += received;
             session->pending = !session->socket_is_empty || SSL_has_pending(session->ssl) != 0;
-            if (!session->pending) break; /* another call would only find that nothing is left */
+            if (!session->pending) break; /* no more data is available */
             continue;
         }
         int error = has_too_many_control_messages(session) ? SSL_ERROR_SSL : SSL_get_error(session->ssl, 0);
@@ -530,7 +535,7 @@ static ssize_t tls_receive(struct os_connection *connection, void *data, size_t 
         if (total > 0 && is_over) session->receive_failure = failure_of(session, error);
         if (total > 0) break; /* the next call reports the failure */
         if (error == SSL_ERROR_ZERO_RETURN) return 0;
-        /* SSL_ERROR_WANT_WRITE means that the peer asks for new keys but doesn't read the answer. */
+        /* SSL_ERROR_WANT_WRITE means that the peer requests key updates but doesn't read our responses. */
         if (error != SSL_ERROR_WANT_READ) return data_failed(session, error);
         errno = EAGAIN;
         return -1;
@@ -538,7 +543,7 @@ static ssize_t tls_receive(struct os_connection *connection, void *data, size_t 
     return (ssize_t)total;
 }
 
-/* Returns the next bytes to send, as one record: a view of the first part, or several small parts copied to `room`. */
+/* Returns the plaintext of the next record: a view of the first part, or several small parts coalesced in `scratch`. */
 static struct bytes next_record(const struct bytes *parts, size_t part_count, size_t offset, uint8_t *scratch)
 {
     struct bytes first = bytes_of(parts->data + offset, parts->size - offset);
@@ -554,8 +559,7 @@ static struct bytes next_record(const struct bytes *parts, size_t part_count, si
     return bytes_of(scratch, size);
 }
 
-/* Encrypts the parts from `offset` on, until about `max_bytes` are done. Returns as `send` does, but 0 if no bytes are
-   left. */
+/* Encrypts about `max_bytes` of the parts, starting at `offset`. Returns like send(2), or 0 if no data is left. */
 static ssize_t write_records(struct tls_session *session, const struct bytes *parts, size_t part_count, size_t offset,
                              size_t max_bytes)
 {
@@ -588,7 +592,7 @@ static ssize_t write_records(struct tls_session *session, const struct bytes *pa
     }
 }
 
-/* Returns false and sets errno unless the socket has taken the complete batch. */
+/* Returns false and sets errno unless the entire batch was sent. */
 static bool flush_batch(struct tls_session *session)
 {
     struct buffer *batch = &session->batch;
@@ -613,9 +617,9 @@ static bool flush_batch(struct tls_session *session)
 }
 
 /*
- * Sends several records with one system call. If the socket takes only a part of a batch, the rest stays in the
- * session, and the batch's last byte of data is reported as not taken. The caller then waits until the socket is
- * writable and offers that byte again, so it never believes that everything was sent while a record is still here.
+ * Sends several records with one system call. After a short write, the rest of the batch stays in the session, and its
+ * last plaintext byte is reported as unsent. The caller then waits until the socket is writable and resends that byte,
+ * which flushes the batch. So the caller never sees an empty queue while a record is still buffered here.
  */
 static ssize_t send_batches(struct tls_session *session, const struct bytes *parts, size_t part_count)
 {
@@ -637,7 +641,7 @@ static ssize_t tls_send(struct os_connection *connection, const struct bytes *pa
         errno = session->send_failure;
         return -1;
     }
-    /* Clients are too many for a buffer each. */
+    /* Client ports don't batch: a buffer per client would take too much memory. */
     if (!session->tls->settings.is_peer_port) return write_records(session, parts, part_count, 0, SIZE_MAX);
     return send_batches(session, parts, part_count);
 }
@@ -722,7 +726,7 @@ static struct os_connection tls_secure(struct connection_security *security, int
     return (struct os_connection){.operations = &operations, .fd = fd, .session = session};
 }
 
-/* ---- checking the files for changes ---- */
+/* ---- reloading certificates ---- */
 
 static struct files_state stat_tls_files(const struct os_tls_settings *settings, bool *is_settled)
 {
@@ -743,7 +747,7 @@ static struct files_state stat_tls_files(const struct os_tls_settings *settings,
         state.files[i].size = (uint64_t)status.st_size;
         state.files[i].modified = status.st_mtim;
         state.files[i].changed = status.st_ctim;
-        /* The system's timestamps are coarse, so another change within this time might not change them. */
+        /* File timestamps are coarse, so a second modification within this window might not change them. */
         int64_t age_s = (int64_t)now.tv_sec - status.st_ctim.tv_sec; /* negative after the clock was set back */
         if (age_s > -2 && age_s < 2) *is_settled = false;
     }
@@ -808,8 +812,8 @@ static void use_changed_files(struct os_tls *tls)
                         file != NULL ? file : tls->settings.ca_file);
         }
     } else if (tls->problem[0] != '\0' && tls->is_settled && !tls->is_reported) {
-        /* The error is only reported once the files are settled, since a certificate and its key change one after the
-           other. */
+        /* Wait until the files have settled before reporting an error, since a certificate and its key aren't replaced
+           atomically. */
         tls->is_reported = true;
         tls->report.rejected_reloads++;
         tls->report.has_rejected = true;
@@ -835,7 +839,7 @@ static void run_reload_job(uv_work_t *job)
 
 static void finish_reload_job(uv_work_t *job, int status)
 {
-    (void)status; /* jobs are never cancelled */
+    (void)status; /* jobs are never canceled */
     struct os_tls *tls = job->data;
     tls->has_job = false;
     use_changed_files(tls);
@@ -879,7 +883,7 @@ struct os_tls_report os_tls_report(const struct os_tls *tls)
     return tls->report;
 }
 
-/* ---- making and freeing an os_tls ---- */
+/* ---- creating and freeing ---- */
 
 void os_tls_prepare(void)
 {

@@ -1,5 +1,5 @@
 #define _GNU_SOURCE 1
-#define OPENSSL_SUPPRESS_DEPRECATED 1 /* RAND_set_rand_method has no successor short of a provider */
+#define OPENSSL_SUPPRESS_DEPRECATED 1 /* replacing RAND_set_rand_method would require a provider */
 #include "os/tls_context.h"
 
 #include <errno.h>
@@ -20,11 +20,11 @@
 #include "base/mem.h"
 #include "os/certificate.h"
 
-#define HOSTS_TEXT_BYTES 200 /* for the names of a certificate; a longer list is cut */
+#define HOSTS_TEXT_BYTES 200 /* for a certificate's host names; longer lists are truncated */
 
 #define PEER_READ_AHEAD_BYTES (68u * 1024) /* four full records, so that one recv fills net.c's buffer */
 
-/* ---- lists with commas ---- */
+/* ---- comma-separated lists ---- */
 
 /* Copies the next item of the list to `out`. Returns false at the end of the list. */
 static bool next_list_item(const char **list, char *out, size_t capacity)
@@ -61,7 +61,7 @@ static char *hosts_text(const struct certificate *certificate)
     return (char *)text.data;
 }
 
-/* Removes quotes from names, since the text is logged in quotes, and a certificate may contain any text. */
+/* Replaces double quotes, since the text is logged in quotes and certificates may contain arbitrary strings. */
 static void replace_quotes(char *text)
 {
     for (; *text != '\0'; text++) {
@@ -222,15 +222,15 @@ static int verify_certificate(int good, X509_STORE_CTX *store)
     SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
     struct tls_verdict *verdict = SSL_get_app_data(ssl);
     int error = X509_STORE_CTX_get_error(store);
-    /* A certificate isn't refused because the revocation list is old, dated in the future, or another authority's. Such
-       a list still names revoked certificates. */
+    /* Don't reject a certificate just because the CRL is expired, not yet valid, or from another CA. An outdated CRL
+       still lists revoked certificates. */
     if (!good && (error == X509_V_ERR_CRL_HAS_EXPIRED || error == X509_V_ERR_CRL_NOT_YET_VALID ||
                   error == X509_V_ERR_UNABLE_TO_GET_CRL)) {
         X509_STORE_CTX_set_error(store, X509_V_OK);
         return 1;
     }
     X509 *x509 = X509_STORE_CTX_get_current_cert(store);
-    bool is_own = X509_STORE_CTX_get_error_depth(store) == 0; /* false for an authority's certificate */
+    bool is_own = X509_STORE_CTX_get_error_depth(store) == 0; /* false for a CA certificate */
     if (good && !is_own) return 1;
     struct certificate *certificate = x509 != NULL ? certificate_of_x509(x509) : NULL;
     if (certificate == NULL) {
@@ -297,7 +297,8 @@ static const char *openssl_reason(void)
     return text != NULL ? text : "it isn't as OpenSSL expects it";
 }
 
-/* Makes a self-signed certificate with a new key. Its name and dates are constants, since anybody can fetch it. */
+/* Generates a self-signed certificate and key. Its name and dates are constants, so that it reveals nothing to
+   unauthenticated clients. */
 static bool use_ephemeral_certificate(SSL_CTX *ssl, char text[static ERROR_TEXT_BYTES])
 {
     const struct certificate_request request = {.common_name = "coracle",
@@ -343,8 +344,8 @@ static bool load_own_certificate(struct tls_context *context, SSL_CTX *ssl, cons
     return good;
 }
 
-/* Returns true if the authority `issuer` issued the certificate. Two authorities may have the same name, for example after
-   one has got a new key. If the certificate doesn't say which key signed it, the signature does. */
+/* Returns true if the CA `issuer` issued the certificate. Two CAs may have the same name, for example after a key
+   rotation. If the certificate has no key identifier for its issuer, the signature decides. */
 static int has_issued(X509_STORE_CTX *context, X509 *x509, X509 *issuer)
 {
     (void)context;
@@ -356,15 +357,14 @@ static int has_issued(X509_STORE_CTX *context, X509 *x509, X509 *issuer)
     return good;
 }
 
-/* Trusts the same certificates as Go does, and so etcd. */
+/* Accepts the same certificates as Go, and therefore etcd. */
 static void set_trust(SSL_CTX *ssl)
 {
     X509_STORE *store = SSL_CTX_get_cert_store(ssl);
     SSL_CTX_set_cert_verify_callback(ssl, verify_chain, NULL);
     X509_STORE_set_check_issued(store, has_issued);
-    X509_STORE_set_flags(store,
-                         X509_V_FLAG_PARTIAL_CHAIN); /* an intermediate authority may be trusted without its root */
-    SSL_CTX_set_security_level(ssl, 1);              /* Debian's level refuses RSA keys of 1024 bits */
+    X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN); /* an intermediate CA may be trusted without its root */
+    SSL_CTX_set_security_level(ssl, 1);                     /* Debian's default rejects 1024-bit RSA keys */
 }
 
 static bool load_trusted_cas(SSL_CTX *ssl, const struct os_tls_settings *settings, char text[static ERROR_TEXT_BYTES])
@@ -427,7 +427,7 @@ static bool set_ciphers(SSL_CTX *ssl, const struct os_tls_settings *settings, ch
     while (next_list_item(&list, name, sizeof name)) {
         const char *own = OPENSSL_cipher_name(name);
         char longer[sizeof name + 8];
-        snprintf(longer, sizeof longer, "%s_SHA256", name); /* Go's names of two cipher suites lack this ending */
+        snprintf(longer, sizeof longer, "%s_SHA256", name); /* Go omits this suffix for two cipher suites */
         if (strcmp(own, "(NONE)") == 0) own = OPENSSL_cipher_name(longer);
         if (strcmp(own, "(NONE)") == 0) {
             snprintf(text, ERROR_TEXT_BYTES,
@@ -447,7 +447,7 @@ static bool set_ciphers(SSL_CTX *ssl, const struct os_tls_settings *settings, ch
     return good;
 }
 
-/* Formats the protocols as ALPN does, each after its length (RFC 7301 §3.1). */
+/* Encodes the protocols in ALPN's length-prefixed format (RFC 7301 §3.1). */
 static unsigned format_protocols(const char *list, unsigned char out[static 128])
 {
     unsigned size = 0;
@@ -472,7 +472,7 @@ static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *o
     int outcome = SSL_select_next_proto(&chosen, out_size, own, own_size, offered, offered_size);
     if (outcome != OPENSSL_NPN_NEGOTIATED)
         return settings->is_peer_port ? SSL_TLSEXT_ERR_ALERT_FATAL : SSL_TLSEXT_ERR_NOACK;
-    /* `chosen` points into `own`, which ends with this function. So the same protocol is looked for in `offered`. */
+    /* `chosen` points into a local array, so return the matching entry of `offered` instead. */
     for (unsigned i = 0; i < offered_size; i += 1u + offered[i]) {
         if (offered[i] != *out_size || memcmp(offered + i + 1, chosen, *out_size) != 0) continue;
         *out = offered + i + 1;
@@ -547,8 +547,7 @@ static bool apply_tls_settings(SSL_CTX *ssl, const struct os_tls_settings *setti
     return set_ciphers(ssl, settings, text);
 }
 
-/* Makes an SSL_CTX with the certificate for one or both kinds of connections. If it returns NULL, `text` has the
-   reason. */
+/* Creates an SSL_CTX that uses the given certificate. On failure, returns NULL and writes the reason to `text`. */
 static SSL_CTX *create_ssl_context(struct tls_context *context, const struct os_tls_settings *settings,
                                    const char *certificate_file, const char *key_file,
                                    char text[static ERROR_TEXT_BYTES])
@@ -581,7 +580,7 @@ static int read_urandom(unsigned char *out, int size)
     return uv_random(NULL, NULL, out, (size_t)size, 0, NULL) == 0;
 }
 
-/* OpenSSL has no random numbers if a sandbox hides getrandom(2). libuv reads /dev/urandom then. */
+/* OpenSSL has no entropy source if a sandbox blocks getrandom(2). Fall back to libuv, which then reads /dev/urandom. */
 static void ensure_random_source(void)
 {
     static const RAND_METHOD urandom = {.bytes = read_urandom};

@@ -1,6 +1,6 @@
 /*
- * tls_context.h - makes OpenSSL's SSL_CTX from the files and rules of an os_tls, and explains why a peer's certificate
- * isn't accepted. For tls.c.
+ * tls_context.h - builds OpenSSL's SSL_CTX from an os_tls's settings, verifies peer certificates, and explains
+ * verification failures. Internal to tls.c.
  */
 #ifndef CORACLE_OS_TLS_CONTEXT_H
 #define CORACLE_OS_TLS_CONTEXT_H
@@ -16,14 +16,14 @@
 /* The result of OpenSSL's verification. The SSL's app data points to it during the handshake. */
 struct tls_verdict {
     const struct os_tls_settings *settings;
-    const char *host;        /* the host that was dialled; NULL if the connection was accepted */
+    const char *host;        /* the dialed host; NULL if the connection was accepted */
     bool is_verified;        /* the peer's certificate passed all checks of the settings */
     char why[TLS_WHY_BYTES]; /* "" if nothing is wrong */
 };
 
 struct tls_context {
-    SSL_CTX *accepting, *dialing;   /* for the two kinds of connections; may be the same, with two references */
-    int64_t ends_at;                /* the earliest end of a certificate, in seconds since 1970; 0 if there is none */
+    SSL_CTX *accepting, *dialing;   /* may be the same object, with two references */
+    int64_t ends_at;                /* earliest certificate expiry, in Unix seconds; 0 if none */
     char warning[ERROR_TEXT_BYTES]; /* "" if there is none */
 };
 
@@ -31,10 +31,10 @@ struct tls_context {
 bool tls_context_load(const struct os_tls_settings *settings, struct tls_context *out,
                       char text[static ERROR_TEXT_BYTES]);
 
-/* Makes this handshake verify the peer as the settings say. Returns false if `host` can't be verified. */
+/* Configures peer verification for this handshake. Returns false if `host` isn't a valid name to verify. */
 bool tls_context_verify(SSL *ssl, struct tls_verdict *verdict);
 
-/* Writes which hosts the certificate covers, and that `host` isn't one of them. */
+/* Writes a host name mismatch error that lists the certificate's hosts. */
 void tls_context_explain_host(const struct certificate *certificate, const char *host,
                               char text[static ERROR_TEXT_BYTES]);
 

@@ -13,7 +13,6 @@
 #include "base/mem.h"
 #include "codec/base64.h"
 #include "codec/json.h"
-#include "codec/json_parse.h"
 #include "fixture.h"
 #include "replog/peers/peer_codec.h"
 #include "test/unit/commands.h"

@@ -89,7 +89,7 @@ static void cluster_report_progress(const struct api_host *host, struct member_p
 static bool has_other_secret(const struct api_host *host)
 {
     const struct public_key *own = &host->member.secret_key, *replicated = &host->log.members->secret_key;
-    return !public_key_is_none(own) && !public_key_is_none(replicated) && !public_key_is(own, replicated);
+    return !public_key_is_none(own) && !public_key_is_none(replicated) && !public_key_equal(own, replicated);
 }
 
 static struct backup_clock clock_of(const struct api *api)

@@ -1,5 +1,5 @@
 #include "api/diagnostics.h"
-#include "base/node_id.h"
+#include "base/types.h"
 
 #include <stdarg.h>
 

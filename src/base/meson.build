@@ -11,8 +11,6 @@ base_sources = files(
     'hex.c',
     'logger.c',
     'mem.c',
-    'nearest.c',
-    'node_id.c',
     'options.c',
     'probe.c',
     'protobuf_wire.c',

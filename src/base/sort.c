@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/types.h"
 #include "base/work.h"
 
 struct sort_context {
@@ -36,17 +37,12 @@ void sort_numbers(int64_t *array, size_t count)
 
 /* ---- incremental bottom-up merge sort ---- */
 
-static size_t least(size_t a, size_t b)
-{
-    return a < b ? a : b;
-}
-
 /* Appends the next pointer to the merged run. */
 static void merge_one(struct sort_steps *steps)
 {
     size_t begin = steps->at - steps->left - steps->right;
-    size_t middle = least(begin + steps->run_size, steps->count);
-    size_t end = least(middle + steps->run_size, steps->count);
+    size_t middle = min_u64(begin + steps->run_size, steps->count);
+    size_t end = min_u64(middle + steps->run_size, steps->count);
     const void **left = steps->array + begin + steps->left, **right = steps->array + middle + steps->right;
     bool left_is_next = begin + steps->left < middle;
     if (left_is_next && middle + steps->right < end) {

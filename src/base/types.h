@@ -10,6 +10,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/bytes.h"
+
 /* Raft's logical clock (dissertation §3.3). 0 is before the first election. */
 typedef uint64_t raft_term;
 
@@ -61,11 +63,28 @@ uint64_t address_origin(const char *address);
 
 #define ARRAY_COUNT(a) (sizeof(a) / sizeof((a)[0]))
 
+static inline uint64_t min_u64(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
 /* Returns the `type` that has `*pointer` as its `member`. The result is const if `*pointer` is. A pointer to anything
    but the member's type doesn't compile. `pointer` is evaluated once, and must not be NULL. */
 #define CONTAINER_OF(pointer, type, member)                                                                            \
     _Generic((pointer),                                                                                                \
         __typeof__(((type *)0)->member) *: (type *)(void *)((char *)(pointer) - offsetof(type, member)),               \
         const __typeof__(((type *)0)->member) *: (const type *)(void *)((char *)(pointer) - offsetof(type, member)))
+
+/*
+ * ---- member names (--id, etcd's --name) ----
+ *
+ * Names end up in logs, terminals, URLs, file names and suggested shell commands, so validate every name where it
+ * enters the process. A data directory written by release 0.4 may still contain an invalid name, so output is escaped
+ * as well.
+ */
+
+/* Returns true if `name` has 1 to NODE_ID_BYTES_MAX bytes, all of them ASCII letters, digits, '-', '_' or '.', and
+   starts with a letter or a digit. The empty name of a member that hasn't started yet is not valid. */
+bool node_id_is_valid(struct bytes name);
 
 #endif

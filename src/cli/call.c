@@ -6,7 +6,7 @@
 
 #include "base/check.h"
 #include "cli/cli.h"
-#include "client/answer_text.h"
+#include "client/response_text.h"
 
 const char *const call_format_names[] = {"simple", "fields", "json", "table", "protobuf"};
 

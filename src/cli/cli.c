@@ -10,8 +10,8 @@
 
 #include "base/mem.h"
 #include "base/options.h"
+#include "base/release.h"
 #include "base/types.h"
-#include "base/version.h"
 #include "codec/json.h"
 
 const char *cli_version(void)

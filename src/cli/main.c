@@ -7,14 +7,14 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "base/nearest.h"
+#include "base/options.h"
 #include "base/types.h"
 #include "cli/call_table.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/terminal.h"
-#include "codec/json_parse.h"
-#include "os/heap_pages.h"
+#include "codec/json.h"
+#include "os/limits.h"
 #include "os/tls.h"
 
 static int version_command(int argument_count, char **arguments);

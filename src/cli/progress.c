@@ -5,7 +5,7 @@
 
 #include "cli/cli.h"
 #include "cli/terminal.h"
-#include "os/clock.h"
+#include "os/loop.h"
 
 /* The rate follows a change of speed within about this time. */
 #define RATE_WINDOW_S 5.0

@@ -4,8 +4,8 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "client/answer_error.h"
 #include "client/methods.h"
+#include "client/response_error.h"
 #include "codec/base64.h"
 #include "http/http2_client.h"
 

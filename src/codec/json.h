@@ -1,10 +1,66 @@
 /*
- * ---- writing ----
+ * json.h - parses and writes JSON (RFC 8259). Parsing builds a jansson tree, with bounded cost and exact numbers.
+ * Nothing else calls jansson's parser. Callers read the tree with jansson's functions, except for strings (see below).
+ *
+ * Limits. One linear pass checks the limits below before jansson allocates anything. Names must be unique within an
+ * object, and must not contain U+0000. Objects keep their source order, so the hash seed never affects a result.
+ *
+ * Numbers. jansson rounds numbers that aren't written as an int64_t, so each number is reparsed from the text. An
+ * integer that fits in int64_t is a JSON_INTEGER, even if it is written as 1.5e3. Any other number keeps its source
+ * text; see json_number_text. There is no JSON_REAL. Numbers beyond the range of a double are rejected.
+ *
+ * Strings. That source text is stored in a JSON_STRING, so use json_text and json_bytes, never json_is_string.
  */
 #ifndef CORACLE_CODEC_JSON_H
 #define CORACLE_CODEC_JSON_H
 
+#include <jansson.h>
+
+#include "base/arena.h"
 #include "base/bytes.h"
+
+/* Maximum nesting depth. Each nested transaction takes three levels, and 128 nested transactions are allowed. */
+#define JSON_DEPTH_MAX 512u
+/* Maximum names per object. This bounds the cost of hash collisions, even if a client has guessed the seed. */
+#define JSON_NAMES_MAX 256u
+/* Maximum values per request. A value takes up to 350 bytes plus its text; a put in a transaction has four values. */
+#define JSON_REQUEST_VALUES_MAX 131072u
+
+/* Makes jansson allocate with base/mem.h, and seeds its hash function. Call it once, before any thread starts. */
+void json_parse_init(uint32_t seed);
+
+/* Parses a complete text whose size the caller has limited. Strings may not contain U+0000. The tree belongs to
+   `arena`, and doesn't refer to `text`. If the text is invalid, returns NULL, and appends the reason to *problem (if
+   not NULL), usually as "line 3, column 7: why". The reason never quotes a value, which might be a password. */
+json_t *json_parse(struct bytes text, struct arena *arena, struct buffer *problem);
+
+/* Like json_parse, for a client request: allows at most JSON_REQUEST_VALUES_MAX values, and U+0000 in strings. If
+   `used_bytes` isn't NULL, any data may follow an object or array, and *used_bytes is set to the offset of its end. */
+json_t *json_parse_request(struct bytes text, size_t *used_bytes, struct arena *arena, struct buffer *problem);
+
+/* Counts the values in a sequence of JSON texts without parsing them. An empty object or array counts twice. */
+size_t json_count_values(struct bytes text);
+
+/* All accessors accept NULL. These two return NULL (or NULL data) unless the value is a string. */
+const char *json_text(const json_t *value);
+struct bytes json_bytes(const json_t *value);
+
+/* Returns the source text of a number that has a fraction or doesn't fit in int64_t, and NULL for any other value. */
+const char *json_number_text(const json_t *value);
+
+/* Converts a JSON number like 7 or 1.50e2 exactly. Returns false if `text` is something else, has a fraction, or needs
+   more than 64 bits. -0 is 0. */
+bool json_integer_of_text(struct bytes text, bool *negative, uint64_t *magnitude);
+
+/* These return "", 0 or false if the object has no member with this name and type. */
+const char *json_get_text(const json_t *object, const char *name);
+int64_t json_get_integer(const json_t *object, const char *name);
+bool json_get_flag(const json_t *object, const char *name);
+
+/* Appends the value in one line, with all control characters escaped. `space` follows each comma and colon. */
+void json_append_value(struct buffer *out, const json_t *value, const char *space);
+
+/* ---- writing ---- */
 
 /* Returns the size of `text` as a JSON string with its quotes. Returns 0 if it isn't valid UTF-8, because JSON can't
    represent it. */

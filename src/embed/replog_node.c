@@ -13,11 +13,11 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "base/node_id.h"
 #include "base/random.h"
+#include "base/types.h"
+#include "os/crypto.h"
 #include "os/disk.h"
 #include "os/disk_queue.h"
-#include "os/keys.h"
 #include "os/loop.h"
 #include "os/net.h"
 #include "os/thread.h"

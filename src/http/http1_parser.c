@@ -11,7 +11,6 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/work.h"
-#include "http/http_text.h"
 
 #define CHUNK_DIGITS_MAX 16u
 #define CHUNK_LINE_BYTES_MAX 512u /* with extensions and CRLF */

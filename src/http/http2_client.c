@@ -2,9 +2,9 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "base/version.h"
+#include "base/release.h"
+#include "http/http1.h"
 #include "http/http2_internal.h"
-#include "http/http_text.h"
 
 #define STREAM_WINDOW_BYTES (1024u * 1024)
 #define CONNECTION_WINDOW_BYTES (4u * 1024 * 1024)

@@ -4,8 +4,8 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/work.h"
+#include "http/http1.h"
 #include "http/http2_internal.h"
-#include "http/http_text.h"
 
 #define FIELD_OVERHEAD_BYTES 32u                      /* RFC 9113 §6.5.2 */
 #define FIELD_COUNT_MAX (HTTP2_HEADER_COUNT_MAX + 4u) /* with the pseudo-headers */

@@ -1,12 +1,10 @@
 http_sources = files(
     'grpc.c',
-    'grpc_frame.c',
+    'http1.c',
     'http1_parser.c',
-    'http1_response.c',
     'http2.c',
     'http2_client.c',
     'http2_server.c',
-    'http_text.c',
 )
 http_dependencies = [nghttp2]
 if not compiler.has_function('nghttp2_option_set_max_continuations', dependencies: nghttp2)

@@ -360,7 +360,7 @@ enum error users_check(struct users *users, const struct store *store, const str
     case COMMAND_DELETE:
         return authorize_delete(&check, &command->delete);
     case COMMAND_TXN: /* an empty transaction needs no user, but bad credentials are refused */
-        if (users_has_stale_token(users, caller)) return ERR_OLD_TOKEN;
+        if (users_has_stale_token(users, caller)) return ERR_STALE_AUTH_TOKEN;
         return caller->problem != ERR_OK ? caller->problem : authorize_txn(&check, &command->txn);
     case COMMAND_LEASE_GRANT:
         return users_identify(users, caller);

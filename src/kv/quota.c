@@ -39,7 +39,7 @@ static uint32_t quota_lease_owner(uint64_t owner)
 void quota_charge_lease(struct kv *kv, struct lease *lease, uint64_t owner)
 {
     lease->owner = quota_lease_owner(owner);
-    shares_take(&kv->lease_shares, lease->owner, 1);
+    shares_charge(&kv->lease_shares, lease->owner, 1);
 }
 
 /* ---- enforcement ---- */

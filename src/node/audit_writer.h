@@ -12,7 +12,7 @@
  *     last lines), "off" (it ran without an audit log), or "closed SIZE". A node that never had an audit log has none.
  *
  * A file that has reached its size becomes FILE.1, FILE.1 becomes FILE.2, and so on. SIGUSR1 opens the file again, for
- * programs like logrotate. The node's logger (os/logger.h) can't do this work: it has no queue, and writes on the
+ * programs like logrotate. The node's logger (os/log_output.h) can't do this work: it has no queue, and writes on the
  * thread that calls it.
  */
 #ifndef CORACLE_NODE_AUDIT_WRITER_H

@@ -22,7 +22,7 @@
 
 #include "base/bytes.h"
 #include "base/types.h"
-#include "codec/json_parse.h"
+#include "codec/json.h"
 
 /* ---- the table of settings ---- */
 

@@ -8,8 +8,8 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "base/node_id.h"
 #include "base/options.h"
+#include "base/types.h"
 #include "codec/json.h"
 #include "node/config.h"
 #include "node/credentials.h"

@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "node/config.h"
-#include "os/keys.h"
+#include "os/crypto.h"
 #include "replog/cluster/join_token.h"
 
 #define SECRET_FILE_BYTES_MAX 4096u

@@ -7,7 +7,7 @@
 
 #include "base/error.h"
 #include "node/config.h"
-#include "os/signer.h"
+#include "os/jwt_signature.h"
 #include "replog/member_config.h"
 
 /* The shortest secret. Whoever answers at a member's address gets a proof of it, and can test guesses offline. */

@@ -11,11 +11,11 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/node_id.h"
+#include "base/types.h"
 #include "node/config.h"
 #include "node/join_k8s.h"
 #include "node/tls_config.h"
-#include "os/net_address.h"
+#include "os/socket.h"
 
 bool join_host_is_loopback(const char *host)
 {

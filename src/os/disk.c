@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/aio_abi.h>
 #include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,6 +16,7 @@
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
+#include <sys/syscall.h>
 #include <sys/uio.h>
 #include <sys/un.h>
 #include <time.h>
@@ -23,9 +25,158 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/random.h"
-#include "os/clock.h"
+#include "base/types.h"
 #include "os/limits.h"
-#include "os/read_ahead.h"
+#include "os/loop.h"
+#include "port/disk.h"
+
+/*
+ * ---- read-ahead ----
+ *
+ * The kernel doesn't read ahead with O_DIRECT, so the long sequential reads at startup prefetch their next blocks here.
+ * Several reads are in flight at once, which raises the device's throughput. This uses Linux native AIO (io_submit(2)),
+ * and does nothing if that is unavailable.
+ *
+ * Prefetched data must be dropped before a file is written or closed.
+ */
+
+/* Only reads within this size range trigger read-ahead. */
+#define READ_AHEAD_BYTES_MIN (256u * 1024)
+#define READ_AHEAD_BYTES_MAX (4u * 1024 * 1024)
+/* The maximum read-ahead depth. The depth starts at one block, and grows by one with each sequential read. */
+#define READ_AHEAD_BLOCKS_MAX 4u
+
+struct read_ahead_block {
+    struct iocb request;
+    bool done;
+    int64_t length; /* bytes that were read; -1 if reading failed */
+    uint8_t *buffer;
+    size_t buffer_bytes;
+};
+
+struct read_ahead {
+    aio_context_t context;
+    /* A ring of `count` consecutive file blocks, starting at blocks[first], that are in flight or complete. */
+    struct read_ahead_block blocks[READ_AHEAD_BLOCKS_MAX];
+    uint32_t first, count;
+    uint32_t wanted;
+};
+
+static struct read_ahead *read_ahead_new(void)
+{
+    aio_context_t context = 0;
+    if (syscall(SYS_io_setup, READ_AHEAD_BLOCKS_MAX, &context) != 0) return NULL;
+    struct read_ahead *ahead = mem_alloc_zero(sizeof *ahead);
+    ahead->context = context;
+    return ahead;
+}
+
+static struct read_ahead_block *block_at(struct read_ahead *ahead, uint32_t number)
+{
+    return &ahead->blocks[(ahead->first + number) % READ_AHEAD_BLOCKS_MAX];
+}
+
+static bool block_matches(const struct read_ahead_block *block, int fd, uint64_t offset, size_t size)
+{
+    const struct iocb *request = &block->request;
+    return request->aio_fildes == (uint32_t)fd && request->aio_offset == (int64_t)offset && request->aio_nbytes == size;
+}
+
+static bool submit_aio_read(struct read_ahead *ahead, int fd, uint64_t offset, size_t size)
+{
+    struct read_ahead_block *block = block_at(ahead, ahead->count);
+    if (block->buffer_bytes < size) {
+        mem_free(block->buffer);
+        block->buffer = mem_alloc_aligned(DISK_ALIGNMENT, size);
+        block->buffer_bytes = size;
+    }
+    block->done = false;
+    block->request = (struct iocb){.aio_data = (uintptr_t)block,
+                                   .aio_lio_opcode = IOCB_CMD_PREAD,
+                                   .aio_fildes = (uint32_t)fd,
+                                   .aio_buf = (uintptr_t)block->buffer,
+                                   .aio_nbytes = size,
+                                   .aio_offset = (int64_t)offset};
+    struct iocb *requests[] = {&block->request};
+    if (syscall(SYS_io_submit, ahead->context, 1, requests) != 1) return false;
+    ahead->count++;
+    return true;
+}
+
+/* Waits for the first block. Reads may complete out of order. +*read_ahead_new( Returns NULL if native AIO is
+   unavailable. */
+static void wait_for_first_block(struct read_ahead *ahead)
+{
+    CHECK(ahead->count > 0);
+    while (!block_at(ahead, 0)->done) {
+        struct io_event events[READ_AHEAD_BLOCKS_MAX];
+        long count = syscall(SYS_io_getevents, ahead->context, 1, READ_AHEAD_BLOCKS_MAX, events, NULL);
+        CHECK(count > 0 || (count < 0 && errno == EINTR));
+        for (long i = 0; i < count; i++) {
+            struct read_ahead_block *block = (struct read_ahead_block *)(uintptr_t)events[i].data;
+            block->done = true;
+            block->length = events[i].res < 0 ? -1 : events[i].res;
+        }
+    }
+}
+
+static void remove_first_block(struct read_ahead *ahead)
+{
+    ahead->first = (ahead->first + 1) % READ_AHEAD_BLOCKS_MAX;
+    ahead->count--;
+}
+
+/* Waits for this range, copies it to `data`, and returns its length, which is short at EOF. Returns -1 if the range
+   wasn't prefetched or the read failed; the caller then reads synchronously. */
+static int64_t read_ahead_take(struct read_ahead *ahead, int fd, uint64_t offset, void *data, size_t size)
+{
+    if (ahead->count == 0 || !block_matches(block_at(ahead, 0), fd, offset, size)) return -1;
+    wait_for_first_block(ahead);
+    const struct read_ahead_block *block = block_at(ahead, 0);
+    if (block->length > 0) memcpy(data, block->buffer, (size_t)block->length);
+    remove_first_block(ahead);
+    return block->length;
+}
+
+/* Waits for the reads in flight, and discards their data. */
+static void read_ahead_drop(struct read_ahead *ahead)
+{
+    while (ahead->count > 0) {
+        wait_for_first_block(ahead);
+        remove_first_block(ahead);
+    }
+    ahead->wanted = 0;
+}
+
+/* Like read_ahead_drop, but also frees the buffers. */
+static void read_ahead_end(struct read_ahead *ahead)
+{
+    read_ahead_drop(ahead);
+    for (uint32_t i = 0; i < READ_AHEAD_BLOCKS_MAX; i++) {
+        mem_free(ahead->blocks[i].buffer);
+        ahead->blocks[i].buffer = NULL;
+        ahead->blocks[i].buffer_bytes = 0;
+    }
+}
+
+static void read_ahead_free(struct read_ahead *ahead)
+{
+    if (ahead == NULL) return;
+    read_ahead_end(ahead);
+    syscall(SYS_io_destroy, ahead->context);
+    mem_free(ahead);
+}
+
+/* Prefetches the blocks of `size` bytes from `offset` on, unless they are already in flight. `fd` uses O_DIRECT. */
+static void read_ahead_begin(struct read_ahead *ahead, int fd, uint64_t offset, size_t size)
+{
+    if (ahead->count > 0 && !block_matches(block_at(ahead, 0), fd, offset, size)) read_ahead_drop(ahead);
+    if (size < READ_AHEAD_BYTES_MIN || size > READ_AHEAD_BYTES_MAX) return;
+    if (ahead->wanted < READ_AHEAD_BLOCKS_MAX) ahead->wanted++;
+    while (ahead->count < ahead->wanted && submit_aio_read(ahead, fd, offset + ahead->count * size, size)) continue;
+}
+
+/* ---- files and directories ---- */
 
 #define FILE_MODE 0600
 #define DIRECTORY_MODE 0700

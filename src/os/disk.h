@@ -33,7 +33,7 @@ void os_disk_init(struct os_disk *disk);
 /* All files must be closed. */
 void os_disk_destroy(struct os_disk *disk);
 
-/* Starts watching the directory for listings, so that disk_is_copied can detect a file-level backup in progress. From
+/* Starts watching the directory for listings, so that disk_is_being_copied can detect a file-level backup in progress. From
    then on, this process must not list the directory itself. Requires `logger`. */
 void os_disk_watch_for_copies(struct os_disk *disk, const char *directory);
 

@@ -3,15 +3,27 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <limits.h>
+#include <malloc.h>
 #include <signal.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/auxv.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "os/thread.h"
 
 #define PATH_BYTES 4096
 #define MEMBERSHIP "/proc/self/cgroup"
@@ -56,15 +68,10 @@ static uint64_t read_cgroup_limit(const char *directory, const char *name)
     return number;
 }
 
-static uint64_t least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 /* memory.high counts as a limit too: without swap, the kernel throttles a process above it almost to a halt. */
 static uint64_t read_memory_v2(const char *directory)
 {
-    return least(read_cgroup_limit(directory, "memory.max"), read_cgroup_limit(directory, "memory.high"));
+    return min_u64(read_cgroup_limit(directory, "memory.max"), read_cgroup_limit(directory, "memory.high"));
 }
 
 static uint64_t read_memory_v1(const char *directory)
@@ -76,7 +83,7 @@ static uint64_t read_memory_v1(const char *directory)
 static uint64_t read_threads_left(const char *directory)
 {
     uint64_t limit = read_cgroup_limit(directory, "pids.max");
-    return limit == OS_NO_LIMIT ? OS_NO_LIMIT : limit - least(limit, read_cgroup_limit(directory, "pids.current"));
+    return limit == OS_NO_LIMIT ? OS_NO_LIMIT : limit - min_u64(limit, read_cgroup_limit(directory, "pids.current"));
 }
 
 typedef uint64_t group_reader(const char *directory);
@@ -89,7 +96,7 @@ static uint64_t lowest_limit_to_root(const char *root, const char *hierarchy, ch
         char path[PATH_BYTES];
         int size = snprintf(path, sizeof path, "%s%s%s%s", root, hierarchy[0] != 0 ? "/" : "", hierarchy, group);
         if (size > 0 && (size_t)size < sizeof path) {
-            found = least(found, read(path));
+            found = min_u64(found, read(path));
         }
         char *slash = strrchr(group, '/');
         if (slash == NULL) return found;
@@ -137,7 +144,7 @@ static uint64_t lowest_cgroup_limit(const char *membership, const char *root, co
         } else if (lists_controller(controllers, controllers_size, controller)) {
             limit = lowest_limit_to_root(root, controller, group, read_v1);
         }
-        found = least(found, limit);
+        found = min_u64(found, limit);
     }
     fclose(file);
     return found;
@@ -161,7 +168,7 @@ static uint64_t threads_left_to_user(void)
     if (getuid() == 0 || getrlimit(RLIMIT_NPROC, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY) return OS_NO_LIMIT;
     /* Each thread is a subdirectory, so it adds one to the link count. */
     if (stat("/proc/self/task", &tasks) != 0 || tasks.st_nlink < 2) return OS_NO_LIMIT;
-    return limit.rlim_cur - least(limit.rlim_cur, tasks.st_nlink - 2);
+    return limit.rlim_cur - min_u64(limit.rlim_cur, tasks.st_nlink - 2);
 }
 
 static uint64_t machine_memory(void)
@@ -172,7 +179,7 @@ static uint64_t machine_memory(void)
 
 uint64_t os_memory_limit(void)
 {
-    return least(os_memory_limit_at(MEMBERSHIP, CGROUPS), machine_memory());
+    return min_u64(os_memory_limit_at(MEMBERSHIP, CGROUPS), machine_memory());
 }
 
 /* ---- free memory ---- */
@@ -197,7 +204,7 @@ static uint64_t read_labeled_bytes(const char *directory, const char *name, cons
 
 static uint64_t remaining_of(uint64_t limit, uint64_t used)
 {
-    return limit == OS_NO_LIMIT ? OS_NO_LIMIT : limit - least(limit, used);
+    return limit == OS_NO_LIMIT ? OS_NO_LIMIT : limit - min_u64(limit, used);
 }
 
 /* `usage` is OS_NO_LIMIT if it is unknown. */
@@ -241,7 +248,8 @@ struct os_free_memory os_free_memory(void)
         .machine_free_bytes = read_labeled_bytes("/proc", "meminfo", "MemAvailable:", without_cache),
         .cgroup_bytes = os_memory_limit_at(MEMBERSHIP, CGROUPS),
         .cgroup_free_bytes = os_cgroup_free_memory_at(MEMBERSHIP, CGROUPS),
-        .process_free_bytes = least(left_until_rlimit(RLIMIT_DATA, "VmData:"), left_until_rlimit(RLIMIT_AS, "VmSize:")),
+        .process_free_bytes =
+            min_u64(left_until_rlimit(RLIMIT_DATA, "VmData:"), left_until_rlimit(RLIMIT_AS, "VmSize:")),
     };
 }
 
@@ -251,7 +259,7 @@ static bool lower_rlimit(int resource, uint64_t value)
 {
     struct rlimit limit;
     if (getrlimit(resource, &limit) != 0) return false;
-    limit.rlim_cur = least(limit.rlim_cur, value);
+    limit.rlim_cur = min_u64(limit.rlim_cur, value);
     return setrlimit(resource, &limit) == 0;
 }
 
@@ -260,7 +268,7 @@ bool os_limit_growth(uint64_t heap_bytes, uint64_t file_bytes)
     /* Since Linux 4.7, RLIMIT_DATA counts all private writable mappings. */
     uint64_t used = read_labeled_bytes("/proc/self", "status", "VmData:", 0);
     signal(SIGXFSZ, SIG_IGN);
-    return lower_rlimit(RLIMIT_DATA, used + least(heap_bytes, UNLIMITED_BYTES)) &&
+    return lower_rlimit(RLIMIT_DATA, used + min_u64(heap_bytes, UNLIMITED_BYTES)) &&
            lower_rlimit(RLIMIT_FSIZE, file_bytes);
 }
 
@@ -317,11 +325,104 @@ static uint64_t host_boot_hash(void)
 struct os_usage os_usage(void)
 {
     struct os_usage usage = {.open_files = count_open_files(), .machine = host_boot_hash()};
-    usage.threads_left = least(os_threads_left_at(MEMBERSHIP, CGROUPS), threads_left_to_user());
+    usage.threads_left = min_u64(os_threads_left_at(MEMBERSHIP, CGROUPS), threads_left_to_user());
     read_process_memory(&usage);
     struct timespec cpu;
     if (clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &cpu) == 0) {
         usage.cpu_time = (time_ns)cpu.tv_sec * TIME_NS_PER_S + cpu.tv_nsec;
     }
     return usage;
+}
+
+/* ---- heap tuning ---- */
+
+#define TUNABLES "GLIBC_TUNABLES"
+
+#ifndef MADV_POPULATE_WRITE
+#define MADV_POPULATE_WRITE 23
+#endif
+
+/* The minimum heap growth while prefaulting. */
+#define STEP_BYTES (32 * 1024 * 1024)
+#define HUGE_PAGE_BYTES ((uintptr_t)2 * 1024 * 1024)
+#define PAUSE_NS 200000
+
+/* By default, malloc raises its thresholds when it frees a large buffer. Setting any of them disables that, so set both
+   to the values that malloc would reach. */
+#define MMAP_THRESHOLD_BYTES (4 * 1024 * 1024)
+#define TRIM_THRESHOLD_BYTES (2 * MMAP_THRESHOLD_BYTES)
+#define TOP_PAD_BYTES_DEFAULT (128 * 1024)
+#define SMALL_THRESHOLD_BYTES (256 * 1024)
+
+void os_prefer_huge_pages(char **arguments)
+{
+    /* The dynamic loader removes the variable for setuid and other privileged binaries, which would then re-execute
+       forever. */
+    if (getauxval(AT_SECURE) != 0 || getenv(TUNABLES) != NULL) return;
+    char program[PATH_MAX];
+    ssize_t length = readlink("/proc/self/exe", program, sizeof program - 1);
+    if (length <= 0) return;
+    program[length] = 0;
+    if (setenv(TUNABLES, "glibc.malloc.hugetlb=1", 1) != 0) return;
+    execv(program, arguments);
+    unsetenv(TUNABLES);
+}
+
+void os_keep_heap_small(void)
+{
+    prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0);
+    mallopt(M_ARENA_MAX, 1);
+    mallopt(M_MMAP_THRESHOLD, SMALL_THRESHOLD_BYTES);
+    mallopt(M_TRIM_THRESHOLD, 2 * SMALL_THRESHOLD_BYTES);
+    malloc_trim(0);
+}
+
+struct heap_prefault {
+    pthread_t thread;
+    bool started; /* false if the thread couldn't be created, which only slows startup */
+    uintptr_t from;
+    atomic_bool ended;
+};
+
+/* Returns the end of the heap, rounded down to a huge page. */
+static uintptr_t heap_end(void)
+{
+    return (uintptr_t)sbrk(0) & ~(HUGE_PAGE_BYTES - 1);
+}
+
+static void *prefault_thread_main(void *user)
+{
+    struct heap_prefault *prefault = user;
+    uintptr_t done = prefault->from;
+    while (!atomic_load(&prefault->ended)) {
+        if (done >= heap_end()) {
+            nanosleep(&(struct timespec){.tv_nsec = PAUSE_NS}, NULL);
+            continue;
+        }
+        /* This call doesn't change the contents of the pages, and does nothing if the heap has shrunk. EINVAL means
+           that the kernel is too old. */
+        if (madvise((void *)done, HUGE_PAGE_BYTES, MADV_POPULATE_WRITE) != 0 && errno == EINVAL) break;
+        done += HUGE_PAGE_BYTES;
+    }
+    return NULL;
+}
+
+struct heap_prefault *heap_prefault_begin(void)
+{
+    mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES);
+    mallopt(M_TRIM_THRESHOLD, TRIM_THRESHOLD_BYTES);
+    mallopt(M_TOP_PAD, STEP_BYTES);
+    struct heap_prefault *prefault = mem_alloc_zero(sizeof *prefault);
+    prefault->from = heap_end() + STEP_BYTES; /* a small heap doesn't need this */
+    prefault->started = os_thread_start("heap", prefault_thread_main, prefault, &prefault->thread);
+    return prefault;
+}
+
+void heap_prefault_end(struct heap_prefault *prefault)
+{
+    atomic_store(&prefault->ended, true);
+    if (prefault->started) CHECK(pthread_join(prefault->thread, NULL) == 0);
+    mem_free(prefault);
+    mallopt(M_TOP_PAD, TOP_PAD_BYTES_DEFAULT);
+    malloc_trim(TOP_PAD_BYTES_DEFAULT);
 }

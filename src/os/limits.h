@@ -1,5 +1,5 @@
 /*
- * resources.h - the resource limits (cgroups, rlimits) and usage of this process, and tuning of its heap.
+ * limits.h - the resource limits (cgroups, rlimits) and usage of this process, and tuning of its heap.
  */
 #ifndef CORACLE_OS_LIMITS_H
 #define CORACLE_OS_LIMITS_H
@@ -56,5 +56,32 @@ struct os_usage {
 
 /* Values that the system doesn't provide are 0. */
 struct os_usage os_usage(void);
+
+/*
+ * ---- heap tuning ----
+ *
+ * Startup fills hundreds of megabytes, and the kernel zeroes each page on its first fault. Huge pages reduce page
+ * faults and TLB misses, and a thread can prefault pages ahead of the core thread. Together, these halve the startup
+ * time (docs/PERFORMANCE.md).
+ *
+ * Requires glibc's malloc and, for prefaulting, MADV_POPULATE_WRITE (Linux 5.14). Has no effect on other systems.
+ */
+
+/*
+ * Enables transparent huge pages for the heap. glibc reads the setting (glibc.malloc.hugetlb=1) from the environment
+ * before main, so this function sets GLIBC_TUNABLES and re-executes the binary once, keeping the process id, arguments
+ * and open files. Returns only if the variable is already set or exec fails.
+ */
+void os_prefer_huge_pages(char **arguments);
+
+/* Minimizes the memory footprint: disables huge pages, and makes malloc return freed memory promptly. */
+void os_keep_heap_small(void);
+
+struct heap_prefault;
+
+/* Until heap_prefault_end, the heap grows in larger increments, and a thread prefaults the new pages. */
+struct heap_prefault *heap_prefault_begin(void);
+/* Stops the thread, frees `prefault`, and returns unused memory to the system. */
+void heap_prefault_end(struct heap_prefault *prefault);
 
 #endif

@@ -16,8 +16,10 @@
 #define CORACLE_OS_LOOP_H
 
 #include <sys/queue.h>
+#include <time.h>
 #include <uv.h>
 
+#include "base/types.h"
 #include "port/loop.h"
 
 struct os_loop;
@@ -69,5 +71,15 @@ struct os_task {
 /* Queues the task, unless it is already queued. A task deferred from another task or from `iteration_end` runs in the
    next iteration, which then doesn't block. */
 void os_loop_defer(struct os_loop *loop, struct os_task *task);
+
+/* ---- the monotonic clock, for code that runs outside a loop ---- */
+
+/* Returns CLOCK_MONOTONIC in nanoseconds. Within a loop, loop_now is cheaper. */
+static inline time_ns clock_now(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (time_ns)now.tv_sec * TIME_NS_PER_S + now.tv_nsec;
+}
 
 #endif

@@ -12,10 +12,9 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "os/handshakes.h"
-#include "os/listeners.h"
-#include "os/net_address.h"
+#include "os/socket.h"
 #include "os/thread.h"
+#include "os/tls_handshakes.h"
 
 #define READS_PER_EVENT 4            /* full buffers read per event before yielding to other streams */
 #define READS_TO_END 256             /* limit for draining a broken stream; exceeds any socket buffer */

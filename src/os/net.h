@@ -20,8 +20,8 @@
 #define CORACLE_OS_NET_H
 
 #include "base/logger.h"
-#include "os/connection.h"
 #include "os/loop.h"
+#include "os/socket.h"
 #include "port/net.h"
 
 #define NET_RECEIVE_BYTES 65536 /* the shared receive buffer, which bounds one `received` callback */

@@ -1,16 +1,326 @@
 #define _GNU_SOURCE 1
 #include "os/process.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "os/guardian.h"
+#include "base/types.h"
+#include "os/loop.h"
+
+/*
+ * The supervisor is a small process between this process (the parent) and the child. It ensures that the child
+ * terminates on time, even if the parent hangs or is killed.
+ *
+ *     parent ── commands ──▶ supervisor ──▶ child ──▶ descendants
+ *            ◀─ exit code ──
+ *
+ * It supervises the child and all its descendants, in any process group or session. Orphans are reparented to the
+ * supervisor (PR_SET_CHILD_SUBREAPER) and remain supervised, except those that started their own session: they are
+ * daemons, which detached on purpose.
+ *
+ * The supervisor sends SIGTERM to all supervised processes, and SIGKILL at `kill_at`, if
+ * - `stop_at` has passed. The parent keeps extending this deadline, so it also expires if the parent hangs or is
+ *   stopped;
+ * - the command pipe reaches EOF, for example because the parent was killed;
+ * - the child was killed by a signal, but left descendants behind.
+ *
+ * It then exits once no supervised process is left. If the child exits on its own, its descendants keep running.
+ *
+ * If the supervisor itself gets SIGKILL, the child is killed too, but its descendants aren't. The supervisor can't
+ * signal other users' processes.
+ */
+
+struct supervisor_command {
+    int signal_number;        /* forwarded unless a terminal has already sent it; 0 sets the deadlines */
+    time_ns stop_at, kill_at; /* CLOCK_MONOTONIC; initially TIME_NS_NEVER */
+};
+
+/* SIGCHLD only covers direct children, so the supervisor polls for other descendants at this interval. */
+#define POLL_INTERVAL (100 * TIME_NS_PER_MS)
+/* The maximum number of processes or sessions that are tracked. */
+#define IDS_MAX 4096u
+/* Bounds the traversal of a process's ancestors, which restarts if an ancestor exits meanwhile. */
+#define STEPS_MAX 1000u
+
+struct pid_set {
+    pid_t list[IDS_MAX];
+    size_t count;
+};
+
+struct supervisor {
+    pid_t self, child;
+    int exit_code;  /* -1 while the child runs */
+    int command_fd; /* -1 after EOF on the command pipe */
+    sigset_t sent;  /* signals that the parent has asked us to forward */
+    bool stopping;  /* SIGTERM was sent to all supervised processes */
+    time_ns stop_at, kill_at;
+    struct pid_set sessions; /* sessions in which a supervised process was seen */
+};
+
+/* ---- the supervisor: finding the child's descendants ---- */
+
+struct proc_stat {
+    char state;
+    int parent, session;
+};
+
+/* Returns false if there is no such process, or if we aren't allowed to see it. */
+static bool read_proc_stat(pid_t pid, struct proc_stat *out)
+{
+    char path[32], text[512];
+    snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
+    int file = open(path, O_RDONLY | O_CLOEXEC);
+    if (file < 0) return false;
+    ssize_t size = read(file, text, sizeof text - 1);
+    close(file);
+    if (size <= 0) return false;
+    text[size] = '\0';
+    /* The format is "PID (NAME) STATE PARENT GROUP SESSION …". The name may contain parentheses. */
+    const char *behind = strrchr(text, ')');
+    return behind != NULL && sscanf(behind, ") %c %d %*d %d", &out->state, &out->parent, &out->session) == 3;
+}
+
+static bool pid_set_contains(const struct pid_set *pid_set, pid_t id)
+{
+    for (size_t i = 0; i < pid_set->count; i++) {
+        if (pid_set->list[i] == id) return true;
+    }
+    return false;
+}
+
+/* Returns false if the id is already in the set, or if the set is full. */
+static bool pid_set_add(struct pid_set *pid_set, pid_t id)
+{
+    if (pid_set->count == IDS_MAX || pid_set_contains(pid_set, id)) return false;
+    pid_set->list[pid_set->count++] = id;
+    return true;
+}
+
+/* Returns true if the process is our descendant, and neither a daemon nor a daemon's descendant. */
+static bool is_supervised(const struct supervisor *supervisor, pid_t pid, pid_t *session)
+{
+    struct proc_stat process;
+    if (!read_proc_stat(pid, &process) || process.state == 'Z') return false;
+    *session = process.session;
+    pid_t at = pid;
+    for (unsigned step = 0; step < STEPS_MAX && process.parent > 0; step++) {
+        if (process.parent == supervisor->self)
+            return at == supervisor->child || pid_set_contains(&supervisor->sessions, process.session);
+        at = process.parent;
+        if (read_proc_stat(at, &process)) continue;
+        at = pid; /* an ancestor has just exited; restart after reparenting */
+        if (!read_proc_stat(at, &process)) return false;
+    }
+    return false;
+}
+
+/* Finds all supervised processes, and returns false if there are none. Records their sessions, so that orphans aren't
+   later mistaken for daemons. */
+static bool find_supervised(struct supervisor *supervisor, struct pid_set *out)
+{
+    out->count = 0;
+    DIR *entries = opendir("/proc");
+    struct dirent *entry;
+    while (entries != NULL && (entry = readdir(entries)) != NULL) {
+        pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10), session;
+        if (pid <= 0 || !is_supervised(supervisor, pid, &session)) continue;
+        pid_set_add(out, pid);
+        pid_set_add(&supervisor->sessions, session);
+    }
+    if (entries != NULL) closedir(entries);
+    if (supervisor->exit_code < 0) pid_set_add(out, supervisor->child); /* works even without /proc */
+    return out->count > 0;
+}
+
+/* Repeats until no new process is found, because a process may fork before it receives the signal. */
+static void signal_supervised(struct supervisor *supervisor, int signal_number)
+{
+    struct pid_set found, done = {.count = 0};
+    for (bool more = true; more;) {
+        more = false;
+        find_supervised(supervisor, &found);
+        for (size_t i = 0; i < found.count; i++) {
+            if (!pid_set_add(&done, found.list[i])) continue;
+            kill(found.list[i], signal_number);
+            more = true;
+        }
+    }
+}
+
+/* ---- the supervisor: signals and commands ---- */
+
+static void wait_for_command_or_exit(const struct supervisor *supervisor)
+{
+    time_ns now = clock_now(), until = supervisor->kill_at;
+    if (!supervisor->stopping && supervisor->stop_at < until) until = supervisor->stop_at;
+    if (supervisor->exit_code >= 0 || until <= now) until = now + POLL_INTERVAL;
+    struct timespec timeout = {.tv_sec = (until - now) / TIME_NS_PER_S, .tv_nsec = (until - now) % TIME_NS_PER_S};
+    struct pollfd command_fd = {.fd = supervisor->command_fd, .events = POLLIN};
+    sigset_t blocked;
+    sigfillset(&blocked);
+    sigdelset(&blocked, SIGCHLD);
+    ppoll(&command_fd, 1, until == TIME_NS_NEVER ? NULL : &timeout, &blocked);
+}
+
+/* Returns true if a terminal sent the signal. Ctrl-C goes to the entire foreground process group, so the child has
+   already received it. */
+static bool terminal_sent(int signal_number)
+{
+    sigset_t one;
+    siginfo_t info;
+    sigemptyset(&one);
+    sigaddset(&one, signal_number);
+    return sigtimedwait(&one, &info, &(struct timespec){0}) == signal_number && info.si_code == SI_KERNEL;
+}
+
+static void read_commands(struct supervisor *supervisor)
+{
+    struct supervisor_command command;
+    ssize_t got = -1;
+    while (supervisor->command_fd >= 0 &&
+           (got = read(supervisor->command_fd, &command, sizeof command)) == sizeof command) {
+        if (command.signal_number != 0) {
+            sigaddset(&supervisor->sent, command.signal_number);
+            if (!terminal_sent(command.signal_number)) signal_supervised(supervisor, command.signal_number);
+        } else if (!supervisor->stopping) {
+            supervisor->stop_at = command.stop_at;
+            supervisor->kill_at = command.kill_at;
+        } else if (command.kill_at < supervisor->kill_at) {
+            supervisor->kill_at = command.kill_at;
+        }
+    }
+    if (got != 0) return;
+    supervisor->command_fd = -1;
+    supervisor->stop_at = 0;
+}
+
+/* Returns true if the signal was forwarded or is pending here. A signal to the process group may reach the child before
+   the parent's command reaches the supervisor. */
+static bool was_signal_sent(const struct supervisor *supervisor, int signal_number)
+{
+    sigset_t pending;
+    sigpending(&pending);
+    return sigismember(&supervisor->sent, signal_number) == 1 || sigismember(&pending, signal_number) == 1;
+}
+
+static void reap_children(struct supervisor *supervisor)
+{
+    int status;
+    pid_t pid;
+    while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
+        if (pid != supervisor->child) continue;
+        supervisor->exit_code = WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
+        if (was_signal_sent(supervisor, SIGTERM)) {
+            supervisor->stopping = true; /* don't resend: some processes exit uncleanly on a second SIGTERM */
+        } else if (WIFSIGNALED(status) || was_signal_sent(supervisor, SIGINT) || was_signal_sent(supervisor, SIGHUP)) {
+            supervisor->stop_at = 0;
+        }
+    }
+}
+
+static void supervise(struct supervisor *supervisor)
+{
+    struct pid_set left;
+    while (supervisor->exit_code < 0 || (supervisor->stopping && find_supervised(supervisor, &left))) {
+        wait_for_command_or_exit(supervisor);
+        read_commands(supervisor);
+        reap_children(supervisor);
+        time_ns now = clock_now();
+        if (!supervisor->stopping && now >= supervisor->stop_at) {
+            supervisor->stopping = true;
+            signal_supervised(supervisor, SIGTERM);
+        }
+        if (now >= supervisor->kill_at) signal_supervised(supervisor, SIGKILL);
+    }
+}
+
+/* ---- the supervisor: startup ---- */
+
+/* Closes all other inherited descriptors. Otherwise the supervisor would keep sockets open after the parent closes
+   them. */
+static void close_all_but(int command_fd)
+{
+    if (command_fd > STDERR_FILENO + 1) close_range(STDERR_FILENO + 1, (unsigned)command_fd - 1, 0);
+    close_range((unsigned)command_fd + 1, ~0u, 0);
+}
+
+/* Renames the process, so that `killall coracle` spares the supervisor, which must then terminate the child. */
+static void set_process_name(void)
+{
+    static const char name[] = "guardian";
+    prctl(PR_SET_NAME, name);
+    size_t size = strlen(program_invocation_name);
+    memset(program_invocation_name, 0, size);
+    memcpy(program_invocation_name, name, size < sizeof name ? size : sizeof name - 1);
+}
+
+static void interrupt_ppoll(int signal_number)
+{
+    (void)signal_number;
+}
+
+static _Noreturn void exit_with_errno(int failure)
+{
+    int reason = errno;
+    if (write(failure, &reason, sizeof reason) < 0) _exit(126);
+    _exit(127);
+}
+
+static _Noreturn void exec_child(char *const *arguments, char **environment, pid_t parent, int failure)
+{
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    if (getppid() != parent) _exit(1);
+    /* Restores the default action of the signals that Coracle handles or ignores. Signals that were ignored at startup,
+       as under nohup, stay ignored. */
+    for (int number = 1; number < NSIG; number++) {
+        struct sigaction action;
+        bool ours = number == SIGPIPE || number == SIGXFSZ;
+        if (ours || (sigaction(number, NULL, &action) == 0 && action.sa_handler != SIG_IGN)) signal(number, SIG_DFL);
+    }
+    sigset_t none;
+    sigemptyset(&none);
+    sigprocmask(SIG_SETMASK, &none, NULL);
+    execvpe(arguments[0], arguments, environment);
+    exit_with_errno(failure);
+}
+
+/* Runs `arguments` with `environment` under supervision. Call it after fork, with all signals blocked. Exits with the
+   child's exit code, or 128 plus the number of the signal that killed it. `command_fd` is the read end of a
+   non-blocking pipe. If exec fails, errno is written to `failure`; otherwise `failure` is closed. */
+static _Noreturn void supervisor_run(char *const *arguments, char **environment, int command_fd, int failure)
+{
+    struct supervisor supervisor = {.self = getpid(),
+                                    .exit_code = -1,
+                                    .command_fd = command_fd,
+                                    .stop_at = TIME_NS_NEVER,
+                                    .kill_at = TIME_NS_NEVER};
+    sigemptyset(&supervisor.sent);
+    prctl(PR_SET_CHILD_SUBREAPER, 1);
+    signal(SIGCHLD, interrupt_ppoll); /* it must interrupt ppoll */
+    supervisor.child = fork();
+    if (supervisor.child == 0) exec_child(arguments, environment, supervisor.self, failure);
+    if (supervisor.child < 0) exit_with_errno(failure);
+    pid_set_add(&supervisor.sessions, getsid(0));
+    pid_set_add(&supervisor.sessions, supervisor.child); /* in case the child calls setsid */
+    close(failure);                                      /* the parent waits for EOF on this pipe */
+    close_all_but(command_fd);
+    set_process_name();
+    supervise(&supervisor);
+    _exit(supervisor.exit_code);
+}
+
+/* ---- the parent ---- */
 
 struct os_process {
     uv_signal_t children; /* SIGCHLD */

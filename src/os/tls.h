@@ -7,7 +7,7 @@
  *
  * - A dialed server must present a certificate for the dialed host. Only subject alternative names are matched, not the
  *   common name (RFC 9525).
- * - A client may connect from any host. If the port requires client certificates, net_covers checks one against a host.
+ * - A client may connect from any host. If the port requires client certificates, net_certificate_covers_host checks one against a host.
  * - The files are polled every OS_TLS_WATCH_MS. If one has changed, a worker thread reloads all of them. New handshakes
  *   use the new files, and open connections are unaffected. If the new files are invalid or inconsistent, the old ones
  *   stay in use and an error is logged. Retargeting a symbolic link counts as a change.
@@ -30,8 +30,8 @@
 
 #include "base/error.h"
 #include "base/logger.h"
-#include "os/connection.h"
 #include "os/loop.h"
+#include "os/socket.h"
 #include "os/tls_settings.h"
 
 #define OS_TLS_WATCH_MS 1000

@@ -1,7 +1,7 @@
 /*
  * crypto.h - the port to signatures with private keys (Ed25519, RFC 8032).
  *
- * Real: os/keys.c (OpenSSL). Simulated: test/sim/ports/sim_keys.c, whose signatures cost nothing and prove nothing.
+ * Real: os/crypto.c (OpenSSL). Simulated: test/sim/ports/sim_keys.c, whose signatures cost nothing and prove nothing.
  */
 #ifndef CORACLE_PORT_CRYPTO_H
 #define CORACLE_PORT_CRYPTO_H
@@ -21,9 +21,9 @@ struct keys {
 /* ---- JWT signatures ---- */
 
 /*
- * signer.h - the port that signs tokens with a key from a file, so that other programs can check or make tokens.
+ * jwt_signature.h - the port that signs tokens with a key from a file, so that other programs can check or make tokens.
  *
- * Real: os/signer.c (OpenSSL). Without a signer, the cluster signs tokens with its own secret (kv/users.h).
+ * Real: os/jwt_signature.c (OpenSSL). Without a signer, the cluster signs tokens with its own secret (kv/users.h).
  */
 
 struct signer {
@@ -50,9 +50,9 @@ static inline bool signer_verify(struct signer *signer, struct bytes text, struc
 /* ---- password hashing ---- */
 
 /*
- * passwords.h - the port to password hashing. A hash takes tens of milliseconds on purpose.
+ * bcrypt.h - the port to password hashing. A hash takes tens of milliseconds on purpose.
  *
- * Real: os/passwords.c (bcrypt, on threads of its own). Simulated: test/sim/ports/sim_passwords.c.
+ * Real: os/bcrypt.c (bcrypt, on threads of its own). Simulated: test/sim/ports/sim_passwords.c.
  */
 
 #define PASSWORD_HASH_BYTES 128u /* with the terminating zero */

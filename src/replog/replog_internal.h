@@ -243,7 +243,7 @@ void replog_record_apply_hash(struct replog *replog);
 
 /* ---- cluster/membership_change.c ---- */
 /* Validates a membership change, and builds the entry with the new configuration. Returns ERR_NO_LEADER if the change
-   must be retried later. Other errors: those of authorize_change and member_change_apply, ERR_NAME_TAKEN,
+   must be retried later. Other errors: those of authorize_change and member_change_apply, ERR_NAME_IN_USE,
    ERR_LEARNER_BEHIND, ERR_LAST_VOTER, ERR_OLD_MEMBERS and ERR_UNHEALTHY. */
 enum error member_change_prepare(struct replog *replog, const struct entry *request, uint64_t requester,
                                  struct entry **out);

@@ -199,7 +199,7 @@ static bool authenticate_token(struct authenticator *authenticator, struct bytes
     const struct users *users = kv_users(authenticator->api->kv);
     struct reader reader = reader_of(token);
     uint64_t number, made_s, cache_key;
-    out->problem = ERR_BAD_TOKEN;
+    out->problem = ERR_BAD_AUTH_TOKEN;
     if (token.size > TOKEN_BYTES_MAX || !parse_token_number(&reader, &number) || !parse_token_number(&reader, &made_s))
         return true;
     /* The member that issued the token may have applied a user, password or secret that this member hasn't applied
@@ -256,7 +256,7 @@ static bool authenticate_jwt(struct authenticator *authenticator, struct bytes t
 {
     const struct users *users = kv_users(authenticator->api->kv);
     struct cached_credential claims;
-    out->problem = ERR_BAD_TOKEN;
+    out->problem = ERR_BAD_AUTH_TOKEN;
     if (token.size > JWT_BYTES_MAX || !verify_jwt_cached(authenticator, token, &claims)) return true;
     if (claims.revision > users->revision && result == NULL) {
         awaited_request->wait = API_READ;

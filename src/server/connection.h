@@ -56,7 +56,7 @@ struct client_http1 {
     struct request_group requests; /* for a streamed response */
     struct http1_parser *parser;
     struct http_call call;
-    bool takes_chunks; /* the last request allows a chunked response */
+    bool accepts_chunked; /* the last request allows a chunked response */
     struct {
         bool in_progress; /* a response is being streamed; the other fields describe it */
         bool begun;

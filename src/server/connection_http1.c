@@ -36,10 +36,11 @@ static void http1_on_piece_sent(void *user)
         return;
     }
     if (!http1->body.begun) {
-        http1_response_head_open(&client->out, call->status, call->content_type, http1->takes_chunks, call->keep_alive);
+        http1_response_head_open(&client->out, call->status, call->content_type, http1->accepts_chunked,
+                                 call->keep_alive);
         http1->body.begun = true;
     }
-    if (http1->takes_chunks) {
+    if (http1->accepts_chunked) {
         http1_chunk(&client->out, buffer_bytes(piece));
     } else {
         buffer_append(&client->out, piece->data, piece->size);
@@ -56,7 +57,7 @@ static void http1_on_finish(void *user, int status, struct bytes text)
     struct client_http1 *http1 = user;
     struct client_connection *client = http1_connection_of(user);
     if (status != GRPC_OK) client->clients->failed++;
-    if (http1->takes_chunks) http1_last_chunk(&client->out);
+    if (http1->accepts_chunked) http1_last_chunk(&client->out);
     http1->body.in_progress = true;
     http1->body.finished = true;
     connection_mark_dirty(client);
@@ -226,7 +227,7 @@ void connection_http1_process(struct client_connection *client)
         work_add(WORK_REQUEST);
         connection_touch(client);
         client->active = connection_now(client);
-        http1->takes_chunks = request.takes_chunks;
+        http1->accepts_chunked = request.accepts_chunked;
         http_call_begin(&http1->call, &request);
     }
     if (client->dead || client->closing) return;

@@ -3,7 +3,6 @@
 #include "base/work.h"
 #include "codec/base64.h"
 #include "codec/json.h"
-#include "codec/json_parse.h"
 
 /* Appends base64 with the URL-safe alphabet and without padding (RFC 7515 §2). */
 static void append_base64url(struct bytes bytes, struct buffer *out)

@@ -18,7 +18,7 @@
 #define CORACLE_SESSION_RESPONSE_CHECK_H
 
 #include "client/methods.h"
-#include "codec/json_parse.h"
+#include "codec/json.h"
 
 /* Returns NULL if the response is valid, or a static description of the problem. Sanitizes the text fields of
    `response` in place. `request` is the call's request, or the first request of a stream. */

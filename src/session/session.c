@@ -8,7 +8,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "client/answer_error.h"
+#include "client/response_error.h"
 #include "codec/utf8.h"
 #include "os/net.h"
 #include "os/tls.h"

@@ -13,7 +13,7 @@
 #include "client/client.h"
 #include "client/endpoints.h"
 #include "client/methods.h"
-#include "codec/json_parse.h"
+#include "codec/json.h"
 #include "os/loop.h"
 #include "os/tls_settings.h"
 

@@ -17,7 +17,7 @@
 #include <string.h>
 
 #include "base/types.h"
-#include "codec/json_parse.h"
+#include "codec/json.h"
 #include "test/sim/checks/sim_history.h"
 
 enum { RIGHT = 0, UNDECIDED = 1, NO_HISTORY = 2, VIOLATED = 3 };

@@ -14,7 +14,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "cli/cluster/node_view.h"
-#include "client/answer_error.h"
+#include "client/response_error.h"
 #include "test/sim/clients/sim_caller.h"
 #include "test/unit/http/http2_frames.h"
 

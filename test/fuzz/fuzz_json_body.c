@@ -9,7 +9,6 @@
 #include "base/mem.h"
 #include "codec/base64.h"
 #include "codec/json.h"
-#include "codec/json_parse.h"
 #include "codec/utf8.h"
 #include "test/unit/api/fixture.h"
 #include "test/unit/commands.h"

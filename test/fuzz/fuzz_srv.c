@@ -2,7 +2,7 @@
  * fuzz_srv.c - reads any bytes as the answer of a DNS server.
  */
 #include "base/check.h"
-#include "os/srv.h"
+#include "os/dns_srv.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,7 +6,7 @@
  * more.
  */
 #include "base/check.h"
-#include "codec/json_parse.h"
+#include "codec/json.h"
 #include "codec/protobuf_message.h"
 #include "codec/transcode.h"
 #include "test/unit/etcd_messages.h"
@@ -67,7 +67,7 @@ static void round_to(const ProtobufCMessageDescriptor *type, struct bytes messag
         CHECK(to_json(type, buffer_bytes(&message_again), &json_again));
         CHECK(bytes_equal(buffer_bytes(&json), buffer_bytes(&json_again)));
     } else if (good) {
-        CHECK(json.size > JSON_DEPTH_MAX); /* only a limit of json_parse.h can be the reason */
+        CHECK(json.size > JSON_DEPTH_MAX); /* only a limit of json.h can be the reason */
     }
     buffer_free(&json);
     buffer_free(&message_again);

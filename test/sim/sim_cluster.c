@@ -5,7 +5,6 @@
 #include "base/check.h"
 #include "base/probe.h"
 #include "base/release.h"
-#include "base/version.h"
 #include "test/sim/ports/sim_keys.h"
 
 #define START_AGAIN_NS_MAX (2 * TIME_NS_PER_S)

@@ -4,7 +4,7 @@
 #include "api/handlers.h"
 #include "base/check.h"
 #include "base/mem.h"
-#include "codec/json_parse.h"
+#include "codec/json.h"
 #include "codec/transcode.h"
 
 /* Unlike REST responses, those of etcd's gateway have no trailing newline. */

@@ -27,7 +27,7 @@ size_t etcd_kv_size(uint32_t number, const struct store_record *record, bool key
 
 uint8_t *etcd_put_kv(uint8_t *at, uint32_t number, const struct store_record *record, bool keys_only)
 {
-    at = protobuf_put_message_head(at, number, kv_body_size(record, keys_only));
+    at = protobuf_put_message_header(at, number, kv_body_size(record, keys_only));
     at = protobuf_put_bytes(at, KV_KEY, store_record_key(record));
     at = protobuf_put_number(at, KV_CREATE, (uint64_t)store_record_create_revision(record));
     at = protobuf_put_number(at, KV_MOD, (uint64_t)record->mod_revision);
@@ -56,7 +56,7 @@ size_t etcd_header_size(const struct etcd_header *header)
 
 static uint8_t *put_header(uint8_t *at, const struct etcd_header *header)
 {
-    at = protobuf_put_message_head(at, 1, header_body_size(header));
+    at = protobuf_put_message_header(at, 1, header_body_size(header));
     at = protobuf_put_number(at, 1, header->cluster_id);
     at = protobuf_put_number(at, 2, header->member);
     at = protobuf_put_number(at, 3, (uint64_t)header->revision);
@@ -134,8 +134,8 @@ static uint8_t *put_responses(uint8_t *at, const struct txn_response *response)
     for (uint32_t i = 0; i < response->response_count; i++) {
         const struct txn_response *child = &response->responses[i];
         size_t inner, size = response_op_size(child, &inner);
-        at = protobuf_put_message_head(at, 3, size);
-        at = protobuf_put_message_head(at, response_field(child->kind), inner);
+        at = protobuf_put_message_header(at, 3, size);
+        at = protobuf_put_message_header(at, response_field(child->kind), inner);
         struct etcd_header header = inner_header(child);
         at = put_kv_response(at, &header, child);
     }
@@ -179,7 +179,7 @@ bool etcd_append_small_response(struct buffer *out, const struct etcd_header *he
 
 void etcd_append_range_part_head(struct buffer *out, size_t response_bytes)
 {
-    protobuf_append_message_head(out, 1, response_bytes);
+    protobuf_append_message_header(out, 1, response_bytes);
 }
 
 /* ---- events ---- */
@@ -196,7 +196,7 @@ void etcd_append_event(struct buffer *out, const struct store_record *record, co
     if (previous != NULL) size += etcd_kv_size(EVENT_PREVIOUS, previous, false);
 
     buffer_reserve(out, protobuf_size_message(WATCH_EVENT, size));
-    uint8_t *at = protobuf_put_message_head(out->data + out->size, WATCH_EVENT, size);
+    uint8_t *at = protobuf_put_message_header(out->data + out->size, WATCH_EVENT, size);
     at = protobuf_put_number(at, EVENT_TYPE, type);
     at = etcd_put_kv(at, EVENT_KV, record, false);
     if (previous != NULL) at = etcd_put_kv(at, EVENT_PREVIOUS, previous, false);

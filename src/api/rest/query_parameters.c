@@ -4,7 +4,7 @@
  */
 #include "api/handlers.h"
 #include "api/rest/rest.h"
-#include "base/nearest.h"
+#include "base/options.h"
 #include "codec/json.h"
 #include "kv/lessor.h"
 

@@ -7,7 +7,7 @@
 
 #include "api/handlers.h"
 #include "base/work.h"
-#include "codec/json_parse.h"
+#include "codec/json.h"
 
 /* A page ends at the client's limit, at this size, or after this much search work (base/work.h). */
 #define REST_LIMIT_MAX 10000

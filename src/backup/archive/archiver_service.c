@@ -130,7 +130,7 @@ static struct client_call *feed_client_send(struct feed_client *feed_client, enu
                                              .has_leader = true,
                                          });
     struct buffer packed = {0};
-    client_pack(request, &packed);
+    protobuf_pack(request, &packed);
     if (method == ETCD_AUTH_STATUS) buffer_append(&packed, feed_client->report.data, feed_client->report.size);
     client_send(call, buffer_bytes(&packed));
     buffer_free(&packed);
@@ -365,7 +365,7 @@ static void handle_watch_message(struct feed_client *feed_client, struct bytes m
         feed_client_log_failure(feed_client,
                                 "the node rejected the watch; the archiver must be allowed to read all keys", reason);
         record_permanent_error(feed_client, &feed_client->watch_rejection, reason);
-        client_renew_token(feed_client->client);
+        client_renew_auth_token(feed_client->client);
         feed_client->watch_at = session_now(feed_client->session) + PROBE_INTERVAL;
     } else {
         clear_permanent_error(&feed_client->watch_rejection);
@@ -457,7 +457,7 @@ static time_ns feed_client_tick(void *user)
     request_lease_ttls(feed_client, now);
     pthread_mutex_unlock(&feed_client->lock);
 
-    time_ns next = client_turn(feed_client->client);
+    time_ns next = client_process(feed_client->client);
     return next < now + TICK_INTERVAL ? next : now + TICK_INTERVAL;
 }
 

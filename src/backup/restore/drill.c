@@ -2,6 +2,7 @@
 #include "backup/restore/drill.h"
 
 #include <dirent.h>
+
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
@@ -31,8 +32,8 @@
 #include "kv/kv_snapshot.h"
 #include "node/config.h"
 #include "node/join.h"
-#include "os/clock.h"
 #include "os/limits.h"
+#include "os/loop.h"
 #include "port/disk.h"
 #include "replog/files/disk_tools.h"
 #include "replog/snapshot/snapshot_format.h"

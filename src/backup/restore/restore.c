@@ -29,7 +29,6 @@
 #include "base/mem.h"
 #include "base/random.h"
 #include "base/release.h"
-#include "base/version.h"
 #include "kv/kv_snapshot.h"
 #include "node/data_dir.h"
 #include "os/disk.h"

@@ -22,7 +22,7 @@
 #include "base/check.h"
 #include "base/error.h"
 #include "base/types.h"
-#include "codec/json_parse.h"
+#include "codec/json.h"
 
 /* ---- running credential_process ---- */
 

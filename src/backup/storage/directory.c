@@ -20,8 +20,8 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "os/crypto.h"
 #include "os/disk.h"
-#include "os/keys.h"
 
 #define TEMPORARY_PREFIX ".unfinished-"
 #define ABANDONED_AFTER_S 3600

@@ -5,7 +5,7 @@
 
 #include "backup/storage/storage.h"
 #include "base/check.h"
-#include "base/version.h"
+#include "base/release.h"
 
 #define CONNECT_TIMEOUT_S 5L
 

@@ -11,7 +11,7 @@
 #include "cli/backup/archive_registry.h"
 #include "cli/commands.h"
 #include "cli/remote.h"
-#include "os/logger.h"
+#include "os/log_output.h"
 
 /* Returns `rows`, and after them those of `unlisted` with other names, which --help doesn't show. The caller frees the
    result. */

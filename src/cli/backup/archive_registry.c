@@ -3,7 +3,7 @@
 #include "backup/storage/target.h"
 #include "base/arena.h"
 #include "cli/remote.h"
-#include "codec/json_parse.h"
+#include "codec/json.h"
 
 #define BACKUPS_PATH "/v1/backups"
 

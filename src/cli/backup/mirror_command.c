@@ -8,7 +8,7 @@
 #include "cli/call.h"
 #include "cli/cli.h"
 #include "cli/progress.h"
-#include "os/logger.h"
+#include "os/log_output.h"
 
 static bool copy_again;
 static const char *accept_token;

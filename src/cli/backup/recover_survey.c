@@ -8,11 +8,11 @@
 
 #include "backup/restore/node_data.h"
 #include "base/mem.h"
-#include "base/node_id.h"
+#include "base/types.h"
 #include "cli/cluster/ask_nodes.h"
 #include "cli/cluster/node_view.h"
 #include "cli/terminal.h"
-#include "codec/json_parse.h"
+#include "codec/json.h"
 #include "session/response_check.h"
 
 #define METRICS_PATH "/metrics"

@@ -20,7 +20,7 @@
 #include "base/random.h"
 #include "cli/bench/bench_load_internal.h"
 #include "cli/cli.h"
-#include "os/clock.h"
+#include "os/loop.h"
 
 #define EVENTS_MAX 256
 #define RECEIVE_BYTES (256u * 1024)

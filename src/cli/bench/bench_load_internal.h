@@ -13,7 +13,7 @@
 
 #include "cli/bench/bench_load.h"
 #include "client/load_calls.h"
-#include "os/connection.h"
+#include "os/socket.h"
 
 enum lane_state { LANE_WAITING, LANE_BACKING_OFF, LANE_FREE, LANE_DONE };
 

@@ -9,7 +9,7 @@
 #include "cli/cli.h"
 #include "cli/cluster/bug_report.h"
 #include "cli/terminal.h"
-#include "codec/json_parse.h"
+#include "codec/json.h"
 
 #define DIAGNOSTICS_PATH "/v1/findings"
 /* The column where a finding's text begins, and the last one that it takes. */

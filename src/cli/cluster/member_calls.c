@@ -13,8 +13,7 @@
 #include "cli/terminal.h"
 #include "codec/base64.h"
 #include "codec/json.h"
-#include "codec/json_parse.h"
-#include "os/keys.h"
+#include "os/crypto.h"
 #include "replog/cluster/configuration.h"
 #include "replog/cluster/join_token.h"
 

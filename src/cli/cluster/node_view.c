@@ -3,7 +3,6 @@
 #include <stdio.h>
 
 #include "codec/json.h"
-#include "codec/json_parse.h"
 #include "session/response_check.h"
 
 /* Returns NULL if the text isn't a node's report. */

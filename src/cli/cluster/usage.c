@@ -8,7 +8,7 @@
 
 #include "cli/cli.h"
 #include "codec/base64.h"
-#include "codec/json_parse.h"
+#include "codec/json.h"
 
 /* A busy node counts only between the requests of others. */
 #define USAGE_TIMEOUT_MS 60000u

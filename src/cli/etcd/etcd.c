@@ -24,7 +24,7 @@
 #include "node/config.h"
 #include "node/context.h"
 #include "node/tls_config.h"
-#include "os/logger.h"
+#include "os/log_output.h"
 
 /* ---- settings ---- */
 

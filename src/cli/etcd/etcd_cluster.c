@@ -7,9 +7,9 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "base/node_id.h"
+#include "base/types.h"
 #include "node/tls_config.h"
-#include "os/srv.h"
+#include "os/dns_srv.h"
 #include "replog/files/disk_tools.h"
 
 _Static_assert(MEMBER_SOCKET_BYTES_MAX + sizeof "./" == sizeof((struct sockaddr_un){0}).sun_path, "all paths fit");

@@ -5,7 +5,7 @@
 
 #include "cli/cli.h"
 #include "node/config.h"
-#include "os/srv.h"
+#include "os/dns_srv.h"
 
 #define TIMEOUT_MS_MAX (24u * 3600 * 1000)
 

@@ -11,7 +11,7 @@
 #include "cli/backup/snapshot_save.h"
 #include "cli/cli.h"
 #include "cli/etcd/etcdctl_cells.h"
-#include "client/answer_text.h"
+#include "client/response_text.h"
 
 static bool learner;
 static const char *peer_urls, *consistency = "l";

@@ -11,7 +11,7 @@
 #include "cli/etcd/etcdctl_cells.h"
 #include "cli/etcd/etcdctl_flags.h"
 #include "cli/keys/key_requests.h"
-#include "client/answer_text.h"
+#include "client/response_text.h"
 
 static bool cluster;
 static uint64_t revision;

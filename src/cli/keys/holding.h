@@ -4,7 +4,7 @@
  * The lock is a key that is attached to a lease. If the lease is about to end, or the key is gone, the program that
  * relies on the lock gets SIGTERM, with all processes that it started. The program is killed before the lease can have
  * ended. This also works if we are killed or stopped ourselves, since the program's guardian knows that time
- * (os/guardian.h).
+ * (os/process.h).
  */
 #ifndef CORACLE_CLI_KEYS_HOLDING_H
 #define CORACLE_CLI_KEYS_HOLDING_H

@@ -8,7 +8,7 @@
 #include "backup/timestamp.h"
 #include "cli/backup/archive_load.h"
 #include "cli/call.h"
-#include "codec/json_parse.h"
+#include "codec/json.h"
 
 /* Appends the path of the first page of changes: of a key, or below a prefix; up to the time `at` if that isn't NULL. Notes
    a problem in `run` if the time can't be read. */

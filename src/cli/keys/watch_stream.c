@@ -7,7 +7,7 @@
 #include "base/types.h"
 #include "cli/cli.h"
 #include "cli/program.h"
-#include "client/answer_text.h"
+#include "client/response_text.h"
 
 /* A variable of the environment may take 128 KiB, name included. */
 #define VARIABLE_BYTES_MAX (60u * 1024)

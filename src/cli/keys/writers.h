@@ -6,7 +6,7 @@
 #define CORACLE_CLI_KEYS_WRITERS_H
 
 #include "cli/call.h"
-#include "codec/json_parse.h"
+#include "codec/json.h"
 
 struct writer {
     store_revision revision;

@@ -13,14 +13,14 @@
 
 #include "backup/restore/slots_file.h"
 #include "base/mem.h"
-#include "base/node_id.h"
+#include "base/types.h"
 #include "cli/cluster/ask_nodes.h"
 #include "cli/cluster/node_view.h"
 #include "cli/run/local_cluster.h"
 #include "codec/json.h"
 #include "node/config.h"
-#include "os/clock.h"
 #include "os/disk.h"
+#include "os/loop.h"
 #include "replog/files/disk_tools.h"
 #include "replog/files/raft_state.h"
 

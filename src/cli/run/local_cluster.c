@@ -19,8 +19,8 @@
 #include "codec/json.h"
 #include "node/context.h"
 #include "node/join.h"
-#include "os/keys.h"
-#include "os/net_address.h"
+#include "os/crypto.h"
+#include "os/socket.h"
 
 #define POLL_MS 10u
 #define CUT_TIMEOUT_MS 10000u

@@ -2,8 +2,8 @@
 
 #include <inttypes.h>
 
-#include "base/node_id.h"
 #include "base/probe.h"
+#include "base/types.h"
 #include "replog/replog_internal.h"
 
 /* The first release whose configurations have an admission policy. */

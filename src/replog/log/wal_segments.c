@@ -412,7 +412,7 @@ static void submit_recycle(struct wal *wal)
     struct wal_maintenance *task = &wal->task;
     struct wal_retired retired = pop_retired(wal, 0);
     uint64_t number = wal->next_number++;
-    PROBE(LOG_FILE_USED_AGAIN);
+    PROBE(LOG_FILE_RECYCLED);
     wal->spare = (struct wal_spare){.file = {.number = number, .created_as = retired.file.created_as},
                                     .tags = retired.tags | wal_tag_bit(number),
                                     .filled_bytes = retired.size_bytes,

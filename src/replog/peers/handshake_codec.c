@@ -2,7 +2,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "base/node_id.h"
+#include "base/types.h"
 #include "proto/peer.pb-c.h"
 
 _Static_assert(CONFIGURATION_BYTES_MAX + 16 <= PEER_PROTOBUF_BYTES_MAX, "the largest message fits into a frame");

@@ -2,8 +2,8 @@
 #include "test/sim/clients/sim_rest.h"
 
 #include "base/check.h"
-#include "client/answer_error.h"
 #include "client/client.h"
+#include "client/response_error.h"
 
 /* ---- attempts ---- */
 

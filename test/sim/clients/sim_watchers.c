@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/answer_error.h"
+#include "client/response_error.h"
 #include "test/sim/clients/sim_asker.h"
 
 #define COMPACT_TIMEOUT (3 * TIME_NS_PER_S)

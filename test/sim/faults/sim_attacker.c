@@ -5,7 +5,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/probe.h"
-#include "base/version.h"
+#include "base/release.h"
 #include "replog/cluster/membership.h"
 #include "replog/peers/peer_connections.h"
 #include "test/sim/ports/sim_keys.h"

@@ -3,7 +3,7 @@
  */
 #include "cli/cli.h"
 #include "cli/terminal.h"
-#include "codec/json_parse.h"
+#include "codec/json.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "os/clock.h"
+#include "os/loop.h"
 #include "test/sim/program/sim_options.h"
 #include "test/sim/program/sim_seeds.h"
 #include "test/sim/program/sim_state.h"

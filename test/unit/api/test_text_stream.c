@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "../commands.h"
-#include "codec/json_parse.h"
+#include "codec/json.h"
 #include "fake_carrier.h"
 #include "fixture.h"
 

@@ -1,4 +1,4 @@
-#include "base/nearest.h"
+#include "base/options.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,4 +1,4 @@
-#include "base/node_id.h"
+#include "base/types.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -6,8 +6,6 @@
 #include <stdint.h>
 
 #include <cmocka.h>
-
-#include "base/types.h"
 
 static void host_names_are_valid(void **state)
 {

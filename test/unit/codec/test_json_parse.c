@@ -1,4 +1,4 @@
-#include "codec/json_parse.h"
+#include "codec/json.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

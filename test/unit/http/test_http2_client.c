@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-#include "base/version.h"
+#include "base/release.h"
 #include "grpc_rig.h"
 #include "http/http2_internal.h"
 

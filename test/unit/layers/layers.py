@@ -113,8 +113,7 @@ WIRE_FORMAT_USERS = {
     "src/replog/peers/peer_codec.c",  # fuzz_peer_frame
     # These know no message. They follow protobuf-c's descriptors, to bound what it unpacks and to translate JSON.
     "src/codec/protobuf_message.c",
-    "src/codec/transcode_from_json.c",
-    "src/codec/transcode_to_json.c",
+    "src/codec/transcode.c",
 }
 
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]')

@@ -15,9 +15,8 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/random.h"
-#include "node/own_directory.h"
-#include "os/background_write.h"
 #include "os/disk.h"
+#include "test/unit/node/own_directory.h"
 
 #define JOBS_MAX 20000
 

@@ -1,4 +1,4 @@
-#include "os/net_address.h"
+#include "os/socket.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>

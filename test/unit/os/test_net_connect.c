@@ -9,7 +9,7 @@
 
 #include "base/mem.h"
 #include "os/limits.h"
-#include "os/listeners.h"
+#include "os/socket.h"
 
 /* ---- connecting ---- */
 

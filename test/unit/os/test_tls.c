@@ -17,8 +17,8 @@
 
 #include "base/mem.h"
 #include "os/certificate.h"
-#include "os/handshakes.h"
 #include "os/limits.h"
+#include "os/tls_handshakes.h"
 #include "tls_files.h"
 
 #define BOTH (CERTIFICATE_SERVER | CERTIFICATE_CLIENT)

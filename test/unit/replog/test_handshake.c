@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "os/keys.h"
+#include "os/crypto.h"
 #include "peer_rig.h"
 #include "test/sim/ports/sim_keys.h"
 

@@ -9,7 +9,6 @@
 
 #include "base/mem.h"
 #include "base/release.h"
-#include "base/version.h"
 #include "replog/files/raft_state.h"
 #include "replog/snapshot/snapshot_format.h"
 

@@ -1,0 +1,37 @@
+/*
+ * bcrypt.h - hashes and verifies passwords with bcrypt (libcrypt) on dedicated threads.
+ *
+ * A client that guesses passwords doesn't delay other clients:
+ *
+ * - The threads are few and have a low priority, so other requests aren't delayed.
+ * - The next job is the one whose user and client host have had the fewest recent hashes. So guesses against other
+ *   users, or from other hosts, don't delay a login.
+ * - The last PASSWORDS_REMEMBERED verified passwords are cached, as HMACs under a per-process key. A cache hit
+ *   completes immediately, and so do identical jobs that are already queued. The HMAC covers the stored hash, so a
+ *   password change invalidates the entry. A wrong password always costs a full hash.
+ */
+#ifndef CORACLE_OS_BCRYPT_H
+#define CORACLE_OS_BCRYPT_H
+
+#include "os/loop.h"
+#include "port/crypto.h"
+
+#define PASSWORDS_THREADS 2u
+/* The queue limit. Beyond it, the job with the lowest priority fails with ERR_OVERLOADED. */
+#define PASSWORDS_WAITING_MAX 1024u
+#define PASSWORDS_REMEMBERED 1024u
+/* bcrypt's cost, the binary logarithm of its rounds. Each step doubles the time. */
+#define PASSWORDS_COST_MIN 4u
+#define PASSWORDS_COST_MAX 31u
+#define PASSWORDS_COST_DEFAULT 10u
+
+struct os_passwords;
+
+/* Starts the threads. Returns NULL if they can't be created. `loop` is borrowed. */
+struct os_passwords *os_passwords_new(struct os_loop *loop, unsigned cost);
+/* Returns the port, which lives until os_passwords_free. */
+struct passwords *os_passwords_port(struct os_passwords *passwords);
+/* Waits for the passwords that are being hashed. `done` isn't called any more. */
+void os_passwords_free(struct os_passwords *passwords);
+
+#endif

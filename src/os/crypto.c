@@ -1,0 +1,184 @@
+#include "os/crypto.h"
+
+#include <limits.h>
+#include <openssl/core_names.h>
+#include <openssl/err.h>
+#include <openssl/evp.h>
+#include <openssl/kdf.h>
+#include <pthread.h>
+#include <uv.h>
+
+#include "base/check.h"
+#include "base/hex.h"
+#include "base/types.h"
+
+/* ---- Ed25519 keys ---- */
+
+#define KEY_OF_TEXT_ROUNDS 100000u
+
+static OSSL_LIB_CTX *own_library;
+
+static void create_library(void)
+{
+    own_library = OSSL_LIB_CTX_new();
+    CHECK(own_library != NULL);
+}
+
+/* Returns a library context that openssl.cnf doesn't configure. The peer protocol has no alternative to Ed25519, which
+   many FIPS providers lack. */
+static OSSL_LIB_CTX *builtin_library_context(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, create_library);
+    return own_library;
+}
+
+/* The caller frees the result. */
+static EVP_PKEY *load_private(const struct private_key *key)
+{
+    EVP_PKEY *loaded =
+        EVP_PKEY_new_raw_private_key_ex(builtin_library_context(), "ED25519", NULL, key->bytes, KEY_BYTES);
+    CHECK(loaded != NULL);
+    return loaded;
+}
+
+static struct public_key ed25519_public_key(const struct private_key *key)
+{
+    struct public_key public;
+    EVP_PKEY *loaded = load_private(key);
+    CHECK(EVP_PKEY_get_raw_public_key(loaded, public.bytes, &(size_t){KEY_BYTES}) == 1);
+    EVP_PKEY_free(loaded);
+    return public;
+}
+
+static void ed25519_sign(const struct key_pair *keys, struct bytes text, uint8_t signature[static KEY_SIGNATURE_BYTES])
+{
+    EVP_PKEY *loaded = load_private(&keys->private);
+    EVP_MD_CTX *context = EVP_MD_CTX_new();
+    CHECK(context != NULL &&
+          EVP_DigestSignInit_ex(context, NULL, NULL, builtin_library_context(), NULL, loaded, NULL) == 1);
+    CHECK(EVP_DigestSign(context, signature, &(size_t){KEY_SIGNATURE_BYTES}, text.data, text.size) == 1);
+    EVP_MD_CTX_free(context);
+    EVP_PKEY_free(loaded);
+}
+
+/* Anyone can forge signatures for a point of small order, and OpenSSL accepts such keys. The table lists their y
+   coordinates, without the sign bit of x. OpenSSL also accepts coordinates that aren't reduced modulo p, so 0 and 1
+   have a second encoding. */
+static bool has_small_order(const struct public_key *key)
+{
+    static const char *const points[] = {
+        "0000000000000000000000000000000000000000000000000000000000000000",
+        "0100000000000000000000000000000000000000000000000000000000000000",
+        "ecffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff7f",
+        "26e8958fc2b227b045c3f489f2ef98f0d5dfac05d3c63339b13802886d53fc05",
+        "c7176a703d4dd84fba3c0b760d10670f2a2053fa2c39ccc64ec7fd7792ac037a",
+        "edffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff7f", /* p */
+        "eeffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff7f", /* p + 1 */
+    };
+    struct public_key y = *key;
+    y.bytes[KEY_BYTES - 1] &= 0x7f;
+    char hex[HEX_TEXT_BYTES(KEY_BYTES)];
+    hex_encode(bytes_of(y.bytes, KEY_BYTES), hex);
+    for (size_t i = 0; i < ARRAY_COUNT(points); i++) {
+        if (strcmp(hex, points[i]) == 0) return true;
+    }
+    return false;
+}
+
+static bool ed25519_verify(const struct public_key *key, struct bytes text,
+                           const uint8_t signature[static KEY_SIGNATURE_BYTES])
+{
+    if (has_small_order(key)) return false;
+
+    EVP_PKEY *loaded =
+        EVP_PKEY_new_raw_public_key_ex(builtin_library_context(), "ED25519", NULL, key->bytes, KEY_BYTES);
+    EVP_MD_CTX *context = EVP_MD_CTX_new();
+    bool is_valid = loaded != NULL && context != NULL &&
+                    EVP_DigestVerifyInit_ex(context, NULL, NULL, builtin_library_context(), NULL, loaded, NULL) == 1 &&
+                    EVP_DigestVerify(context, signature, KEY_SIGNATURE_BYTES, text.data, text.size) == 1;
+    EVP_MD_CTX_free(context);
+    EVP_PKEY_free(loaded);
+    ERR_clear_error(); /* TLS on this thread would mistake leftover errors for its own */
+    return is_valid;
+}
+
+const struct keys os_keys = {.public_of = ed25519_public_key, .sign = ed25519_sign, .verify = ed25519_verify};
+
+struct private_key os_key_derive(struct bytes text)
+{
+    char salt[] = "coracle", digest[] = "SHA256";
+    unsigned rounds = KEY_OF_TEXT_ROUNDS;
+    OSSL_PARAM parameters[] = {
+        OSSL_PARAM_construct_octet_string(OSSL_KDF_PARAM_PASSWORD, (void *)text.data, text.size),
+        OSSL_PARAM_construct_octet_string(OSSL_KDF_PARAM_SALT, salt, sizeof salt),
+        OSSL_PARAM_construct_uint(OSSL_KDF_PARAM_ITER, &rounds),
+        OSSL_PARAM_construct_utf8_string(OSSL_KDF_PARAM_DIGEST, digest, 0),
+        OSSL_PARAM_construct_int(OSSL_KDF_PARAM_PKCS5, &(int){1}), /* SP 800-132 would require a longer salt */
+        OSSL_PARAM_END,
+    };
+
+    struct private_key key;
+    EVP_KDF *algorithm = EVP_KDF_fetch(builtin_library_context(), "PBKDF2", NULL);
+    EVP_KDF_CTX *context = EVP_KDF_CTX_new(algorithm);
+    CHECK(context != NULL && EVP_KDF_derive(context, key.bytes, sizeof key.bytes, parameters) == 1);
+    EVP_KDF_CTX_free(context);
+    EVP_KDF_free(algorithm);
+    return key;
+}
+
+struct private_key os_key_generate(void)
+{
+    struct private_key key;
+    CHECK(uv_random(NULL, NULL, key.bytes, sizeof key.bytes, 0, NULL) == 0);
+    return key;
+}
+
+void os_key_generate_text(char text[static KEY_TEXT_BYTES])
+{
+    uint8_t random[KEY_TEXT_BYTES / 2];
+    CHECK(uv_random(NULL, NULL, random, sizeof random, 0, NULL) == 0);
+    hex_encode(bytes_of(random, sizeof random), text);
+}
+
+/* ---- authenticated encryption ---- */
+
+void aead_derive(struct bytes secret, struct bytes salt, const char *purpose, uint8_t *out, size_t size)
+{
+    EVP_PKEY_CTX *context = EVP_PKEY_CTX_new_id(EVP_PKEY_HKDF, NULL);
+    CHECK(context != NULL && EVP_PKEY_derive_init(context) == 1);
+    CHECK(EVP_PKEY_CTX_set_hkdf_md(context, EVP_sha256()) == 1);
+    CHECK(EVP_PKEY_CTX_set1_hkdf_key(context, secret.data, (int)secret.size) == 1);
+    CHECK(EVP_PKEY_CTX_set1_hkdf_salt(context, salt.data, (int)salt.size) == 1);
+    CHECK(EVP_PKEY_CTX_add1_hkdf_info(context, (const uint8_t *)purpose, (int)strlen(purpose)) == 1);
+    CHECK(EVP_PKEY_derive(context, out, &size) == 1);
+    EVP_PKEY_CTX_free(context);
+}
+
+static bool run_cipher(bool seals, const uint8_t *key, const uint8_t *nonce, struct bytes associated, uint8_t *data,
+                       size_t size)
+{
+    int count;
+    EVP_CIPHER_CTX *context = EVP_CIPHER_CTX_new();
+    CHECK(context != NULL && size <= INT_MAX);
+    CHECK(EVP_CipherInit_ex(context, EVP_aes_256_gcm(), NULL, key, nonce, seals) == 1);
+    CHECK(EVP_CipherUpdate(context, NULL, &count, associated.data, (int)associated.size) == 1);
+    CHECK(EVP_CipherUpdate(context, data, &count, data, (int)size) == 1);
+    if (!seals) CHECK(EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_AEAD_SET_TAG, AEAD_TAG_BYTES, data + size) == 1);
+    bool good = EVP_CipherFinal_ex(context, data + size, &count) == 1;
+    if (seals) CHECK(good && EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_AEAD_GET_TAG, AEAD_TAG_BYTES, data + size) == 1);
+    EVP_CIPHER_CTX_free(context);
+    return good;
+}
+
+void aead_seal(const uint8_t key[static AEAD_KEY_BYTES], const uint8_t nonce[static AEAD_NONCE_BYTES],
+               struct bytes associated, uint8_t *data, size_t size)
+{
+    run_cipher(true, key, nonce, associated, data, size);
+}
+
+bool aead_open(const uint8_t key[static AEAD_KEY_BYTES], const uint8_t nonce[static AEAD_NONCE_BYTES],
+               struct bytes associated, uint8_t *data, size_t size)
+{
+    return run_cipher(false, key, nonce, associated, data, size);
+}

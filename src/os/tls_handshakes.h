@@ -1,0 +1,63 @@
+/*
+ * tls_handshakes.h - schedules the inbound or outbound TLS handshakes of one port, and protects against handshake
+ * floods. A connection becomes a stream after its handshake.
+ *
+ * A handshake costs up to a few milliseconds of CPU, so it runs in libuv's thread pool, as one job per flight from the
+ * peer. A slow or silent peer occupies a socket and some memory, but no thread.
+ *
+ * - Each `struct handshakes` has its own limits and queue. Inbound jobs of the client and peer ports together use at
+ *   most three of the four threads, so a flood on one port can't starve the other port or outbound connections. Threads
+ *   that have served a client port run at a lower priority.
+ * - A handshake must complete within HANDSHAKE_MS, even if data keeps arriving.
+ * - A port allows HANDSHAKES_MAX concurrent handshakes, or a quarter of RLIMIT_NOFILE if that is less, and leaves the
+ *   last HANDSHAKE_RESERVED_FDS descriptors free. Beyond these limits, a new connection evicts an existing one.
+ * - Inbound handshakes are grouped by source (IPv4 address or IPv6 /64) and stage, and the victim comes from the
+ *   largest group. A flood thus evicts its own connections, unless it shares a legitimate peer's address and stage.
+ *   Even then each attempt has a chance, since the victim is chosen randomly from the older half.
+ * - The source with the fewest handshakes gets the next job.
+ * - A rejected peer's socket stays open until the peer closes it, the deadline passes, or the slot is needed. Closing
+ *   it while the peer is sending would cause a TCP reset, and the peer might never read the alert.
+ */
+#ifndef CORACLE_OS_TLS_HANDSHAKES_H
+#define CORACLE_OS_TLS_HANDSHAKES_H
+
+#include "base/logger.h"
+#include "os/loop.h"
+#include "os/socket.h"
+
+#define HANDSHAKE_MS 10000
+#define HANDSHAKES_MAX 512u
+#define HANDSHAKE_RESERVED_FDS 64u /* at most a quarter of the limit */
+
+enum handshakes_direction { HANDSHAKES_DIALED, HANDSHAKES_ACCEPTED };
+
+struct handshakes;
+struct tls_handshake;
+
+struct handshake_outcome {
+    struct os_connection connection; /* owned by the callee if the step is CONNECTION_READY */
+    enum connection_step step;       /* CONNECTION_READY, _FAILED or _WRONG_PROTOCOL */
+    const char *peer;                /* as passed to handshakes_begin; like `why`, valid during the callback */
+    const char *why;                 /* the failure reason; may be NULL */
+};
+
+/* Called on the loop when the handshake completes or fails. The handshake is invalid afterward. Within
+   handshakes_begin, it is only called for an evicted handshake. */
+typedef void handshake_done(void *user, const struct handshake_outcome *outcome);
+
+/* The loop, the logger and `security` are borrowed. Failures are logged. */
+struct handshakes *handshakes_new(struct os_loop *loop, struct logger *logger, struct connection_security *security,
+                                  enum handshakes_direction direction);
+/* Cancels all handshakes without calling `done`. */
+void handshakes_free(struct handshakes *handshakes);
+
+/* Takes ownership of a connected socket. `host` is the dialed host name, or NULL for an accepted socket. `peer` is the
+   address to log. If memory runs out, closes the socket and returns NULL without calling `done`. */
+struct tls_handshake *handshakes_begin(struct handshakes *handshakes, int fd, const char *host, const char *peer,
+                                       handshake_done *done, void *user);
+/* Closes the connection. `done` isn't called. */
+void handshake_cancel(struct tls_handshake *handshake);
+/* Cancels all handshakes that were started with this `user` pointer. */
+void handshakes_cancel_all(struct handshakes *handshakes, void *user);
+
+#endif

@@ -1,0 +1,47 @@
+/*
+ * The errors in answers of REST.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/types.h"
+#include "client/response_error.h"
+
+static void errors_are_rows_of_the_one_table(void **state)
+{
+    (void)state;
+    static const char unreadable[] = "the answer can't be read; another program may answer there, so check the port";
+    static const struct {
+        const char *body;
+        enum error error;
+        const char *message;
+    } cases[] = {
+        {"{\"error\":{\"code\":\"no_leader\",\"message\":\"m\"}}", ERR_NO_LEADER, "m"},
+        {"{\"error\":{\"code\":\"not_found\"}}", ERR_NOT_FOUND, unreadable},
+        {"{\"error\":{\"code\":\"of a later version\",\"message\":\"x\"}}", ERR_INTERNAL, "x"},
+        {"{\"error\":{\"code\":\"timeout\",\"message\":\"\\u00e9\"}}", ERR_TIMEOUT, "\xc3\xa9"},
+        {" {\"error\": {\"message\":\"m\",\"code\":\"timeout\"}} ", ERR_TIMEOUT, "m"},
+        {"{\"error\":{\"code\":\"timeout\",\"message\":\"m\"}", ERR_INTERNAL, unreadable},
+        {"{\"error\":5}", ERR_INTERNAL, unreadable},
+        {"<html>", ERR_INTERNAL, unreadable},
+        {"", ERR_INTERNAL, unreadable},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct buffer message = {0};
+        assert_int_equal(client_rest_error(bytes_of_string(cases[i].body), &message), cases[i].error);
+        assert_true(bytes_equal(buffer_bytes(&message), bytes_of_string(cases[i].message)));
+        buffer_free(&message);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(errors_are_rows_of_the_one_table),
+    };
+    return cmocka_run_group_tests_name("answer_error", tests, NULL, NULL);
+}

@@ -1,0 +1,140 @@
+/*
+ * Answers as etcdctl 3.7 prints them. The expected texts come from `etcdctl -w json` and `-w fields`.
+ * test/compat/etcd/test_etcdctl.py compares many more, with a running server.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "client/response_text.h"
+
+static void expect(struct buffer *out, const char *text)
+{
+    buffer_append_byte(out, '\0');
+    assert_string_equal((const char *)out->data, text);
+    buffer_free(out);
+}
+
+static Etcdserverpb__ResponseHeader header(void)
+{
+    Etcdserverpb__ResponseHeader made = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    made.cluster_id = 63;
+    made.member_id = UINT64_MAX; /* the largest possible ID */
+    made.revision = 9;
+    made.raft_term = 2;
+    return made;
+}
+
+static void keys_are_printed(void **state)
+{
+    (void)state;
+    struct buffer out = {0};
+    Etcdserverpb__ResponseHeader head = header();
+    Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT, *kvs[] = {&kv};
+    Etcdserverpb__RangeResponse response = ETCDSERVERPB__RANGE_RESPONSE__INIT;
+    kv.key = proto_binary(bytes_of("a\xff", 2));
+    kv.value = proto_binary(bytes_of_string("two \"words\"\n"));
+    kv.create_revision = 3;
+    kv.mod_revision = 4;
+    kv.version = 2;
+    kv.lease = 291;
+    response.header = &head;
+    response.n_kvs = 1;
+    response.kvs = kvs;
+    response.count = 1;
+    response_text_json(&response.base, false, &out);
+    expect(&out, "{\"header\":{\"cluster_id\":63,\"member_id\":18446744073709551615,\"revision\":9,\"raft_term\":2},"
+                 "\"kvs\":[{\"key\":\"Yf8=\",\"create_revision\":3,\"mod_revision\":4,\"version\":2,"
+                 "\"value\":\"dHdvICJ3b3JkcyIK\",\"lease\":291}],\"count\":1}");
+    response_text_fields(&response.base, NULL, true, &out);
+    expect(&out,
+           "\"ClusterID\" : 3f\n\"MemberID\" : ffffffffffffffff\n\"Revision\" : 9\n\"RaftTerm\" : 2\n"
+           "\"Key\" : \"a\\xff\"\n\"CreateRevision\" : 3\n\"ModRevision\" : 4\n\"Version\" : 2\n"
+           "\"Value\" : \"two \\\"words\\\"\\n\"\n\"Lease\" : 0000000000000123\n\"More\" : false\n\"Count\" : 1\n");
+}
+
+static void answers_about_leases_have_no_header(void **state)
+{
+    (void)state;
+    struct buffer out = {0};
+    Etcdserverpb__ResponseHeader head = header();
+    ProtobufCBinaryData key = proto_binary(bytes_of_string("a"));
+    Etcdserverpb__LeaseTimeToLiveResponse lease = ETCDSERVERPB__LEASE_TIME_TO_LIVE_RESPONSE__INIT;
+    lease.header = &head;
+    lease.id = 7;
+    lease.ttl = -1;
+    response_text_json(&lease.base, false, &out);
+    expect(&out, "{\"cluster_id\":63,\"member_id\":18446744073709551615,\"revision\":9,\"raft_term\":2,"
+                 "\"id\":7,\"ttl\":-1,\"granted-ttl\":0,\"keys\":null}");
+    lease.n_keys = 1;
+    lease.keys = &key;
+    response_text_json(&lease.base, false, &out);
+    expect(&out, "{\"cluster_id\":63,\"member_id\":18446744073709551615,\"revision\":9,\"raft_term\":2,"
+                 "\"id\":7,\"ttl\":-1,\"granted-ttl\":0,\"keys\":[\"YQ==\"]}");
+}
+
+static void members_have_an_empty_line_after_them(void **state)
+{
+    (void)state;
+    struct buffer out = {0};
+    Etcdserverpb__ResponseHeader head = header();
+    Etcdserverpb__Member member = ETCDSERVERPB__MEMBER__INIT, *members[] = {&member};
+    Etcdserverpb__MemberListResponse list = ETCDSERVERPB__MEMBER_LIST_RESPONSE__INIT;
+    char url[] = "http://a:1", name[] = "one", *urls[] = {url, url};
+    head.revision = 0;
+    member.id = 255;
+    member.name = name;
+    member.n_peerurls = 2;
+    member.peerurls = urls;
+    list.header = &head;
+    list.n_members = 1;
+    list.members = members;
+    response_text_fields(&list.base, NULL, false, &out);
+    expect(&out,
+           "\"ClusterID\" : 63\n\"MemberID\" : 18446744073709551615\n\"RaftTerm\" : 2\n\"ID\" : 255\n"
+           "\"Name\" : \"one\"\n\"PeerURL\" : \"http://a:1\"\n\"PeerURL\" : \"http://a:1\"\n\"IsLearner\" : false\n\n");
+    response_text_json(&list.base, true, &out);
+    expect(&out, "{\"header\":{\"cluster_id\":\"3f\",\"member_id\":\"ffffffffffffffff\",\"raft_term\":2},"
+                 "\"members\":[{\"ID\":\"ff\",\"name\":\"one\",\"peerURLs\":[\"http://a:1\",\"http://a:1\"]}]}");
+}
+
+/* An answer without any fields can also be printed. */
+static void every_answer_can_be_empty(void **state)
+{
+    (void)state;
+    for (unsigned method = 0; method < ETCD_METHOD_COUNT; method++) {
+        const ProtobufCMessageDescriptor *type = client_method_row((enum client_method)method)->response;
+        struct arena arena = {0};
+        struct buffer out = {0};
+        const ProtobufCMessage *response = client_unpack(type, bytes_of("", 0), &arena);
+        assert_non_null(response);
+        response_text_json(response, true, &out);
+        assert_int_equal(out.data[out.size - 1], '}');
+        response_text_fields(response, "a:1", true, &out);
+        buffer_free(&out);
+        arena_free(&arena);
+    }
+}
+
+static void quotes_are_those_of_go(void **state)
+{
+    (void)state;
+    struct buffer out = {0};
+    response_text_quote(bytes_of("\0\a\t\r\n\x1b\"\\\x7f\xc3 \xc3\xbc", 13), &out);
+    expect(&out, "\"\\x00\\a\\t\\r\\n\\x1b\\\"\\\\\\x7f\\xc3 \xc3\xbc\"");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(keys_are_printed),
+        cmocka_unit_test(answers_about_leases_have_no_header),
+        cmocka_unit_test(members_have_an_empty_line_after_them),
+        cmocka_unit_test(every_answer_can_be_empty),
+        cmocka_unit_test(quotes_are_those_of_go),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

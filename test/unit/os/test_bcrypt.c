@@ -1,0 +1,233 @@
+/* Passwords are hashed on another thread, and also compared with hashes of other programs. */
+#include "os/bcrypt.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+static struct os_loop *loop;
+static struct os_passwords *passwords;
+static struct {
+    enum error error;
+    char hash[PASSWORD_HASH_BYTES];
+    unsigned place; /* position among all completed requests */
+} results[2 * PASSWORDS_WAITING_MAX];
+static unsigned done_count, expected;
+
+static int begin(void **state)
+{
+    (void)state;
+    alarm(100);
+    loop = os_loop_new(NULL, NULL);
+    passwords = os_passwords_new(loop, PASSWORDS_COST_MIN);
+    done_count = 0;
+    return 0;
+}
+
+static int finish(void **state)
+{
+    (void)state;
+    os_passwords_free(passwords);
+    os_loop_free(loop);
+    return 0;
+}
+
+static void on_done(void *user, uint64_t number, enum error error, const char *hash)
+{
+    assert_ptr_equal(user, &done_count);
+    results[number].error = error;
+    results[number].place = done_count;
+    snprintf(results[number].hash, sizeof results[number].hash, "%s", hash);
+    if (++done_count == expected) loop_stop(os_loop_port(loop));
+}
+
+static enum error ask_from(uint64_t origin, uint64_t number, const char *password, const char *hash)
+{
+    const struct password_request question = {.password = bytes_of_string(password),
+                                              .hash = bytes_of_string(hash),
+                                              .origin = origin,
+                                              .done = on_done,
+                                              .user = &done_count,
+                                              .number = number};
+    return passwords_submit(os_passwords_port(passwords), &question);
+}
+
+static enum error submit(uint64_t number, const char *password, const char *hash)
+{
+    return ask_from(0, number, password, hash);
+}
+
+static void wait_for(unsigned count)
+{
+    expected = done_count + count;
+    os_loop_run(loop);
+}
+
+static void a_hash_fits_its_password_alone(void **state)
+{
+    (void)state;
+    assert_int_equal(submit(0, "secret", ""), ERR_OK);
+    assert_int_equal(submit(1, "secret", ""), ERR_OK);
+    wait_for(2);
+    assert_int_equal(results[0].error, ERR_OK);
+    assert_string_not_equal(results[0].hash, results[1].hash); /* each hash has its own salt */
+    assert_int_equal(submit(2, "secret", results[0].hash), ERR_OK);
+    assert_int_equal(submit(3, "Secret", results[0].hash), ERR_OK);
+    assert_int_equal(submit(4, "", results[0].hash), ERR_OK);
+    assert_int_equal(submit(5, "secret", "no hash"), ERR_OK);
+    assert_int_equal(submit(6, "secret", "*"), ERR_OK);
+    wait_for(5);
+    assert_int_equal(results[2].error, ERR_OK);
+    assert_int_equal(results[3].error, ERR_BAD_PASSWORD);
+    assert_int_equal(results[4].error, ERR_BAD_PASSWORD);
+    assert_int_equal(results[5].error, ERR_INTERNAL);
+    assert_int_equal(results[6].error, ERR_BAD_PASSWORD);
+}
+
+/* The test vector of the first free implementation of bcrypt, which other implementations also use. */
+static void hashes_of_other_programs_are_understood(void **state)
+{
+    (void)state;
+    const char *hash = "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";
+    assert_int_equal(submit(0, "U*U", hash), ERR_OK);
+    assert_int_equal(submit(1, "U*V", hash), ERR_OK);
+    wait_for(2);
+    assert_int_equal(results[0].error, ERR_OK);
+    assert_int_equal(results[1].error, ERR_BAD_PASSWORD);
+}
+
+/* Submits guesses from `origin_count` machines until no more are accepted, and returns their number. Some are completed
+   by then, which shows where guesses come from. */
+static unsigned guess(uint64_t origin_min, uint64_t origin_count, const char *hash)
+{
+    unsigned taken = 0;
+    done_count = 0;
+    for (int i = 0; i < 2; i++) {
+        if (i > 0) wait_for(10);
+        while (ask_from(origin_min + taken % origin_count, taken, "guess", hash) == ERR_OK) taken++;
+    }
+    assert_in_range(taken, PASSWORDS_WAITING_MAX, ARRAY_COUNT(results) - 3);
+    return taken;
+}
+
+/* Returns true if the login, which came after all guesses, was answered before most of them. Hashing all guesses takes
+   a second. */
+static bool has_overtaken(unsigned login, unsigned guesses)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < guesses; i++) {
+        count += results[i].place > results[login].place && results[i].error == ERR_BAD_PASSWORD;
+    }
+    return count > PASSWORDS_WAITING_MAX * 3 / 4;
+}
+
+static void make_hash(const char *password, char hash[PASSWORD_HASH_BYTES])
+{
+    assert_int_equal(submit(0, password, ""), ERR_OK);
+    wait_for(1);
+    memcpy(hash, results[0].hash, PASSWORD_HASH_BYTES);
+}
+
+static void guesses_delay_no_other_user(void **state)
+{
+    (void)state;
+    char alices[PASSWORD_HASH_BYTES], bobs[PASSWORD_HASH_BYTES];
+    make_hash("alice's", alices);
+    make_hash("bob's", bobs);
+    /* Guesses come from many machines, for users who don't exist, and then from alice's own machine. */
+    for (int i = 0; i < 2; i++) {
+        unsigned taken = i == 0 ? guess(100, 5000, "*") : guess(7, 1, bobs);
+        assert_int_equal(ask_from(7, taken, "mistyped", alices), ERR_OK); /* a correct password would be remembered */
+        wait_for(taken + 1 - done_count);
+        assert_int_equal(results[taken].error, ERR_BAD_PASSWORD);
+        assert_true(has_overtaken(taken, taken));
+    }
+}
+
+static void guesses_at_a_user_do_not_delay_her_on_another_machine(void **state)
+{
+    (void)state;
+    char alices[PASSWORD_HASH_BYTES];
+    make_hash("alice's", alices);
+    unsigned taken = guess(100, 1, alices);
+    assert_int_equal(ask_from(7, taken, "alice's", alices), ERR_OK);
+    wait_for(taken + 1 - done_count);
+    assert_int_equal(results[taken].error, ERR_OK);
+    assert_true(has_overtaken(taken, taken));
+    assert_int_equal(submit(0, "secret", ""), ERR_OK); /* in progress at the end; its result is dropped */
+}
+
+/* Without the remembered password, this request would be answered last, because the same machine has guessed at the
+   same user. */
+static void a_password_that_was_right_is_answered_at_once(void **state)
+{
+    (void)state;
+    char alices[PASSWORD_HASH_BYTES], newer[PASSWORD_HASH_BYTES];
+    make_hash("alice's", alices);
+    make_hash("alice's", newer);
+    assert_int_equal(submit(0, "alice's", alices), ERR_OK);
+    wait_for(1);
+    for (unsigned i = 0; i < 200; i++) assert_int_equal(submit(i, "alice'S", alices), ERR_OK);
+    assert_int_equal(submit(200, "alice's", alices), ERR_OK);
+    assert_int_equal(submit(201, "alice's", newer), ERR_OK);
+    assert_int_equal(submit(202, "alice's", "*"), ERR_OK);
+    wait_for(203);
+    for (unsigned i = 0; i < 200; i++) assert_int_equal(results[i].error, ERR_BAD_PASSWORD);
+    assert_int_equal(results[200].error, ERR_OK);
+    assert_int_equal(results[201].error, ERR_OK);
+    assert_int_equal(results[202].error, ERR_BAD_PASSWORD);
+    assert_true(results[200].place < results[199].place);
+}
+
+/* An impatient client sends the same password again and again. */
+static void a_password_that_waits_twice_is_hashed_once(void **state)
+{
+    (void)state;
+    char alices[PASSWORD_HASH_BYTES];
+    make_hash("alice's", alices);
+    assert_int_equal(submit(0, "alice's", alices), ERR_OK);
+    for (unsigned i = 1; i < 200; i++) assert_int_equal(submit(i, "alice'S", alices), ERR_OK);
+    assert_int_equal(submit(200, "alice's", alices), ERR_OK);
+    wait_for(201);
+    for (unsigned i = 1; i < 200; i++) assert_int_equal(results[i].error, ERR_BAD_PASSWORD);
+    assert_int_equal(results[200].error, ERR_OK);
+    assert_true(results[200].place < results[150].place);
+}
+
+static void long_passwords_are_compared_as_bcrypt_does(void **state)
+{
+    (void)state;
+    char longest[PASSWORD_HASH_BYTES] = "", longer[600] = "";
+    memset(longest, 'x', 72);
+    memset(longer, 'x', sizeof longer - 1);
+    assert_int_equal(submit(0, longest, ""), ERR_OK);
+    wait_for(1);
+    char hash[PASSWORD_HASH_BYTES];
+    snprintf(hash, sizeof hash, "%s", results[0].hash);
+    assert_int_equal(submit(1, longest, hash), ERR_OK);
+    assert_int_equal(submit(2, longer, hash), ERR_OK);
+    assert_int_equal(submit(3, longest + 1, hash), ERR_OK);
+    wait_for(3);
+    assert_int_equal(results[1].error, ERR_OK);
+    assert_int_equal(results[2].error, ERR_OK);
+    assert_int_equal(results[3].error, ERR_BAD_PASSWORD);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, begin, finish)
+    const struct CMUnitTest tests[] = {
+        TEST(a_hash_fits_its_password_alone),
+        TEST(hashes_of_other_programs_are_understood),
+        TEST(guesses_delay_no_other_user),
+        TEST(guesses_at_a_user_do_not_delay_her_on_another_machine),
+        TEST(a_password_that_was_right_is_answered_at_once),
+        TEST(a_password_that_waits_twice_is_hashed_once),
+        TEST(long_passwords_are_compared_as_bcrypt_does),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

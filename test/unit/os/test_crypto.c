@@ -1,0 +1,79 @@
+#include "os/crypto.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <openssl/evp.h>
+
+#include "base/hex.h"
+
+static void expect_hex(const uint8_t *bytes, size_t size, const char *expected)
+{
+    char hex[HEX_TEXT_BYTES(KEY_SIGNATURE_BYTES)];
+    hex_encode(bytes_of(bytes, size), hex);
+    assert_string_equal(hex, expected);
+}
+
+/* Section 7.1, test 2. */
+static void signatures_match_rfc_8032(void **state)
+{
+    (void)state;
+    struct key_pair pair;
+    struct bytes secret = bytes_of_string("4ccd089b28ff96da9db6c346ec114e0f5b8a319f35aba624da8cf6ed4fb8a6fb");
+    assert_true(hex_decode(secret, pair.private.bytes, KEY_BYTES));
+    pair.public = os_keys.public_of(&pair.private);
+    expect_hex(pair.public.bytes, KEY_BYTES, "3d4017c3e843895a92b70aa74d1b7ebc9c982ccf2ec4968cc0cd55f12af4660c");
+
+    uint8_t signature[KEY_SIGNATURE_BYTES];
+    os_keys.sign(&pair, bytes_of_string("r"), signature);
+    expect_hex(signature, sizeof signature,
+               "92a009a9f0d4cab8720e820b5f642540a2b27b5416503f8fb3762223ebdb69da"
+               "085ac1e43e15996e458f3613d0f11d8c387b2eaeb4302aeeb00d291612bb0c00");
+    assert_true(os_keys.verify(&pair.public, bytes_of_string("r"), signature));
+    assert_false(os_keys.verify(&pair.public, bytes_of_string("s"), signature));
+}
+
+/* With R = the identity and S = 0, a signature fits one text in four for y = p, and every text for y = p + 1. */
+static void unreduced_encodings_of_small_order_points_are_rejected(void **state)
+{
+    (void)state;
+    const uint8_t signature[KEY_SIGNATURE_BYTES] = {1}, first_bytes[] = {0xed, 0xee}, last_bytes[] = {0x7f, 0xff};
+    struct public_key key;
+    memset(key.bytes, 0xff, KEY_BYTES);
+    for (size_t variant = 0; variant < 4; variant++) {
+        key.bytes[0] = first_bytes[variant / 2];
+        key.bytes[KEY_BYTES - 1] = last_bytes[variant % 2];
+        for (uint8_t text = 0; text < 32; text++) assert_false(os_keys.verify(&key, bytes_of(&text, 1), signature));
+    }
+}
+
+/* Members of different releases must derive the same key from the cluster secret. */
+static void the_key_of_a_text_never_changes(void **state)
+{
+    (void)state;
+    struct private_key key = os_key_derive(bytes_of_string("a cluster secret"));
+    expect_hex(key.bytes, KEY_BYTES, "0c10eaf0d655e01b456abee0bd1e85fcfe1271cd55ab6afdb7b85eac2239076d");
+}
+
+/* As on a machine in FIPS mode, OpenSSL's default context then has no Ed25519. */
+static void keys_work_whatever_openssl_is_configured_to_provide(void **state)
+{
+    assert_int_equal(EVP_set_default_properties(NULL, "provider=none"), 1);
+    signatures_match_rfc_8032(state);
+    the_key_of_a_text_never_changes(state);
+    assert_int_equal(EVP_set_default_properties(NULL, ""), 1);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(signatures_match_rfc_8032),
+        cmocka_unit_test(unreduced_encodings_of_small_order_points_are_rejected),
+        cmocka_unit_test(the_key_of_a_text_never_changes),
+        cmocka_unit_test(keys_work_whatever_openssl_is_configured_to_provide),
+    };
+    return cmocka_run_group_tests_name("keys", tests, NULL, NULL);
+}

@@ -171,7 +171,7 @@ uint64_t cluster_superseded_ms(const struct cluster *cluster, uint64_t revision)
     return revision < cluster->revision ? cluster->revisions[revision + 1].finished_ms : WORLD_NEVER;
 }
 
-/* ---- the follower ---- */
+/* ---- the feed client ---- */
 
 static void append_events(const struct cluster *cluster, uint64_t revision, bool omits_deletions, struct buffer *out)
 {
@@ -196,7 +196,7 @@ static void append_events(const struct cluster *cluster, uint64_t revision, bool
     buffer_free(&event);
 }
 
-/* Sends the revisions up to `last`, or says that they are compacted. */
+/* Sends the revisions up to `last`, or reports that they are compacted. */
 static void send_watch_response(struct model_feed_client *feed_client, uint64_t last, uint64_t monotonic_ms)
 {
     const struct cluster *cluster = feed_client->connected;
@@ -263,7 +263,7 @@ void model_feed_client_tick(struct model_feed_client *feed_client, uint64_t mono
     }
     if (feed_client->watch_revision == 0 || feed_client->watch_revision > cluster->revision) return;
 
-    /* The first response isn't late: change_feed.c takes a second of silence for a compaction at the position. */
+    /* Never delay the first response: change_feed.c treats a second of silence as a compaction at its position. */
     uint64_t first = feed_client->watch_revision - !feed_client->feed.expects_repeat;
     uint64_t last = lags && world_chance(300) ? world_between(first, cluster->revision) : cluster->revision;
     if (last >= feed_client->watch_revision) send_watch_response(feed_client, last, monotonic_ms);

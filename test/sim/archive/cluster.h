@@ -1,8 +1,8 @@
 /*
- * cluster.h - models of clusters, which remember each revision and when it was made, and a follower that feeds an
- * archiver from them as archiver_service.c does.
+ * cluster.h - model clusters, which record each revision and its time, and a model of the feed client in
+ * archiver_service.c.
  *
- * A *site* is a set of endpoints. A restore or a wipe puts another cluster behind them.
+ * A *site* is a set of endpoints. A restore or a wipe replaces the cluster behind them.
  */
 #ifndef CORACLE_TEST_SIM_ARCHIVE_CLUSTER_H
 #define CORACLE_TEST_SIM_ARCHIVE_CLUSTER_H
@@ -28,11 +28,11 @@ struct revision {
 struct cluster {
     uint64_t id;
     enum site_name site;
-    uint64_t started_at_ms, ended_ms; /* when it was behind the site's endpoints */
+    uint64_t started_at_ms, ended_ms; /* the period in which it served the site */
     uint64_t revision, compacted, users;
     struct revision *revisions; /* indexed by revision */
     size_t capacity;
-    struct store *store; /* only makes the snapshots */
+    struct store *store; /* used only to generate snapshots */
 };
 
 struct site {
@@ -41,15 +41,16 @@ struct site {
 };
 
 extern struct site sites[SITE_COUNT];
-/* All clusters that there have been, the oldest first. */
+/* All clusters of this run, oldest first. */
 extern struct cluster clusters[CLUSTERS_MAX];
 extern size_t cluster_count;
 
-/* Puts a cluster behind the site that has the history of `source` up to `revision`. `source` is NULL for an empty one. */
+/* Starts a cluster at the site, with the history of `source` up to `revision`. If `source` is NULL, the cluster is
+   empty. */
 void cluster_start(enum site_name site, uint64_t id, const struct cluster *source, uint64_t revision);
 void cluster_free_all(void);
 
-/* Makes one revision. */
+/* Commits one revision. */
 void cluster_write(struct cluster *cluster, bool must_put);
 void cluster_encode_snapshot(struct cluster *cluster, struct buffer *out);
 
@@ -57,9 +58,9 @@ void cluster_encode_snapshot(struct cluster *cluster, struct buffer *out);
 bool cluster_shares_revision(const struct cluster *a, const struct cluster *b, uint64_t revision);
 /* Returns true if the cluster had exactly this id, and these keys, values, revisions and versions. */
 bool cluster_had_state(const struct cluster *cluster, struct archive_state *state);
-/* Returns the newest revision that was made before this time. */
+/* Returns the newest revision that was committed before this time. */
 uint64_t cluster_revision_before(const struct cluster *cluster, uint64_t time_ms);
-/* Returns when the next revision was made, or WORLD_NEVER. */
+/* Returns when the next revision was committed, or WORLD_NEVER. */
 uint64_t cluster_superseded_ms(const struct cluster *cluster, uint64_t revision);
 
 struct model_feed_client {
@@ -67,7 +68,7 @@ struct model_feed_client {
     enum site_name site;
     const struct cluster *connected; /* NULL if there is no connection */
     uint64_t probe_at_ms;
-    bool has_response; /* to the probe; it is still on its way */
+    bool has_response; /* the response to the probe is in flight */
     struct feed_probe probe;
     uint64_t probed_revision, probed_users;
     uint64_t watch_revision; /* the next one to send; 0 if there is no watch */
@@ -75,7 +76,7 @@ struct model_feed_client {
 
 /* Cancels the watch and the probe. */
 void model_feed_client_disconnect(struct model_feed_client *feed_client);
-/* Exchanges the messages that are due. Some of them are late if `lags` is set. */
+/* Delivers the messages that are due. If `lags` is set, some are delayed. */
 void model_feed_client_tick(struct model_feed_client *feed_client, uint64_t monotonic_ms, bool lags);
 
 #endif

@@ -15,18 +15,18 @@
 #include "scenario.h"
 #include "world.h"
 
-/* A seed that takes longer has run into an endless loop. */
+/* A seed that runs longer is assumed to be in an infinite loop. */
 #define SEED_TIME_S_MAX 600u
 
 enum { EXIT_CLEAN, EXIT_VIOLATED, EXIT_USAGE };
 
 static const char usage[] = "usage: ./dev sim --archive [FLAG]...\n"
                             "  --seeds=N          run N seeds (default 1000)\n"
-                            "  --first=SEED       begin with this seed (default 1)\n"
+                            "  --first=SEED       start with this seed (default 1)\n"
                             "  --seed=SEED        run one seed, and print its trace\n"
-                            "  --twice            run each seed twice; both runs must do exactly the same\n"
+                            "  --twice            run each seed twice, and check that both runs are identical\n"
                             "  --keep-going       don't stop at the first seed that fails\n"
-                            "  --require-probes   print how many seeds reached each situation; fail if none did\n";
+                            "  --require-probes   print how many seeds reached each coverage probe; fail if none did\n";
 
 struct flags {
     uint64_t first, count;
@@ -53,7 +53,7 @@ static bool parse_flag(const char *argument, struct flags *flags)
     return parse_number(argument, "--seeds=", &flags->count) || parse_number(argument, "--first=", &flags->first);
 }
 
-/* Runs the seed in a child, so that a crash names its seed, too. `result` is shared memory. */
+/* Runs the seed in a child process, so that a crash can be reported with its seed. `result` is in shared memory. */
 static bool run_seed(uint64_t seed, bool traces, struct run_result *result)
 {
     *result = (struct run_result){0};
@@ -103,7 +103,7 @@ int main(int argc, char **argv)
         fputs(usage, stdout);
         return strcmp(argv[i], "--help") == 0 ? EXIT_CLEAN : EXIT_USAGE;
     }
-    /* Each restore makes a scratch file, and allocates some large buffers. */
+    /* Each restore creates a scratch file, and allocates several large buffers. */
     if (access("/dev/shm", W_OK) == 0) setenv("TMPDIR", "/dev/shm", false);
     mallopt(M_MMAP_THRESHOLD, 16 << 20);
     mallopt(M_TRIM_THRESHOLD, 64 << 20);

@@ -10,13 +10,14 @@
 #include "world.h"
 
 #define CLOCKS_MAX 64u
-/* The longest one after which a line goes on, including a heartbeat. */
+/* The longest downtime, including a heartbeat, after which a chain continues. */
 #define SHORT_DOWNTIME_MS 360000
-/* How many claims are tried after the simulator has destroyed an object. The others are dropped. */
+/* How many claims are rechecked after the simulator has destroyed an object. The others are dropped. */
 #define SURVIVORS_MAX 12u
-/* An audit, a read-back and the pause of a standby, with some slack. A scrub adds an interval for each object. */
+/* The time allowed for detecting tampering: an audit, a read-back and a standby's polling period, plus slack. A scrub
+   adds one interval per object. */
 #define NOTICE_INTERVALS 40u
-/* A reader starts again only a few times if the archive keeps changing under it. */
+/* A reader retries only a few times if the archive keeps changing. */
 #define READER_PAUSES_MAX 2u
 
 struct claim {
@@ -24,14 +25,14 @@ struct claim {
     const struct cluster *cluster;
 };
 
-/* What is known about a volume. */
+/* The oracle's records for one volume. */
 struct ledger {
     struct claim *claims;
     size_t count, capacity;
     struct claim newest; /* of the highest timeline; all zero if there is none */
     bool is_restorable;
-    bool has_lost_boundary; /* an object was destroyed after a job had verified it, so older ones may expire in vain */
-    struct change_header head; /* the highest change file; all zero after damage */
+    bool has_lost_boundary;    /* an object was destroyed after a job verified it, so retention may have relied on it */
+    struct change_header head; /* the highest change file; all zero after corruption */
     uint64_t checked_removal_count, corruption_count;
 };
 
@@ -45,7 +46,7 @@ struct restored {
 };
 
 static struct ledger ledgers[VOLUMES_MAX];
-static uint64_t keep_ms = UINT64_MAX, released_timeline; /* the most that any archiver was allowed to remove */
+static uint64_t keep_ms = UINT64_MAX, released_timeline; /* the most aggressive retention of any archiver */
 static int64_t clock_errors_ms[CLOCKS_MAX];
 static size_t clock_count = 1;
 static size_t object_count_max;
@@ -88,8 +89,8 @@ static void load_state(struct archive *archive, struct recovery_target target_po
     archive_state_free(state);
 
     if (out->cluster_set == 0) {
-        world_fail("exact", "no cluster had what revision %" PRIu64 " of timeline %" PRIu64 " restores", out->revision,
-                   out->timeline);
+        world_fail("exact", "the state restored for revision %" PRIu64 " of timeline %" PRIu64 " matches no cluster",
+                   out->revision, out->timeline);
     }
     if ((target_point.revision != 0 && out->revision != (uint64_t)target_point.revision) ||
         (target_point.timeline != 0 && out->timeline != target_point.timeline)) {
@@ -153,9 +154,9 @@ static bool was_current(const struct restored *restored, uint64_t from_ms, uint6
     return false;
 }
 
-/* An archive knows no other time than that of its archivers' clocks, so a time may mean what any of them showed. If one
-   archiver continues the line of another, a small difference of their clocks looks like a short downtime. Then a time
-   may also mean anything between the two readings. */
+/* An archive has only the timestamps of its archivers' clocks, so a time may refer to the reading of any of them. If
+   one archiver continues another's chain, a small skew between their clocks resembles a short downtime. A time may then
+   also refer to any point between the two readings. */
 static bool is_state_at(const struct restored *restored, uint64_t time_ms)
 {
     uint64_t unobserved_ms = restored->warning_count > 0 ? ARCHIVE_UNOBSERVED_MS_MAX : ARCHIVE_EXACT_MS;
@@ -226,7 +227,8 @@ static void record_claim(struct ledger *ledger, struct claim claim)
     const struct claim *newest = &ledger->newest;
     if (claim.timeline == newest->timeline &&
         !cluster_shares_revision(claim.cluster, newest->cluster, MIN(claim.revision, newest->revision))) {
-        world_fail("one cluster", "revisions %" PRIu64 " and %" PRIu64 " of timeline %" PRIu64 " have other histories",
+        world_fail("one cluster",
+                   "revisions %" PRIu64 " and %" PRIu64 " of timeline %" PRIu64 " belong to different histories",
                    newest->revision, claim.revision, claim.timeline);
     }
     ledger->is_restorable = true;
@@ -250,7 +252,7 @@ static void check_claim(struct volume *volume, const struct claim *claim)
     if (!is_inside_keep(claim)) PROBE(OLD_TIMELINE_RESTORED);
 }
 
-/* ---- what the oracle is told ---- */
+/* ---- notifications from the simulator ---- */
 
 void oracle_note_options(const struct archiver_options *options)
 {
@@ -326,9 +328,9 @@ void oracle_note_create(struct volume *volume, const struct stored_object *objec
 
     const struct change_header *head = &file.head;
     struct change_header *previous = &ledger_of(volume)->head;
-    world_trace("",
-                "file %" PRIu64 ": timeline %" PRIu64 ", line %" PRIu64 ", revision %" PRIu64 ", uptime %" PRIu64 " ms",
-                head->number, head->timeline, head->chain, head->position.revision, head->uptime_ms);
+    world_trace(
+        "", "file %" PRIu64 ": timeline %" PRIu64 ", chain %" PRIu64 ", revision %" PRIu64 ", uptime %" PRIu64 " ms",
+        head->number, head->timeline, head->chain, head->position.revision, head->uptime_ms);
     if (head->number <= previous->number) {
         PROBE(STALE_FILE);
         return;
@@ -380,7 +382,7 @@ static void check_new_claim(struct process *process)
     }
     if (claim.cluster == NULL) return;
 
-    /* Most people restore without naming a revision. */
+    /* Also check the common case: a restore without a recovery target. */
     bool is_newest_timeline = ledger_of(volumes.mounted)->head.timeline == claim.timeline;
     if (is_newest_timeline && !process->is_misled && !volumes.mounted->is_tampered && world_chance(200)) {
         restored = restore(volumes.mounted, &inspector, (struct recovery_target){0});
@@ -407,7 +409,7 @@ static void check_safe_time(const struct process *process)
         if (!was_followed(process, cluster) || time_ms <= cluster->started_at_ms || time_ms >= cluster->ended_ms)
             continue;
 
-        /* A probe can't tell two histories apart that have the same id and revision. The next watch does. */
+        /* A probe can't distinguish two histories with the same id and revision. Only the next watch can. */
         uint64_t revision = cluster_revision_before(cluster, time_ms);
         if (cluster->id == claimed->id && revision == process->checked_revision) continue;
         if (revision <= process->checked_revision &&
@@ -463,7 +465,8 @@ static void check_listed_revision(struct volume *volume, uint64_t timeline, uint
                restored.problem);
 }
 
-/* Restores a revision and a time of one span. Two lines may have the time, and changes that were caught up on have none. */
+/* Restores a revision and a time from one span. The time may fail: two chains may cover it, and changes that were read
+   after a downtime have no times. */
 static void check_some_span(struct volume *volume, const struct archive_spans *spans)
 {
     const struct archive_span *span = &spans->items[world_between(0, spans->count - 1)];
@@ -537,7 +540,7 @@ void oracle_check_all(void)
     for (size_t i = 0; i < volumes.count; i++) check_volume(&volumes.items[i], 4, true);
 }
 
-/* ---- a restore beside the archivers ---- */
+/* ---- a restore concurrent with the archivers ---- */
 
 static void restore_some_time(struct volume *volume, struct volume_client *reader)
 {
@@ -566,7 +569,7 @@ void oracle_restore_concurrently(void)
         bool is_excused = reader.failure_count > 0 || reader.blocked_count > READER_PAUSES_MAX ||
                           ledger->corruption_count != corruption_count || !is_inside_keep(&claim);
         if (is_excused || is_state_of(&restored, claim.cluster)) return;
-        world_fail("kept", "revision %" PRIu64 " of timeline %" PRIu64 " isn't restored beside an archiver: %s",
+        world_fail("kept", "revision %" PRIu64 " of timeline %" PRIu64 " can't be restored while an archiver runs: %s",
                    claim.revision, claim.timeline, restored.problem);
     }
 }

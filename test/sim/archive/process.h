@@ -1,7 +1,8 @@
 /*
- * process.h - an archiver's process: the shipping core and jobs, behind a simulated archiver_port.
+ * process.h - a simulated archiver process: the production core and jobs, behind a simulated archiver_port.
  *
- * Its threads are actors that run to completion. While one blocks, it stays on the stack, and the others run above it.
+ * Its threads are actors that run to completion. A blocked actor stays on the call stack, and the others run nested
+ * inside its call.
  */
 #ifndef CORACLE_TEST_SIM_ARCHIVE_PROCESS_H
 #define CORACLE_TEST_SIM_ARCHIVE_PROCESS_H
@@ -32,8 +33,8 @@ struct process {
     uint32_t running_job_count;
     const struct archive_job *maintenance; /* NULL until it is first started */
 
-    /* The oracle's notes. */
-    bool is_misled; /* the target was swapped or damaged under it, and it needn't have noticed yet */
+    /* State for the oracle. */
+    bool is_misled; /* the target was swapped or corrupted, and the archiver may not have detected it yet */
     bool has_false_claim;
     uint64_t checked_timeline, checked_revision;
     const struct cluster *checked_cluster;
@@ -44,11 +45,11 @@ struct process *process_start(const char *name, const struct archiver_options *o
                               enum site_name site);
 /* The process must not be busy. */
 void process_free(struct process *process);
-/* Returns true if one of its threads is on the stack. */
+/* Returns true if one of its actors is blocked on the call stack. */
 bool process_is_busy(const struct process *process);
 
-/* Runs the follower and a step of the core. Returns true if there is a new status. If `has_faults` is set, messages and
-   jobs may be late. */
+/* Runs the feed client and one step of the core. Returns true if there is a new status. If `has_faults` is set,
+   messages and jobs may be delayed. */
 bool process_step(struct process *process, bool has_faults);
 void process_run_jobs(struct process *process, bool has_faults);
 

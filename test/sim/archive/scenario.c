@@ -11,7 +11,7 @@
 #define HOST_COUNT 3u
 #define BLOCKED_ACTORS_MAX 3u
 #define READER_BLOCK_RATE 50u
-/* One of this many seeds has a full catalog, which takes seconds. */
+/* Only one in this many seeds tests a full catalog, since that takes seconds. */
 #define FULL_CATALOG_SEEDS 500u
 #define CLOCK_FAULTS_MAX 20u
 #define DAY_MS UINT64_C(86400000)
@@ -39,7 +39,7 @@ enum fault {
     FAULT_COUNT
 };
 
-/* A machine with a supervisor that restarts its archiver. */
+/* A host with a supervisor that restarts its archiver. */
 struct host {
     struct machine machine;
     enum site_name site;
@@ -57,7 +57,7 @@ static struct {
     bool has_faults;
     bool reuses_ids; /* restored clusters may keep their id, as in etcd */
     bool has_wrong_clocks;
-    unsigned write_rate, block_rate; /* per mille of ticks, and of calls */
+    unsigned write_rate, block_rate; /* probability per tick and per call, in thousandths */
     uint64_t fault_at_ms, restore_at_ms, idle_until_ms, full_until_ms;
     unsigned blocked_count, clock_fault_count;
     bool is_restoring;
@@ -118,7 +118,8 @@ static void mount_volume(struct volume *volume)
     }
 }
 
-/* Does what the message of an archiver that has failed says. During the faults, the operator may also do nothing. */
+/* Acts as an operator who follows the advice in a failed archiver's error message. While faults are active, the
+   operator may also do nothing. */
 static void follow_advice(struct host *host, const char *problem)
 {
     const char *flag = strstr(problem, "--new-timeline=");
@@ -166,14 +167,14 @@ static uint64_t fault_duration_ms(void)
     return world_intervals_ms(0, world_chance(700) ? 8 : 60);
 }
 
-/* Nothing happens in a downtime of all archivers, so it may be long. */
+/* A downtime of all archivers is cheap to simulate, so it may be long. */
 static void stop_archivers(struct host *host)
 {
     if (world_chance(100) && run.blocked_count == 0) {
         for (size_t i = 0; i < HOST_COUNT; i++) kill_archiver(&hosts[i]);
         world.now_ms += world_between(0, world_chance(500) ? 900000 : 30 * DAY_MS);
     } else if (world_chance(300) && host->process != NULL) {
-        world_trace("fault", "%s is told to stop", host->process->client.name);
+        world_trace("fault", "%s receives a stop signal", host->process->client.name);
         archiver_stop(host->process->archiver);
     } else {
         kill_archiver(host);
@@ -267,7 +268,7 @@ static void corruption_volume(void)
     }
 }
 
-/* A stray object excuses nothing. */
+/* A stray object must be harmless, so no invariant is relaxed. */
 static void add_stray_object(void)
 {
     struct volume *volume = volumes.mounted;
@@ -314,7 +315,7 @@ static void inject_fault(enum fault fault)
         site->unreachable_until_ms = world.now_ms + fault_duration_ms();
         break;
     case FAULT_COMPACTION:
-        /* After a compaction, two histories with the same id can't be told apart (change_feed.h). */
+        /* After a compaction, two histories with the same id are indistinguishable (change_feed.h). */
         if (run.reuses_ids) break;
         for (uint64_t count = world_between(0, 3); count > 0; count--) cluster_write(site->cluster, false);
         site->cluster->compacted = site->cluster->revision;
@@ -361,7 +362,7 @@ static void write_to_clusters(void)
     }
 }
 
-/* Lets a little time pass, and runs each actor that isn't blocked. */
+/* Advances time, and runs each actor that isn't blocked. */
 static void tick(void)
 {
     uint64_t tick_ms = world_between(1, MIN(world.interval_ms * 2 / 5, TICK_MS_MAX));
@@ -510,7 +511,7 @@ static void expect_lower_keep_to_free_space(void)
     expect_recovery("after a restart");
     run_for(30 * world.interval_ms);
 
-    world_trace("fault", "the target is full for good");
+    world_trace("fault", "the target is permanently full");
     volumes.mounted->capacity_bytes = volumes.mounted->used_bytes;
     run_for(world_intervals_ms(0, 10));
     restart_all(5 * world.interval_ms, 5 * world.interval_ms);
@@ -518,14 +519,14 @@ static void expect_lower_keep_to_free_space(void)
     PROBE(FULL_TARGET_FREED);
 }
 
-/* No regular full copy hides the damage here. */
+/* No scheduled base backup masks the corruption here. */
 static void expect_repair(void)
 {
     restart_all(10000 * world.interval_ms, 10000 * world.interval_ms);
     expect_recovery("after a restart");
     run_for(world_intervals_ms(0, 30));
     for (uint64_t count = world_between(1, 4); count > 0; count--) corruption_volume();
-    expect_recovery("after the target was damaged");
+    expect_recovery("after the target was corrupted");
 }
 
 /* ---- a full catalog ---- */
@@ -536,7 +537,8 @@ static void put_encoded(const char *name, struct buffer *content)
     buffer_free(content);
 }
 
-/* Making thousands of copies would take minutes. So timeline 1 only has their entries, and timeline 2 has just begun. */
+/* Taking thousands of base backups would need minutes. So timeline 1 has only their catalog entries, and timeline 2 has
+   just started. */
 static void forge_almost_full_catalog(void)
 {
     struct catalog catalog = {0};
@@ -577,12 +579,12 @@ static void run_with_full_catalog(void)
     expect_recovery("with an almost full catalog");
     for (uint64_t deadline_ms = recovery_deadline_ms(); !strstr(host->process->status.problem, "catalog is full");
          tick()) {
-        if (world.now_ms > deadline_ms) world_fail("recovers", "the archiver doesn't say that the catalog is full");
+        if (world.now_ms > deadline_ms) world_fail("recovers", "the archiver doesn't report that the catalog is full");
     }
     expect_recovery("with a full catalog");
     oracle_check_all();
 
-    /* A new line needs a full copy. */
+    /* A clock step starts a new chain, which needs a base backup. */
     host->machine.clock_error_ms = (int64_t)DAY_MS;
     oracle_note_clock(host->machine.clock_error_ms);
     run_for(world_intervals_ms(0, 3));

@@ -11,7 +11,7 @@
 #ifndef CORACLE_TEST_SIM_ARCHIVE_SCENARIO_H
 #define CORACLE_TEST_SIM_ARCHIVE_SCENARIO_H
 
-/* Can be called once in a process. Returns only if no invariant is violated. */
+/* Call this at most once per process. Returns only if no invariant is violated. */
 void scenario_run(void);
 
 #endif

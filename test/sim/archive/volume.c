@@ -129,7 +129,7 @@ static enum error fail_call(struct handle *handle, enum error error, char *text)
     return storage_fail(text, error, "%s", error_text(error));
 }
 
-/* The way of a request to the target, or of a response back. */
+/* Simulates the transit of a request or a response, which may block or fail. */
 static enum error travel(struct handle *handle, char *text)
 {
     struct volume_client *client = handle->client;

@@ -1,7 +1,7 @@
 /*
- * volume.h - targets in memory. One volume at a time is mounted at the archive's place.
+ * volume.h - in-memory targets. One volume at a time is mounted at the archive's location.
  *
- * Calls block (world.block), so others may act between a request and its effect, and in the middle of a listing.
+ * Calls block (world.block), so other actors may run between a request and its effect, and in the middle of a listing.
  */
 #ifndef CORACLE_TEST_SIM_ARCHIVE_VOLUME_H
 #define CORACLE_TEST_SIM_ARCHIVE_VOLUME_H
@@ -21,14 +21,14 @@ struct volume {
     struct stored_object **objects; /* in the order of their names */
     size_t count, capacity;
     uint64_t used_bytes, capacity_bytes;
-    uint64_t removal_count; /* of change files and full copies */
+    uint64_t removal_count; /* of change files and base backups */
     bool is_tampered;       /* the simulator has added, changed or removed an object */
-    /* To free a full volume, expired objects are removed before a catalog says so. After a swap with a snapshot, a
-       catalog may list a copy that went to the other volume. */
+    /* The catalog may list missing objects. On a full volume, expired objects are removed before the catalog records
+       that. After a swap with a snapshot, it may list a base backup that was written to the other volume. */
     bool may_lack_objects;
 };
 
-/* Whoever calls the target. */
+/* An actor that calls the target. */
 struct volume_client {
     char name[16];
     bool is_dead;    /* all calls fail without effect */
@@ -46,9 +46,9 @@ struct volumes {
     struct volume *mounted;
     bool is_bucket; /* there are no pins, and a listing comes in pages */
 
-    /* How often calls fail, per mille. */
+    /* Failure probabilities per call, in thousandths. */
     unsigned error_rate, lie_rate;
-    enum error outage; /* of all calls, until: */
+    enum error outage; /* the error of all calls until the outage ends */
     uint64_t outage_until_ms;
 
     /* Called when a client's object appears. */
@@ -64,10 +64,10 @@ size_t volume_index(const struct volume *volume);
 
 /* Returns a target that follows the mounts if `volume` is NULL. It borrows the client. */
 struct target *volume_open(struct volume *volume, struct volume_client *client);
-/* Lets failed writes take effect whose time has come. */
+/* Applies the failed writes that are now due to take effect. */
 void volume_land_late_writes(void);
 
-/* These act behind the clients' backs. volume_put returns NULL if the name is taken. */
+/* These modify a volume directly, bypassing the clients. volume_put returns NULL if the name is in use. */
 struct stored_object *volume_put(struct volume *volume, const char *name, struct bytes content);
 void volume_delete(struct volume *volume, size_t index);
 /* Flips a bit, or truncates the object. */

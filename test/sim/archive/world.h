@@ -17,16 +17,16 @@
 /* X(NAME, "what was reached") */
 #define PROBES(X)                                                                                                      \
     X(CLAIM_RESTORED, "a revision that was reported safe was restored")                                                \
-    X(STANDBY_CLAIM, "an archiver that stands by reported a revision as safe")                                         \
+    X(STANDBY_CLAIM, "a standby archiver reported a revision as safe")                                                 \
     X(OLD_TIMELINE_RESTORED, "a revision of a timeline that has ended was restored, later than --keep")                \
     X(RESTORED_BY_TIME, "a point in time was restored")                                                                \
     X(RESTORED_BY_WRONG_CLOCK, "a point in time was restored after a clock had been wrong")                            \
     X(TIME_AMBIGUOUS, "a point in time was rejected as ambiguous")                                                     \
     X(RESTORE_BESIDE_REMOVAL, "a restore found that an object had been merged or expired under it")                    \
-    X(RESTORED_FROM_OLDER_BACKUP, "a restore skipped a corrupt full copy")                                             \
+    X(RESTORED_FROM_OLDER_BACKUP, "a restore skipped a corrupt base backup")                                           \
     X(ARCHIVE_CHECKED, "`archive check` was compared with the claims")                                                 \
-    X(CLAIM_WITHDRAWN, "an archiver stopped claiming what was destroyed")                                              \
-    X(TAKEOVER, "an archiver that stood by began to write")                                                            \
+    X(CLAIM_WITHDRAWN, "an archiver withdrew its claim on destroyed data")                                             \
+    X(TAKEOVER, "a standby archiver took over")                                                                        \
     X(LOST_RACE, "two archivers tried to create the same change file")                                                 \
     X(STALE_FILE, "an archiver that was paused created a change file that was merged or expired")                      \
     X(LATE_WRITE, "a write that had failed took effect later")                                                         \
@@ -34,19 +34,19 @@
     X(KILLED_IN_CALL, "an archiver was killed inside a call to the target")                                            \
     X(SWAPPED_WHILE_PINNED, "the target was swapped while it was pinned")                                              \
     X(MERGED, "change files were merged")                                                                              \
-    X(BACKUP_EXPIRED, "a full copy was removed")                                                                       \
-    X(CORRUPT_BOUNDARY, "retention kept an older copy, because the boundary was corrupt")                              \
+    X(BACKUP_EXPIRED, "a base backup was removed")                                                                     \
+    X(CORRUPT_BOUNDARY, "retention kept an older base backup, because the boundary was corrupt")                       \
     X(FULL_TARGET_FREED, "a lower --keep freed a full target")                                                         \
-    X(FULL_CATALOG, "a full catalog stopped copies until a timeline was released")                                     \
+    X(FULL_CATALOG, "a full catalog blocked base backups until a timeline was released")                               \
     X(SETTLED, "after the faults, old files expired and the others were merged")                                       \
     X(CLUSTER_REJECTED, "another cluster was rejected")                                                                \
     X(SAME_ID_REJECTED, "another history with the same cluster id was rejected")                                       \
     X(NEW_TIMELINE, "a new timeline began")                                                                            \
     X(TIMELINE_RELEASED, "an archiver ran with --expire-timeline")                                                     \
-    X(CHAIN_AFTER_COMPACTION, "a line began after a compaction")                                                       \
-    X(CHAIN_AFTER_CORRUPTION, "a line began after a corrupt change file")                                              \
-    X(CHAIN_AFTER_CLOCK_STEP, "a line began after a step of the clock")                                                \
-    X(CHAIN_AFTER_DOWNTIME, "a line began after a downtime")                                                           \
+    X(CHAIN_AFTER_COMPACTION, "a chain started after a compaction")                                                    \
+    X(CHAIN_AFTER_CORRUPTION, "a chain started after a corrupt change file")                                           \
+    X(CHAIN_AFTER_CLOCK_STEP, "a chain started after a clock step")                                                    \
+    X(CHAIN_AFTER_DOWNTIME, "a chain started after a downtime")                                                        \
     X(PERMANENT_ERROR, "an archiver exited after a permanent error")                                                   \
     X(DAYS, "a run took more than a simulated day")
 
@@ -54,7 +54,7 @@
 enum probe { PROBES(PROBE_ENUM) PROBE_COUNT };
 #define PROBE(name) (world.result->probes[PROBE_##name]++)
 
-/* What a run leaves for the process that started it. */
+/* The result that a run returns to its parent process. */
 struct run_result {
     uint64_t probes[PROBE_COUNT];
     uint64_t digest; /* of everything that the archivers did */
@@ -63,7 +63,7 @@ struct run_result {
 
 struct world {
     uint64_t seed;
-    uint64_t now_ms;      /* true time since 1970 */
+    uint64_t now_ms;      /* the true Unix time */
     uint64_t interval_ms; /* the usual --interval, by which most durations are scaled */
     struct random random;
     bool traces;

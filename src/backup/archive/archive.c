@@ -3,12 +3,15 @@
 #include <dirent.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "base/mem.h"
 
 #define MARKER_BYTES_MAX 1024u
 #define READ_AHEAD_COUNT 64u
 #define READ_AHEAD_BYTES (32u << 20)
+/* An object may exceed its listed size by this much, so that one that was replaced is usually diagnosed by content. */
+#define LISTED_SIZE_SLACK_BYTES (1u << 20)
 /* Maximum attempts of a scan or read while an archiver is modifying the target. */
 #define ATTEMPTS_MAX 4u
 /* Release 0.4 wrote empty end markers, which can't be authenticated. Such a marker is trusted only this close to the
@@ -182,6 +185,19 @@ uint64_t archive_listed_bytes(const struct archive *archive, uint64_t first, uin
 
 /* ---- reading change files ---- */
 
+/* Returns the download limit for an object. Without it, a faulty server could send the maximum size for each object of
+   a prefetch. An object that is newer than the listing has no known size. */
+static size_t object_bytes_max(const struct archive *archive, struct archive_object object)
+{
+    for (size_t i = archive_listed_from(archive, object.kind, object.first); i < archive->listing_count; i++) {
+        const struct listed_object *listed = &archive->listing[i];
+        if (listed->object.kind != object.kind || listed->object.first != object.first) break;
+        if (listed->object.last != object.last) continue;
+        return MIN(listed->size_bytes, CHANGE_FILE_BYTES_MAX - LISTED_SIZE_SLACK_BYTES) + LISTED_SIZE_SLACK_BYTES;
+    }
+    return CHANGE_FILE_BYTES_MAX;
+}
+
 /* Prefetches the object and its successors, up to change file `last`. */
 static void read_ahead_objects(struct archive *archive, struct archive_object object, uint64_t last)
 {
@@ -189,7 +205,7 @@ static void read_ahead_objects(struct archive *archive, struct archive_object ob
     archive_drop_read_ahead(cache);
     for (uint64_t size_bytes = 0; cache->ahead_count < READ_AHEAD_COUNT && size_bytes < READ_AHEAD_BYTES;) {
         struct target_read *read = &cache->ahead[cache->ahead_count++];
-        *read = (struct target_read){.bytes_max = CHANGE_FILE_BYTES_MAX};
+        *read = (struct target_read){.bytes_max = object_bytes_max(archive, object)};
         archive_object_name(object, read->name);
 
         const struct listed_object *next = object.last < last ? archive_locate(archive, object.last + 1) : NULL;

@@ -15,6 +15,7 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#include "backup/archive/archive.h"
 #include "backup/storage/storage.h"
 #include "backup/storage/target.h"
 #include "base/mem.h"
@@ -220,6 +221,21 @@ static void each_read_of_a_batch_has_its_own_result(void **state)
     target_close(target);
 }
 
+static void a_change_file_is_limited_to_its_listed_size(void **state)
+{
+    (void)state;
+    struct archive *archive = archive_new("a/b", open_with(NULL), NULL);
+    create(archive->target, "changes-000000000001", 100);
+    assert_int_equal(archive_relist(archive), ERR_OK);
+
+    /* The target now sends far more than it has listed. */
+    assert_int_equal(truncate("a/b/changes-000000000001", 16 << 20), 0);
+    assert_int_equal(archive_read_object(archive, archive_object_of(OBJECT_CHANGES, 1)), ERR_CORRUPT_FILE);
+    assert_in_range(archive->read_bytes, 0, 2 << 20);
+    assert_non_null(strstr(archive->text, "larger than"));
+    archive_close(archive);
+}
+
 #define RACES 20
 struct racer {
     pthread_t thread;
@@ -356,6 +372,7 @@ int main(void)
         TEST(a_wrong_key_is_no_corruption),
         TEST(a_pin_outlasts_a_swap_of_the_directory),
         TEST(each_read_of_a_batch_has_its_own_result),
+        TEST(a_change_file_is_limited_to_its_listed_size),
         TEST(bad_places_and_keys_are_rejected),
 
     };

@@ -14,7 +14,7 @@
 
 enum progress_unit { PROGRESS_BYTES, PROGRESS_KEYS, PROGRESS_REVISIONS, PROGRESS_ENTRIES };
 
-struct progress {
+struct observer_progress {
     const char *phase; /* such as "downloading"; a different string starts a new phase */
     enum progress_unit unit;
     uint64_t done, total; /* total is 0 if it is unknown */
@@ -23,7 +23,7 @@ struct progress {
 /* Either callback may be NULL. */
 struct observer {
     /* May be called very often. `progress` is NULL when the operation has finished or failed. */
-    void (*progress)(void *user, const struct progress *progress);
+    void (*progress)(void *user, const struct observer_progress *progress);
     /* `text` is one sentence without a trailing newline. */
     void (*warn)(void *user, const char *text);
     void *user;
@@ -34,7 +34,8 @@ static inline void observer_progress(const struct observer *observer, const char
                                      uint64_t done, uint64_t total)
 {
     if (observer == NULL || observer->progress == NULL) return;
-    observer->progress(observer->user, &(struct progress){.phase = phase, .unit = unit, .done = done, .total = total});
+    observer->progress(observer->user,
+                       &(struct observer_progress){.phase = phase, .unit = unit, .done = done, .total = total});
 }
 
 static inline void observer_progress_end(const struct observer *observer)

@@ -86,7 +86,7 @@ bool credentials_choose(const struct credentials_options *options, struct creden
     return reject_conflicting_credentials(secret, "password", "PASSWORD", "password-file", "PASSWORD_FILE", problem);
 }
 
-bool credentials_find(const struct credentials_options *options, struct credentials *out)
+bool credentials_find(const struct credentials_options *options, struct session_credentials *out)
 {
     static struct {
         bool warned;
@@ -95,7 +95,7 @@ bool credentials_find(const struct credentials_options *options, struct credenti
     } kept;
     struct credentials_choice choice;
     struct buffer problem = {0};
-    *out = (struct credentials){0};
+    *out = (struct session_credentials){0};
     bool good = credentials_choose(options, &choice, &problem);
     if (!good) cli_fail(CLI_USAGE, "%.*s", (int)problem.size, (const char *)problem.data);
     buffer_free(&problem);

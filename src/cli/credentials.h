@@ -53,6 +53,6 @@ bool credentials_choose(const struct credentials_options *options, struct creden
  * may connect several times. `out` is valid until this function is called for another user. Returns false after
  * printing what is wrong: then the command exits with CLI_USAGE.
  */
-bool credentials_find(const struct credentials_options *options, struct credentials *out);
+bool credentials_find(const struct credentials_options *options, struct session_credentials *out);
 
 #endif

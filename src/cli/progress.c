@@ -18,7 +18,8 @@
 
 /* ---- the meter ---- */
 
-bool progress_meter_update(struct progress_meter *meter, const struct progress *progress, time_ns now, double *rate)
+bool progress_meter_update(struct progress_meter *meter, const struct observer_progress *progress, time_ns now,
+                           double *rate)
 {
     if (meter->draw_at == 0) meter->draw_at = now + PROGRESS_DELAY;
     bool is_new_phase = meter->sampled_at == 0 || progress->done < meter->sampled_done ||
@@ -110,7 +111,7 @@ static void append_bar(double fraction, size_t cell_count, struct buffer *out)
     buffer_append_byte(out, ']');
 }
 
-void progress_render(const struct progress *progress, double rate, size_t columns, struct buffer *out)
+void progress_render(const struct observer_progress *progress, double rate, size_t columns, struct buffer *out)
 {
     /* A total may be an estimate that turns out too low. */
     double done = (double)progress->done, total = progress->total == 0 ? 0 : MAX((double)progress->total, done);
@@ -131,7 +132,7 @@ void progress_render(const struct progress *progress, double rate, size_t column
 
 /* ---- the observer ---- */
 
-static void progress_show(void *user, const struct progress *progress)
+static void progress_show(void *user, const struct observer_progress *progress)
 {
     struct progress_meter *meter = user;
     if (progress == NULL) {

@@ -32,10 +32,11 @@ struct progress_meter {
 
 /* Returns true if the bar is due at `now`, which is above 0. Then *rate is the recent amount per second in this phase,
    or negative if that isn't known yet. */
-bool progress_meter_update(struct progress_meter *meter, const struct progress *progress, time_ns now, double *rate);
+bool progress_meter_update(struct progress_meter *meter, const struct observer_progress *progress, time_ns now,
+                           double *rate);
 
 /* Appends a line of at most `columns` ASCII characters, without a line end. If they are too few, it leaves out the bar,
    then the rate, then the amount. Without a total, there is only the amount and the rate. */
-void progress_render(const struct progress *progress, double rate, size_t columns, struct buffer *out);
+void progress_render(const struct observer_progress *progress, double rate, size_t columns, struct buffer *out);
 
 #endif

@@ -103,8 +103,8 @@ static bool append_operation(enum client_method method, const ProtobufCMessage *
     }
 }
 
-static void append_denial(const struct credentials *who, enum client_method method, const ProtobufCMessage *request,
-                          struct buffer *out)
+static void append_denial(const struct session_credentials *who, enum client_method method,
+                          const ProtobufCMessage *request, struct buffer *out)
 {
     if (who->user != NULL) {
         buffer_append_format(out, "user \"%s\" may not ", who->user);
@@ -130,7 +130,7 @@ static const char *request_string_field(const ProtobufCMessage *request, const c
     return *(char *const *)((const char *)request + field->offset);
 }
 
-bool rejection_explain(enum error error, const struct credentials *who, enum client_method method,
+bool rejection_explain(enum error error, const struct session_credentials *who, enum client_method method,
                        const ProtobufCMessage *request, struct buffer *out)
 {
     const char *user = request_string_field(request, "user", "name"),

@@ -8,13 +8,13 @@
 #include "base/error.h"
 #include "client/methods.h"
 
-struct credentials;
+struct session_credentials;
 
 /*
  * Appends a message for the `error` that a server returned for this user's request. `request` may be NULL if it is
  * unknown; the message then names no keys. Returns false if there is no special message for this error.
  */
-bool rejection_explain(enum error error, const struct credentials *who, enum client_method method,
+bool rejection_explain(enum error error, const struct session_credentials *who, enum client_method method,
                        const ProtobufCMessage *request, struct buffer *out);
 
 /* Appends a key range in words, such as `keys with prefix "config/"`. `end` is a range_end as in requests. Control

@@ -556,7 +556,7 @@ static enum error follow_listing(struct archive *archive, const struct target_li
 
     for (size_t i = 0; i < listing->count; i++) {
         struct archive_object object = archive_object_parse(listing->files[i].name);
-        /* A file that the scan took for lost may turn up after all, and may begin another timeline. */
+        /* A file that was missing during the scan may appear later, and may start another timeline. */
         if (object.first > known && object.first <= archive->last_number &&
             find_unmerged_file(archive, object.first) == NULL) {
             return ERR_PRECONDITION;

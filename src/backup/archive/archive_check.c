@@ -38,7 +38,7 @@ static void report_check_progress(const struct archive_checker *archive_checker,
 }
 
 /* Adds the download progress of a base backup to the overall progress of the check. */
-static void report_backup_progress(void *user, const struct progress *progress)
+static void report_backup_progress(void *user, const struct observer_progress *progress)
 {
     report_check_progress(user, strcmp(progress->phase, "downloading") == 0 ? progress->done : 0);
 }

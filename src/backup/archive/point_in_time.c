@@ -164,19 +164,19 @@ static bool replay_change_file(struct replay *replay)
    backup are known only through their keys, and are revoked if no key is left. */
 static void finalize_leases(struct archive_state *state)
 {
-    struct buffer ended = {0};
+    struct buffer expired_ids = {0};
     for (size_t i = 0; i < store_lease_count(state->store); i++) {
         struct lease *lease = store_lease_at(state->store, i);
         const struct lease *later = store_lease_find(state->later_leases, lease->id);
         lease->remaining_s = 0;
         if (later != NULL && later->ttl_s > 0) lease->ttl_s = later->ttl_s;
         state->guessed_lease_count += later != NULL && later->ttl_s == 0 && lease->key_count > 0;
-        if (lease->key_count == 0 && (later != NULL || lease->is_key_bound)) buffer_append_u64(&ended, lease->id);
+        if (lease->key_count == 0 && (later != NULL || lease->is_key_bound)) buffer_append_u64(&expired_ids, lease->id);
     }
-    for (uint64_t at = 0, deleted; at < ended.size; at += sizeof(uint64_t)) {
-        store_lease_revoke(state->store, get_u64(ended.data + at), &deleted);
+    for (uint64_t at = 0, deleted; at < expired_ids.size; at += sizeof(uint64_t)) {
+        store_lease_revoke(state->store, get_u64(expired_ids.data + at), &deleted);
     }
-    buffer_free(&ended);
+    buffer_free(&expired_ids);
 }
 
 static const char *format_time_ms(uint64_t time_ms, char out[static CALENDAR_TEXT_BYTES])

@@ -421,7 +421,7 @@ struct worker {
     struct drill_comparison *comparison;
 };
 
-static void worker_send_progress(void *user, const struct progress *progress)
+static void worker_send_progress(void *user, const struct observer_progress *progress)
 {
     struct worker *worker = user;
     if (progress == NULL || clock_now() < worker->progress_due_at) return;
@@ -588,7 +588,7 @@ static bool worker_compare_chunk(void *user, const struct snapshot_header *heade
 
 /* Forwards progress only while the files are loading. This hides node_data_read's "saving" phase, which is the
    comparison here. */
-static void worker_send_loading_progress(void *user, const struct progress *progress)
+static void worker_send_loading_progress(void *user, const struct observer_progress *progress)
 {
     const struct worker *worker = user;
     if (worker->directory.path != NULL) worker_send_progress(user, progress);

@@ -116,7 +116,7 @@ static struct restored restore(struct volume *volume, struct volume_client *clie
     return restored;
 }
 
-static struct recovery_target moment_of(const struct claim *claim)
+static struct recovery_target recovery_target_of(const struct claim *claim)
 {
     return (struct recovery_target){.revision = (store_revision)claim->revision, .timeline = claim->timeline};
 }
@@ -243,7 +243,7 @@ static void record_claim(struct ledger *ledger, struct claim claim)
 
 static void check_claim(struct volume *volume, const struct claim *claim)
 {
-    struct restored restored = restore(volume, &inspector, moment_of(claim));
+    struct restored restored = restore(volume, &inspector, recovery_target_of(claim));
     if (!is_state_of(&restored, claim->cluster)) {
         world_fail("kept", "revision %" PRIu64 " of timeline %" PRIu64 " was safe on volume %zu, but now: %s",
                    claim->revision, claim->timeline, volume_index(volume),
@@ -293,7 +293,7 @@ void oracle_note_corruption(struct volume *volume, bool may_be_relied_on)
     for (size_t i = 0; i < ledger->count && !may_be_relied_on; i++) {
         const struct claim *claim = &ledger->claims[i];
         if (i % (1 + ledger->count / SURVIVORS_MAX) != 0 && i + 1 < ledger->count) continue;
-        struct restored restored = restore(volume, &inspector, moment_of(claim));
+        struct restored restored = restore(volume, &inspector, recovery_target_of(claim));
         if (is_state_of(&restored, claim->cluster)) ledger->claims[kept++] = *claim;
     }
     ledger->count = kept;
@@ -367,7 +367,7 @@ static bool has_aged_out(const struct process *process, struct claim claim)
 static void check_new_claim(struct process *process)
 {
     struct claim claim = {process->status.safe_timeline, process->status.safe_revision, NULL};
-    struct restored restored = restore(volumes.mounted, &inspector, moment_of(&claim));
+    struct restored restored = restore(volumes.mounted, &inspector, recovery_target_of(&claim));
     for (const struct cluster *cluster = clusters; cluster < clusters + cluster_count; cluster++) {
         if (was_followed(process, cluster) && is_state_of(&restored, cluster)) claim.cluster = cluster;
     }
@@ -459,7 +459,8 @@ static bool has_span_with(const struct archive_spans *spans, const struct claim 
 
 static void check_listed_revision(struct volume *volume, uint64_t timeline, uint64_t revision)
 {
-    struct restored restored = restore(volume, &inspector, moment_of(&(struct claim){timeline, revision, NULL}));
+    struct restored restored =
+        restore(volume, &inspector, recovery_target_of(&(struct claim){timeline, revision, NULL}));
     if (restored.has_state) return;
     world_fail("checked", "revision %" PRIu64 " of timeline %" PRIu64 " is listed, but: %s", revision, timeline,
                restored.problem);
@@ -565,7 +566,7 @@ void oracle_restore_concurrently(void)
         struct claim claim = ledger->claims[world_between(0, ledger->count - 1)];
         uint64_t corruption_count = ledger->corruption_count;
         world_trace("reader", "restores revision %" PRIu64 " of timeline %" PRIu64, claim.revision, claim.timeline);
-        struct restored restored = restore(volume, &reader, moment_of(&claim));
+        struct restored restored = restore(volume, &reader, recovery_target_of(&claim));
         bool is_excused = reader.failure_count > 0 || reader.blocked_count > READER_PAUSES_MAX ||
                           ledger->corruption_count != corruption_count || !is_inside_keep(&claim);
         if (is_excused || is_state_of(&restored, claim.cluster)) return;

@@ -13,7 +13,7 @@
 
 #define MS TIME_NS_PER_MS
 
-static const char *line_of(struct progress progress, double rate, size_t columns)
+static const char *line_of(struct observer_progress progress, double rate, size_t columns)
 {
     static char line[256];
     struct buffer out = {0};
@@ -26,7 +26,7 @@ static const char *line_of(struct progress progress, double rate, size_t columns
 static void a_narrow_terminal_loses_the_bar_then_the_rate_then_the_amount(void **state)
 {
     (void)state;
-    struct progress progress = {"downloading", PROGRESS_BYTES, 120000000, 268000000};
+    struct observer_progress progress = {"downloading", PROGRESS_BYTES, 120000000, 268000000};
     assert_string_equal(line_of(progress, 31e6, 77),
                         "downloading [=====>       ]  44%  120 MB/268 MB  31 MB/s  0:05 left");
     assert_string_equal(line_of(progress, 31e6, 60), "downloading  44%  120 MB/268 MB  31 MB/s  0:05 left");
@@ -39,9 +39,9 @@ static void a_narrow_terminal_loses_the_bar_then_the_rate_then_the_amount(void *
 static void what_is_unknown_is_left_out(void **state)
 {
     (void)state;
-    assert_string_equal(line_of((struct progress){"a", PROGRESS_KEYS, 1234567, 0}, 20500.5, 77),
+    assert_string_equal(line_of((struct observer_progress){"a", PROGRESS_KEYS, 1234567, 0}, 20500.5, 77),
                         "a  1.2M keys  21k keys/s");
-    struct progress progress = {"a", PROGRESS_KEYS, 10, 9000};
+    struct observer_progress progress = {"a", PROGRESS_KEYS, 10, 9000};
     assert_string_equal(line_of(progress, -1, 50), "a   0%  10/9000 keys");
     assert_string_equal(line_of(progress, 0, 50), "a   0%  10/9000 keys  0 keys/s");
     assert_string_equal(line_of(progress, 2, 50), "a   0%  10/9000 keys  2 keys/s  1:14:55 left");
@@ -51,7 +51,7 @@ static void what_is_unknown_is_left_out(void **state)
 static void a_total_that_was_too_low_gives_100_percent(void **state)
 {
     (void)state;
-    assert_string_equal(line_of((struct progress){"a", PROGRESS_KEYS, 12, 10}, 5, 62),
+    assert_string_equal(line_of((struct observer_progress){"a", PROGRESS_KEYS, 12, 10}, 5, 62),
                         "a [========] 100%  12/12 keys  5 keys/s  0:00 left");
 }
 
@@ -62,8 +62,8 @@ static void no_numbers_make_the_line_too_long(void **state)
     const double rates[] = {-1, 0, 1e-300, 1, 1e30};
     for (size_t columns = 0; columns < 140; columns++) {
         for (size_t i = 0; i < 6 * 6 * 5 * 4; i++) {
-            struct progress progress = {"reading the log", (enum progress_unit)(i / 180), amounts[i % 6],
-                                        amounts[i / 6 % 6]};
+            struct observer_progress progress = {"reading the log", (enum progress_unit)(i / 180), amounts[i % 6],
+                                                 amounts[i / 6 % 6]};
             assert_in_range(strlen(line_of(progress, rates[i / 36 % 5], columns)), 0, columns);
         }
     }
@@ -76,7 +76,7 @@ static void the_bar_comes_after_a_delay_and_then_five_times_a_second(void **stat
     double rate = 0;
     unsigned draw_count = 0;
     for (time_ns ms = 0; ms < 2300; ms++) {
-        struct progress progress = {"a", PROGRESS_KEYS, (uint64_t)ms * 3, 0};
+        struct observer_progress progress = {"a", PROGRESS_KEYS, (uint64_t)ms * 3, 0};
         bool draws = progress_meter_update(&meter, &progress, TIME_NS_PER_S + ms * MS, &rate);
         assert_int_equal(draws, ms >= 300 && (ms - 300) % 200 == 0);
         draw_count += draws;
@@ -89,7 +89,7 @@ static void the_rate_follows_a_stall_and_restarts_with_a_phase(void **state)
 {
     (void)state;
     struct progress_meter meter = {.draw_at = 0};
-    struct progress progress = {"a", PROGRESS_KEYS, 0, 0};
+    struct observer_progress progress = {"a", PROGRESS_KEYS, 0, 0};
     time_ns now = 1;
     double rate = 0;
     for (; now < 600 * TIME_NS_PER_S; now += 200 * MS, progress.done += 200)

@@ -11,6 +11,7 @@
 #include "base/types.h"
 
 #include "session/rejection.h"
+#include "session/session.h"
 
 static void ranges_are_named_as_people_mean_them(void **state)
 {
@@ -37,7 +38,7 @@ static void ranges_are_named_as_people_mean_them(void **state)
 }
 
 /* `expected` is NULL if no sentence is better than the server's. */
-static void expect(const struct credentials *who, enum client_method method, const ProtobufCMessage *request,
+static void expect(const struct session_credentials *who, enum client_method method, const ProtobufCMessage *request,
                    enum error error, const char *expected)
 {
     struct buffer said = {0};
@@ -51,7 +52,7 @@ static void expect(const struct credentials *who, enum client_method method, con
 static void a_denial_names_who_and_what(void **state)
 {
     (void)state;
-    struct credentials alice = {.user = "alice", .password = ""}, token = {.token = "T"}, nobody = {0};
+    struct session_credentials alice = {.user = "alice", .password = ""}, token = {.token = "T"}, nobody = {0};
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
     range.key = proto_binary(bytes_of_string("a"));
     expect(&alice, ETCD_RANGE, &range.base, ERR_DENIED,
@@ -76,7 +77,7 @@ static void a_denial_names_who_and_what(void **state)
 static void users_and_roles_are_named(void **state)
 {
     (void)state;
-    struct credentials root = {.user = "root", .password = ""};
+    struct session_credentials root = {.user = "root", .password = ""};
     Etcdserverpb__AuthUserGrantRoleRequest grant = ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
     grant.user = (char *)"alice";
     grant.role = (char *)"reader";

@@ -1,6 +1,7 @@
 #include "api/diagnostics.h"
 #include "base/types.h"
 
+#include <inttypes.h>
 #include <stdarg.h>
 
 /* The same threshold as for the certificate expiration warnings in the node's log. */
@@ -101,8 +102,8 @@ static void check_reachability(const struct member_state *state, struct diagnost
             "empty data directory. It may then need the cluster secret, or a token from `coracle member replace`.");
         COMMAND(diagnostic, "systemctl status coracle");
     } else if (state->entries_behind != UINT64_MAX && state->entries_behind >= ENTRIES_BEHIND) {
-        struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "%s is %llu entries behind",
-                                                       member_label(state), (unsigned long long)state->entries_behind);
+        struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "%s is %" PRIu64 " entries behind",
+                                                       member_label(state), state->entries_behind);
         WHY(diagnostic, "It is catching up. If the number doesn't fall, its disk or its network is too slow.");
     }
     /* A learner that serves clients is meant to remain a learner. */
@@ -114,7 +115,7 @@ static void check_reachability(const struct member_state *state, struct diagnost
             WHY(diagnostic, "It gets its vote by itself once it has caught up.");
         } else {
             WHY(diagnostic, "It is a learner, until somebody promotes it.");
-            COMMAND(diagnostic, "coracle member promote %016llx", (unsigned long long)state->member->id);
+            COMMAND(diagnostic, "coracle member promote %016" PRIx64, state->member->id);
             if (has_plain_name(state)) COMMAND(diagnostic, "coracle member promote %s", state->member->node_id);
         }
     }
@@ -129,10 +130,9 @@ static void check_disk(const struct member_state *state, struct diagnostics *out
         WHY(diagnostic, "The member can't store writes until there is room. In its data directory you may only delete "
                         "*.damaged-<n>.");
     } else if (report->disk_free_bytes < report->disk_needed_bytes) {
-        struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "The disk of %s has %llu MB free, and the member needs %llu MB",
-                           member_label(state), (unsigned long long)(report->disk_free_bytes / 1000000),
-                           (unsigned long long)(report->disk_needed_bytes / 1000000 + 1));
+        struct diagnostic *diagnostic = add_diagnostic(
+            out, DIAGNOSTIC_WARNING, "The disk of %s has %" PRIu64 " MB free, and the member needs %" PRIu64 " MB",
+            member_label(state), report->disk_free_bytes / 1000000, report->disk_needed_bytes / 1000000 + 1);
         WHY(diagnostic,
             "%s Remove files of other programs, enlarge the disk, or delete keys. In its data directory you may only "
             "delete *.damaged-<n>.",
@@ -144,8 +144,8 @@ static void check_disk(const struct member_state *state, struct diagnostics *out
     }
     if (report->log_sync_us >= SLOW_SYNC_US) {
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "The disk of %s is slow: a sync takes %llu ms", member_label(state),
-                           (unsigned long long)(report->log_sync_us / 1000));
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "The disk of %s is slow: a sync takes %" PRIu64 " ms",
+                           member_label(state), report->log_sync_us / 1000);
         WHY(diagnostic, "Each write waits for the disks of a majority. Look for other programs that use this disk.");
     }
     if (report->is_recovering != 0) {
@@ -161,8 +161,8 @@ static void check_audit(const struct cluster_state *cluster, const struct member
     const struct member_report *report = state->report;
     if (report->audit_lines_missing > 0) {
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "The audit log of %s lacks %llu line%s", member_label(state),
-                           (unsigned long long)report->audit_lines_missing, plural_suffix(report->audit_lines_missing));
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "The audit log of %s lacks %" PRIu64 " line%s", member_label(state),
+                           report->audit_lines_missing, plural_suffix(report->audit_lines_missing));
         WHY(diagnostic,
             "Its disk was full or too slow; the node's log has the cause. Lines with the action lines_missing mark "
             "the gaps. This finding stays until the node is restarted.");
@@ -170,8 +170,8 @@ static void check_audit(const struct cluster_state *cluster, const struct member
     }
     if (report->audit_gap_count > 0) {
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "The audit log of %s has %llu gap%s", member_label(state),
-                           (unsigned long long)report->audit_gap_count, plural_suffix(report->audit_gap_count));
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "The audit log of %s has %" PRIu64 " gap%s", member_label(state),
+                           report->audit_gap_count, plural_suffix(report->audit_gap_count));
         WHY(diagnostic,
             "Its file was deleted, moved or truncated, or the node crashed or ran without the log. Lines with "
             "the action lines_missing have the reason. This finding stays until the node is restarted.");
@@ -197,29 +197,29 @@ static void check_limits(const struct member_state *state, struct diagnostics *o
     const struct member_report *report = state->report;
     if (report->quota_bytes > 0 && report->quota_used_bytes > report->quota_bytes / 5 * 4) {
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s has used %llu %% of its quota", member_label(state),
-                           (unsigned long long)(percent_of(report->quota_used_bytes, report->quota_bytes)));
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s has used %" PRIu64 " %% of its quota", member_label(state),
+                           percent_of(report->quota_used_bytes, report->quota_bytes));
         WHY(diagnostic, "When it is used up, puts are refused. Delete keys, or raise --quota-bytes on all nodes.");
     }
     if (report->open_files_max > 0 && report->open_files > report->open_files_max / 5 * 4) {
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s has %llu open files, and may have %llu", member_label(state),
-                           (unsigned long long)report->open_files, (unsigned long long)report->open_files_max);
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s has %" PRIu64 " open files, and may have %" PRIu64,
+                           member_label(state), report->open_files, report->open_files_max);
         WHY(diagnostic, "Raise LimitNOFILE= of the service, or let fewer clients connect.");
         COMMAND(diagnostic, "systemctl edit coracle");
     }
     if (report->thread_headroom > 0 && report->thread_headroom <= THREADS_NEEDED) {
-        struct diagnostic *diagnostic = add_diagnostic(
-            out, DIAGNOSTIC_WARNING, "%s may start only %llu more thread%s", member_label(state),
-            (unsigned long long)(report->thread_headroom - 1), plural_suffix(report->thread_headroom - 1));
+        struct diagnostic *diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s may start only %" PRIu64 " more thread%s", member_label(state),
+                           report->thread_headroom - 1, plural_suffix(report->thread_headroom - 1));
         WHY(diagnostic, "Without threads it can't check passwords or look up names, and may fail to start again. Raise "
                         "TasksMax= or LimitNPROC= of the service, or the container's limit of pids.");
         COMMAND(diagnostic, "systemctl edit coracle");
     }
     if (report->early_compactions > 0) {
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_NOTE, "%s has shortened the history %llu time%s", member_label(state),
-                           (unsigned long long)report->early_compactions, plural_suffix(report->early_compactions));
+            add_diagnostic(out, DIAGNOSTIC_NOTE, "%s has shortened the history %" PRIu64 " time%s", member_label(state),
+                           report->early_compactions, plural_suffix(report->early_compactions));
         WHY(diagnostic, "It took too much memory. Clients that read old revisions may find them compacted. Give the "
                         "nodes more memory or a larger --history-bytes.");
     }
@@ -232,8 +232,8 @@ static void diagnostics_check_certificate(const struct member_state *state, stru
     struct diagnostic *diagnostic =
         days == 1 ? add_diagnostic(out, DIAGNOSTIC_BAD, "A certificate of %s ends within a day, or has ended",
                                    member_label(state))
-                  : add_diagnostic(out, DIAGNOSTIC_WARNING, "A certificate of %s ends in %llu day%s",
-                                   member_label(state), (unsigned long long)(days - 1), plural_suffix(days - 1));
+                  : add_diagnostic(out, DIAGNOSTIC_WARNING, "A certificate of %s ends in %" PRIu64 " day%s",
+                                   member_label(state), days - 1, plural_suffix(days - 1));
     WHY(diagnostic, "Renew it, and copy it to the node, which reads it without a restart.");
     if (has_plain_name(state)) COMMAND(diagnostic, "coracle cert node %s --renew", state->member->node_id);
 }
@@ -273,8 +273,8 @@ static void check_clock(const struct cluster_state *cluster, const struct member
     uint64_t difference_ms = is_ahead ? there_ms - here_ms : here_ms - there_ms;
     if (difference_ms < CLOCK_DIFFERENCE_MS + (is_ahead ? 0 : cluster->report_interval_ms)) return;
     struct diagnostic *diagnostic =
-        add_diagnostic(out, DIAGNOSTIC_WARNING, "The clock of %s is %llu s %s the one here", member_label(state),
-                       (unsigned long long)(difference_ms / 1000), is_ahead ? "ahead of" : "behind");
+        add_diagnostic(out, DIAGNOSTIC_WARNING, "The clock of %s is %" PRIu64 " s %s the one here", member_label(state),
+                       difference_ms / 1000, is_ahead ? "ahead of" : "behind");
     WHY(diagnostic, "Certificates, tokens and times in logs depend on it.");
     COMMAND(diagnostic, "timedatectl status");
 }
@@ -351,7 +351,7 @@ static void check_archive(const struct archive_status *archive, struct diagnosti
 {
     const struct archive_record *record = archive->record;
     const char *target = record->target;
-    unsigned long long age_s = archive->safe_age_s;
+    uint64_t age_s = archive->safe_age_s;
     struct diagnostic *diagnostic;
     if (record->state == ARCHIVE_UNRESTORABLE) {
         diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "The archive can't restore this cluster (%s)", target);
@@ -363,14 +363,15 @@ static void check_archive(const struct archive_status *archive, struct diagnosti
         diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING,
                                     "The last report of the archive is dated in the future (%s)", target);
     } else if (archive->is_behind) {
-        diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "The archive lacks the changes of the last %llu min (%s)",
-                                    age_s / 60, target);
+        diagnostic =
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "The archive lacks the changes of the last %" PRIu64 " min (%s)",
+                           age_s / 60, target);
     } else if (archive->problem[0] != '\0') {
         diagnostic =
             add_diagnostic(out, DIAGNOSTIC_WARNING, "The archiver reports a problem with the archive (%s)", target);
     } else {
-        diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_NOTE, "The archive has all changes up to %llu s ago (%s)", age_s, target);
+        diagnostic = add_diagnostic(out, DIAGNOSTIC_NOTE, "The archive has all changes up to %" PRIu64 " s ago (%s)",
+                                    age_s, target);
     }
 
     if (diagnostic->level != DIAGNOSTIC_NOTE) COMMAND(diagnostic, "journalctl -u coracle-archive");
@@ -379,8 +380,8 @@ static void check_archive(const struct archive_status *archive, struct diagnosti
             archive->is_silent ? "No archiver writes to it now. " FORGET_ADVICE : "Its log has the details.");
         return;
     }
-    WHY(diagnostic, "Its size is %llu MB. Errors of the archiver since its start: %llu. %s",
-        (unsigned long long)(record->size_bytes / 1000000), (unsigned long long)record->error_count,
+    WHY(diagnostic, "Its size is %" PRIu64 " MB. Errors of the archiver since its start: %" PRIu64 ". %s",
+        record->size_bytes / 1000000, record->error_count,
         diagnostic->level == DIAGNOSTIC_NOTE ? record->drill_s == 0
                                                    ? "Rehearse a restore with `coracle archive check --restore`."
                                                    : "It has had a restore drill."
@@ -404,8 +405,8 @@ static void check_drill(const struct archive_status *archive, struct diagnostics
         WHY(diagnostic, FUTURE_ADVICE " Run `coracle archive check --restore` again.");
     } else if (archive->drill_age_s >= ARCHIVE_DRILL_OVERDUE_S) {
         diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_NOTE, "The last restore drill of the archive was %llu days ago (%s)",
-                           (unsigned long long)(archive->drill_age_s / 86400), record->target);
+            add_diagnostic(out, DIAGNOSTIC_NOTE, "The last restore drill of the archive was %" PRIu64 " days ago (%s)",
+                           archive->drill_age_s / 86400, record->target);
         WHY(diagnostic, "Check the timer that runs `coracle archive check --restore`. " FORGET_ADVICE);
     }
 }
@@ -439,8 +440,8 @@ static void check_backups(const struct backup_status *backups, struct diagnostic
         diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "The last backup is dated in the future");
         WHY(diagnostic, FUTURE_ADVICE " Make a new backup.");
     } else if (backups->backup_age_s >= BACKUP_OVERDUE_S) {
-        diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "The last backup is %llu days old",
-                                    (unsigned long long)(backups->backup_age_s / 86400));
+        diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "The last backup is %" PRIu64 " days old",
+                                    backups->backup_age_s / 86400);
         WHY(diagnostic, "Make one each night, and try once to restore it. If you rely on an archive instead, run "
                         "`coracle archive forget --last-backup`.");
     } else {

@@ -10,6 +10,9 @@
  * writes can't be deferred, so only the global memory limit (connections.h) bounds them.
  */
 #include "api/etcd/stream.h"
+
+#include <inttypes.h>
+
 #include "api/routes.h"
 #include "base/check.h"
 #include "base/mem.h"
@@ -125,9 +128,9 @@ static void log_if_slow(const struct client_call *call, time_ns now, enum grpc_s
         clients->slow_unlogged++;
         return;
     }
-    logger_warn(clients->ports->logger, "request stats", "method=%s time_spent_ms=%.3f status=%s others=%llu",
+    logger_warn(clients->ports->logger, "request stats", "method=%s time_spent_ms=%.3f status=%s others=%" PRIu64,
                 call->method->path, (double)duration / (double)TIME_NS_PER_MS, grpc_status_name(status),
-                (unsigned long long)clients->slow_unlogged);
+                clients->slow_unlogged);
     clients->slow_logged = now;
     clients->slow_unlogged = 0;
 }

@@ -1,5 +1,7 @@
 #include "server/jwt.h"
 
+#include <inttypes.h>
+
 #include "base/work.h"
 #include "codec/base64.h"
 #include "codec/json.h"
@@ -24,8 +26,7 @@ void jwt_write(const char *algorithm, struct bytes user, uint64_t revision, uint
     buffer_clear(&json);
     buffer_append_string(&json, "{\"username\":");
     json_write_string(&json, user);
-    buffer_append_format(&json, ",\"revision\":%llu,\"exp\":%llu}", (unsigned long long)revision,
-                         (unsigned long long)expires_s);
+    buffer_append_format(&json, ",\"revision\":%" PRIu64 ",\"exp\":%" PRIu64 "}", revision, expires_s);
     buffer_append_byte(out, '.');
     append_base64url(buffer_bytes(&json), out);
     buffer_free(&json);

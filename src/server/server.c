@@ -25,6 +25,7 @@
 #include "server/server_config.h"
 #include "server/snapshot_download.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <sys/queue.h>
 
@@ -365,8 +366,8 @@ static void log_denial(struct server *server, struct denial *denial)
         buffer_append_string(&fields, " range_end=");
         buffer_append_quoted(&fields, buffer_bytes(&denial->range_end));
     }
-    logger_warn(server->ports.logger, "permission denied", "%.*s denials=%llu", (int)fields.size,
-                (const char *)fields.data, (unsigned long long)denial->count);
+    logger_warn(server->ports.logger, "permission denied", "%.*s denials=%" PRIu64, (int)fields.size,
+                (const char *)fields.data, denial->count);
     buffer_free(&fields);
     denial->count = 0;
 }
@@ -380,8 +381,7 @@ static void log_rejections(struct server *server)
     if (denial->count + logins == 0 || now_of(server) < server->rejections_logged + REJECTIONS_LOG_INTERVAL) return;
     if (denial->count > 0) log_denial(server, denial);
     if (logins > 0) {
-        logger_warn(server->ports.logger, "logins with a wrong password or an unknown user", "logins=%llu",
-                    (unsigned long long)logins);
+        logger_warn(server->ports.logger, "logins with a wrong password or an unknown user", "logins=%" PRIu64, logins);
     }
     server->logins_logged = server->host.logins_rejected;
     server->rejections_logged = now_of(server);

@@ -7,6 +7,7 @@
 #include "kv/kv_snapshot.h"
 #include "replog/files/disk_tools.h"
 
+#include <inttypes.h>
 #include <sys/queue.h>
 
 struct snapshot_downloads {
@@ -54,8 +55,7 @@ static void download_free(struct snapshot_download *download)
 
 static enum error download_report_corruption(struct snapshot_download *download, const char *what)
 {
-    disk_text_format(download->outcome.text, "%s: offset %llu: %s", download->path,
-                     (unsigned long long)download->file_offset, what);
+    disk_text_format(download->outcome.text, "%s: offset %" PRIu64 ": %s", download->path, download->file_offset, what);
     return ERR_CORRUPT_FILE;
 }
 

@@ -1,5 +1,6 @@
 #include "api/audit/audit.h"
 
+#include <inttypes.h>
 #include <sys/queue.h>
 
 #include "api/audit/audit_fields.h"
@@ -111,7 +112,7 @@ void recent_writers_append(const struct recent_writers *writers, store_revision 
          index++) {
         const struct recent_writer *writer = recent_writers_at(writers, index);
         if (out->size - begin >= RECENT_WRITERS_RESPONSE_BYTES) {
-            buffer_append_format(out, "],\"next_revision\":%lld", (long long)writer->revision);
+            buffer_append_format(out, "],\"next_revision\":%" PRId64, writer->revision);
             return;
         }
         buffer_append_string(out, out->size > begin ? ",{\"revision\":" : "{\"revision\":");
@@ -639,8 +640,8 @@ static void log_internal_entry(struct audit *audit, const struct kv_applied *app
         buffer_append_string(line, ",\"action\":\"members_change\",\"members\":[");
         for (uint32_t i = 0; i < members->count; i++) {
             const struct configured_member *member = &members->items[i];
-            buffer_append_format(line, "%s{\"member\":\"%016llx\",\"votes\":%s", i > 0 ? "," : "",
-                                 (unsigned long long)member->id, member->role == MEMBER_VOTER ? "true" : "false");
+            buffer_append_format(line, "%s{\"member\":\"%016" PRIx64 "\",\"votes\":%s", i > 0 ? "," : "", member->id,
+                                 member->role == MEMBER_VOTER ? "true" : "false");
             append_word(line, "name", member->node_id);
             buffer_append_byte(line, '}');
         }
@@ -728,8 +729,8 @@ static void warn_of_missing(struct audit *audit, time_ns now)
         audit->gaps_logged = state.gap_count;
     }
     if ((state.lines_missing == audit->missing_logged && state.problem[0] == '\0') || now < audit->warns_at) return;
-    logger_warn(audit->logger, "the audit log can't follow, and loses lines", "missing=%llu cause=\"%s\"",
-                (unsigned long long)(state.lines_missing - audit->missing_logged),
+    logger_warn(audit->logger, "the audit log can't follow, and loses lines", "missing=%" PRIu64 " cause=\"%s\"",
+                state.lines_missing - audit->missing_logged,
                 state.problem[0] != '\0' ? state.problem : "writing is too slow");
     audit->missing_logged = state.lines_missing;
     audit->warns_at = now + WARNING_INTERVAL;

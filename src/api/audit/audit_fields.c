@@ -1,5 +1,7 @@
 #include "api/audit/audit_fields.h"
 
+#include <inttypes.h>
+
 #include "api/etcd/kv_codec.h"
 #include "codec/base64.h"
 #include "codec/json.h"
@@ -55,7 +57,7 @@ void audit_append_number(struct buffer *out, const char *name, uint64_t number)
 /* IDs are strings, because many JSON parsers round large numbers. */
 static void append_id(struct buffer *out, const char *name, uint64_t id)
 {
-    if (id != 0) buffer_append_format(out, ",\"%s\":\"%016llx\"", name, (unsigned long long)id);
+    if (id != 0) buffer_append_format(out, ",\"%s\":\"%016" PRIx64 "\"", name, id);
 }
 
 /* ---- requests ---- */

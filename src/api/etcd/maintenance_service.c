@@ -1,5 +1,8 @@
 /* maintenance_service.c - the Maintenance service: alarms, status, hashes, snapshot downloads and leadership transfer. */
 #include "api/cluster_status.h"
+
+#include <inttypes.h>
+
 #include "api/etcd/etcd.h"
 #include "api/etcd/stream.h"
 #include "api/handlers.h"
@@ -66,7 +69,7 @@ static void add_errors(struct etcd_call *call, Etcdserverpb__StatusResponse *res
     if (response->leader == 0) response->errors[response->n_errors++] = (char *)"etcdserver: no leader";
     for (uint32_t i = 0; i < alarms.count; i++) {
         struct buffer text = {0};
-        buffer_append_format(&text, "memberID:%llu alarm:%s", (unsigned long long)alarms.items[i].member,
+        buffer_append_format(&text, "memberID:%" PRIu64 " alarm:%s", alarms.items[i].member,
                              alarms.items[i].type == ALARM_NO_SPACE ? "NOSPACE" : "CORRUPT");
         buffer_append_byte(&text, 0);
         response->errors[response->n_errors++] = memcpy(arena_alloc(&call->arena, text.size), text.data, text.size);

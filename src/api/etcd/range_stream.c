@@ -10,6 +10,9 @@
  * each batch as a separate message.
  */
 #include "api/etcd/kv_codec.h"
+
+#include <inttypes.h>
+
 #include "api/etcd/stream.h"
 #include "base/check.h"
 #include "base/work.h"
@@ -300,8 +303,8 @@ static void range_call_begin_writing(struct range_call *call)
 static void reject_size(struct range_call *call)
 {
     struct buffer text = {0};
-    buffer_append_format(&text, "grpc: trying to send message larger than max (%llu vs. %d)",
-                         (unsigned long long)call->message_bytes, MESSAGE_BYTES_MAX);
+    buffer_append_format(&text, "grpc: trying to send message larger than max (%" PRIu64 " vs. %d)",
+                         call->message_bytes, MESSAGE_BYTES_MAX);
     buffer_append_byte(&text, 0);
     range_call_finish(call, GRPC_RESOURCE_EXHAUSTED, (const char *)text.data);
     buffer_free(&text);

@@ -1,5 +1,8 @@
 /* json_body.c - parses JSON request bodies, and reads and writes keys and values as JSON fields. */
 #include "api/handlers.h"
+
+#include <inttypes.h>
+
 #include "api/rest/rest.h"
 #include "base/work.h"
 #include "codec/base64.h"
@@ -135,8 +138,7 @@ enum error rest_check_value(const struct api *api, size_t size, struct buffer *w
     uint64_t max = ENTRY_PAYLOAD_BYTES_MAX - COMMAND_HEADER_BYTES - STORE_KEY_BYTES_MAX;
     if (api->host->value_bytes_max < max) max = api->host->value_bytes_max;
     if (size <= max) return ERR_OK;
-    buffer_append_format(why, "the value has %zu bytes; the limit is %llu (max-request-bytes)", size,
-                         (unsigned long long)max);
+    buffer_append_format(why, "the value has %zu bytes; the limit is %" PRIu64 " (max-request-bytes)", size, max);
     return ERR_TOO_LARGE;
 }
 

@@ -3,6 +3,9 @@
  * do harm: a misspelled ttl would create a key that never expires, and a misspelled prefix would list all keys.
  */
 #include "api/handlers.h"
+
+#include <inttypes.h>
+
 #include "api/rest/rest.h"
 #include "base/options.h"
 #include "codec/json.h"
@@ -105,7 +108,7 @@ bool rest_read_number(struct bytes query, const char *name, int64_t max, int64_t
     int64_t number;
     if (text.data == NULL) return true;
     if (!rest_parse_decimal(text, max, &number) || number == 0) {
-        buffer_append_format(why, "the parameter \"%s\" must be a number from 1 to %lld", name, (long long)max);
+        buffer_append_format(why, "the parameter \"%s\" must be a number from 1 to %" PRId64, name, max);
         return false;
     }
     *out = number;

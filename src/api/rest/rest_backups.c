@@ -1,6 +1,9 @@
 /* rest_backups.c - /v1/backups: lists or forgets the archives and the last backup in the registry. Also POST
    /v1/snapshot. */
 #include "api/cluster_status.h"
+
+#include <inttypes.h>
+
 #include "api/handlers.h"
 #include "api/rest/rest.h"
 #include "codec/json.h"
@@ -111,8 +114,7 @@ static enum api_wait finish_snapshot_request(struct api_call *call, const struct
         buffer_append_string(&why, "the snapshot could not be completed; try again in a moment");
     }
     if (result->error != ERR_OK) return api_fail(call, result->error, &why);
-    buffer_append_format(&body, "{\"index\":%llu,\"revision\":%lld}", (unsigned long long)result->index,
-                         (long long)result->revision);
+    buffer_append_format(&body, "{\"index\":%" PRIu64 ",\"revision\":%" PRId64 "}", result->index, result->revision);
     return api_reply_json(call, &body);
 }
 

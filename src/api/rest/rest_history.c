@@ -12,6 +12,9 @@
  * This file also resolves the `at` parameter of all reads to a revision, and serves GET /v1/audit.
  */
 #include "api/audit/audit.h"
+
+#include <inttypes.h>
+
 #include "api/etcd/etcd.h"
 #include "api/handlers.h"
 #include "api/rest/rest.h"
@@ -74,9 +77,8 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
     if (range.first != range.last && range.last >= timeline.compacted) {
         buffer_append_format(why,
                              "this time is ambiguous, because a leader's clock was behind or ahead of this node's: it "
-                             "may mean any revision from %lld to %lld. " BY_REVISION,
-                             (long long)(range.first > timeline.compacted ? range.first : timeline.compacted),
-                             (long long)range.last);
+                             "may mean any revision from %" PRId64 " to %" PRId64 ". " BY_REVISION,
+                             range.first > timeline.compacted ? range.first : timeline.compacted, range.last);
         return ERR_FUTURE_REVISION;
     }
     if (reach == REVISION_TIMES_UNKNOWN) {
@@ -95,9 +97,9 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
     *out = range.first;
     int64_t next = *out < timeline.current ? timeline_second_of(&timeline, *out + 1) : now;
     if (next <= now + REVISION_TIMES_SLACK_S || next == REVISION_TIMES_UNKNOWN) return ERR_OK;
-    buffer_append_format(why,
-                         "the times after revision %lld are unknown, because a leader's clock said %s. " BY_REVISION,
-                         (long long)*out, calendar_format(next, text));
+    buffer_append_format(
+        why, "the times after revision %" PRId64 " are unknown, because a leader's clock said %s. " BY_REVISION, *out,
+        calendar_format(next, text));
     return ERR_FUTURE_REVISION;
 }
 
@@ -172,9 +174,9 @@ static void history_append_next(struct history_query *listing, store_revision re
 {
     buffer_append_byte(&listing->body, ']');
     if (revision == 0) return;
-    buffer_append_format(&listing->body, ",\"next\":\"/v1/history?revision=%lld&limit=%lld", (long long)revision,
-                         (long long)listing->limit);
-    if (skip > 0) buffer_append_format(&listing->body, "&skip=%llu", (unsigned long long)skip);
+    buffer_append_format(&listing->body, ",\"next\":\"/v1/history?revision=%" PRId64 "&limit=%" PRId64, revision,
+                         listing->limit);
+    if (skip > 0) buffer_append_format(&listing->body, "&skip=%" PRIu64, skip);
     buffer_append_string(&listing->body, listing->is_prefix ? "&prefix=" : "&key=");
     buffer_append_for_url(&listing->body, buffer_bytes(&listing->key));
     buffer_append_byte(&listing->body, '"');
@@ -273,7 +275,7 @@ static enum api_wait finish_audit(struct api_call *call, const struct kv_result 
     if (error != ERR_OK) return api_fail(call, error, NULL);
     struct buffer body = {0};
     json_append_format(&body, "{'node':%s,'enabled':%hhd", api->host->node_id, (bool)(api->audit != NULL));
-    buffer_append_format(&body, ",\"cluster_id\":\"%016llx\"", (unsigned long long)etcd_header_now(api).cluster_id);
+    buffer_append_format(&body, ",\"cluster_id\":\"%016" PRIx64 "\"", etcd_header_now(api).cluster_id);
     if (api->audit != NULL) {
         const uint8_t *range = call->key.data;
         audit_append_writers(api->audit, (store_revision)get_u64(range), (store_revision)get_u64(range + 8), &body);

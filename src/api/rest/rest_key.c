@@ -4,6 +4,9 @@
  * The key's ETag is its modification revision, so If-Match and If-None-Match provide compare-and-swap.
  */
 #include "api/handlers.h"
+
+#include <inttypes.h>
+
 #include "api/rest/rest.h"
 #include "base/check.h"
 #include "base/mem.h"
@@ -105,10 +108,10 @@ static enum api_wait reply_changed(const struct api_call *call, const struct kv_
     const struct txn_response *change = &result->outcome->response.responses[0];
     if (change->kind == TXN_DELETE) return rest_reply_deleted(call, change->count > 0, result->revision);
     struct buffer body = {0};
-    buffer_append_format(&body, "{\"revision\":%lld", (long long)result->revision);
+    buffer_append_format(&body, "{\"revision\":%" PRId64, result->revision);
     if (call->write->lease != 0) {
-        buffer_append_format(&body, ",\"ttl\":%lld,\"lease\":\"%llu\"", (long long)call->write->ttl_s,
-                             (unsigned long long)call->write->lease);
+        buffer_append_format(&body, ",\"ttl\":%" PRId64 ",\"lease\":\"%" PRIu64 "\"", call->write->ttl_s,
+                             call->write->lease);
     }
     buffer_append_byte(&body, '}');
     return api_reply_json(call, &body);

@@ -12,6 +12,9 @@
  * is read.
  */
 #include "api/handlers.h"
+
+#include <inttypes.h>
+
 #include "api/rest/rest.h"
 #include "base/work.h"
 #include "codec/json.h"
@@ -56,8 +59,8 @@ static void list_append_next(struct buffer *body, const struct list_query *list,
                              struct bytes last)
 {
     struct buffer next = {0};
-    buffer_append_format(&next, "/v1/data?revision=%lld", (long long)revision);
-    if (list->limit != LIMIT_DEFAULT) buffer_append_format(&next, "&limit=%lld", (long long)list->limit);
+    buffer_append_format(&next, "/v1/data?revision=%" PRId64, revision);
+    if (list->limit != LIMIT_DEFAULT) buffer_append_format(&next, "&limit=%" PRId64, list->limit);
     if (list->keys_only) buffer_append_string(&next, "&keys_only=true");
     if (list->serializable) buffer_append_string(&next, "&serializable=true");
     if (list->prefix.size > 0) list_append_encoded(&next, "&prefix=", buffer_bytes(&list->prefix));
@@ -189,7 +192,7 @@ static enum api_wait finish_list(struct api_call *call, const struct kv_result *
     enum error error = rest_check_read_prefix(call, buffer_bytes(&list.prefix));
     if (error == ERR_OK) error = rest_resolve_read_point(call->api, &call->past, &revision, &why);
     if (error == ERR_OK) {
-        buffer_append_format(&body, "{\"revision\":%lld,\"data\":[", (long long)revision);
+        buffer_append_format(&body, "{\"revision\":%" PRId64 ",\"data\":[", revision);
         list_append_page(store, &list, revision, &body);
         buffer_append_byte(&body, '}');
     }
@@ -217,9 +220,8 @@ static enum api_wait list_finish_delete(struct api_call *call, const struct kv_r
 {
     if (result->error != ERR_OK) return api_fail(call, result->error, NULL);
     struct buffer body = {0};
-    buffer_append_format(&body, "{\"deleted\":%s,\"count\":%llu,\"revision\":%lld}",
-                         result->count > 0 ? "true" : "false", (unsigned long long)result->count,
-                         (long long)result->revision);
+    buffer_append_format(&body, "{\"deleted\":%s,\"count\":%" PRIu64 ",\"revision\":%" PRId64 "}",
+                         result->count > 0 ? "true" : "false", result->count, result->revision);
     return api_reply_json(call, &body);
 }
 

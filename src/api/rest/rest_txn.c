@@ -11,6 +11,9 @@
  * /v3/kv/txn has the other features of etcd's transactions.
  */
 #include "api/etcd/kv_codec.h"
+
+#include <inttypes.h>
+
 #include "api/handlers.h"
 #include "api/rest/rest.h"
 #include "base/arena.h"
@@ -156,7 +159,7 @@ static enum error rest_txn_read_txn(struct txn_parser *reading, struct bytes tex
 static void write_result(const struct txn_response *response, store_revision revision, struct buffer *body)
 {
     if (response->kind == TXN_PUT) {
-        buffer_append_format(body, "{\"revision\":%lld}", (long long)revision);
+        buffer_append_format(body, "{\"revision\":%" PRId64 "}", revision);
     } else if (response->kind == TXN_DELETE) {
         buffer_append_string(body, response->count > 0 ? "{\"deleted\":true}" : "{\"deleted\":false}");
     } else if (response->record_count == 0) {
@@ -175,8 +178,8 @@ static enum api_wait rest_txn_finish(struct api_call *call, const struct kv_resu
         buffer_append_string(&body, "the transaction was executed, but its answer would have more than 16 MiB");
         return api_fail(call, ERR_INTERNAL, &body);
     }
-    buffer_append_format(&body, "{\"succeeded\":%s,\"revision\":%lld,\"results\":[",
-                         response->succeeded ? "true" : "false", (long long)result->revision);
+    buffer_append_format(&body, "{\"succeeded\":%s,\"revision\":%" PRId64 ",\"results\":[",
+                         response->succeeded ? "true" : "false", result->revision);
     for (uint32_t i = 0; i < response->response_count; i++) {
         if (i > 0) buffer_append_byte(&body, ',');
         write_result(&response->responses[i], result->revision, &body);

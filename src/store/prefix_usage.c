@@ -9,6 +9,10 @@ struct bytes usage_child_prefix(struct bytes key, size_t prefix_bytes, struct by
 {
     if (separator.size == 0 || key.size < prefix_bytes) return bytes_of(NULL, 0);
     const uint8_t *found = memmem(key.data + prefix_bytes, key.size - prefix_bytes, separator.data, separator.size);
+
+    /* In the worst case, memmem compares the separator at every offset. Above 256 bytes, glibc's search is linear. */
+    size_t searched_bytes = (found != NULL ? (size_t)(found - key.data) : key.size) - prefix_bytes;
+    work_add(searched_bytes * ((separator.size < 256 ? separator.size : 256) / WORK_BYTES_PER_UNIT));
     if (found == NULL) return bytes_of(NULL, 0);
     return bytes_of(key.data, (size_t)(found - key.data) + separator.size);
 }

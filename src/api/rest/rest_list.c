@@ -143,7 +143,9 @@ static bool append_items(const struct store *store, const struct list_query *lis
             page->is_full = page->count == list->limit || page->body->size - page->begin > REST_PAGE_BYTES_MAX;
             if (page->is_full) break;
             if (page->count++ > 0) buffer_append_byte(page->body, ',');
+            begun = work_done();
             struct bytes folder = folder_of(list, store_record_key(records[i]));
+            page->search_work += work_done() - begun;
             meets_folder = folder.size > 0;
             page->last = meets_folder ? folder : store_record_key(records[i]);
             if (meets_folder) {

@@ -9,6 +9,7 @@
 #include <jansson.h>
 
 #include "../commands.h"
+#include "base/work.h"
 #include "codec/json.h"
 #include "fixture.h"
 
@@ -363,6 +364,45 @@ static void test_a_folder_that_begins_with_a_zero(void **state)
                   "{\"k\":\"c\",\"v_bytes\":1,\"revision\":4}]}");
 }
 
+/* Searching for a long separator can compare most of it at every offset of a key. That must count as work, and end the
+   page early, or one list delays all other clients. The following pages still return every key exactly once. */
+static void test_a_long_separator_ends_the_page_early(void **state)
+{
+    (void)state;
+    enum { KEY_COUNT = 12, SEPARATOR_BYTES = 250 };
+    static uint8_t key[60000];
+    memset(key, 'a', sizeof key);
+    for (int i = 0; i < KEY_COUNT; i++) {
+        key[0] = (uint8_t)('A' + i);
+        fixture_put(&fixture, bytes_of(key, sizeof key), bytes_of_string("x"));
+    }
+
+    struct buffer line = {0};
+    buffer_append_format(&line, "GET /v1/data?keys_only=true&separator=%.*sba%c", SEPARATOR_BYTES - 2, key + 1, 0);
+    size_t listed = 0;
+    while (line.size > 0) {
+        uint64_t begun = work_done();
+        fixture_ask(&fixture, (const char *)line.data, NULL);
+        uint64_t work = work_done() - begun;
+        assert_int_equal(fixture_status(&fixture), 200);
+
+        json_t *page = json_loads(fixture_body(&fixture), 0, NULL);
+        json_t *items = json_object_get(page, "data");
+        uint64_t compared_bytes = json_array_size(items) * (sizeof key - SEPARATOR_BYTES) * SEPARATOR_BYTES;
+        assert_in_range(work, compared_bytes / WORK_BYTES_PER_UNIT / 2, 8 * WORK_STEP_MAX);
+        for (size_t i = 0; i < json_array_size(items); i++) {
+            assert_int_equal(json_string_value(json_object_get(json_array_get(items, i), "k"))[0], 'A' + listed++);
+        }
+
+        const char *next = json_string_value(json_object_get(page, "next"));
+        buffer_clear(&line);
+        if (next != NULL) buffer_append_format(&line, "GET %s%c", next, 0);
+        json_decref(page);
+    }
+    assert_int_equal(listed, KEY_COUNT);
+    buffer_free(&line);
+}
+
 static void test_deleting_by_prefix(void **state)
 {
     (void)state;
@@ -478,6 +518,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_one_level_of_a_tree, setup, teardown),
         cmocka_unit_test_setup_teardown(test_folders_that_arent_text, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_folder_that_begins_with_a_zero, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_long_separator_ends_the_page_early, setup, teardown),
         cmocka_unit_test_setup_teardown(test_deleting_by_prefix, setup, teardown),
         cmocka_unit_test_setup_teardown(test_transactions, setup, teardown),
         cmocka_unit_test_setup_teardown(test_bad_transactions, setup, teardown),

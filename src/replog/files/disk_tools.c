@@ -5,10 +5,10 @@
 
 #include "base/mem.h"
 
-/* The most files with one name that are set aside before a person must look. */
+/* The maximum number of quarantined copies of one file. Beyond that, an operator must clean up. */
 #define QUARANTINED_FILES_MAX 1000u
 
-/* Returns the buffer's bytes as a string and empties the buffer. */
+/* Returns the buffer's content as a string that the caller owns, and resets the buffer. */
 static char *detach_string(struct buffer *buffer)
 {
     buffer_append_byte(buffer, 0);
@@ -86,7 +86,8 @@ enum error disk_read_file(struct disk *disk, const char *path, uint64_t offset, 
     return error;
 }
 
-/* Has no zero byte, so that no block looks untouched or cut. As a length, it exceeds every limit. */
+/* The fill byte for unreadable sectors. It is nonzero, so a WAL block never looks unwritten or partial, and as a length
+   field it exceeds every limit. */
 #define UNREADABLE_FILL 0xDB
 
 enum error disk_read_tolerant(struct disk *disk, struct disk_file *file, uint64_t offset, uint8_t *data, size_t size,
@@ -125,7 +126,7 @@ enum error disk_make_directory(struct disk *disk, const char *path)
     return error;
 }
 
-/* Returns ERR_OK if there is a file, ERR_NO_FILE if there is none, or the error that kept it from being opened. */
+/* Returns ERR_OK if the file exists, ERR_NO_FILE if it doesn't, or another error from opening it. */
 static enum error disk_probe(struct disk *disk, const char *path)
 {
     struct disk_file *file;
@@ -134,7 +135,7 @@ static enum error disk_probe(struct disk *disk, const char *path)
     return error;
 }
 
-/* Finds the first free name of path.<what>-1, path.<what>-2, … (owned by the caller). */
+/* Finds the first unused name among path.<what>-1, path.<what>-2, … The caller owns *out. */
 static enum error find_quarantine_name(struct disk *disk, const char *path, const char *what, char **out)
 {
     *out = NULL;
@@ -168,7 +169,7 @@ enum error disk_quarantine(struct disk *disk, const char *path, const char *what
 
 #define COPY_BUFFER_BYTES (1024u * 1024)
 
-/* Copies the bytes that can be read. The others are replaced as disk_read_tolerant does. */
+/* Copies and syncs a file. Unreadable sectors are filled as by disk_read_tolerant. */
 static enum error copy_readable_bytes(struct disk *disk, struct disk_file *from, struct disk_file *to)
 {
     uint8_t *block = mem_alloc_aligned(DISK_ALIGNMENT, COPY_BUFFER_BYTES);

@@ -9,9 +9,9 @@
 
 #define FILE_NAME_DIGITS 16
 
-/* Writes the name to `out`, which has room for all three parts and a zero. */
+/* Writes the name to `out`, which must hold all three parts and a terminating NUL. */
 void file_name_encode(const char *prefix, uint64_t number, const char *suffix, char *out);
-/* Returns true if the name is exactly as file_name_encode makes it. No other spelling of a number is accepted. */
+/* Parses a name from file_name_encode. Returns false for any other name, including another spelling of the number. */
 bool file_name_parse(const char *prefix, const char *suffix, const char *name, uint64_t *number);
 
 #endif

@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "replog/files/text.h"
 
-#define FIXED_BYTES 73u /* includes the node id's length */
+#define FIXED_BYTES 73u /* includes the length byte of the node ID */
 #define BASE_BYTES 20u
 #define PEER_RECORD_BYTES (5 * sizeof(uint64_t))
 #define MEMBER_BYTES_MAX                                                                                               \
@@ -101,7 +101,7 @@ void raft_state_encode(const struct raft_state *state, uint64_t generation, uint
     buffer_free(&all);
 }
 
-/* `out` has bytes_max + 1 bytes. */
+/* Copies a nonempty string without NUL bytes to `out`, which must be zeroed and hold bytes_max + 1 bytes. */
 static bool copy_valid_string(struct bytes text, size_t bytes_max, char *out)
 {
     if (text.size == 0 || text.size > bytes_max || memchr(text.data, 0, text.size) != NULL) return false;
@@ -154,8 +154,8 @@ bool raft_state_decode_payload(struct bytes payload, struct raft_state *out)
     out->recovering = recovering == 1;
     out->stopped = stopped == 1;
     out->removed = removed == 1;
-    /* Releases before 0.4 ended here. Such a file isn't corrupt, and must not be repaired: member_config_is_compatible rejects it
-       by its release, and says how to upgrade. */
+    /* Files from releases before 0.4 end here. They aren't corrupt and must not be repaired: member_config_fits rejects
+       them by their release number, and explains how to upgrade. */
     if (reader_left(&reader) == 0) return true;
     struct bytes key = reader_bytes(&reader, KEY_BYTES);
     if (!reader.failed) memcpy(out->key.bytes, key.data, KEY_BYTES);

@@ -15,16 +15,16 @@ struct state_file {
 
     struct disk_job job;
     bool saving;
-    bool repairing; /* a repair was asked for; the running save does it */
+    bool repairing; /* a repair was requested, and the save in flight performs it */
     uint64_t number;
-    struct raft_state last;    /* the newest state: saved, being saved, or waiting to be saved */
-    struct raft_state written; /* by the running save */
-    struct raft_state saved;   /* by the last save that counts */
-    /* `last` waits for the running save, which is a repair. waiting_number is the number of its save. */
+    struct raft_state last;    /* the most recently submitted state, which may not be durable yet */
+    struct raft_state written; /* the state that the save in flight is writing */
+    struct raft_state saved;   /* the last durable state */
+    /* Set if `last` is queued behind a repair. waiting_number is its save number. */
     bool waiting;
     uint64_t waiting_number;
-    struct slot_save save;       /* for the job */
-    struct disk_outcome outcome; /* of the job */
+    struct slot_save save;       /* the job's input */
+    struct disk_outcome outcome; /* the job's result */
 };
 
 struct state_file *state_file_new(const char *path, struct disk *disk, struct disk_queue *queue, struct logger *logger,
@@ -130,7 +130,7 @@ static void submit_state_save(struct state_file *file, uint64_t number)
 void state_file_save(struct state_file *file, const struct raft_state *state, uint64_t number)
 {
     CHECK(!file->waiting && (!file->saving || file->number == 0));
-    if (file->failed) return; /* contract rule 7: nothing is written after a failure */
+    if (file->failed) return; /* durability rule 7: nothing is written after a failure */
     file->last = *state;
     if (file->saving) {
         file->waiting = true;

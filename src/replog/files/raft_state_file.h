@@ -1,9 +1,8 @@
 /*
- * raft_state_file.h - the file of the raft state, which is loaded once and then saved as a whole, in two slots.
- * (RaftStatePersistence)
+ * raft_state_file.h - loads the raft state (raft_state.h) at startup, and persists every change of it.
  *
- * Each save writes and syncs slot 0, then slot 1 (replog/files/slots.h); the save counts once both are durable. A
- * failure is final.
+ * Each save rewrites the whole state, first in one slot and then in the other (slot_file.h). It is complete once both
+ * are durable. After a failed save, nothing more is written.
  */
 #ifndef CORACLE_REPLOG_FILES_RAFT_STATE_FILE_H
 #define CORACLE_REPLOG_FILES_RAFT_STATE_FILE_H
@@ -25,21 +24,22 @@ struct state_file *state_file_new(const char *path, struct disk *disk, struct di
                                   const struct state_file_handler *handler, void *user);
 void state_file_free(struct state_file *file);
 
-/* Loads the state at the start, synchronously and past the page cache. Errors: ERR_NO_FILE if it was never saved;
-   ERR_CORRUPT_FILE, ERR_BAD_VERSION, ERR_IO with `text`, which names file and offset. If one slot is damaged, this is logged
-   and the next save repairs it. */
+/* Loads the state synchronously at startup, bypassing the page cache. If one slot is corrupt, logs a warning; the next
+   save repairs it. Errors: ERR_NO_FILE if the state was never saved; ERR_CORRUPT_FILE, ERR_BAD_VERSION or ERR_IO,
+   described in `text`. */
 enum error state_file_load(struct state_file *file, struct raft_state *out, char text[static ERROR_TEXT_BYTES]);
-/* Saves the state at the start, synchronously. Creates the file and its directory if they don't exist. The state is
-   durable on return. */
+/* Saves the state synchronously, for use at startup. Creates the file and its directory if necessary. The state is
+   durable on success. */
 enum error state_file_save_now(struct state_file *file, const struct raft_state *state,
                                char text[static ERROR_TEXT_BYTES]);
-/* Begins a save, and calls `saved(number)` once it is durable. Only one save may be running, not counting repairs.
-   Number 0 is reserved for state_file_repair. */
+/* Starts saving a copy of `state`, and calls `saved(number)` once it is durable. Only one save may be in flight, not
+   counting repairs. Number 0 is reserved for state_file_repair. */
 void state_file_save(struct state_file *file, const struct raft_state *state, uint64_t number);
-/* Repairs a slot that was found bad while the member serves: saves the last state again, the bad slot first. If a save
-   is running, that save does it. Calls `repaired` once both slots are durable. A save that begins meanwhile waits. */
+/* Repairs a slot that the scrub found bad by saving the last state again, bad slot first. If a save is already in
+   flight, it serves as the repair. Calls `repaired` once both slots are durable. A save that starts during the repair
+   is queued. */
 void state_file_repair(struct state_file *file, unsigned bad_slot);
-/* Returns the durable state: the one of the last save that counts. */
+/* Returns the last durable state. */
 const struct raft_state *state_file_saved(const struct state_file *file);
 const struct slot_file *state_file_slots(const struct state_file *file);
 bool state_file_idle(const struct state_file *file);

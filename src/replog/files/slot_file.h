@@ -1,17 +1,17 @@
 /*
- * slot_file.h - a file of two slots (replog/files/slots.h) on the disk port. Used for the raft state and for the
- * metadata of log and snapshots.
+ * slot_file.h - crash-safe I/O for a two-slot file (slots.h). The raft state, the WAL metadata and the snapshot
+ * metadata are such files.
  *
- * The first save writes both slots to PATH.tmp, syncs, renames the file and syncs the directory. So the file either has
- * two good slots or doesn't exist, and a file without a good slot is damaged, not left by a crash. Each later save
- * writes the slots in place, one after the other, each with its sync. The slot that the load did NOT choose is written
- * first. So the content that this process relies on stays readable whatever happens to the save, even if a crash had
- * left two different slots.
+ * The first save writes both slots to PATH.tmp, syncs, renames the file, and syncs the directory. So the file is
+ * created atomically, and a file without a good slot is corrupt rather than the result of a crash. Later saves
+ * overwrite the slots in place, one after the other, with an fsync after each. The slot that the load did not choose is
+ * written first. The content that this process relies on therefore survives an interrupted save, even if an earlier
+ * crash left the slots different.
  *
- * The content that a load finds may not be durable: an earlier process may have ended between a write or a rename and
- * its sync, or its sync failed. So the first save of a process also syncs the directory, and syncs the file before it
- * writes. Otherwise a loss of power could damage both slots at once. A caller that relies on the loaded content without
- * saving it must call slot_file_make_durable.
+ * Loaded content isn't necessarily durable: the previous process may have died before its fsync, or the fsync may have
+ * failed. The first save of each process therefore syncs the file before writing, and the directory afterward.
+ * Otherwise a power loss could corrupt both slots at once. A caller that relies on the loaded content without saving it
+ * must call slot_file_make_durable.
  */
 #ifndef CORACLE_REPLOG_FILES_SLOT_FILE_H
 #define CORACLE_REPLOG_FILES_SLOT_FILE_H
@@ -25,49 +25,49 @@ struct slot_file {
     char *directory;
     uint32_t magic;
     uint32_t version;
-    uint64_t generation; /* of the last save that was loaded or begun */
+    uint64_t generation; /* generation of the last save that was loaded or started */
     bool exists;
-    bool name_is_durable; /* true once this process has made the name durable */
+    bool name_is_durable; /* this process has synced the file's directory entry */
     unsigned first_slot;  /* the slot that the next save writes first */
-    bool slots_differ;    /* one slot was damaged or older when the file was loaded */
-    bool slot_corrupt;    /* that slot was damaged, not older */
+    bool slots_differ;    /* one slot was corrupt or outdated when the file was loaded */
+    bool slot_corrupt;    /* that slot was corrupt, not merely outdated */
 };
 
 void slot_file_init(struct slot_file *file, const char *path, uint32_t magic, uint32_t version);
 void slot_file_free(struct slot_file *file);
 
-/* Returns aligned memory for slot_file_load. */
+/* Allocates an aligned buffer for slot_file_load. The caller frees it with mem_free. */
 uint8_t *slot_file_buffer(void);
 /*
- * Reads the file past the page cache into `data` (slot_file_buffer) and notes which slot is good. *content is the bytes
- * that were read, for the decoder. A slot that the device can't read counts as damaged. Errors: ERR_NO_FILE if there is
- * no such file; ERR_CORRUPT_FILE, ERR_BAD_VERSION, ERR_IO with text.
+ * Reads the file into `data` (from slot_file_buffer), bypassing the page cache, and records which slot is good. Sets
+ * *content to the bytes read, for the caller to decode. An unreadable slot counts as corrupt. Errors: ERR_NO_FILE if
+ * the file doesn't exist; ERR_CORRUPT_FILE, ERR_BAD_VERSION or ERR_IO, described in `text`.
  */
 enum error slot_file_load(struct slot_file *file, struct disk *disk, uint8_t *data, struct bytes *content,
                           char text[static ERROR_TEXT_BYTES]);
 
-/* Syncs the loaded content and the file's name. On an error (ERR_IO, …), disk->error_text describes it. */
+/* Syncs the file and its directory. Errors are described in disk->error_text. */
 enum error slot_file_make_durable(struct slot_file *file, struct disk *disk);
 
 /* Logs a warning with file and offset if the slots differed in the last load, which must have succeeded. */
 void slot_file_warn(const struct slot_file *file, struct logger *logger, const char *event);
 
-/* A save that doesn't depend on its owner, so that a job's run can carry it out. */
+/* A self-contained save request, which the writer thread can execute without accessing the slot_file. */
 struct slot_save {
     const char *path; /* borrowed, as is directory */
     const char *directory;
     unsigned first_slot;
     bool create, sync_directory;
-    /* The bytes for both slots, which the owner encodes with the generation of slot_file_begin. */
+    /* The content for both slots. The caller encodes it with the generation that slot_file_begin returns. */
     uint8_t slot[SLOT_BYTES];
 };
 
-/* Prepares `save` except for its slot. Returns the generation to encode. Only one save may be running. */
+/* Initializes `save`, except for `slot`, and returns the generation to encode. Only one save may be in flight. */
 uint64_t slot_file_begin(struct slot_file *file, struct slot_save *save);
-/* Writes the save, on the writer or at the start. On an error (ERR_NO_SPACE, ERR_IO, …), disk->error_text describes
-   it. */
+/* Writes and syncs both slots. It blocks, so call it on the writer thread or at startup. Errors, such as ERR_NO_SPACE
+   and ERR_IO, are described in disk->error_text. */
 enum error slot_save_run(const struct slot_save *save, struct disk *disk);
-/* Notes that the save is durable. */
+/* Call it after slot_save_run has succeeded. */
 void slot_file_saved(struct slot_file *file);
 
 #endif

@@ -24,7 +24,7 @@ static bool slot_bytes_are_zero(struct bytes bytes)
     return true;
 }
 
-/* Returns the fault of the slot, or NULL if the slot is good. */
+/* Returns what is wrong with the slot at `offset`, or NULL if it is good. */
 static const char *slot_fault(uint32_t magic, struct bytes file, size_t offset)
 {
     if (file.size < offset + SLOT_BYTES) return "cut short";
@@ -52,7 +52,7 @@ enum error slot_choose(uint32_t magic, uint32_t version, struct bytes file, stru
         if (fault != NULL) {
             buffer_append_format(&text, "%sslot %zu at offset %zu is %s", text.size == 0 ? "" : "; ", i, offset, fault);
         } else if (chosen == NULL || get_u64(slot + 16) > get_u64(chosen + 16)) {
-            chosen = slot; /* the newest */
+            chosen = slot; /* the highest generation wins */
         }
     }
     text_format(corruption, SLOT_CORRUPTION_BYTES, "%.*s", (int)text.size, (const char *)text.data);

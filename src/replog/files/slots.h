@@ -1,22 +1,21 @@
 /*
- * slots.h - a small record in two checked slots. (Used by RaftStatePersistence, MetadataPersistence and
- * SnapshotMetadataPersistence)
+ * slots.h - the format of a two-slot file, which stores a small record twice, with checksums. slot_file.h does the I/O.
  *
- * A file of 16384 bytes, two slots of 8192 each, preallocated:
+ * The file has two slots of 8192 bytes each:
  *
- *     offset  size  field
- *          0     4  crc32c of bytes 4..8191
- *          4     4  magic, one for each kind of file
- *          8     4  format version
- *         12     4  payload bytes
- *         16     8  generation: increases with each save
- *         24     …  payload, then zeros
+ *      offset  size  field
+ *           0     4  CRC-32C of bytes 4..8191
+ *           4     4  magic, which identifies the kind of file
+ *           8     4  format version
+ *          12     4  payload bytes
+ *          16     8  generation: increases with each save
+ *          24     …  payload, then zeros
  *
- * A save writes slot 0 and syncs, then slot 1 and syncs, with the same bytes, and only then counts. So if the member
- * has said anything that relies on a save, both slots hold that save. One good slot is therefore enough, and no such
- * save is ever lost. If the slots differ, a crash came between the two writes. The newer slot is then taken. Nothing
- * relied on it before the crash, so this is harmless. Before the member says anything that relies on it, its content
- * must be saved again, to both slots.
+ * A save writes and syncs one slot, then writes and syncs the same bytes to the other, and is complete only then. Any
+ * state that a sent message depends on is therefore in both slots, and losing one slot loses nothing.
+ *
+ * If two good slots differ, a crash occurred between the two writes, and the newer one is used. That is safe because no
+ * message depended on the incomplete save. It must be saved again, to both slots, before a message depends on it.
  */
 #ifndef CORACLE_REPLOG_FILES_SLOTS_H
 #define CORACLE_REPLOG_FILES_SLOTS_H
@@ -30,7 +29,7 @@
 #define SLOT_PAYLOAD_BYTES_MAX (SLOT_BYTES - SLOT_HEADER_BYTES)
 #define SLOT_CORRUPTION_BYTES 256
 
-/* Writes SLOT_BYTES to `slot`. The payload must fit. */
+/* Encodes a slot into the SLOT_BYTES at `slot`. The payload must not exceed SLOT_PAYLOAD_BYTES_MAX. */
 void slot_encode(uint32_t magic, uint32_t version, uint64_t generation, struct bytes payload, uint8_t *slot);
 
 struct slot_content {
@@ -41,10 +40,9 @@ struct slot_content {
 };
 
 /*
- * Chooses the newest good slot from the file's bytes. Errors: ERR_NO_FILE if the file is empty or all zero (never
- * saved); ERR_CORRUPT_FILE if there is no good slot; ERR_BAD_VERSION if another version wrote it. `damage`
- * (SLOT_CORRUPTION_BYTES) describes for a person the slots that aren't good, with their offsets, also if the other one was
- * chosen. The text is "" if both are good.
+ * Verifies both slots and chooses the newest good one. Errors: ERR_NO_FILE if the file is empty or all zero;
+ * ERR_CORRUPT_FILE if no slot is good; ERR_BAD_VERSION for another format version. `corruption` (SLOT_CORRUPTION_BYTES)
+ * receives a description of each bad slot, even on success, and is empty if both are good.
  */
 enum error slot_choose(uint32_t magic, uint32_t version, struct bytes file, struct slot_content *out, char *corruption);
 

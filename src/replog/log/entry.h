@@ -1,25 +1,26 @@
 /*
- * entry.h - one entry of the replicated log, as one allocation, encoded once.
+ * entry.h - one entry of the replicated log: a single allocation that is encoded once.
  *
- * `record` holds the bytes that go unchanged to the leader's disk, over the wire and to the
- * followers' disks. Fields are little-endian:
+ * `record` holds the bytes that go, unchanged, to the leader's WAL, over the network, and to the followers' WALs.
+ * Fields are little-endian:
  *
- *     offset  size  field
- *          0     4  payload_bytes
- *          4     4  chain: CRC-32C over the previous entry's chain value and over this record from
- *                   offset 8 to its end, with payload_bytes in front
- *          8     8  index
- *         16     8  term
- *         24     1  type (enum entry_type)
- *         25     7  zero
- *         32     …  payload
+ *      offset  size  field
+ *           0     4  payload_bytes
+ *           4     4  chain value: CRC-32C of the previous entry's chain value, payload_bytes, and this record from
+ *                    offset 8 to its end
+ *           8     8  index
+ *          16     8  term
+ *          24     1  type (enum entry_type)
+ *          25     7  zero
+ *          32     …  payload
  *
- * A record is valid if and only if its size fits, its index is the previous one's plus 1, its type
- * is known, and its chain value matches. The chain makes two logs that agree on (index, chain)
- * agree on everything before (log matching, dissertation §3.5), and is the same on all members.
+ * A record is valid if and only if its size is within bounds, its index follows the previous index, its type is known,
+ * and its chain value matches. The chain value is a running checksum of the whole log, and is the same on all members.
+ * Two logs that agree on (index, chain value) therefore agree on all earlier entries (Log Matching, Raft dissertation
+ * §3.5).
  *
- * Ownership: `refs` counts the references, and only the core thread changes it. Other threads read
- * entries to which the core thread holds a reference.
+ * Entries are reference-counted, and only the core thread changes the count. Another thread may read an entry while the
+ * core thread holds a reference to it.
  */
 #ifndef CORACLE_REPLOG_LOG_ENTRY_H
 #define CORACLE_REPLOG_LOG_ENTRY_H
@@ -29,15 +30,15 @@
 #include "base/types.h"
 
 #define ENTRY_HEADER_BYTES 32
-/* The largest request that a node can be configured to accept (64 MiB), plus room for its key and for the command
-   around them. Members accept entries of this size from each other. The limit for clients is each node's own
-   setting, and is checked before a command is proposed. */
+/* The largest configurable request (64 MiB), plus headroom for the key and the command's encoding. Members always
+   accept entries of this size from each other. The limit for clients is a per-node setting, which is checked before a
+   command is proposed. */
 #define ENTRY_PAYLOAD_BYTES_MAX (65u * 1024 * 1024)
 
 enum entry_type {
-    ENTRY_EMPTY = 1,      /* a new leader's first entry */
-    ENTRY_COMMAND = 2,    /* a command for the state machine: its identity, then the machine's own bytes */
-    ENTRY_MEMBERSHIP = 3, /* the cluster's members: the request's identity, then membership_change.h */
+    ENTRY_EMPTY = 1,      /* the no-op that a new leader appends */
+    ENTRY_COMMAND = 2,    /* an entry_identity, then a command for the state machine */
+    ENTRY_MEMBERSHIP = 3, /* an entry_identity, then a membership change (membership_change.h) */
 };
 
 struct entry {
@@ -79,29 +80,30 @@ static inline struct bytes entry_payload_bytes(const struct entry *entry)
 /* The payload of every entry except an ENTRY_EMPTY begins with these bytes: three u64. */
 #define ENTRY_IDENTITY_BYTES 24u
 
-/* Identifies a command by its proposer and its number. No two commands have all three values in common, so each is
-   applied at most once. */
+/* Identifies a command by its proposer and sequence number. The triple is unique, so duplicates can be detected and
+   each command is applied at most once. */
 struct entry_identity {
     member_id origin;
-    uint64_t incarnation; /* of that member (replog/cluster/incarnation.h) */
-    uint64_t sequence;    /* counts the commands of that incarnation from 1 */
+    uint64_t incarnation; /* the proposer's incarnation (replog/cluster/incarnation.h) */
+    uint64_t sequence;    /* starts at 1 in each incarnation */
 };
 /* Returns the entry's identity, or all zeros if it has none. */
 struct entry_identity entry_identity(const struct entry *entry);
-/* Writes the identity into the payload, which must have room for it. */
+/* Writes the identity to the start of the payload, which must have at least ENTRY_IDENTITY_BYTES. */
 void entry_set_identity(struct entry *entry, const struct entry_identity *identity);
 
-/* An entry after which a log begins. */
+/* Identifies an entry and, through its chain value, the log up to it. Typically the base of a log: the last entry
+   before the first one that is stored. */
 struct log_position {
     raft_index index; /* 0 if there is none */
     raft_term term;
     uint32_t chain;
 };
 
-/* Gives the entry its place in the log: fills in index, term and chain. */
+/* Assigns the entry its index and term, and computes its chain value. */
 void entry_seal(struct entry *entry, raft_index index, raft_term term, uint32_t previous_chain);
 
-/* Returns true if the entry's chain value continues `previous_chain`. */
+/* Verifies the entry's chain value, given that of the previous entry. */
 bool entry_follows(const struct entry *entry, uint32_t previous_chain);
 
 /*

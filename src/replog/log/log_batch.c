@@ -24,7 +24,7 @@ static const char *parse_batch_content(struct wal_batch *batch, struct bytes con
     uint32_t count = reader_u32(&reader);
     uint32_t record_bytes = reader_u32(&reader);
     if (reader.failed || record_bytes != reader_left(&reader)) return "its records' size is wrong";
-    /* Limits the array to the entries that can really be there. */
+    /* Bound the allocation by the number of records that can fit. */
     if (count == 0 || count > record_bytes / ENTRY_HEADER_BYTES) return "its count of entries is wrong";
     if (batch->first_index == 0 || batch->first_index > UINT64_MAX - count) return "its first index is impossible";
 

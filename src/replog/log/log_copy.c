@@ -5,7 +5,7 @@
 
 #define ZERO_FILL_BYTES (1024u * 1024)
 
-/* The file keeps its size, as its header names it. */
+/* Zeroes the file from `offset` on. The file can't be shortened, because its header records its size. */
 static enum error fill_with_zeros(struct disk *disk, struct disk_file *file, uint64_t offset)
 {
     uint64_t end;

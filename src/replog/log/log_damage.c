@@ -1,4 +1,4 @@
-/* log_damage.c - segments that are found damaged while the member serves. */
+/* ---- Corruption found at run time ---- */
 #include "base/mem.h"
 #include "replog/log/wal_internal.h"
 
@@ -22,7 +22,7 @@ void wal_segment_mark_corrupt(struct wal *wal, struct wal_segment *segment, uint
     logger_error(wal->config.logger, "log segment is damaged", "file=%s offset=%llu cause=\"%s\"", path,
                  (unsigned long long)offset, why);
     mem_free(path);
-    /* No new write goes to this segment. A write that is already running still does. */
+    /* Direct later appends to a new segment. An append that is in flight still goes to this one. */
     if (segment == &wal->segments[wal->segment_count - 1] && !wal->resetting) wal->roll = true;
     wal->callbacks.corrupt(wal->user);
     wal_schedule_maintenance(wal);

@@ -1,4 +1,4 @@
-/* log_lifetime.c - makes and frees the manager of the log. */
+/* ---- Construction and destruction ---- */
 #include "base/mem.h"
 #include "replog/log/wal_internal.h"
 

@@ -1,14 +1,14 @@
 /*
- * log_metadata.h - names the segments of the log. Saved when the first or the last one changes. (MetadataPersistence)
+ * ---- WAL metadata ----
  *
- * One file in two slots (slots.h), magic "CLMD", version 5, which came with version 3 of the log. The payload:
+ * The metadata records the range of segments that must exist, and is saved whenever that range changes. It is a
+ * two-slot file (slots.h) with magic "CLMD" and version 5, which was introduced with WAL version 3. The payload:
  *
- *          0     8  log id
- *          8     8  first segment: the oldest that is still needed
- *         16     8  last segment: the newest, also if it is a spare that is ready; recovery notices if it is missing
- *         24     …  a copy of the raft state's payload (raft_state.h) at that time, which says who this member is. So
- *                   if the raft state's file is lost, only the term and the vote are lost. The copy is never used as
- *                   the raft state itself, since its term and vote are old.
+ *           0     8  log ID
+ *           8     8  first segment: the oldest one that is still needed
+ *          16     8  last segment: the newest one, which may be a ready spare
+ *          24     …  a copy of the raft state's payload (raft_state.h). If the raft state file is lost, this preserves
+ *                    the member's identity. Its term and vote are stale, so it never simply replaces the raft state.
  */
 #ifndef CORACLE_REPLOG_LOG_LOG_METADATA_H
 #define CORACLE_REPLOG_LOG_LOG_METADATA_H
@@ -22,7 +22,7 @@ struct wal_metadata {
     uint64_t log_id;
     uint64_t first_segment;
     uint64_t last_segment;
-    struct raft_state identity; /* its member is 0 if there is no copy */
+    struct raft_state identity; /* identity.member is 0 if there is no copy */
 };
 
 void wal_metadata_encode(const struct wal_metadata *metadata, uint64_t generation, uint8_t *slot);

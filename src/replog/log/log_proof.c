@@ -14,7 +14,7 @@ void wal_chain_free(struct wal_chain *log_chain)
     *log_chain = (struct wal_chain){0};
 }
 
-/* Returns the entry at an index in [anchor, last]. */
+/* Returns the position of `index`, which must be in [anchor, last]. */
 static struct log_position chain_position_at(const struct wal_chain *log_chain, raft_index index)
 {
     CHECK(index >= log_chain->anchor.index && index <= log_chain->last.index);
@@ -24,7 +24,7 @@ static struct log_position chain_position_at(const struct wal_chain *log_chain, 
     return (struct log_position){.index = index, .term = link->term, .chain = link->chain};
 }
 
-/* Cuts the log after an index in [anchor, last]. */
+/* Truncates the verified log after `index`, which must be in [anchor, last]. */
 static void chain_truncate_after(struct wal_chain *log_chain, raft_index index)
 {
     log_chain->last = chain_position_at(log_chain, index);
@@ -94,7 +94,7 @@ static void advance_side_branch(struct wal_chain *log_chain, enum wal_chain_bran
     log_chain->side = (struct log_position){entry_index(last), entry_term(last), entry_chain(last)};
 }
 
-/* Appends the batch's entries, without the first `skip`, to the log, which ends right before them. */
+/* Appends the batch's entries, except the first `skip`, to the verified log, which must end directly before them. */
 static void chain_append_batch(struct wal_chain *log_chain, const struct wal_batch *batch, uint32_t skip)
 {
     for (uint32_t i = skip; i < batch->entry_count; i++) chain_append_entry(log_chain, batch->entries[i]);
@@ -140,7 +140,7 @@ enum wal_chain_verdict wal_chain_apply_batch(struct wal_chain *log_chain, const 
     if (entry_term(ours) == anchor->term && entry_chain(ours) == anchor->chain) {
         bool truncates = anchor->index < log_chain->last.index;
         if (truncates && batch->last_index == anchor->index) {
-            /* No entry of the batch is beyond the anchor, and the proven entries there stay proven. */
+            /* The batch ends at the anchor, so it doesn't replace the verified entries after it. */
             advance_side_branch(log_chain, BRANCH_BELOW_ANCHOR, batch);
             return CHAIN_SIDE_BRANCH;
         }

@@ -1,19 +1,18 @@
 /*
- * log_proof.h - determines which entries are proven to be in the log, while a scan reads it batch by batch. wal_scan.h
- * is about blocks, this header is about entries.
+ * ---- The verified log ----
  *
- * The proven log begins after the base (the snapshot's last entry). A batch that continues the chain of an entry in the
- * proven log extends it, and may cut it first. A batch's first index says what it replaces, and its chain says what it
- * follows. So a batch proves the whole log as it was when the batch was written, even if something before it is
- * damaged.
+ * This part tracks entries rather than blocks. The verified log starts after the base, the snapshot's last entry. A
+ * batch that continues the chain of a verified entry extends the log, after truncating it if necessary. The batch's
+ * first index says what it replaces, and its chain value says what precedes it. So a valid batch vouches for the entire
+ * log as of its writing, even if earlier blocks are corrupt.
  *
- *         base        anchor                      last
- *     ──────┤ … committed ├─── may be replaced ─────┤
+ *          base        anchor                      last
+ *      ──────┤ … committed ├─── may be replaced ─────┤
  *
- * The anchor is the last entry that nothing may change: first the base, later the last committed entry. Batches that
- * begin at or below the anchor can't be checked where they begin, since the entries before them are forgotten. The scan
- * follows them *beside* the log, and they must agree with the anchor when they reach it. If a batch has another term at
- * the base's index, an installed snapshot has refuted the batch and everything that continues it.
+ * The anchor is the last entry that can't change: initially the base, later the last committed entry. Chain values
+ * below it are discarded, so a batch that starts at or below the anchor can't be checked where it starts. Such batches
+ * are followed as a side branch, which must match the anchor when it gets there. A side branch with another term at the
+ * base's index was superseded by an installed snapshot, as was everything that continues it.
  */
 #ifndef CORACLE_REPLOG_LOG_LOG_PROOF_H
 #define CORACLE_REPLOG_LOG_LOG_PROOF_H
@@ -25,7 +24,7 @@ struct wal_chain_link {
     uint32_t chain;
 };
 
-/* Where the last batch or header ended: on the proven log, before the anchor, or on a branch that is refuted. */
+/* The branch on which the most recent batch or header ended. */
 enum wal_chain_branch { BRANCH_VERIFIED, BRANCH_BELOW_ANCHOR, BRANCH_SUPERSEDED };
 
 struct wal_chain {
@@ -33,29 +32,29 @@ struct wal_chain {
     struct log_position anchor;
     struct log_position last;
     enum wal_chain_branch branch;
-    struct log_position side;     /* the end of the branch, unless it is the proven log */
-    struct wal_chain_link *links; /* of the entries in (anchor, last], from links[links_begin] on */
+    struct log_position side;     /* the end of the side branch, if `branch` is one */
+    struct wal_chain_link *links; /* one for each entry in (anchor, last], starting at links[links_begin] */
     size_t links_begin;
     size_t links_end;
     size_t links_capacity;
 };
 
 enum wal_chain_verdict {
-    CHAIN_APPENDS,     /* continues after the last entry */
-    CHAIN_TRUNCATES,   /* continues after an earlier entry */
-    CHAIN_SIDE_BRANCH, /* before the anchor, or on a refuted branch: proves nothing, and nothing is lost */
+    CHAIN_APPENDS,     /* follows the last verified entry */
+    CHAIN_TRUNCATES,   /* follows an earlier verified entry, and replaces the later ones */
+    CHAIN_SIDE_BRANCH, /* below the anchor or superseded: verifies nothing, but implies no loss */
     CHAIN_REJECTED,
 };
 
 void wal_chain_init(struct wal_chain *log_chain, struct log_position base);
 void wal_chain_free(struct wal_chain *log_chain);
 
-/* Takes in what a segment's header says about the log before the segment. Only a batch cuts the log. If the header is
-   refused, *reason (static) says why. */
+/* Checks how a segment header connects to the verified log. A header alone never truncates the log. On rejection, sets
+   *reason to a static string. */
 enum wal_chain_verdict wal_chain_check_header(struct wal_chain *log_chain, const struct wal_segment_header *header,
                                               const char **reason);
 
-/* Takes a batch into the log. If the verdict is CONTINUES or CUTS, the log now ends with the batch. */
+/* Applies a batch to the verified log. After CHAIN_APPENDS or CHAIN_TRUNCATES, the log ends with this batch. */
 enum wal_chain_verdict wal_chain_apply_batch(struct wal_chain *log_chain, const struct wal_batch *batch,
                                              const char **reason);
 

@@ -1,4 +1,4 @@
-/* log_segments.c - the list of the segments in use, and the index of their batches. */
+/* wal_segments.c - the WAL's segments: their list and batch index, preallocation, recycling, removal and reset. */
 #include "base/mem.h"
 #include "replog/log/wal_internal.h"
 

@@ -39,7 +39,8 @@ static bool scrub_block_is_valid(struct wal_scrub *scrub, const uint8_t *block)
     bool begins = scrub->offset % WAL_BATCH_ALIGNMENT == 0 && scrub->offset >= WAL_SEGMENT_HEADER_BYTES;
     struct wal_block_header header;
     enum wal_block_state state = wal_block_verify(scrub->log_id, scrub->file, number, block, &header);
-    /* A crash may have cut the padding of a complete batch. The block then still has the old end of an earlier use. */
+    /* A crash may have interrupted the padding of a complete batch, leaving an end marker from the file's earlier
+       use. */
     bool partial_padding = state == WAL_BLOCK_PARTIAL && block[WAL_BLOCK_BYTES - 1] != 0;
     if (scrub->left == 0 && !begins) return state == WAL_BLOCK_UNWRITTEN || partial_padding;
     if (state != WAL_BLOCK_GOOD) return false;

@@ -1,33 +1,53 @@
 /*
- * wal.h - the only interface to the log's segments and their metadata. (WriteAheadLogManager, EntryPersistence,
- * MetadataPersistence)
+ * wal.h - the write-ahead log: durable storage for a member's Raft entries.
  *
- * Appends batches, one write and one sync each, to zero-filled segments (replog/log/wal_format.h); prepares the next
- * segment ahead, in slices that don't hold up an append; reads entries back for peers that lag; removes segments that a
- * snapshot covers. Recovers the log at the start.
+ * The WAL appends batches to preallocated segments (wal_format.h), with one write and one fsync per batch. It reads
+ * entries back for lagging peers, removes segments that a snapshot covers, and recovers itself at startup (wal_scan.h).
  *
- * The first segment of a log is small (WAL_FIRST_SEGMENT_BYTES), so that a fresh node starts quickly. Each later
- * segment is four times as large as the one before it, and has room for a batch of WAL_BATCH_RECORD_BYTES_TARGET, up to
- * config.segment_bytes; it is larger if a batch needs more room.
+ * SEGMENT SIZES. The first segment is small (WAL_FIRST_SEGMENT_BYTES), so that a new node starts quickly. Each later
+ * one is four times the size of its predecessor and fits a batch of WAL_BATCH_RECORD_BYTES_TARGET, capped at
+ * config.segment_bytes. A segment exceeds the cap if a single batch requires it.
  *
- * One spare is always prepared ahead. Once it is ready, the metadata name it as the last segment. So beginning a
- * segment needs no save of the metadata, and recovery notices if a segment is missing. The spare is the renamed file of
- * a segment that a snapshot covers or, if there is none, a new file, zero-filled and synced. Some files (at most
- * WAL_RECYCLED_FILES_MAX) are kept for this from one removal to the next while there is room, but no damaged ones and none of an
- * earlier process.
+ * PREALLOCATION. One spare segment is always prepared in the background, in steps that don't delay appends. Once it is
+ * ready, the metadata lists it as the last segment. Switching segments therefore needs no metadata write, and recovery
+ * can detect a missing segment. The spare is a recycled file if possible, and otherwise a new, zero-filled one. Up to
+ * WAL_RECYCLED_FILES_MAX obsolete files are kept for recycling from one removal to the next while there is free space.
+ * Corrupt files and files from an earlier process are never recycled.
  *
- * If there is no room for a spare, `full` is called and the owner refuses proposals; the room that is left in the
- * current segment and in the spare is kept for elections. Once there is room again, the spare is made and `full` is
- * called with false. wal_tick looks for room every WAL_SPACE_RETRY.
+ * FULL DISK. If there is no space for a spare, the `full` callback fires and the owner rejects proposals. The space
+ * left in the current segment and in the spare is reserved for elections. wal_tick retries, and `full` fires with false
+ * once the spare exists.
  *
- * A failed write or sync of the log is final: `failed` is called once, and nothing is written any more (contract rule
- * 7).
+ * ERRORS. A failed write or fsync is fatal: `failed` fires once, and nothing more is written (durability rule 7 in
+ * raft.h). Corrupt files are never deleted. They are quarantined (disk_quarantine) once a snapshot covers them.
  *
- * Files: log-<number>.seg, or log-<number>-<made as>.seg if the file is used again (wal_format.h). Damaged files of no
- * further use (a snapshot covers them) are renamed to *.damaged-<n>, never deleted. Damage that recovery finds is
- * reported with file and offset. Recovery reads past the page cache (DISK_UNCACHED), and makes what it keeps durable
- * again: it syncs every segment that it reads, and a new segment begins unless the log ended cleanly. Segments that the
- * snapshot covers aren't read (log_start.h).
+ * LIVE COPIES. A member can start from a copy of its files that was made while it ran, as `cp -r` and `kubeadm upgrade`
+ * do. While another process may be copying (disk_is_copied), no segment or snapshot is deleted, renamed or recycled.
+ * Files are only added or appended to, and appends never wait. So the copy has everything that was acknowledged before
+ * copying began, and possibly some later writes:
+ *
+ *    raft state, metadata   At least one slot is good. It may be older or newer than the other files.
+ *    snapshots              The one that was current when copying began is complete. If the metadata names a newer
+ *                           one that is missing or incomplete, the older one is used.
+ *    WAL                    It is complete from that snapshot to some entry written after copying began. Beyond that
+ *                           there may be gaps: missing batches, a segment without a header, missing segments.
+ *
+ * A crash never leaves gaps, because a batch is written only after its predecessor is durable. So a gap normally makes
+ * the WAL uncertain, and the member fetches the missing entries from its peers before it votes (raft.h, 'Recovering').
+ * A sole voter has no peer to fetch from. Its WAL is truncated at the first gap instead, provided that:
+ *
+ * - The raft state shows that the files are a live copy (raft_state.h, file identity).
+ * - The batches are missing or torn. Copying doesn't explain corruption.
+ * - At most one later segment was copied. When the directory was listed, one segment was in use and there was at most
+ *   one spare. All earlier segments were complete.
+ * - No segment file is missing between the snapshot and the copy's newest segment.
+ *
+ * The data after the gap is moved to files named *.incomplete-<n>.
+ *
+ * Files are deleted despite a copy if it takes too long or the disk is nearly full, because the member must keep
+ * serving. The copy is still usable if each file was copied before its deletion, even if the copied metadata no longer
+ * lists it. Otherwise `cp` fails and must be repeated. The member rejects such a copy if it can detect the loss. It
+ * can't if only the newest segments are missing, since those might have been created after the listing.
  */
 #ifndef CORACLE_REPLOG_LOG_WAL_H
 #define CORACLE_REPLOG_LOG_WAL_H
@@ -46,139 +66,141 @@
 struct wal;
 
 struct wal_config {
-    const char *directory; /* borrowed, like all pointers below, as long as the manager lives */
+    const char *directory; /* borrowed for the lifetime of the WAL, like all pointers here */
     const char *metadata_file;
-    /* The present state of this member, of which the metadata keep a copy. NULL if they should keep none. If no other
-       member votes, recovery of an uncertain log changes nothing. */
+    /* The member's current raft state, of which the metadata keeps a copy; NULL for no copy. If it shows that the
+       member is the sole voter, recovery leaves an uncertain WAL unchanged. */
     const struct raft_state *identity;
     uint64_t segment_bytes;
-    size_t fill_bytes; /* zeros that are written to the next segment at a time; a write may have to wait for them */
+    size_t fill_bytes; /* bytes to preallocate per step; an append may have to wait for one step */
     struct disk *disk; /* used by wal_recover, and by wal_free to close files */
     struct disk_queue *queue;
     struct logger *logger;
 };
 
 struct wal_callbacks {
-    /* The write `number` is durable; `file_bytes` were written. */
+    /* The append with this number is durable. `file_bytes` is how much it wrote to disk. */
     void (*written)(void *user, uint64_t number, uint64_t file_bytes);
     void (*full)(void *user, bool full);
     void (*failed)(void *user, const char *text);
-    /* A segment was found damaged while the member serves. Called once for each; see wal_corrupt_segments. */
+    /* A segment was found corrupt at run time. Fires once per segment; see wal_corrupt_segments. */
     void (*corrupt)(void *user);
 };
 
-/* Receives what recovery reads. The entry is moved. After each batch, `commit` reports the commit index known by then
-   and the bytes that the batch takes in the file. An entry at or below a reported commit index isn't given again. */
+/* Receives the entries that recovery replays, and owns them. After each batch, `commit` reports the commit index
+   known so far and the batch's on-disk size. An entry at or below a reported commit index is never replayed again.
+   +*wal_new( Creates a WAL object without touching the disk. Copies `config` and `callbacks`. Call wal_recover
+   before appending. */
 struct wal_replay_sink {
     void (*entry)(void *user, struct entry *entry);
     void (*commit)(void *user, raft_index commit, uint64_t file_bytes);
 };
 
 struct wal *wal_new(const struct wal_config *config, const struct wal_callbacks *callbacks, void *user);
-/* Closes files through config.disk. No job may be running (wal_idle), unless the writer has ended. */
+/* Closes the files through config.disk. No job may be in flight (wal_idle), unless the writer thread has exited. */
 void wal_free(struct wal *wal);
 
 /*
- * Reads from the metadata who this member is, with an old term and vote. For use before wal_recover if the raft
- * state is lost. Changes no file. Errors: ERR_NO_FILE if there are no metadata; ERR_CORRUPT_FILE, ERR_BAD_VERSION, ERR_IO
- * with `text`.
+ * Reads the copy of the raft state from the metadata. Its identity is valid, but its term and vote are stale. Call it
+ * before wal_recover if the raft state is lost. Changes no file. Errors: ERR_NO_FILE if there is no metadata file;
+ * ERR_CORRUPT_FILE, ERR_BAD_VERSION or ERR_IO, described in `text`.
  */
 enum error wal_load_identity(struct wal *wal, struct raft_state *out, char text[static ERROR_TEXT_BYTES]);
 
 /*
- * Reads the log after the entry (base_index, base_term, base_chain), feeds the sink, and makes the log ready for
- * writing, all before it returns (on the core thread, at the start only). `log_id` comes from the raft state. `fresh`
- * means that the raft state's term is 0: nothing in the log was ever acknowledged, and the log may not have been
- * created yet. Errors, with `text`: ERR_IO, ERR_BAD_VERSION (no file is changed), ERR_NO_SPACE, ERR_NO_PERMISSION. The
- * sink may have been fed before an error is returned.
+ * Replays the entries after (base_index, base_term, base_chain) into the sink, and prepares the WAL for appends. Runs
+ * synchronously on the core thread, at startup only. It bypasses the page cache, syncs every segment that it reads, and
+ * switches to a new segment unless the WAL ended cleanly.
  *
- * Damage isn't an error: *result says if it made the log uncertain. The log then records this, also over crashes, until
- * wal_clear_uncertainty is called. If the metadata are lost, nothing shows whether a last segment is missing, too.
- * The log is then uncertain and its extent isn't known, unless it is fresh, or an unused spare right after the last
- * segment shows that there was no later one.
+ * `log_id` comes from the raft state. `fresh` means that the raft state's term is 0: no entry was ever acknowledged,
+ * and the WAL may not exist yet. Errors, described in `text`: ERR_IO, ERR_NO_SPACE, ERR_NO_PERMISSION, ERR_BAD_VERSION
+ * (no file is changed). The sink may have received entries before an error.
+ *
+ * Corruption isn't an error: *result reports whether it made the WAL uncertain. That state persists across crashes
+ * until wal_clear_uncertainty is called. If the metadata is lost, the last segment could be missing unnoticed. The WAL
+ * is then uncertain with an unknown extent, unless it is fresh or a spare directly follows the last segment.
  */
 enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index base_index, raft_term base_term,
                        uint32_t base_chain, const struct wal_replay_sink *sink, void *sink_user,
                        struct wal_scan_result *result, char text[static ERROR_TEXT_BYTES]);
 
-/* Says before wal_recover that the files are a copy that was made while the log was written, and that no other
-   member has what they lack. Then the log may end at a gap (log_copy.h). */
+/* Declares, before wal_recover, that the files are a live copy and that this member is the sole voter. The WAL may then
+   be truncated at a gap (see LIVE COPIES). */
 void wal_expect_gap(struct wal *wal);
 
-/* Tells the log that this member isn't recovering. If the log was uncertain, the next write begins a segment that
-   doesn't say so any more. */
+/* Reports that the member is no longer recovering. If the WAL was uncertain, the next append starts a segment whose
+   header clears that flag. */
 void wal_clear_uncertainty(struct wal *wal);
 
-/* Begins a write. Only one may be running. The entries are moved in, and released once they are durable. A write of
-   more than WAL_BATCH_RECORD_BYTES_TARGET is split into several batches, one after the other. If the write needs a new
-   segment and there is no room for one, it waits. */
+/* Starts an append and takes ownership of its entries, unless the WAL has failed. Only one append may be in flight. An
+   append larger than WAL_BATCH_RECORD_BYTES_TARGET is written as several batches in sequence. If it needs a new segment
+   and the disk is full, it waits. */
 void wal_append(struct wal *wal, struct raft_write *write);
 
-/* Reads entries back, in order, from first_index on. Calls `done` with those that still exist: at most about bytes_max
-   bytes, and none after last_index. The count is 0 if first_index is gone, if its file can't be opened, or if its block
-   is damaged or unreadable (which marks the segment as damaged). The entries are borrowed until `done` returns. Several
-   reads may be running. */
+/* Reads entries from first_index up to last_index asynchronously, limited to about bytes_max bytes. `done` borrows the
+   entries. Their count is 0 if first_index has been removed, its file can't be opened, or its batch is corrupt or
+   unreadable; the last case marks the segment corrupt. Several reads may be in flight. */
 void wal_read(struct wal *wal, raft_index first_index, raft_index last_index, uint64_t bytes_max,
               void (*done)(void *user, uint64_t request_id, struct entry *const *entries, uint32_t count), void *user,
               uint64_t request_id);
 
-/* Begins the log anew after an installed snapshot up to (index, term, chain) that the log doesn't match. The new
-   segment is durable before `done` is called. No write may be running. If there is no room for the segment, the old log
-   except its last segment is removed first, and the reset waits for room. */
+/* Discards the WAL and restarts it after (index, term, chain), the last entry of an installed snapshot that the log
+   doesn't match. `done` fires once the new segment is durable. No append may be in flight. If no spare is ready, all
+   old segments but the last are removed first, and the reset waits for free space. */
 void wal_reset(struct wal *wal, raft_index index, raft_term term, uint32_t chain, void (*done)(void *user), void *user);
 
-/* Removes segments whose entries are all at or below `index`, oldest first, but keeps at least `tail_bytes` of log. A
-   damaged segment and all older ones are removed even if less is left. Returns the first index that the log has once
-   the removal is done, or 0 if a reset is removing everything (its `done` reports the end). The metadata are durable
-   before a file is removed. */
+/* Removes segments whose entries are all at or below `index`, oldest first, but retains at least `tail_bytes` of log. A
+   corrupt segment and its predecessors are removed regardless of `tail_bytes`. The metadata is updated durably before a
+   file is deleted. Returns the first index that remains, or 0 if a reset is in progress. */
 raft_index wal_remove_before(struct wal *wal, raft_index index, uint64_t tail_bytes);
 
-/* Returns the index from which on wal_remove_before, without a tail, would remove the oldest segment. Returns 0 if it
-   can't be removed now, for example because it is the only one. */
+/* Returns the lowest index for which wal_remove_before, with no tail, would remove the oldest segment. Returns 0 if
+   that segment can't be removed now, for example because it is the only one. */
 raft_index wal_oldest_segment_end(const struct wal *wal);
 
-/* Removes the files that are kept for later use, because something else needs room on the disk. */
+/* Deletes the files kept for recycling, to free disk space for something else. */
 void wal_release_space(struct wal *wal);
 
 /*
- * ---- damage found while serving ----
+ * ---- Corruption found at run time ----
  *
- * The member's state holds what the log says, so only a restart depends on a damaged segment. wal_remove_before
- * sets the segment aside once a snapshot covers its entries. Nothing more is written to it: the next write begins a
- * segment or, if there is no write, the header of a new segment is written alone.
+ * The in-memory state is unaffected, so a corrupt segment only matters for a restart. Nothing more is written to it:
+ * the next append starts a new segment or, if none is pending, an empty segment is started. wal_remove_before
+ * quarantines the corrupt segment once a snapshot covers its entries.
  */
 
-/* Returns the number of segments in use that are damaged. *until is the last entry that one of them may hold. */
+/* Returns the number of live segments that are corrupt. Sets *until to the highest index that they may contain. */
 uint32_t wal_corrupt_segments(const struct wal *wal, raft_index *until);
-/* Marks a segment as damaged, after the scrub found its block at `offset` bad. Has no effect if the segment is gone. */
+/* Marks segment `number` corrupt because the scrub found a bad block at `offset`. Does nothing if the segment has been
+   removed. */
 void wal_mark_corrupt(struct wal *wal, uint64_t number, uint64_t offset, const char *why);
-/* Saves both slots of the metadata again, the bad one first. */
+/* Rewrites both slots of the metadata, the bad one first. */
 void wal_resave_metadata(struct wal *wal, unsigned bad_slot);
-/* Saves the metadata again, since they have a copy of the member's identity, which has changed. */
+/* Rewrites the metadata to refresh its copy of the member's identity. Call it when the identity has changed. */
 void wal_save_identity(struct wal *wal);
 bool wal_resaving_metadata(const struct wal *wal);
 
-/* For the scrub: a segment in use. */
+/* A live segment, as the scrub sees it. */
 struct wal_segment_view {
     uint64_t log_id;
     struct wal_file file;
     uint64_t used_bytes; /* written and synced; a multiple of WAL_BATCH_ALIGNMENT */
-    bool corrupt;        /* known to be damaged */
-    bool headless;       /* see log_verify.h */
-    bool unread;         /* see log_verify.h; used_bytes is then the file's size */
+    bool corrupt;        /* already known to be corrupt */
+    bool headless;       /* a crash left the header unwritten or partial */
+    bool unread;         /* recovery skipped it, so used_bytes is the file size */
 };
-/* Finds the oldest segment in use whose number is above `after`. Returns false if there is none. */
+/* Finds the oldest live segment whose number is above `after`. Returns false if there is none. */
 bool wal_next_segment(const struct wal *wal, uint64_t after, struct wal_segment_view *out);
 /* Returns the path of the segment's file, owned by the caller (mem_free). */
 char *wal_segment_path(const struct wal *wal, struct wal_file file);
 const struct slot_file *wal_metadata_file(const struct wal *wal);
 
-/* Looks for room again if the disk was full. Call it about every WAL_SPACE_RETRY. */
+/* Retries preallocation if the disk was full, and resumes deferred cleanup. Call it about every WAL_SPACE_RETRY. */
 void wal_tick(struct wal *wal);
 
-/* Returns true if no job is running. */
+/* Returns true if no disk job is in flight. */
 bool wal_idle(const struct wal *wal);
 
-uint64_t wal_bytes(const struct wal *wal); /* of all segments in use */
+uint64_t wal_bytes(const struct wal *wal); /* total file size of the live segments */
 
 #endif

@@ -1,9 +1,10 @@
-/* wal_append.c - appends batches to the log. */
+/* wal_append.c - appends batches to the WAL, with one write and one fsync each. */
 #include "base/check.h"
 #include "base/mem.h"
 #include "replog/log/wal_internal.h"
 
-/* The core thread encodes batches up to this size, so that the kernel can write them without the writer thread. */
+/* Batches up to this size are encoded on the core thread, so that they can be submitted to the kernel without the
+   writer thread. */
 #define SMALL_BATCH_BYTES (64u * 1024)
 
 static struct wal_segment *current_segment(struct wal *wal)
@@ -28,8 +29,8 @@ void wal_write_free(struct wal *wal)
     mem_free(write->buffer);
 }
 
-/* Reserves the buffer on the core thread. The disk's thread allocates nothing, because memory that it frees would stay
-   with it and be of no use to other threads. */
+/* Allocates the buffer on the core thread. The writer thread avoids allocating, because the allocator would keep its
+   freed memory unavailable to other threads. */
 static void reserve_buffer(struct wal_write *write)
 {
     size_t needed = WAL_SEGMENT_HEADER_BYTES + write->batch_bytes;
@@ -152,7 +153,7 @@ void wal_submit_batch(struct wal *wal)
         write->waiting = true;
         bool being_filled = wal->task.active && wal->task.kind == WAL_PREALLOCATE;
         if (!wal_spare_suffices(wal) || being_filled) {
-            wal_schedule_maintenance(wal); /* wal_submit_batch is called again when the chore ends */
+            wal_schedule_maintenance(wal); /* calls wal_submit_batch again when its job completes */
             return;
         }
         write->waiting = false;
@@ -183,7 +184,7 @@ void wal_submit_batch(struct wal *wal)
 void wal_append(struct wal *wal, struct raft_write *from)
 {
     struct wal_write *write = &wal->write;
-    if (wal->failed) return; /* contract rule 7; the caller keeps the entries */
+    if (wal->failed) return; /* durability rule 7; the caller keeps the entries */
     CHECK(!write->active && !wal->resetting);
     CHECK(from->entry_count > 0 && from->first_index <= wal->last_index + 1);
     CHECK(entry_index(from->entries[0]) == from->first_index);
@@ -213,7 +214,7 @@ void wal_clear_uncertainty(struct wal *wal)
     if (!wal->uncertain) return;
     wal->uncertain = false;
     wal->roll = true;
-    /* A header that is being written still says that the log is uncertain. */
+    /* A header that is in flight is still marked uncertain, so another segment must follow it. */
     enum wal_maintenance_kind kind = wal->task.kind;
     bool begins = wal->task.active && (kind == WAL_RESET || kind == WAL_SWITCH_SEGMENT);
     wal->roll_again = begins || (wal->write.submitted && wal->write.begins_segment);

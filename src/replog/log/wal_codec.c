@@ -18,9 +18,8 @@ _Static_assert(WAL_BLOCK_CONTENT_OFFSET + WAL_BLOCK_CONTENT_BYTES == END_MARKER_
 #define NAME_NUMBER_BYTES (sizeof NAME_PREFIX - 1 + FILE_NAME_DIGITS)
 _Static_assert(NAME_NUMBER_BYTES + 1 + FILE_NAME_DIGITS + sizeof NAME_SUFFIX == WAL_SEGMENT_NAME_BYTES, "fits exactly");
 
-/* ---- Tags and marks ---- */
-
-/* Returns a tag that isn't a multiple of 8: the marks of those have a zero byte. */
+/* Returns the tag for a slot in [0, WAL_TAGS). Multiples of 8 are skipped, because their end markers contain a zero
+   byte. */
 static uint8_t tag_at(uint32_t slot)
 {
     return (uint8_t)(1 + slot + slot / 7);
@@ -31,7 +30,7 @@ static uint8_t tag_of(uint64_t segment_number)
     return tag_at((uint32_t)(segment_number % WAL_TAGS));
 }
 
-/* Returns the tag's word of the first-order Reed-Muller code of 16 bits. */
+/* Returns the tag's codeword in the 16-bit first-order Reed-Muller code. */
 static uint16_t end_marker(uint8_t tag)
 {
     static const uint16_t rows[] = {0xaaaa, 0xcccc, 0xf0f0, 0xff00, 0xffff};
@@ -46,8 +45,8 @@ bool wal_block_is_partial(uint64_t segment_number, const uint8_t *block)
 {
     uint8_t tag = tag_of(segment_number);
     uint16_t marker = get_u16(block + END_MARKER_OFFSET), own = end_marker(tag);
-    /* If the write was cut one byte before the end, half of the mark is there, or half of the zeros that pad a
-       batch. */
+    /* A write that stopped one byte short leaves the first byte of the new marker, or a zero if the block is
+       padding. */
     bool half = (marker & 0xff) == (own & 0xff) || (block[0] == 0 && (marker & 0xff) == 0);
     if (marker == 0 || (half && marker >> 8 == 0)) return true;
     if (marker == own || (block[0] != tag && block[0] != 0)) return false;
@@ -60,10 +59,9 @@ bool wal_block_is_partial(uint64_t segment_number, const uint8_t *block)
 
 bool wal_block_is_zero(const uint8_t *block)
 {
-    /* A used block has a byte that isn't zero among its first or last 8. So only a block that looks zero is compared
-       completely. */
+    /* Fast path: every used block has a nonzero byte among its first or last 8. */
     if (get_u64(block) != 0 || get_u64(block + WAL_BLOCK_BYTES - 8) != 0) return false;
-    /* The first 8 bytes are zero, and each other byte equals the one 8 bytes before it. */
+    /* The first 8 bytes are zero, so the block is zero if each byte equals the one 8 bytes earlier. */
     return memcmp(block, block + 8, WAL_BLOCK_BYTES - 8) == 0;
 }
 
@@ -79,7 +77,7 @@ static uint32_t block_crc(uint32_t seed, const uint8_t *block)
     return crc32c(crc32c(seed, block, CRC_OFFSET), block + after, WAL_BLOCK_BYTES - after);
 }
 
-/* ---- The segment's header ---- */
+/* ---- Segment headers ---- */
 
 void wal_segment_header_encode(const struct wal_segment_header *header, uint8_t *block)
 {
@@ -137,7 +135,7 @@ bool wal_segment_header_is_stale(const struct wal_segment_header *header, uint64
 
 /* ---- Blocks ---- */
 
-/* Returns the checksum of the bytes that precede every block of the file, except the block's number. */
+/* Returns the CRC of the log ID and the file's identity, which seeds the checksum of every block in the file. */
 static uint32_t file_seed(uint64_t log_id, struct wal_file file)
 {
     uint8_t front[16];
@@ -176,7 +174,7 @@ enum wal_block_state wal_block_verify(uint64_t log_id, struct wal_file file, uin
     }
     if (block[0] != tag_of(file.number)) return WAL_BLOCK_UNWRITTEN;
     wal_block_header_decode(block, out);
-    /* All blocks but a batch's last are full; a writer makes nothing else. */
+    /* Check that a writer could have produced this header. All blocks of a batch except the last are full. */
     bool last = out->number + 1 == out->count;
     bool possible = out->number < out->count && out->count <= WAL_BATCH_BLOCKS_MAX && out->number <= block_number &&
                     out->used_bytes >= 1 && out->used_bytes <= WAL_BLOCK_CONTENT_BYTES &&
@@ -214,7 +212,7 @@ size_t wal_batch_file_bytes(size_t record_bytes)
 
 /* Spreads bytes over the content areas of consecutive blocks. */
 struct content_writer {
-    uint8_t *content; /* of the block that is being filled */
+    uint8_t *content; /* content area of the current block */
     size_t filled;
 };
 
@@ -280,7 +278,7 @@ void wal_batch_encode(const struct wal_batch_location *slot, raft_index commit, 
     memset(out + count * WAL_BLOCK_BYTES, 0, wal_batch_file_bytes(record_bytes) - count * WAL_BLOCK_BYTES);
 }
 
-/* ---- Names ---- */
+/* ---- File names ---- */
 
 void wal_segment_name(struct wal_file file, char *out)
 {

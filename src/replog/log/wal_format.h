@@ -1,95 +1,104 @@
 /*
- * wal_format.h - the write-ahead log on disk: blocks, batches, segments. (EntryPersistence)
+ * wal_format.h - the on-disk format of the write-ahead log (WAL).
  *
- * A pure codec: bytes in, bytes out. replog/log/wal.h writes and syncs.
+ * This header has no I/O. wal_checksum.c computes and verifies checksums, and wal_codec.c encodes and decodes. wal.h
+ * does the writing, and wal_scan.h explains how recovery interprets what it reads.
  *
- * The log is a sequence of segments. Their numbers begin with 1, and none is used twice. A segment's file is
- * zero-filled to its full size and synced before its first use, so that a sync during use writes no file system
- * metadata. The file of a segment that isn't needed any more is used again for a later one, which writes over the old
- * blocks. So a file is called `log-<number>.seg`, or `log-<number>-<made as>.seg`, where <made as> is the number of the
- * segment for which the file was made. Both numbers have 16 hex digits. A file consists of blocks of WAL_BLOCK_BYTES,
- * the size of a disk's sector.
+ * TERMS
  *
- * Segment file:
+ *    segment   One file of the WAL. Segments are numbered from 1, and a number is never reused.
+ *    spare     A preallocated segment that isn't in use yet.
+ *    batch     The entries of one write and one fsync. It is the unit of atomicity.
+ *    block     WAL_BLOCK_BYTES, the size of a disk sector. It is the unit of checksumming.
+ *    tag       A small number in each block that tells successive uses of a recycled file apart.
  *
- *     offset  size            content
- *          0  512             segment header, one block (below)
- *        512  3584            zero
- *       4096  …               batches, each beginning at a multiple of WAL_BATCH_ALIGNMENT, so that a block isn't
- *                             written again after its sync has returned
+ * A segment file is zero-filled to its full size and synced before its first use, so that later syncs write no file
+ * system metadata. The file of an obsolete segment is recycled: it is renamed, and a later segment overwrites its
+ * blocks. A file is named `log-<number>.seg` in its first use, and `log-<number>-<created as>.seg` afterward, where
+ * <created as> is the first segment that it held. Both numbers have 16 hex digits. All integers are little-endian.
  *
- * Segment header block:
+ * SEGMENT
  *
- *          0  1   tag (below)
- *          1  3   zero
- *          4  4   crc32c of the other bytes
- *          8  4   magic "CLSG"
- *         12  4   format version (WAL_VERSION)
- *         16  8   log id: random for each log; also in the raft state and in the metadata
- *         24  8   segment number
- *         32  8   segment size in bytes
- *         40  8   index of the first entry in the segment
- *         48  8   previous term: the term of the entry before the first one
- *         56  4   previous chain: the chain value of that entry
- *         60  4   zero
- *         64  8   first batch number
- *         72  8   known last index  } 0 unless the writer was recovering. Then this is the last entry, in the order of
- *         80  8   known last term   } (term, index), that this member is known to have had
- *         88  1   flags: 1 = the log is uncertain (wal_scan.h): entries up to the known last one may be missing,
- *                 2 = even later ones may be missing (the extent isn't known)
- *         89  7   zero
- *         96  8   number of the segment for which the file was made
- *        104  …   zero
- *        510  2   end mark (below)
+ *      0        512      4096            8192 or a later multiple of 4096
+ *      ┌────────┬────────┬───┬───┬───────┬───┬───┬───┬───────┬───────────────────┐
+ *      │ header │  zero  │ batch │padding│   batch   │padding│ unwritten blocks  │
+ *      └────────┴────────┴───┴───┴───────┴───┴───┴───┴───────┴───────────────────┘
  *
- * If the header is zero, or is left from an earlier use of the file, the segment is a spare: it was prepared ahead and
- * hasn't begun. The header is written together with the first batch, in the same write and sync. In a few cases it is
- * written and synced alone, for example when the log begins anew after an installed snapshot (first index, previous
- * term and previous chain then follow from the snapshot).
+ * Each batch starts at a multiple of WAL_BATCH_ALIGNMENT. An append therefore never rewrites a page that holds synced
+ * data, and a torn write can't corrupt an earlier batch.
  *
- * The header records that the log is uncertain, so that this isn't forgotten if a crash interrupts a repair. Otherwise
- * a member that has fetched only half of its missing entries would no longer be recovering, and would vote as if it had
- * never had the other half.
+ * SEGMENT HEADER
  *
- * A batch is one write and one sync. Its content is spread over consecutive blocks:
+ *      offset  size  field
+ *           0     1  tag
+ *           1     3  zero
+ *           4     4  CRC-32C of the block's other bytes
+ *           8     4  magic "CLSG"
+ *          12     4  format version (WAL_VERSION)
+ *          16     8  log ID: random for each WAL; also stored in the raft state and in the WAL metadata
+ *          24     8  segment number
+ *          32     8  segment size in bytes
+ *          40     8  index of the segment's first entry
+ *          48     8  term of the entry before it
+ *          56     4  chain value of the entry before it (entry.h)
+ *          60     4  zero
+ *          64     8  number of the segment's first batch
+ *          72     8  known last index  } 0 unless the WAL is uncertain. Otherwise the highest entry, ordered by
+ *          80     8  known last term   } (term, index), that this member is known to have had
+ *          88     1  flags: 1 = the WAL is uncertain (wal_scan.h): entries up to the known last one may be missing
+ *                           2 = the extent is unknown: later entries may be missing, too
+ *          89     7  zero
+ *          96     8  created as
+ *         104     …  zero
+ *         510     2  end marker
  *
- *          0  1   tag (below)
- *          1  1   low 4 bits: bits 16 to 19 of this block's number in the batch; high 4 bits: those of the count
- *          2  2   used bytes of the content area
- *          4  4   crc32c of log id (8), the number of the segment for which the file was made (8), block number in the
- *                 file (4), then the other bytes; so the check fails for a block of another log, file or place
- *          8  4   batch number, low 32 bits: each batch of the log has the next number
- *         12  2   this block's number in the batch, low 16 bits
- *         14  2   count of blocks in the batch, low 16 bits
- *         16  8   index of the batch's last entry   } tell recovery how far the batch reached, even if
- *         24  8   term of the batch's last entry    } only one of its blocks can be read
- *         32  478 content; unused bytes are zero
- *        510  2   end mark (below)
+ * A segment whose header is zero, or left over from an earlier use of the file, is a spare. The header is normally
+ * written and synced together with the first batch. It is written alone if there is no batch to write, for example when
+ * the WAL is reset after a snapshot is installed.
  *
- * The tag is derived from the segment's number. The segments for which one file is used all have different tags. So a
- * good block with another tag is left from an earlier use of the file, and counts as untouched.
+ * The uncertainty fields survive a crash during a repair. Without them, a member that had fetched only half of its
+ * missing entries would restart with a clean WAL, and vote as if it had never had the other half.
  *
- * The end mark is derived from the tag. If a write was cut inside a block, the block begins with the new tag, or with
- * zeros if it is padding, and still has its old end: zeros or another tag's mark. Damage doesn't look like this: the
- * marks are words of the first-order Reed-Muller code of 16 bits, so two marks differ in at least eight bits, and no
- * mark has a zero byte.
+ * BLOCK OF A BATCH
  *
- * The contents of a batch's blocks, concatenated:
+ *           0     1  tag
+ *           1     1  low nibble: bits 16 to 19 of the block's number in the batch; high nibble: those of the count
+ *           2     2  bytes used in the content area
+ *           4     4  CRC-32C of log ID (8), created as (8), block number in the file (4), and the block's other bytes
+ *           8     4  batch number, low 32 bits; consecutive across the WAL
+ *          12     2  the block's number in the batch, low 16 bits
+ *          14     2  count of blocks in the batch, low 16 bits
+ *          16     8  index of the batch's last entry   } in every block, so that any one surviving block
+ *          24     8  term of the batch's last entry    } tells recovery how far the batch reached
+ *          32   478  content area; unused bytes are zero
+ *         510     2  end marker
  *
- *          0  8   first index
- *          8  8   commit index known when the batch was written; recovery may apply the entries up to it
- *         16  4   entry count (at least 1)
- *         20  4   bytes of all records
- *         24  …   the records (replog/log/entry.h), indexes consecutive
+ * The checksum covers the block's location, so it also detects a misdirected write and a block from another WAL.
  *
- * If a batch's first index is at most the last index of the log so far, the batch first cuts the log there. This is how
- * a conflict truncates the log: one sync makes both the cut and the new entries durable. A batch is valid if and only
- * if all its blocks are good, its number is the previous batch's plus 1 (in a segment's first batch, the number that
- * the segment's header has), and its first record continues the chain of the previous entry. Entries that replace
- * others at or below the commit index of an earlier batch must be equal to them.
+ * The tag is derived from the segment number, and a file is never recycled for a tag that it had before. A block with a
+ * valid checksum and another tag is therefore left over from an earlier use, and counts as unwritten.
  *
- * Versions: a log with another WAL_VERSION is refused with ERR_BAD_VERSION, and no file is changed. (No release has
- * written versions 1 and 2.)
+ * The end marker is derived from the tag. If a write stops inside a block, the block starts with the new tag (zero for
+ * padding) and still ends with zeros or an older marker. Such a block is called partial. Bit flips are unlikely to
+ * imitate it: markers are codewords of the 16-bit first-order Reed-Muller code, so any two differ in at least eight
+ * bits, and no marker in use has a zero byte.
+ *
+ * CONTENT OF A BATCH (the content areas of its blocks, concatenated)
+ *
+ *           0     8  first index
+ *           8     8  commit index at the time of writing; recovery may apply entries up to it
+ *          16     4  entry count, at least 1
+ *          20     4  total bytes of the records
+ *          24     …  the records (entry.h), with consecutive indexes
+ *
+ * If a batch's first index is at or below the last index so far, the batch replaces the entries from that index on.
+ * This is how a Raft conflict truncates the log: one fsync makes both the truncation and the new entries durable. A
+ * committed entry may only be replaced by an identical one.
+ *
+ * A batch is valid if and only if all its blocks are good, its number follows the previous batch's (or matches the
+ * header, for a segment's first batch), and its first record continues the chain of the entry before it.
+ *
+ * A WAL with another WAL_VERSION is rejected with ERR_BAD_VERSION and left unchanged. No release wrote version 1 or 2.
  */
 #ifndef CORACLE_REPLOG_LOG_WAL_FORMAT_H
 #define CORACLE_REPLOG_LOG_WAL_FORMAT_H
@@ -105,8 +114,8 @@
 #define WAL_BLOCK_CONTENT_BYTES 478u
 #define WAL_BATCH_ALIGNMENT 4096u
 #define WAL_SEGMENT_HEADER_BYTES 4096u
-/* Bytes of records in one batch: the writer begins another batch before this limit is exceeded. A single longer
-   record is a batch by itself. */
+/* The writer splits an append into batches of at most this many record bytes. A single larger record gets a batch of
+   its own. */
 #define WAL_BATCH_RECORD_BYTES_TARGET (4u * 1024 * 1024)
 #define WAL_BATCH_RECORD_BYTES_MAX (ENTRY_HEADER_BYTES + ENTRY_PAYLOAD_BYTES_MAX)
 #define WAL_BATCH_HEADER_BYTES 24u
@@ -115,14 +124,14 @@
 _Static_assert(WAL_BATCH_BLOCKS_MAX < 1u << 20, "a batch's blocks are counted in 20 bits");
 _Static_assert(WAL_BATCH_RECORD_BYTES_MAX >= WAL_BATCH_RECORD_BYTES_TARGET, "several short records fit, too");
 
-/* A segment's number, and which file holds the segment. */
+/* Identifies a segment and the file that stores it. */
 struct wal_file {
-    uint64_t number;     /* of the segment */
-    uint64_t created_as; /* the number of the segment for which the file was made; equal to `number` in its first use */
+    uint64_t number;     /* the segment number */
+    uint64_t created_as; /* the first segment that the file held; equals `number` unless it was recycled */
 };
 
-/* The number of tags, and so the most segments for which one file can be used. A prime number: if a file is used for
-   every K-th segment, it gets every tag once before a tag repeats. */
+/* The number of distinct tags, which limits how often a file can be recycled. It is prime, so a file that is recycled
+   for every K-th segment cycles through all tags before one repeats. */
 #define WAL_TAGS 23u
 
 struct wal_segment_header {
@@ -133,41 +142,41 @@ struct wal_segment_header {
     raft_term previous_term;
     uint32_t previous_chain;
     uint64_t first_batch_number;
-    bool uncertain; /* this and all fields below: see 'known last index' above; all zero if the log is certain */
+    bool uncertain; /* see SEGMENT HEADER; if false, the fields below are zero */
     bool extent_known;
     raft_index known_last_index;
     raft_term known_last_term;
 };
 
-/* Writes WAL_BLOCK_BYTES to `block`. */
+/* Encodes the header, with its checksum, into the WAL_BLOCK_BYTES at `block`. */
 void wal_segment_header_encode(const struct wal_segment_header *header, uint8_t *block);
-/* Errors: ERR_CORRUPT_FILE; ERR_BAD_VERSION; ERR_NO_FILE if the block is all zero (a spare). */
+/* Verifies and decodes a header block. Errors: ERR_NO_FILE if the block is all zero (a spare), ERR_CORRUPT_FILE,
+   ERR_BAD_VERSION. */
 enum error wal_segment_header_decode(const uint8_t *block, struct wal_segment_header *out);
-/* Returns true if the header is left from an earlier use of the file. The segment is then a spare, too. */
+/* Returns true if the header is left over from an earlier use of the file, which means that the segment is a spare. */
 bool wal_segment_header_is_stale(const struct wal_segment_header *header, uint64_t log_id, struct wal_file file);
 
-/* A batch's place in the log's files, and its number. */
+/* Where a batch is stored, and its number. */
 struct wal_batch_location {
     uint64_t log_id;
     struct wal_file file;
-    uint64_t offset; /* in the file; a multiple of WAL_BATCH_ALIGNMENT */
+    uint64_t offset; /* file offset; a multiple of WAL_BATCH_ALIGNMENT */
     uint64_t batch_number;
 };
 
-/* Returns the bytes that a batch takes in the file if its records have `record_bytes` bytes: a multiple of
-   WAL_BATCH_ALIGNMENT. */
+/* Returns the on-disk size of a batch with `record_bytes` bytes of records, including its padding. */
 size_t wal_batch_file_bytes(size_t record_bytes);
 
-/* Encodes the entries into `out`, which has room for wal_batch_file_bytes. The entries are borrowed and consecutive:
-   at least one, and at most WAL_BATCH_RECORD_BYTES_MAX bytes of records. */
+/* Encodes a batch into `out`, which must hold wal_batch_file_bytes. The entries are borrowed. There must be at least
+   one, their indexes must be consecutive, and their records must not exceed WAL_BATCH_RECORD_BYTES_MAX. */
 void wal_batch_encode(const struct wal_batch_location *location, raft_index commit, struct entry *const *entries,
                       uint32_t entry_count, uint8_t *out);
 
-/* The state of one block, judged by its bytes and its place alone. */
+/* The state of a block, determined from its bytes and its location alone. */
 enum wal_block_state {
     WAL_BLOCK_GOOD,
-    WAL_BLOCK_UNWRITTEN, /* all zero, or good but left from an earlier use of the file */
-    WAL_BLOCK_PARTIAL,   /* a write was cut inside the block, which still has its old end */
+    WAL_BLOCK_UNWRITTEN, /* all zero, or intact but left over from an earlier use of the file */
+    WAL_BLOCK_PARTIAL,   /* a write stopped inside the block, which still has its old end marker */
     WAL_BLOCK_CORRUPT,
 };
 
@@ -180,23 +189,25 @@ struct wal_block_header {
     raft_term last_term;
 };
 
-/* Returns true if the block, in the segment `segment_number`, looks as if a write was cut inside it. */
+/* Returns true if the block looks like the result of a write to segment `segment_number` that stopped inside it. */
 bool wal_block_is_partial(uint64_t segment_number, const uint8_t *block);
 bool wal_block_is_zero(const uint8_t *block);
-/* Returns true if the block has a tag and the end mark that belongs to it. */
+/* Returns true if the block has a tag and the matching end marker. */
 bool wal_block_has_end_marker(const uint8_t *block);
 
+/* Verifies the checksum of a batch's block and classifies the block. `block_number` is its file offset divided by
+   WAL_BLOCK_BYTES. *out is valid only if the result is WAL_BLOCK_GOOD. */
 enum wal_block_state wal_block_verify(uint64_t log_id, struct wal_file file, uint32_t block_number,
                                       const uint8_t *block, struct wal_block_header *out);
-/* Reads the fields of a block's header, without checking the block. */
+/* Decodes a block's header without verifying the block. */
 void wal_block_header_decode(const uint8_t *block, struct wal_block_header *out);
 
 const char *wal_block_state_name(enum wal_block_state state);
 
-/* Writes "log-%016x.seg" or "log-%016x-%016x.seg" to `out`, which has WAL_SEGMENT_NAME_BYTES. */
+/* Writes "log-%016x.seg" or "log-%016x-%016x.seg" to `out`, which must hold WAL_SEGMENT_NAME_BYTES. */
 #define WAL_SEGMENT_NAME_BYTES 42
 void wal_segment_name(struct wal_file file, char *out);
-/* Returns false if `name` isn't the name of a segment's file. */
+/* Returns false if `name` isn't a valid segment file name. */
 bool wal_segment_name_parse(const char *name, struct wal_file *out);
 
 #endif

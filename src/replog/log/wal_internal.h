@@ -1,12 +1,9 @@
 /*
- * wal_internal.h - the state of the log's files, shared by the files of this folder only. Each file calls only
- * those below it:
+ * wal_internal.h - the WAL's state, private to this directory. Each file calls only the files below it:
  *
- *     log_lifetime.c, wal_recovery.c
- *     wal_read.c, wal_append.c
- *     log_damage.c
- *     wal_segments.c
- *     log_segments.c
+ *      wal_recovery.c              construction, and recovery at startup
+ *      wal_read.c, wal_append.c    reading and writing batches
+ *      wal_segments.c              the segment list, and background maintenance
  */
 #ifndef CORACLE_REPLOG_LOG_WAL_INTERNAL_H
 #define CORACLE_REPLOG_LOG_WAL_INTERNAL_H
@@ -20,7 +17,7 @@
 /* The smallest segment: its header and one aligned batch. */
 #define WAL_SEGMENT_BYTES_MIN (WAL_SEGMENT_HEADER_BYTES + WAL_BATCH_ALIGNMENT)
 
-/* The place of a batch. Its number is read from its first block. */
+/* An index entry that locates a batch in its segment. The batch number is read from the batch's first block. */
 struct wal_batch_ref {
     raft_index first_index;
     uint32_t offset_units; /* in units of WAL_BATCH_ALIGNMENT */
@@ -28,17 +25,18 @@ struct wal_batch_ref {
 };
 _Static_assert(sizeof(struct wal_batch_ref) == 16, "the index of the log is compact");
 
-/* A segment in use. The list has them in the order of their numbers; writes go to the last one. */
+/* A live segment. The list is sorted by segment number, and appends go to the last one. */
 struct wal_segment {
     struct wal_file file;
-    /* The tags that the file has had, one bit each. If they aren't known, this is 0 and the file isn't used again. */
+    /* Bit set of the tags that the file has had. 0 means unknown, in which case the file isn't recycled. */
     uint32_t tags;
     uint64_t size_bytes;
     uint64_t used_bytes;
-    bool corrupt;  /* is set aside, not removed, once a snapshot covers it */
-    bool headless; /* a crash left it without its header */
-    bool unread;   /* not read at the start, since a snapshot covers it; its content isn't known */
-    /* First indexes ascend over all segments. An entry lies in the last batch that begins at or before its index. */
+    bool corrupt;  /* quarantined instead of deleted once a snapshot covers it */
+    bool headless; /* a crash left the header unwritten or partial */
+    bool unread;   /* recovery skipped it because a snapshot covers it; its content is unknown */
+    /* First indexes increase across all segments. An entry is stored in the last batch that starts at or before its
+       index. */
     struct wal_batch_ref *batches;
     uint32_t batch_count, batch_capacity;
 };
@@ -47,56 +45,56 @@ struct wal_segment {
 struct wal_spare {
     struct wal_file file; /* the number is 0 if there is none */
     uint32_t tags;
-    uint64_t filled_bytes; /* bytes that are ready for use; synced once the spare is ready */
-    uint64_t target_bytes; /* 0 if filling hasn't begun */
-    bool ready;            /* the file is in the directory and named by the metadata, both durably */
+    uint64_t filled_bytes; /* bytes preallocated so far; durable once `ready` is set */
+    uint64_t target_bytes; /* 0 if preallocation hasn't started */
+    bool ready;            /* the file durably exists, and the metadata durably lists it */
 };
 
-/* A segment that isn't needed any more. */
+/* An obsolete segment whose file is waiting to be recycled or deleted. */
 struct wal_retired {
     struct wal_file file;
     uint32_t tags;
     uint64_t size_bytes;
-    uint64_t checked_bytes; /* of a kept file: bytes that were found fit for reuse */
+    uint64_t checked_bytes; /* bytes verified so far in preparation for recycling */
     bool corrupt;
-    bool kept; /* the file is kept until it becomes the spare, or until more segments are retired */
+    bool kept; /* reserved for recycling, until the next segments are retired */
 };
 
 enum wal_maintenance_kind {
     WAL_PREALLOCATE,
-    WAL_VERIFY_RETIRED, /* reads a part of a file that may be used again */
+    WAL_VERIFY_RETIRED, /* verifies part of a file before it is recycled */
     WAL_RECYCLE,
     WAL_CLEAN_UP,
     WAL_RESET,
-    WAL_SWITCH_SEGMENT, /* begins a segment by writing its header alone, so that nothing is added to a damaged one */
+    WAL_SWITCH_SEGMENT, /* starts an empty segment, so that the corrupt current one can be removed */
 };
 
-/* All disk work of the log except writing and reading batches. One chore runs at a time, so that an older save of
-   the metadata never replaces a newer one. */
+/* A background job: any disk work of the WAL other than reading and writing batches. Only one runs at a time, so an
+   older metadata write can never overtake a newer one. */
 struct wal_maintenance {
     struct disk_job job;
     bool active;
     enum wal_maintenance_kind kind;
-    /* For the job's run: */
+    /* Used by the writer thread while the job runs: */
     const char *directory;
-    char *path;     /* of the spare, or of the file to check, rename or remove */
-    char *new_path; /* the new path of a file that is used again */
-    bool gone;      /* the file has been removed, or can't be opened for the check */
+    char *path;     /* the spare, or the file to verify, rename or delete */
+    char *new_path; /* the new name of a recycled file */
+    bool gone;      /* the file is missing, or can't be opened for verification */
     struct wal_file checked_file;
     uint64_t log_id;
-    bool bad;      /* the file can't be used again */
+    bool bad;      /* the file failed verification */
     uint8_t *data; /* the bytes to write, or a buffer for reading */
     uint64_t offset;
     size_t bytes;
     uint64_t space_needed;
-    bool begins; /* the spare's first slice */
-    bool ends;   /* the spare's last slice: the directory is synced too */
-    bool syncs;  /* the file is synced after this slice */
-    /* If not 0, the spare was already usable with this size, and stays so if there is no room for more. */
+    bool begins; /* first preallocation step */
+    bool ends;   /* last preallocation step, which also syncs the directory */
+    bool syncs;  /* sync the file after this step */
+    /* If not 0, the spare was already usable at this size, and is shrunk back to it if the disk fills up. */
     uint64_t ready_bytes;
     bool out_of_space;
     uint8_t header[WAL_BLOCK_BYTES];
-    bool removes, corrupt; /* remove the file at `path`, or set it aside if it is damaged */
+    bool removes, corrupt; /* delete the file at `path`, or quarantine it if it is corrupt */
     bool saves;
     struct slot_save save;
     struct wal_metadata metadata; /* the content of `save` */
@@ -104,28 +102,28 @@ struct wal_maintenance {
 };
 
 struct wal_write {
-    bool active;  /* a write was begun and isn't complete */
-    bool waiting; /* for a spare that is large enough */
+    bool active;  /* an append is in progress */
+    bool waiting; /* blocked until a large enough spare is ready */
     uint64_t number;
     raft_index commit;
-    struct entry **entries; /* the array belongs to this struct */
+    struct entry **entries; /* owned, as is the array */
     uint32_t entry_count, entry_capacity;
     uint64_t file_bytes;     /* written so far */
-    raft_term previous_term; /* of the entry before the next batch's first */
+    raft_term previous_term; /* term of the entry that precedes the next batch */
     uint32_t previous_chain;
     struct disk_job job;
     bool submitted;
-    /* For the job's run, which writes one batch: entries [batch_begin, batch_end). */
+    /* Used by the job, which writes entries [batch_begin, batch_end) as one batch. */
     uint32_t batch_begin, batch_end;
     size_t batch_bytes;
     struct wal_batch_location location;
     bool begins_segment;
     struct wal_segment_header header;
-    uint32_t tags;            /* of the segment that this batch begins */
+    uint32_t tags;            /* tags of the segment that this batch starts */
     uint64_t file_number;     /* the segment whose file is open or will be opened */
-    char *path;               /* of the segment's file if it must be opened, else NULL */
+    char *path;               /* set if the job must open the segment's file first, else NULL */
     struct disk_write target; /* the file stays open after the first batch */
-    uint8_t *buffer;          /* room for a header, then a batch; aligned */
+    uint8_t *buffer;          /* aligned; a segment header followed by a batch */
     size_t buffer_bytes;
 };
 
@@ -136,23 +134,23 @@ struct wal {
     struct wal_callbacks callbacks;
     void *user;
     uint64_t log_id;
-    bool expects_gap; /* for the recovery */
+    bool expects_gap; /* see wal_expect_gap */
     bool failed;
-    bool full;  /* no room for a spare; `full` was called */
-    bool retry; /* look for room again */
+    bool full;  /* there is no space for a spare, and the owner has been notified */
+    bool retry; /* try to preallocate even though the disk was full */
     struct slot_file metadata_file;
-    struct wal_metadata metadata; /* as saved */
+    struct wal_metadata metadata; /* as last saved */
 
     struct wal_segment *segments;
     uint32_t segment_count, segment_capacity;
-    bool roll;             /* the next batch begins a new segment, even if the current one has room */
-    bool roll_again;       /* one more new segment must follow the one that is being begun */
-    raft_index last_index; /* durable */
+    bool roll;             /* the next batch must start a new segment */
+    bool roll_again;       /* set `roll` again after the segment switch that is in flight */
+    raft_index last_index; /* the last durable entry */
     raft_term last_term;
     uint32_t last_chain;
     uint64_t next_batch_number;
-    uint64_t next_number;         /* of the next file */
-    bool uncertain, extent_known; /* as in wal_segment_header; also for the next two fields */
+    uint64_t next_number;         /* the next unused segment number */
+    bool uncertain, extent_known; /* these and the next two fields go into new segment headers */
     raft_index known_last_index;
     raft_term known_last_term;
 
@@ -161,9 +159,9 @@ struct wal {
     uint32_t retired_count, retired_capacity;
     struct wal_maintenance task;
     struct wal_write write;
-    void (*begin_batch)(struct wal *wal); /* wal_submit_batch, for the chores, which are below it */
+    void (*begin_batch)(struct wal *wal); /* wal_submit_batch; a pointer avoids a dependency cycle */
 
-    bool resave; /* the metadata must be saved again: a slot is damaged, or a save that was begun wasn't written */
+    bool resave; /* the metadata must be rewritten, for example because a slot is corrupt */
 
     bool resetting;
     void (*reset_done)(void *user);
@@ -172,44 +170,39 @@ struct wal {
     LIST_HEAD(, wal_read) reads;
 };
 
-/* ---- log_segments.c ---- */
+/* ---- wal_segments.c ---- */
 
-/* Adds a zeroed segment at the end of the list. The pointer is valid until the next call. */
+/* Appends an empty segment to the list. The returned pointer is valid until the next call. */
 struct wal_segment *wal_add_segment(struct wal *wal, struct wal_file file);
-/* Returns the tag of a segment as one bit of wal_segment.tags. */
+/* Returns the bit in wal_segment.tags that stands for the tag of segment `number`. */
 static inline uint32_t wal_tag_bit(uint64_t number)
 {
     return UINT32_C(1) << number % WAL_TAGS;
 }
-/* Returns a header with log id, file, size and batch number, which also says if the log is uncertain. The caller sets
-   the rest. */
+/* Returns the header for a new segment. The caller fills in first_index, previous_term and previous_chain. */
 struct wal_segment_header wal_next_header(const struct wal *wal, struct wal_file file, uint64_t size_bytes);
 /* Adds a batch to the index. */
 void wal_index_add(struct wal *wal, struct wal_segment *segment, raft_index first_index, uint64_t offset,
                    uint64_t file_bytes);
-/* Removes all batches that begin at or after `first_index` from the index. */
+/* Removes all batches that start at or after `first_index` from the index. */
 void wal_index_truncate(struct wal *wal, raft_index first_index);
-/* Returns the index of the first entry in the segments from position `segment` of the list on, or last_index + 1 if
-   they have none. */
+/* Returns the first entry index stored in wal->segments[segment] or a later segment, or last_index + 1 if they are all
+   empty. */
 raft_index wal_index_first(const struct wal *wal, uint32_t segment);
 
-/* ---- wal_segments.c ---- */
-
-/* Begins the next chore if none is running. Call it whenever there may be a new one. */
+/* Starts the next maintenance job, if one is due and none is in flight. Call it after every relevant state change. */
 void wal_schedule_maintenance(struct wal *wal);
 void wal_maintenance_free(struct wal *wal);
-/* Returns the size of the next spare. */
+/* Returns the size in bytes that the next spare should have. */
 uint64_t wal_spare_size(const struct wal *wal);
-/* Returns true if the spare is ready and has room for the batch that waits. */
+/* Returns true if the spare is ready and large enough for the waiting batch. */
 bool wal_spare_suffices(const struct wal *wal);
-/* Copies the present identity of this member into the metadata. */
+/* Copies the member's current identity into `metadata`. */
 void wal_copy_identity(const struct wal *wal, struct wal_metadata *metadata);
-/* Ends all writing. The owner is told once. */
+/* Permanently stops all writes. The first call notifies the owner. */
 void wal_fail(struct wal *wal, const char *text);
 
-/* ---- log_damage.c ---- */
-
-/* Marks the segment as damaged. The first call for a segment logs this and tells the owner. */
+/* Marks the segment corrupt. The first call for a segment logs an error and notifies the owner. */
 void wal_segment_mark_corrupt(struct wal *wal, struct wal_segment *segment, uint64_t offset, const char *why);
 
 /* ---- wal_read.c ---- */
@@ -218,7 +211,7 @@ void wal_reads_free(struct wal *wal);
 
 /* ---- wal_append.c ---- */
 
-/* Finds a place for the batch and submits it, or lets it wait until there is one. */
+/* Chooses the location of the next batch and submits it. If it needs a spare that isn't ready, the batch waits. */
 void wal_submit_batch(struct wal *wal);
 void wal_write_free(struct wal *wal);
 

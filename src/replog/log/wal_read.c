@@ -3,19 +3,19 @@
 #include "replog/log/log_batch.h"
 #include "replog/log/wal_internal.h"
 
-/* The position of a batch in the index. */
+/* The position of a batch in the in-memory index. */
 struct batch_position {
     uint32_t segment, batch;
 };
 
-/* Finds the batch that has the entry. Returns false if the log doesn't have it. */
+/* Finds the batch that contains the entry. Returns false if the WAL doesn't have the entry. */
 static bool find_batch(const struct wal *wal, raft_index index, struct batch_position *out)
 {
     if (index > wal->last_index) return false;
     for (uint32_t i = wal->segment_count; i-- > 0;) {
         const struct wal_segment *segment = &wal->segments[i];
         if (segment->batch_count == 0 || segment->batches[0].first_index > index) continue;
-        uint32_t low = 0, high = segment->batch_count; /* batches[low] begins at or before the index */
+        uint32_t low = 0, high = segment->batch_count; /* invariant: batches[low] starts at or before `index` */
         while (high - low > 1) {
             uint32_t middle = low + (high - low) / 2;
             if (segment->batches[middle].first_index <= index) {
@@ -45,7 +45,7 @@ static const struct wal_batch_ref *batch_at(const struct wal *wal, struct batch_
     return &wal->segments[position.segment].batches[position.batch];
 }
 
-/* Returns the last index to take from the batch. Later entries in it were replaced. */
+/* Returns the last valid index of the batch. A later batch has replaced any entries after it. */
 static raft_index batch_last(const struct wal *wal, struct batch_position position)
 {
     return advance_to_next_batch(wal, &position) ? batch_at(wal, position)->first_index - 1 : wal->last_index;
@@ -56,11 +56,11 @@ struct read_batch {
     uint64_t offset;
     size_t bytes;
     char *path;
-    /* Set by the job's run: */
+    /* Results, set by the writer thread: */
     struct entry **entries;
     uint32_t entry_count;
     enum error error;
-    /* The file couldn't be opened, which doesn't mean that it is damaged: there may be no descriptor left. */
+    /* The file couldn't be opened. That doesn't imply corruption: the process may be out of file descriptors. */
     bool unopened;
     uint64_t bad_offset;
 };
@@ -77,7 +77,7 @@ struct wal_read {
     uint64_t request_id;
     struct read_batch *batches;
     uint32_t batch_count;
-    struct disk_outcome outcome; /* of a read that failed */
+    struct disk_outcome outcome; /* the I/O error, if any */
 };
 
 static void wal_read_free(struct wal_read *read)
@@ -129,7 +129,8 @@ static void wal_read_run(struct disk_job *job, struct disk *disk)
     }
 }
 
-/* Returns true if the batch is where it was when the read began. The batch may have been replaced or removed since. */
+/* Returns true if entry `index` is still stored in this batch. The batch may have been replaced or removed while the
+   read was in flight. */
 static bool batch_is_unmoved(const struct wal *wal, const struct read_batch *batch, raft_index index,
                              struct batch_position *position)
 {
@@ -168,7 +169,7 @@ static void wal_read_done(struct disk_job *job)
             struct entry *entry = batch->entries[j];
             if (entry_index(entry) != index) continue;
             if (count > 0 && bytes + entry->record_bytes > read->bytes_max) {
-                last = 0; /* enough */
+                last = 0; /* bytes_max is reached */
                 break;
             }
             bytes += entry->record_bytes;

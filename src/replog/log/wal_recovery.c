@@ -5,27 +5,27 @@
 #include "replog/log/log_start.h"
 #include "replog/log/wal_internal.h"
 
-/* Bytes of one read. Large, since a start holds up nothing else. */
+/* Bytes per read. Reads can be large because nothing else uses the disk during startup. */
 #define RECOVERY_READ_BYTES (1024u * 1024)
 
-/* A segment's file that exists. */
+/* A segment file found in the directory. */
 struct found_file {
     struct wal_file file;
     uint64_t size_bytes;
-    bool unwritten; /* a spare */
+    bool unwritten; /* entirely unwritten, so it is a spare */
     bool corrupt;
-    uint64_t corrupt_offset; /* of the first bad block */
+    uint64_t corrupt_offset; /* offset of the first bad block */
 };
 
 struct wal_recovery {
     struct wal *wal;
     struct disk *disk;
-    struct found_file *files; /* ascending */
+    struct found_file *files; /* sorted by segment number */
     uint32_t file_count, file_capacity;
-    uint32_t first_needed;     /* files before this position aren't read, since a snapshot covers them (log_start.h) */
-    struct wal_file duplicate; /* a second file with the same segment number; its number is 0 if there is none */
+    uint32_t first_needed;     /* index into `files`; the snapshot covers the earlier ones, so they aren't read */
+    struct wal_file duplicate; /* a second file with the same segment number; number 0 if there is none */
     bool fresh;
-    bool metadata_lost; /* missing or damaged */
+    bool metadata_lost; /* missing or corrupt */
     char metadata_text[ERROR_TEXT_BYTES];
     struct log_position base; /* the snapshot's last entry */
     struct wal_scan *scan;
@@ -33,7 +33,7 @@ struct wal_recovery {
     const struct wal_replay_sink *sink;
     void *sink_user;
     char *text;
-    raft_index last_index; /* of the entries that the sink got */
+    raft_index last_index; /* the last entry replayed into the sink */
     raft_index committed;
 };
 
@@ -107,13 +107,13 @@ static enum error load_wal_metadata(struct wal_recovery *recovery, uint64_t log_
     if (error == ERR_OK) {
         slot_file_warn(&wal->metadata_file, wal->config.logger, "log metadata slot is damaged or older");
     }
-    /* A copy may lack the last segments, and continues without them. */
+    /* A live copy may lack the newest segments. Continue without them. */
     uint64_t last = last_file_number(recovery);
     if (wal->expects_gap && wal->metadata.last_segment > last) wal->metadata.last_segment = last;
     return error;
 }
 
-/* ---- reading ---- */
+/* ---- Scanning ---- */
 
 static void replay_batches(struct wal_recovery *recovery)
 {
@@ -127,14 +127,14 @@ static void replay_batches(struct wal_recovery *recovery)
         segment->used_bytes = batch.offset + batch.file_bytes;
         recovery->last_index = batch.first_index + batch.entry_count - 1;
         for (uint32_t i = 0; i < batch.entry_count; i++) {
-            /* A repair may have written committed entries again. The new copies are equal. */
+            /* A repair may have rewritten committed entries. The copies are identical, so skip them. */
             if (entry_index(batch.entries[i]) <= recovery->committed) {
                 entry_unref(batch.entries[i]);
             } else {
                 recovery->sink->entry(recovery->sink_user, batch.entries[i]);
             }
         }
-        /* If one write was split into several batches, a batch may know a commit index beyond its own end. */
+        /* If an append was split into several batches, a batch's commit index may exceed its last index. */
         raft_index commit = batch.commit < recovery->last_index ? batch.commit : recovery->last_index;
         if (commit > recovery->committed) recovery->committed = commit;
         recovery->sink->commit(recovery->sink_user, recovery->committed, batch.file_bytes);
@@ -158,7 +158,8 @@ static void report_unreadable(const struct wal_recovery *recovery, const char *p
                  (unsigned long long)what->bytes, what->text);
 }
 
-/* Calls `slice` for each slice of the file. Sectors that the device can't read are passed on as damaged blocks. */
+/* Records the file's size, and passes its content to `slice` buffer by buffer unless `slice` is NULL. Unreadable
+   sectors appear as corrupt blocks. */
 static enum error read_segment_file(struct wal_recovery *recovery, struct found_file *found,
                                     void (*slice)(struct wal_recovery *recovery, struct found_file *found,
                                                   uint64_t offset, const uint8_t *data, size_t size))
@@ -187,7 +188,7 @@ static enum error read_segment_file(struct wal_recovery *recovery, struct found_
     return record_disk_error(recovery, error);
 }
 
-/* Returns true if the scan may begin with this segment. Returns false if the file can't be read, so that the scan
+/* Returns true if the scan may start at this segment. An unreadable file yields false, so that the scan reaches it and
    reports it. */
 static bool can_start_scan_at(struct wal_recovery *recovery, const struct found_file *found)
 {
@@ -211,7 +212,7 @@ static bool can_start_scan_at(struct wal_recovery *recovery, const struct found_
     return may;
 }
 
-/* Returns the position of the first file that the scan needs. The snapshot covers the files before it. */
+/* Returns the index of the first file that must be scanned. The snapshot covers the files before it. */
 static uint32_t first_needed(struct wal_recovery *recovery)
 {
     if (recovery->base.index == 0) return 0;
@@ -225,7 +226,8 @@ static enum error scan_files(struct wal_recovery *recovery)
 {
     recovery->first_needed = first_needed(recovery);
     if (recovery->first_needed > 0) PROBE(LOG_COVERED_UNREAD);
-    /* A copy's metadata may be newer than its snapshot, and have given up segments that this snapshot needs. */
+    /* In a live copy, the metadata may be newer than the snapshot, and no longer list segments that this snapshot
+       needs. */
     struct wal_metadata *metadata = &recovery->wal->metadata;
     if (recovery->wal->expects_gap && recovery->file_count > 0) {
         uint64_t needed = recovery->files[recovery->first_needed].file.number;
@@ -272,7 +274,7 @@ static void find_corrupt_blocks(struct wal_recovery *recovery, struct found_file
     }
 }
 
-/* Marks the damaged files, which are set aside instead of removed once they are of no use. */
+/* Finds the files with corrupt blocks and marks them, so that they are later quarantined instead of deleted. */
 static enum error mark_corrupt_segments(struct wal_recovery *recovery)
 {
     for (uint32_t i = 0, segment = 0; i < recovery->file_count; i++) {
@@ -293,8 +295,8 @@ static enum error mark_corrupt_segments(struct wal_recovery *recovery)
     return ERR_OK;
 }
 
-/* Syncs all files that were read. Their bytes may have been in the device's cache only, or may come from a process
-   whose sync failed. */
+/* Syncs all scanned files. What was read may exist only in the device's write cache, or come from a process whose fsync
+   failed. */
 static enum error sync_scanned_segments(struct wal_recovery *recovery)
 {
     struct disk *disk = recovery->disk;
@@ -313,7 +315,7 @@ static enum error sync_scanned_segments(struct wal_recovery *recovery)
     return record_disk_error(recovery, error);
 }
 
-/* ---- missing segments ---- */
+/* ---- Missing segments ---- */
 
 static bool segment_file_exists(const struct wal_recovery *recovery, uint64_t number)
 {
@@ -333,9 +335,12 @@ static const struct found_file *last_written_file(const struct wal_recovery *rec
 }
 
 /*
- * Returns the number of a segment that may have been in use and is missing, or else the number of the last one that
- * existed. A spare is made only once the segment before it is in use. So if the metadata are lost, a spare right after
- * the last segment in use shows that there was no later one, and a spare with number 1 shows that the log never began.
+ * Returns the number of a missing segment that may have been in use, or else that of the last segment known to have
+ * existed.
+ *
+ * A spare is created only after the segment before it is in use. So even without the metadata, a spare directly after
+ * the last used segment proves that there was no later one, and a spare with number 1 proves that the WAL was never
+ * written.
  */
 static uint64_t expected_segment(const struct wal_recovery *recovery)
 {
@@ -345,7 +350,7 @@ static uint64_t expected_segment(const struct wal_recovery *recovery)
     if (recovery->metadata_lost) {
         return recovery->fresh || segment_file_exists(recovery, in_use + 1) ? in_use : last_file_number(recovery) + 1;
     }
-    /* A running member has a segment in use, unless it has yet to begin segment 1. */
+    /* A running member always has a segment in use, unless it hasn't started segment 1 yet. */
     if (recovery->wal->expects_gap && last == NULL && !segment_file_exists(recovery, 1)) {
         return metadata->first_segment - segment_file_exists(recovery, metadata->first_segment);
     }
@@ -355,9 +360,9 @@ static uint64_t expected_segment(const struct wal_recovery *recovery)
     return metadata->last_segment;
 }
 
-/* ---- the log of a copy ---- */
+/* ---- Live copies (see wal.h) ---- */
 
-/* Returns false if this can't be the gap that a copy has, so that the log is damaged. */
+/* Returns true if the gap is near enough to the end for a live copy to explain it. Otherwise the WAL is corrupt. */
 static bool is_gap_of_copy(const struct wal_recovery *recovery, const struct wal_gap *gap)
 {
     const struct found_file *last = &recovery->files[recovery->file_count - 1];
@@ -365,7 +370,7 @@ static bool is_gap_of_copy(const struct wal_recovery *recovery, const struct wal
     return gap->segment_number >= (gap->offset == 0 ? last : before_last)->file.number;
 }
 
-/* Moves everything after the gap aside. The newest file comes first, so that a crash leaves nothing new. */
+/* Quarantines everything after the gap. It goes newest file first, so that a crash in between creates no new gap. */
 static enum error truncate_at_gap(struct wal_recovery *recovery, const struct wal_gap *gap)
 {
     struct wal *wal = recovery->wal;
@@ -387,9 +392,9 @@ static enum error truncate_at_gap(struct wal_recovery *recovery, const struct wa
     return record_disk_error(recovery, error);
 }
 
-/* ---- getting ready ---- */
+/* ---- Preparing for appends ---- */
 
-/* Creates the first segment's file before it returns. */
+/* Preallocates the first segment synchronously. */
 static enum error create_first_spare(struct wal_recovery *recovery)
 {
     struct wal *wal = recovery->wal;
@@ -435,7 +440,8 @@ static enum error save_wal_metadata(struct wal_recovery *recovery, const struct 
     return ERR_OK;
 }
 
-/* Takes the files after the last segment in use out of the segments. One becomes the spare, the others are removed. */
+/* Removes the unused files after the last used segment from the segment list. One becomes the spare, and later ones are
+   deleted. */
 static enum error select_spare(struct wal_recovery *recovery, const struct wal_scan_result *result)
 {
     struct wal *wal = recovery->wal;
@@ -446,7 +452,7 @@ static enum error select_spare(struct wal_recovery *recovery, const struct wal_s
         struct wal_segment *last = &wal->segments[wal->segment_count - 1];
         if (last->file.number <= result->last_segment_number) break;
         if (wal->spare.file.number != 0 && wal->spare.ready)
-            break; /* files before it that the metadata name stay, as segments without entries */
+            break; /* earlier files that the metadata lists remain as empty segments */
         if (wal->spare.file.number != 0) {
             char *path = wal_segment_path(wal, wal->spare.file);
             error = disk_remove(disk, path);
@@ -480,7 +486,7 @@ static enum error remove_obsolete_segments(struct wal_recovery *recovery, uint64
     return record_disk_error(recovery, error);
 }
 
-/* Writes only the header of the segment that continues the log, so that it is durable if the log is uncertain. */
+/* Starts an empty segment, whose header durably records that the WAL is uncertain. */
 static enum error start_segment_with_header(struct wal_recovery *recovery, const struct wal_scan_result *result)
 {
     struct wal *wal = recovery->wal;
@@ -543,13 +549,14 @@ static enum error prepare_for_appends(struct wal_recovery *recovery, const struc
     wal->roll = !continues;
     if (continues && last->used_bytes < result->end_offset) last->used_bytes = result->end_offset;
 
-    /* If the metadata are lost, only a header that is written now can show later that the log is uncertain. */
+    /* If the uncertainty comes from lost metadata, rewriting the metadata erases the evidence. So record it in a
+       segment header first. */
     bool begin_now = recovery->metadata_lost && result->outcome == WAL_UNCERTAIN;
     if (wal->spare.filled_bytes < WAL_SEGMENT_BYTES_MIN && (begin_now || wal->segment_count == 0)) {
         error = create_first_spare(recovery);
         if (error != ERR_OK) return error;
     } else if (recovery->metadata_lost && wal->spare.file.number != 0) {
-        wal->spare.filled_bytes = 0; /* it isn't known if the file was ever completed */
+        wal->spare.filled_bytes = 0; /* its preallocation may not have finished */
         wal->spare.ready = false;
     }
     if (begin_now) {
@@ -585,7 +592,7 @@ static void set_corruption(struct wal_scan_result *result, const struct buffer *
     result->corruption[size] = 0;
 }
 
-/* Puts the directory in front of the file name, which is all that the scan knows. */
+/* Prepends the directory to the scan's diagnostic, which starts with a bare file name. */
 static void prefix_corruption_path(const struct wal *wal, struct wal_scan_result *result)
 {
     if (result->corruption[0] == 0) return;
@@ -637,7 +644,8 @@ static enum error recover_segments(struct wal_recovery *recovery, struct wal_sca
         }
     }
     if (error == ERR_OK && result->corrupt_blocks > 0) error = mark_corrupt_segments(recovery);
-    /* The owner ends the process now. If an operator repairs the file, everything else is as it was. */
+    /* A sole voter can't recover an uncertain WAL and is about to exit. Change nothing, so that an operator can repair
+       the file. */
     const struct raft_state *identity = wal->config.identity;
     bool alone =
         wal->expects_gap || (identity != NULL && configuration_is_sole_voter(&identity->members, identity->member));
@@ -677,7 +685,7 @@ enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index 
     mem_free(recovery.slice);
     mem_free(recovery.files);
     if (error != ERR_OK) return error;
-    /* A write that a crash cut isn't an error. Damage is a sign of a bad disk even if nothing was lost. */
+    /* A torn write is normal after a crash. Corruption indicates a failing disk, even if no entry was lost. */
     enum logger_level level = result->outcome == WAL_UNCERTAIN ? LOGGER_LEVEL_ERROR : LOGGER_LEVEL_INFO;
     if (result->outcome == WAL_CLEAN && result->corrupt_blocks > 0) level = LOGGER_LEVEL_WARN;
     logger_line(wal->config.logger, level, "log recovered",

@@ -10,7 +10,7 @@
 struct wal_salvage {
     uint64_t log_id;
     raft_index base_index;
-    struct wal_salvaged *items; /* items[0] is for first_index */
+    struct wal_salvaged *items; /* items[0] is the entry at first_index */
     size_t capacity;
     raft_index first_index; /* 0 if there is none yet */
     raft_index last_index;
@@ -29,7 +29,7 @@ struct salvage_segment {
     uint32_t block_count;
 };
 
-/* A batch's content, joined from its blocks, including damaged ones. */
+/* A batch's content, concatenated from all its blocks, including corrupt ones. */
 struct salvage_content {
     struct buffer bytes;
     bool *is_good; /* indexed by the block's number in the batch */
@@ -55,7 +55,7 @@ void wal_salvage_free(struct wal_salvage *salvage)
     mem_free(salvage);
 }
 
-/* ---- the entry at each index ---- */
+/* ---- The table of salvaged entries ---- */
 
 static struct wal_salvaged *salvaged_at(const struct wal_salvage *salvage, raft_index index)
 {
@@ -68,11 +68,11 @@ static void clear_salvaged(struct wal_salvaged *item)
     *item = (struct wal_salvaged){0};
 }
 
-/* Limits the memory that a damaged index can cause to be allocated. */
+/* Limits the allocation that a corrupt index can cause. */
 #define INDEXES_MAX ((raft_index)1 << 28)
 
-/* Makes room for a batch with the entries from `first` to `last`; the log ended with `last` when it was written.
-   Returns false if none of the entries is wanted, or if these can't be the batch's indexes. */
+/* Extends or truncates the table for a batch with the entries `first` to `last`. Returns false if the snapshot covers
+   all of them, or if the indexes are implausible. */
 static bool reserve_batch_range(struct wal_salvage *salvage, raft_index first, raft_index last, raft_term last_term)
 {
     if (first <= salvage->base_index) first = salvage->base_index + 1;
@@ -88,7 +88,7 @@ static bool reserve_batch_range(struct wal_salvage *salvage, raft_index first, r
     }
     for (raft_index index = first; index <= salvage->last_index; index++) {
         struct wal_salvaged *item = salvaged_at(salvage, index);
-        /* There is only one entry for an index and a term. So if the new copy is lost, the old one is as good. */
+        /* Index and term identify an entry. Keep an intact older copy in case the new one is unreadable. */
         bool same = index <= last && item->whole && entry_term(item->entry) == last_term;
         if (!same) clear_salvaged(item);
     }
@@ -108,7 +108,7 @@ static void store_salvaged(struct wal_salvage *salvage, struct entry *entry, boo
     *item = (struct wal_salvaged){.entry = entry, .whole = whole};
 }
 
-/* ---- a batch's records ---- */
+/* ---- Records of a batch ---- */
 
 static bool is_good(const struct salvage_content *content, size_t at, size_t size)
 {
@@ -118,7 +118,7 @@ static bool is_good(const struct salvage_content *content, size_t at, size_t siz
     return true;
 }
 
-/* Returns the bytes of the record that begins here, or 0 if it doesn't look like entry `index`. */
+/* Returns the size of the record at offset `at`, or 0 if it doesn't look like entry `index`. */
 static size_t record_at(const struct salvage_content *content, size_t at, raft_index index)
 {
     struct bytes bytes = buffer_bytes(&content->bytes);
@@ -138,8 +138,8 @@ static struct entry *copy_record(const struct salvage_content *content, size_t a
     return entry;
 }
 
-/* Returns true if good bytes prove that entry `index` is here: the next entry continues its chain, or it ends with the
-   batch. */
+/* Returns true if intact blocks confirm that entry `index` starts at `at`: either the next record continues its chain,
+   or it ends exactly at the end of the batch. */
 static bool record_is_verified(const struct salvage_content *content, size_t at, raft_index index)
 {
     size_t size = record_at(content, at, index), next = at + size;
@@ -153,8 +153,8 @@ static bool record_is_verified(const struct salvage_content *content, size_t at,
     return follows;
 }
 
-/* Finds the next proven record after damage that destroyed a record's size. Returns its place, and sets *index to its
-   index. */
+/* Resynchronizes after corruption has destroyed a record's size field. Returns the offset of the next verified record
+   and sets *index, or returns NOT_FOUND. */
 static size_t find_record(const struct salvage_content *content, size_t at, raft_index *index)
 {
     for (; at + ENTRY_HEADER_BYTES <= content->bytes.size; at++) {
@@ -184,14 +184,14 @@ static void salvage_records(struct wal_salvage *salvage, const struct salvage_co
         chain_known = whole || is_good(content, at, ENTRY_HEADER_BYTES);
         chain = entry_chain(entry);
         store_salvaged(salvage, entry, whole);
-        searched = whole ? at + size : at + 1; /* the size in a damaged record may be wrong */
+        searched = whole ? at + size : at + 1; /* the size field of a corrupt record may be wrong */
         at += size;
         index++;
     }
 }
 
-/* Returns the first entry's index from the batch's header, or 0 if the header is neither good nor agrees with the first
-   record. */
+/* Returns the first index from the batch header. Returns 0 if the header's block is corrupt and the first record
+   doesn't confirm the index. */
 static raft_index first_index_of(const struct salvage_content *content)
 {
     if (content->bytes.size < WAL_BATCH_HEADER_BYTES) return 0;
@@ -213,9 +213,9 @@ static void salvage_batch(struct wal_salvage *salvage, const struct salvage_cont
     salvage_records(salvage, content, begin);
 }
 
-/* ---- a segment's blocks ---- */
+/* ---- Blocks of a segment ---- */
 
-/* Joins the content of the batch that begins at block `start`. `header` is from one of its blocks. */
+/* Concatenates the content of the batch that starts at block `start`. `header` comes from any of its blocks. */
 static void join_batch_content(const struct salvage_segment *segment, uint32_t start,
                                const struct wal_block_header *header, struct salvage_content *out)
 {
@@ -229,32 +229,32 @@ static void join_batch_content(const struct salvage_segment *segment, uint32_t s
         struct wal_block_header claimed;
         wal_block_header_decode(data, &claimed);
         size_t used = claimed.used_bytes;
-        /* All blocks except the last one are full, whatever a damaged one says. */
+        /* All blocks except the last are full, regardless of what a corrupt header says. */
         if (i + 1 < header->count || used > WAL_BLOCK_CONTENT_BYTES) used = WAL_BLOCK_CONTENT_BYTES;
         buffer_append(&out->bytes, data + WAL_BLOCK_CONTENT_OFFSET, used);
     }
-    /* If the batch's own header is good, it has the exact size. */
+    /* If the first block is good, the batch header gives the exact size. */
     size_t size = out->bytes.size >= WAL_BATCH_HEADER_BYTES ? get_u32(out->bytes.data + 20) : 0;
     if (out->is_good[0] && WAL_BATCH_HEADER_BYTES + size <= out->bytes.size) {
         out->bytes.size = WAL_BATCH_HEADER_BYTES + size;
     }
 }
 
-/* Reads the header of a damaged block, in a batch that has no good block. `limit` is where the next batch begins.
-   Returns false if the header makes no sense. */
+/* Decodes the unverified header of block `start`, for a batch without any good block. `limit` is the first block of the
+   next batch. Returns false if the header is implausible. */
 static bool guess_header(const struct wal_salvage *salvage, const struct salvage_segment *segment, uint32_t start,
                          uint32_t limit, struct wal_block_header *out)
 {
     const uint8_t *block = segment->file.data + (size_t)start * WAL_BLOCK_BYTES;
     wal_block_header_decode(block, out);
-    /* Entries that only this header names must follow the known ones. */
+    /* The header is unverified, so it may only add entries after the known ones. */
     return out->number == 0 && out->count >= 1 && start + out->count <= limit &&
            out->last_index > salvage->last_index &&
            out->last_index - salvage->last_index <= WAL_BATCH_RECORD_BYTES_MAX / ENTRY_HEADER_BYTES;
 }
 
-/* Takes the batch that begins at the block, and returns where to continue. `next_good` is the first good block from
-   there on, or the end of the segment. */
+/* Salvages the batch that starts at block `start`, and returns the block at which to continue. `next_good` is the first
+   good block at or after `start`, or the segment's block count. */
 static uint32_t salvage_batch_at(struct wal_salvage *salvage, const struct salvage_segment *segment, uint32_t start,
                                  uint32_t next_good)
 {
@@ -265,7 +265,7 @@ static uint32_t salvage_batch_at(struct wal_salvage *salvage, const struct salva
         header = segment->blocks[next_good].header;
         limit = next_good - header.number;
         guessed = limit != start;
-        if (limit < start) return start + ALIGNMENT_BLOCKS; /* the rest of a batch whose beginning made no sense */
+        if (limit < start) return start + ALIGNMENT_BLOCKS; /* the remainder of a batch whose start was unusable */
     }
     if (guessed) {
         if (segment->blocks[start].state == WAL_BLOCK_UNWRITTEN) return start + ALIGNMENT_BLOCKS;
@@ -299,7 +299,7 @@ void wal_salvage_segment(struct wal_salvage *salvage, struct wal_file name, stru
     mem_free(segment.blocks);
 }
 
-/* ---- results ---- */
+/* ---- Results ---- */
 
 raft_index wal_salvage_first_index(const struct wal_salvage *salvage)
 {

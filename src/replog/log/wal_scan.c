@@ -1,10 +1,10 @@
 /*
- * wal_scan.c - see wal_scan.h for the outcomes, log_proof.h for what proves an entry.
+ * wal_scan.c - tells a torn write from corruption. Read the overview in wal_scan.h first.
  *
- * The scan reads a segment block by block. The *place* is where the next batch belongs: right after the last batch that
- * was taken. The blocks from the place on are the *group*. If the group looks like one batch with blocks missing, the
- * end is torn. Anything else makes the log *uncertain*, and the scan notes how far the log reached. The log is certain
- * again after a batch that is proven later, or after the header of a segment whose writer wasn't recovering.
+ * The scan reads each segment block by block. `group.location` is where the next batch is expected: directly after the
+ * last accepted one. The blocks from there on form the current group. If the group looks like a single batch with some
+ * blocks missing, the tail is torn. Anything else makes the WAL uncertain, and the scan records how far the log
+ * reached. A later batch that verifies, in a segment whose header isn't marked uncertain, clears the uncertainty.
  */
 #include "replog/log/wal_scan.h"
 
@@ -15,33 +15,33 @@
 
 #define HEADER_BLOCKS (WAL_SEGMENT_HEADER_BYTES / WAL_BLOCK_BYTES)
 #define ALIGNMENT_BLOCKS (WAL_BATCH_ALIGNMENT / WAL_BLOCK_BYTES)
-/* A missing segment used fewer batch numbers than this. */
+/* An upper bound on the batch numbers that a missing segment could have used. */
 #define MISSING_SEGMENT_BATCHES ((uint64_t)1 << 20)
 
 enum header_state { HEADER_UNREAD, HEADER_UNWRITTEN, HEADER_PARTIAL, HEADER_BAD, HEADER_GOOD };
 
-/* The part of an entry's position that elections compare. */
+/* How far a log reaches: the term and index of its last entry, ordered as in Raft elections. */
 struct extent {
     raft_term term;
     raft_index index;
 };
 
-/* Says if entries beyond the proven log may be missing, which this member may have acknowledged. */
+/* Whether acknowledged entries may be missing beyond the verified log. */
 struct uncertainty {
     bool any;
-    bool stated;         /* by a segment's header: nothing is missing once the log reaches `known_last` */
-    bool extent_unknown; /* these entries may reach beyond `known_last` */
+    bool stated;         /* comes from a segment header, and is resolved once the log reaches `known_last` */
+    bool extent_unknown; /* the missing entries may extend beyond `known_last` */
     struct extent known_last;
 };
 
-/* The blocks that lie where the next batch belongs. */
+/* The blocks after the last accepted batch. */
 struct block_group {
-    uint32_t location; /* block number */
-    bool good;         /* a good block was seen: `batch` is its header, `start` where its batch begins */
+    uint32_t location; /* the block at which the next batch is expected */
+    bool good;         /* a good block was seen; `batch` is its header, and `start` the first block of its batch */
     bool number_fits;
-    bool complete; /* all blocks of `batch` were good, but the batch wasn't taken */
+    bool complete; /* all blocks of `batch` were good, but the batch was rejected */
     bool corrupt;
-    bool open_ended_before; /* wal_scan.open before the group's first good block */
+    bool open_ended_before; /* wal_scan.open_ended before the group's first good block */
     struct wal_block_header batch;
     uint32_t start;
     bool partial;
@@ -56,21 +56,21 @@ struct wal_scan {
     struct wal_gap gap;
 
     struct uncertainty uncertainty;
-    struct extent claim; /* the greatest one that blocks and headers named since the last proven batch */
-    bool open_ended;     /* there is damage after all good blocks so far, so the extent isn't known */
+    struct extent claim; /* the highest extent in any block or header since the last verified batch */
+    bool open_ended;     /* a bad block follows the last good one, so the extent is unknown */
     bool torn;
 
     bool number_known;
     uint64_t next_number;
-    uint64_t number_slack; /* batch numbers that unreadable blocks may have used since then */
+    uint64_t number_slack; /* batch numbers from next_number on that unreadable blocks may have used */
 
     uint64_t corrupt_blocks;
-    bool corruption_harmless; /* later blocks made the damage that `damage` describes harmless */
+    bool corruption_harmless; /* later blocks showed that the problem described in `corruption` lost nothing */
     char corruption[256];
     struct buffer text;
     bool other_version;
 
-    /* The segment. */
+    /* The current segment. */
     struct wal_file file; /* its number is 0 before the first segment */
     uint64_t segment_bytes;
     uint64_t fed_bytes;
@@ -78,29 +78,29 @@ struct wal_scan {
     enum header_state header_state;
     struct wal_segment_header header;
     enum wal_chain_verdict header_verdict;
-    struct uncertainty segment_uncertainty; /* what its header states */
-    bool touched;                           /* the header or a block after it isn't untouched */
-    uint32_t accepted_batches;              /* batches taken from the segment */
+    struct uncertainty segment_uncertainty; /* as recorded in its header */
+    bool touched;                           /* the header or a later block has been written */
+    uint32_t accepted_batches;              /* in this segment */
     uint32_t padding_end;                   /* blocks before this one are padding of the previous batch */
-    bool location_unwritten; /* at the next batch's place are blocks of an earlier use of the file: see scan_block */
+    bool location_unwritten; /* the next batch's first block is left over from an earlier use; see scan_block */
     struct block_group group;
-    uint32_t end_block; /* after the last block that isn't untouched */
+    uint32_t end_block; /* one past the last written block */
 
-    /* The batch that is being joined from its blocks. */
+    /* The batch that is being assembled from its blocks. */
     bool collecting;
     struct buffer content;
     struct wal_batch batch;
-    uint32_t batch_start; /* of the batch in `batch` */
+    uint32_t batch_start; /* first block of `batch` */
     uint32_t batch_blocks;
 
-    /* The slice. */
+    /* Input that hasn't been consumed yet. */
     const uint8_t *data;
     size_t size;
-    uint8_t short_block[WAL_BLOCK_BYTES]; /* the segment's last block, if it is not whole */
+    uint8_t short_block[WAL_BLOCK_BYTES]; /* zero-padded copy of an incomplete final block */
 
-    struct wal_file last_file; /* the last one in use */
+    struct wal_file last_file; /* the last segment in use */
     uint64_t last_end_block;
-    struct wal_file good_file; /* the last one with a header or a batch that fitted the log */
+    struct wal_file good_file; /* the last segment with an accepted header or batch */
     uint64_t *fed_segments;
     size_t fed_count;
     size_t fed_capacity;
@@ -146,9 +146,9 @@ void wal_scan_expect_gap(struct wal_scan *scan)
     scan->expects_gap = true;
 }
 
-/* ---- The text for a person ---- */
+/* ---- Diagnostics ---- */
 
-/* Returns a buffer for the text, or NULL if an earlier text must stay. */
+/* Starts a diagnostic and returns its buffer. Returns NULL if an earlier diagnostic takes precedence. */
 static struct buffer *begin_diagnostic(struct wal_scan *scan, struct wal_file file, uint64_t offset)
 {
     if (scan->corruption[0] != '\0' && !scan->corruption_harmless) return NULL;
@@ -183,15 +183,15 @@ static void make_uncertain(struct wal_scan *scan)
     scan->uncertainty.stated = false;
 }
 
-/* Makes the log uncertain, without a known extent. */
+/* Marks the WAL uncertain, with an unknown extent. */
 static void lose_extent(struct wal_scan *scan)
 {
     make_uncertain(scan);
     scan->uncertainty.extent_unknown = true;
 }
 
-/* Returns true if entries may be missing. Computed each time, because a repair that continues may cut the log below an
-   index that it had reached. */
+/* Returns true if entries may be missing. The result isn't cached, because a later batch of a repair may truncate the
+   log below `known_last` again. */
 static bool is_uncertain(const struct wal_scan *scan)
 {
     const struct uncertainty *uncertainty = &scan->uncertainty;
@@ -200,8 +200,8 @@ static bool is_uncertain(const struct wal_scan *scan)
     return uncertainty->any && !repaired;
 }
 
-/* Ends the log where the next batch belongs, because it is missing there. Returns false if the log must be uncertain
-   instead. */
+/* Ends the WAL of a live copy at the batch that is missing. Returns false if no gap is allowed here, in which case the
+   caller marks the WAL uncertain. */
 static bool end_at_gap(struct wal_scan *scan)
 {
     if (!scan->expects_gap || is_uncertain(scan)) return false;
@@ -212,7 +212,8 @@ static bool end_at_gap(struct wal_scan *scan)
     return true;
 }
 
-/* Replaces what older segments showed by what the segment's header states: the segment's writer knew the rest. */
+/* Replaces the uncertainty derived from older segments with that in this segment's header. The header's writer had
+   already taken the older segments into account. */
 static void adopt_header_uncertainty(struct wal_scan *scan)
 {
     scan->uncertainty = scan->segment_uncertainty;
@@ -268,7 +269,8 @@ static void scan_segment_header(struct wal_scan *scan, const uint8_t *block)
     if (scan->header_state != HEADER_GOOD) {
         scan->corrupt_blocks++;
         scan->number_slack++;
-        /* A bad header may have stated that entries are missing. A cut header counts for nothing. */
+        /* A corrupt header may have recorded that entries are missing. A partial header was never synced, and is
+           ignored. */
         if (scan->header_state == HEADER_BAD) lose_extent(scan);
         return;
     }
@@ -288,7 +290,8 @@ static void scan_segment_header(struct wal_scan *scan, const uint8_t *block)
     if (scan->header_verdict == CHAIN_REJECTED) {
         DIAGNOSE(scan, 0, "the segment begins at entry %llu after a log that ends with %llu: %s",
                  (unsigned long long)header->first_index, (unsigned long long)scan->log_chain.last.index, reason);
-        /* A copy may lack the end of the previous segment. If it lacks the file, acknowledged entries went with it. */
+        /* A live copy may lack the tail of the previous segment. If it lacks the whole file, acknowledged entries are
+           lost. */
         bool misses = header->first_index > scan->log_chain.last.index + 1;
         if (misses && was_fed(scan, scan->file.number - 1) && end_at_gap(scan)) return;
         make_uncertain(scan);
@@ -299,9 +302,9 @@ static void scan_segment_header(struct wal_scan *scan, const uint8_t *block)
         return;
     }
     scan->good_file = scan->file;
-    /* The header's statement counts from the segment's first batch on. The header alone isn't enough, because its write
-       may be one whose sync never returned. There are two exceptions: an install begins the log anew by a header alone,
-       and a header below the anchor must be an old one. */
+    /* A header can clear uncertainty only once the segment's first batch is accepted, because the header's fsync may
+       never have completed. There are two exceptions. A reset after a snapshot install writes a header without a batch,
+       and a header below the anchor can't belong to the last write. */
     bool is_reset = scan->header_verdict == CHAIN_APPENDS && header->first_index == scan->log_chain.base.index + 1;
     bool old = scan->header_verdict == CHAIN_SIDE_BRANCH && scan->log_chain.branch == BRANCH_BELOW_ANCHOR;
     if (is_reset || old) {
@@ -390,7 +393,7 @@ bool wal_scan_segment_headless(const struct wal_scan *scan)
 
 /* ---- Batches ---- */
 
-/* Sets the place for the next batch, after a batch that ends before block `end`. */
+/* Starts a new group after an accepted batch. `end` is one past the batch's last block. */
 static void advance_past_batch(struct wal_scan *scan, uint32_t end)
 {
     scan->padding_end = (end + ALIGNMENT_BLOCKS - 1) / ALIGNMENT_BLOCKS * ALIGNMENT_BLOCKS;
@@ -400,7 +403,7 @@ static void advance_past_batch(struct wal_scan *scan, uint32_t end)
     scan->location_unwritten = false;
 }
 
-/* Takes a batch whose blocks are all good. Returns true if there are entries to hand out. */
+/* Validates a batch whose blocks are all good. Returns true if it has entries to emit. */
 static bool complete_batch(struct wal_scan *scan)
 {
     const struct block_group *group = &scan->group;
@@ -445,7 +448,7 @@ static bool complete_batch(struct wal_scan *scan)
     return true;
 }
 
-/* Returns the block after the batch's last block and its padding, which is written with it. */
+/* Returns the first block after the group's batch and its padding, which is part of the same write. */
 static uint32_t group_end_block(const struct block_group *group)
 {
     return (group->start + group->batch.count + ALIGNMENT_BLOCKS - 1) / ALIGNMENT_BLOCKS * ALIGNMENT_BLOCKS;
@@ -459,15 +462,15 @@ static bool in_group(const struct block_group *group, uint32_t block, const stru
            batch->last_term == header->last_term;
 }
 
-/* Takes in what a good block says of the group, of batch numbers and of the log's extent. */
+/* Updates the group, the batch numbering and the log's extent from a good block. */
 static void scan_good_block(struct wal_scan *scan, uint32_t block, const struct wal_block_header *header)
 {
     struct block_group *group = &scan->group;
     uint32_t start = block - header->number;
     raise_extent(&scan->claim, (struct extent){header->last_term, header->last_index});
     if (!group->good) group->open_ended_before = scan->open_ended;
-    /* A lost header may have said that the extent isn't known. Then this segment repairs an older loss, and its blocks
-       don't show how far the log reached. */
+    /* A lost header may have said that the extent is unknown. The segment would then be repairing an older loss, and
+       its blocks wouldn't show how far the log once reached. */
     if (scan->header_state == HEADER_GOOD) scan->open_ended = false;
 
     if (in_group(group, block, header)) return;
@@ -493,7 +496,7 @@ static void scan_good_block(struct wal_scan *scan, uint32_t block, const struct 
         scan->next_number = header->batch_number;
     }
     int32_t ahead = (int32_t)(header->batch_number - (uint32_t)scan->next_number);
-    /* If blocks are missing, batch numbers may be missing, too. Without a header, the first number isn't known. */
+    /* Batch numbers may skip ahead after missing blocks, and in the first batch of a segment without a header. */
     bool may_skip = !alone || (scan->accepted_batches == 0 && scan->header_state != HEADER_GOOD);
     group->number_fits = ahead == 0 || (ahead > 0 && may_skip);
     if (!group->number_fits) {
@@ -508,7 +511,7 @@ static void scan_good_block(struct wal_scan *scan, uint32_t block, const struct 
     group->start = start;
 }
 
-/* Adds a good block to the batch that is being joined, or begins a new one. Returns true if the batch is complete. */
+/* Adds a good block to the batch being assembled, or starts a new batch. Returns true if the batch is now complete. */
 static bool collect_batch_block(struct wal_scan *scan, uint32_t block, const uint8_t *data,
                                 const struct wal_block_header *header)
 {
@@ -544,8 +547,8 @@ static void scan_bad_block(struct wal_scan *scan, uint32_t block, enum wal_block
     }
 }
 
-/* An untouched block isn't left from an earlier use of the file, but from a later one, if the file was copied too late:
-   when nothing needed it any more. Then the block has replaced a part of the log. */
+/* Checks whether a seemingly unwritten block comes from a later use of the file rather than an earlier one. That
+   happens if the file was recycled before a slow live copy read it, and means that part of the log was overwritten. */
 static void detect_recycling_during_copy(struct wal_scan *scan, uint32_t block, const uint8_t *data)
 {
     if (wal_block_is_zero(data)) return;
@@ -556,7 +559,7 @@ static void detect_recycling_during_copy(struct wal_scan *scan, uint32_t block, 
     make_uncertain(scan);
 }
 
-/* Returns true if a batch with entries to hand out is complete. */
+/* Processes one block. Returns true if it completes a batch that has entries to emit. */
 static bool scan_block(struct wal_scan *scan, uint32_t block, const uint8_t *data)
 {
     if (scan->gap.segment_number != 0) return false;
@@ -570,27 +573,27 @@ static bool scan_block(struct wal_scan *scan, uint32_t block, const uint8_t *dat
     enum wal_block_state state = wal_block_verify(scan->log_id, scan->file, block, data, &header);
     if (state != WAL_BLOCK_GOOD || !in_group(&scan->group, block, &header)) scan->collecting = false;
     if (state == WAL_BLOCK_UNWRITTEN) {
-        /* Damage can't produce a good block of an earlier use, unlike zeros. So the write that would have replaced this
-           block was never completed, and no later write went to this segment. */
+        /* Corruption can produce zeros, but not an intact block from an earlier use. So no write to this location ever
+           completed, and nothing later in the segment was acknowledged. */
         if (block == scan->group.location && !wal_block_is_zero(data)) scan->location_unwritten = true;
         if (scan->expects_gap) detect_recycling_during_copy(scan, block, data);
         return false;
     }
     scan->segment_unwritten = false;
     if (state != WAL_BLOCK_GOOD && (block < scan->padding_end || scan->location_unwritten)) {
-        /* The block holds nothing; the batch before it is whole. */
+        /* This block holds no acknowledged data, and the batch before it is complete. */
         scan->corrupt_blocks++;
         DIAGNOSE(scan, block, "a block that holds nothing is damaged");
         if (!is_uncertain(scan) && !scan->torn) scan->corruption_harmless = true;
         if (block < scan->padding_end) return false;
-        scan->touched = scan->torn = true; /* nothing may be written around it */
+        scan->touched = scan->torn = true; /* force a new segment instead of appending over this block */
         scan->end_block = block + 1;
         return false;
     }
     if ((scan->header_state == HEADER_UNWRITTEN || scan->header_state == HEADER_PARTIAL) &&
         scan->accepted_batches > 0) {
-        /* A second batch is written only after the sync of the first one, which was also the header's. So the header
-           was there. */
+        /* A second batch is written only after the first one was synced, together with the header. So the header once
+           existed. */
         DIAGNOSE(scan, 0, "the segment's header is lost");
         if (end_at_gap(scan)) return false;
         scan->header_state = HEADER_BAD;
@@ -608,7 +611,7 @@ static bool scan_block(struct wal_scan *scan, uint32_t block, const uint8_t *dat
     return complete_batch(scan);
 }
 
-/* Moves the batch's entries out, except those that the base covers. Returns false if none is left. */
+/* Moves the batch's entries to `out`, dropping those at or below the base. Returns false if none remain. */
 static bool emit_batch(struct wal_scan *scan, struct wal_scan_batch *out)
 {
     struct wal_batch *batch = &scan->batch;
@@ -652,12 +655,13 @@ bool wal_scan_next_batch(struct wal_scan *scan, struct wal_scan_batch *out)
     return false;
 }
 
-/* ---- The end ---- */
+/* ---- The result ---- */
 
 void wal_scan_finish(struct wal_scan *scan, uint64_t expected_last_segment, struct wal_scan_result *out)
 {
     close_segment(scan);
-    /* If the log continues in a later segment, the metadata are old, and the segment that they name was replaced. */
+    /* If the log continues in a later segment, the metadata is merely out of date, and the segment that it lists was
+       superseded. */
     bool is_missing = expected_last_segment > scan->good_file.number && !was_fed(scan, expected_last_segment);
     if (is_missing) {
         struct wal_file missing = {.number = expected_last_segment, .created_as = expected_last_segment};
@@ -677,7 +681,7 @@ void wal_scan_finish(struct wal_scan *scan, uint64_t expected_last_segment, stru
         raise_extent(&known, scan->claim);
         raise_extent(&known, scan->uncertainty.known_last);
         extent_known = !scan->open_ended && !scan->uncertainty.extent_unknown;
-        /* No damaged entry reaches beyond the snapshot. */
+        /* If the snapshot covers every entry that may be missing, nothing is lost. */
         bool covered =
             last->index == scan->log_chain.base.index && !extent_above(known, extent_of(scan->log_chain.base));
         if (extent_known && covered) {

@@ -1,54 +1,79 @@
 /*
- * wal_scan.h - recovery of the log, as steps over blocks. (WriteAheadLogManager's reading half)
+ * wal_scan.h - the recovery scan, which reads the WAL at startup and tells a torn write from corruption.
  *
- * The caller feeds the segments in the order of their numbers, each from offset 0 in slices, and takes batches out. The
- * scan keeps at most one batch in memory and makes no system call. Segments that a snapshot covers may be left out
- * (log_start.h).
+ * THE PROBLEM
  *
- *     wal_scan_new
- *     for each segment: wal_scan_segment, then wal_scan_feed for each slice
- *         after each feed: while wal_scan_next_batch …
- *     wal_scan_finish
+ * A bad checksum near the end of a log has two possible causes, which need opposite responses. If a crash interrupted
+ * the write, its entries were never acknowledged, and truncating them is safe. If the disk corrupted them after their
+ * fsync, they may be committed. A member that silently truncated those could help elect a leader that lacks them.
+ * Alagappan et al. describe this problem, and the remedy of repairing a corrupt log from other replicas, in
+ * "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018). Their design stores entry identifiers apart from
+ * the entries. Coracle instead repeats the batch's last index and term in every block (wal_format.h).
  *
- * The three outcomes:
+ * TERMS
  *
- *   clean      Every batch is good, and all blocks after the last batch are untouched.
- *   torn       A crash interrupted a write, and nothing of the log is lost. After the last good batch there are only
- *              good, cut and untouched blocks of one more batch, which is incomplete. Its sync never returned, so it
- *              was never acknowledged, and the log ends before it. The outcome is torn in these cases, too:
- *              - The first batch of a segment is there, but the header written with it isn't. (The batch is kept if
- *                it is complete.)
- *              - Several crashes left several such ends, each in a segment of its own.
- *              - The log ends before the snapshot, or was refuted by it, because an install was interrupted before it
- *                began the log anew.
- *   uncertain  Anything else: from last_index + 1 on, entries that this member acknowledged may be missing. The last
- *              entry that it is known to have had is (known_last_index, known_last_term): the greatest one, in the
- *              order of (term, index), that later blocks and headers name. extent_known says if it is an upper bound.
+ * Each block is in one of four states:
  *
- * Damage is harmless, and is only reported, if a later good batch continues the proven log: the batch has then replaced
- * everything that was damaged, or the damage is below the base (log_proof.h says why). Damage in blocks that hold
- * nothing is harmless, too.
+ *    good        Its checksum is valid, and it has this segment's tag.
+ *    unwritten   It is all zero, or intact but left over from an earlier use of a recycled file.
+ *    partial     A write stopped inside it: it has the new start and the old end marker.
+ *    corrupt     Anything else, including an unreadable sector.
  *
- * A writer must keep these rules, so that the next scan finds the right outcome:
+ * The base is the snapshot's last entry, after which the scan starts. The extent is the term and index of the last
+ * entry that the member ever had.
  *
- *   - The writer writes one batch at a time: the next one only after the sync of the last one has returned.
- *   - After a clean end, the writer continues at end_offset of last_segment_number, or in a new segment. After a torn
- *     or uncertain end, it begins a NEW segment and never writes to an older one again: good blocks after a torn end in
- *     the same segment would count as damage. wal_scan_next_header fills in the new segment's header: where the log
- *     continues, a batch number above all that were ever used, and if the log is uncertain.
- *   - While the member is recovering (raft.h), every segment that it begins says that the log is uncertain, as the
- *     first one did. Once the member has recovered, its next batch begins a new segment, which doesn't say that any
- *     more. If a crash comes before this segment is durable, the member is recovering again. If the extent was known
- *     and the log has reached it, the scan sees by itself that nothing is missing any more.
- *   - A segment may be removed if a snapshot covers all of the log's entries in it. (It isn't enough that the next
- *     segment's header begins at or below these entries: that segment's first batch may have been torn, and then it
- *     replaced nothing.)
- *   - The metadata's last segment is saved before anything in that segment is acknowledged.
- *   - An untouched segment (wal_scan_segment_unwritten) may be used as a spare if its number is above
- *     last_segment_number.
- *   - The file of a removed segment may be used again if it holds only good and zero blocks and never had the new
- *     segment's tag. First the metadata's first segment is set above the file's old segment, then the file gets its new
- *     name, durably, and only then is it written to.
+ * OUTCOMES (G good, P partial, X corrupt, . unwritten)
+ *
+ *    clean       [GGG] [GG] ........      Every batch is valid, and only unwritten blocks follow.
+ *    torn        [GGG] [G.P.G] .....      One incomplete batch follows, without corrupt blocks. It is discarded.
+ *    uncertain   [GGG] [GXG] .......      A block is corrupt, even if only in the last batch.
+ *                [GGG] [G.G] [GG] ..      An incomplete batch has a successor, so it was synced once.
+ *
+ * These cases are also reported as torn, since they lose nothing:
+ *
+ * - A segment's first batch is present, but the header from the same write isn't. The batch is kept if it is complete.
+ * - Several crashes left several torn tails, each in its own segment.
+ * - The WAL ends before the snapshot or conflicts with it, because a crash interrupted an install before the reset.
+ *
+ * Everything else is uncertain, including a missing segment: acknowledged entries from last_index + 1 on may be lost.
+ * The scan then reports the highest (term, index) in any later block or header as the known last entry. That is the
+ * true extent only if no unreadable data follows it, which extent_known reports.
+ *
+ * Corruption is harmless, and only logged, if it is in a block without data or if a later valid batch continues the
+ * verified log. In the second case the corrupt entries were either replaced or at or below the base.
+ *
+ * WHY THIS IS SAFE
+ *
+ * Only one batch is in flight at a time, it goes to unwritten blocks, and a synced block is never rewritten while its
+ * segment is live. A crash can therefore only leave good, partial and unwritten blocks of a single batch after the last
+ * valid one. Any other pattern is due to the disk, and is never truncated silently. One case is undecidable: if the
+ * disk reverts blocks of the last batch to their previous content, the result is identical to a torn write.
+ *
+ * RULES FOR THE WRITER
+ *
+ * 1. Write a batch only after the fsync of the previous one has returned.
+ * 2. After a clean end, continue at end_offset of last_segment_number, or in a new segment. After a torn or uncertain
+ *    end, start a new segment and never write to an older one again, since good blocks after a torn tail would look
+ *    like corruption. wal_scan_next_header supplies the header, with a batch number above any that was used.
+ * 3. While the member is recovering (raft.h), mark every new segment header uncertain. Once it has recovered, start a
+ *    segment without that mark with the next batch. A crash before that batch is durable makes the member recover
+ *    again, unless the extent was known and the log has reached it.
+ * 4. Remove a segment only if a snapshot covers all its entries. The next segment's header doesn't prove that: if its
+ *    first batch was torn, it replaced nothing.
+ * 5. Save a segment's number in the metadata before acknowledging anything in the segment.
+ * 6. Use an unwritten segment (wal_scan_segment_unwritten) as a spare only if its number is above last_segment_number.
+ * 7. Recycle a file only if it has no corrupt or partial block and never had the new segment's tag. First raise the
+ *    metadata's first segment above the file's old number, then rename the file durably, and only then write to it.
+ *
+ * USAGE
+ *
+ * The scan makes no system calls, and buffers at most one batch. Feed the segments in ascending order, each from offset
+ * 0. Segments that the snapshot covers may be skipped (wal_header_allows_scan_start).
+ *
+ *      wal_scan_new
+ *      for each segment: wal_scan_segment
+ *          for each buffer: wal_scan_feed, then wal_scan_next_batch until it returns false
+ *      wal_scan_finish
  */
 #ifndef CORACLE_REPLOG_LOG_WAL_SCAN_H
 #define CORACLE_REPLOG_LOG_WAL_SCAN_H
@@ -57,87 +82,88 @@
 
 enum wal_outcome { WAL_CLEAN, WAL_TORN, WAL_UNCERTAIN };
 
-/* Where the log of a copy ends, because something is missing there (log_copy.h). */
+/* The location of the first gap in a live copy (wal.h), where its WAL ends. */
 struct wal_gap {
     uint64_t segment_number; /* 0 if there is no gap */
-    uint64_t offset;         /* in the file; 0 if nothing in the segment belongs to the log */
+    uint64_t offset;         /* file offset; 0 if the whole segment is discarded */
 };
 
 struct wal_scan_result {
     enum wal_outcome outcome;
-    /* The last proven entry. If the log is uncertain, entries may be missing from last_index + 1 on. If an uncertain
-       log lost a batch that replaced entries after a conflict, the replaced entries may be back here. These entries are
-       an older log of this member. As in any log, only entries that a batch named as committed are known to be
-       committed. */
+    /* The last verified entry. If the WAL is uncertain, entries may be missing from last_index + 1 on. If the lost
+       batch had truncated the log after a conflict, the truncated entries reappear, so this may be an older version of
+       the member's log. As always, only entries up to a batch's commit index are known to be committed. */
     raft_index last_index;
     raft_term last_term;
     uint32_t last_chain;
-    /* If uncertain, the last entry that the member is known to have had; else last_index. */
+    /* If uncertain, the last entry that the member is known to have had. Otherwise the last verified entry. */
     raft_index known_last_index;
     raft_term known_last_term;
-    bool extent_known;  /* false if uncertain, and entries after known_last_index may have been acknowledged */
-    bool other_version; /* a segment was written by another version: refuse with ERR_BAD_VERSION, change no file */
+    bool extent_known;  /* false if entries after known_last_index may have been acknowledged */
+    bool other_version; /* a segment has another format version; fail with ERR_BAD_VERSION and change no file */
     uint64_t next_batch_number;
-    uint64_t last_segment_number; /* the last one in use; 0 if there is none */
-    uint64_t next_segment_number; /* above the numbers of all segments that were fed, spares included */
-    /* If clean, where the next batch may go in the last segment; else after all blocks that aren't untouched. */
+    uint64_t last_segment_number; /* the last segment in use; 0 if there is none */
+    uint64_t next_segment_number; /* greater than that of every segment fed, including spares */
+    /* The aligned offset after the last written block of the last segment. If the WAL is clean, the next batch may go
+       there. */
     uint64_t end_offset;
-    uint64_t corrupt_blocks; /* includes cut blocks */
+    uint64_t corrupt_blocks; /* includes partial blocks */
     struct wal_gap gap;
-    /* The first damage or torn end that mattered, or else the first that was harmless, for a person to read: file name,
-       offset, and what was found. Empty if there was none. */
+    /* A diagnostic with file name and offset. It describes the first problem that mattered, or else a harmless one, and
+       is empty if there was none. */
     char corruption[320];
 };
 
 struct wal_scan;
 
 /*
- * Begins a scan after entry `base_index`, the snapshot's last one (0, 0, 0 if there is no snapshot). Entries up to it
- * are checked but needn't be there. Segments whose log id isn't `log_id` count as damaged.
+ * Starts a scan after the base, the snapshot's last entry (0, 0, 0 without a snapshot). Entries up to the base are
+ * verified if present, but may be missing. A segment with a log ID other than `log_id` counts as corrupt.
  */
 struct wal_scan *wal_scan_new(uint64_t log_id, raft_index base_index, raft_term base_term, uint32_t base_chain);
 void wal_scan_free(struct wal_scan *scan);
 
-/* Says that the files are a copy that was made while the log was written, and that there is no other one. So the log
-   ends where something is missing, and is torn instead of uncertain (log_copy.h). */
+/* Declares that the files are a sole voter's live copy (wal.h). The WAL then ends at its first gap, and the outcome is
+   torn instead of uncertain. */
 void wal_scan_expect_gap(struct wal_scan *scan);
 
-/* Begins the next segment. Its number, from the file's name, is above the previous one's. Bytes of it that are never
-   fed count as damaged. */
+/* Starts the next segment, whose number must exceed the previous one's. Any of its `size_bytes` that aren't fed count
+   as corrupt. */
 void wal_scan_segment(struct wal_scan *scan, struct wal_file file, uint64_t size_bytes);
 
-/* Feeds the segment's next bytes, a multiple of WAL_BLOCK_BYTES except at its end. These bytes are borrowed until
-   wal_scan_next_batch returns false, which must happen before the next feed. */
+/* Feeds the segment's next bytes. `size` must be a multiple of WAL_BLOCK_BYTES, except at the end of the file. The
+   bytes are borrowed until wal_scan_next_batch returns false, which must happen before the next feed. */
 void wal_scan_feed(struct wal_scan *scan, const uint8_t *data, size_t size);
 
-/* Returns true if all that was fed of the current segment is untouched. If the whole segment was fed, it is a spare. */
+/* Returns true if every block fed from the current segment was unwritten. After the whole file, this identifies a
+   spare. */
 bool wal_scan_segment_unwritten(const struct wal_scan *scan);
 
-/* Returns true if the current segment's header is untouched or cut, as a crash in its first write leaves it. */
+/* Returns true if the current segment's header is unwritten or partial, as after a crash during its first write. */
 bool wal_scan_segment_headless(const struct wal_scan *scan);
 
-/* One good batch. */
+/* A valid batch. */
 struct wal_scan_batch {
-    raft_index first_index; /* entries from here on are replaced, which may cut the log */
+    raft_index first_index; /* replaces any entries at or after this index */
     raft_index commit;
     uint64_t segment_number;
-    uint64_t offset; /* where the batch begins in the file, for the index of the log */
+    uint64_t offset; /* file offset of the batch */
     uint64_t file_bytes;
     /* The entries are owned by the caller. The array belongs to the scan, and is valid until the next call. */
     struct entry **entries;
     uint32_t entry_count;
 };
 
-/* Takes out the next good batch. Returns false if the fed bytes hold no more. Entries at or below base_index are left
-   out; a batch with none left is skipped. A batch may repeat earlier entries, even committed ones: they are equal, and
-   only their place in the log's files is new. */
+/* Returns the next valid batch in *out, or false if the input is exhausted. Entries at or below the base are omitted,
+   and batches with no other entries are skipped. A batch may repeat earlier entries, even committed ones, in which case
+   only their location in the WAL is new. */
 bool wal_scan_next_batch(struct wal_scan *scan, struct wal_scan_batch *out);
 
-/* Ends the scan after all segments were fed. `expected_last_segment` is the newest number in the metadata (0 if there
-   is none). If its file is missing, the log is uncertain. */
+/* Finishes the scan after all segments were fed. `expected_last_segment` is the last segment according to the metadata,
+   or 0. If its file is missing, the WAL is uncertain. */
 void wal_scan_finish(struct wal_scan *scan, uint64_t expected_last_segment, struct wal_scan_result *out);
 
-/* Fills in the header of the segment that continues the log after this result. The caller sets log id and size. */
+/* Fills in the header of the segment that should follow the scanned WAL. The caller sets log_id and size_bytes. */
 void wal_scan_next_header(const struct wal_scan_result *result, struct wal_segment_header *out);
 
 const char *wal_outcome_name(enum wal_outcome outcome);

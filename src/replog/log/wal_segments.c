@@ -1,14 +1,13 @@
-/* wal_segments.c - the log's disk work besides writing batches: it prepares the next segment, removes segments that
-   aren't needed, and begins the log anew. */
+/* ---- Background maintenance ---- */
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/probe.h"
 #include "replog/log/log_verify.h"
 #include "replog/log/wal_internal.h"
 
-/* Bytes that are filled or checked at a time if a write waits for the segment. */
+/* Bytes to preallocate or verify per step while an append is waiting for the segment. */
 #define URGENT_STEP_BYTES (4u * 1024 * 1024)
-/* Bytes that are read at a time when a file is checked before it is used again. */
+/* Bytes to read per step when a file is verified before recycling. */
 #define VERIFY_STEP_BYTES (512u * 1024)
 
 void wal_copy_identity(const struct wal *wal, struct wal_metadata *metadata)
@@ -58,7 +57,7 @@ static void wal_set_full(struct wal *wal, bool full)
     wal->callbacks.full(wal->user, full);
 }
 
-/* Returns the bytes that a waiting batch needs of a segment. */
+/* Returns the minimum size of the next segment: enough for the waiting batch, if there is one. */
 static uint64_t spare_bytes_needed(const struct wal *wal)
 {
     return wal->write.waiting ? WAL_SEGMENT_HEADER_BYTES + wal->write.batch_bytes : WAL_SEGMENT_BYTES_MIN;
@@ -76,7 +75,7 @@ static enum error preallocate_step(struct wal_maintenance *task, struct disk *di
     struct disk_file *file;
     error = disk_open(disk, task->path, DISK_WRITE | DISK_UNCACHED | (task->begins ? DISK_CREATE : 0), &file);
     if (error != ERR_OK) return error;
-    /* The file may be left from an earlier process, with any content. */
+    /* An earlier process may have left a file of this name, with arbitrary content. */
     if (task->begins) error = disk_truncate(disk, file, 0);
     if (error == ERR_OK) error = disk_write(disk, file, task->offset, task->data, task->bytes);
     if (error == ERR_OK && task->syncs) error = disk_sync(disk, file);
@@ -84,8 +83,8 @@ static enum error preallocate_step(struct wal_maintenance *task, struct disk *di
     return error;
 }
 
-/* Frees the room of a spare that couldn't be completed. A failure here does no harm: the metadata don't name the file,
-   or it is only larger than necessary. */
+/* Frees the disk space of an incomplete spare. Errors are harmless: either the metadata doesn't list the file, or the
+   file stays larger than necessary. */
 static void undo_preallocation(struct wal_maintenance *task, struct disk *disk)
 {
     if (task->ready_bytes == 0) {
@@ -112,8 +111,8 @@ static enum error remove_retired(struct wal_maintenance *task, struct disk *disk
     return error == ERR_OK ? disk_sync_directory(disk, task->directory) : error;
 }
 
-/* Checks a part of a file before the file is used again. A damaged block that nothing needs any more would otherwise
-   look like a lost one once the file has a new number. */
+/* Verifies part of a file before it is recycled. After the rename, recovery would mistake an old corrupt block for lost
+   entries of the new segment. */
 static void verify_retired_step(struct wal_maintenance *task, struct disk *disk)
 {
     struct disk_file *file;
@@ -173,13 +172,13 @@ static void maintenance_run(struct disk_job *job, struct disk *disk)
         if (error == ERR_OK) error = slot_save_run(&task->save, disk);
         break;
     case WAL_SWITCH_SEGMENT:
-        error = write_segment_header(task, disk); /* the metadata name the spare already */
+        error = write_segment_header(task, disk); /* the metadata already lists the spare */
         break;
     }
     disk_outcome_set(&task->outcome, error, disk);
 }
 
-/* Keeps none of the retired files any more. Returns true if any was kept. */
+/* Releases all files that were kept for recycling, so that they are deleted. Returns true if there were any. */
 static bool drop_kept_files(struct wal *wal)
 {
     bool any = false;
@@ -190,14 +189,14 @@ static bool drop_kept_files(struct wal *wal)
     return any;
 }
 
-/* Takes the first `count` segments out of the log. With `keep`, their files may become spares. All other files are
-   removed, also those that an earlier call kept. */
+/* Removes the first `count` segments from the WAL. With `keep`, their files are kept for recycling if eligible. All
+   other retired files are scheduled for deletion, including those kept by an earlier call. */
 static void retire_segments(struct wal *wal, uint32_t count, bool keep)
 {
     drop_kept_files(wal);
     for (uint32_t i = 0; i < count; i++) {
         const struct wal_segment *segment = &wal->segments[i];
-        if (segment->corrupt) drop_kept_files(wal); /* kept segments have no gap between them: see submit_spare */
+        if (segment->corrupt) drop_kept_files(wal); /* kept segments must be contiguous; see submit_spare */
         MEM_GROW(wal->retired, wal->retired_count, wal->retired_capacity);
         wal->retired[wal->retired_count++] = (struct wal_retired){
             .file = segment->file,
@@ -242,7 +241,7 @@ static void recycle_done(struct wal *wal)
 {
     struct wal_spare *spare = &wal->spare;
     if (wal->task.gone) {
-        *spare = (struct wal_spare){.file = {spare->file.number, spare->file.number}}; /* a new one is made */
+        *spare = (struct wal_spare){.file = {spare->file.number, spare->file.number}}; /* create a new file instead */
     } else {
         spare_done(wal);
     }
@@ -267,7 +266,7 @@ static void preallocate_done(struct wal *wal)
         if (!spare->ready) spare->filled_bytes = 0;
         spare->target_bytes = 0;
         if (drop_kept_files(wal)) {
-            wal->retry = true; /* once the files that were kept are removed */
+            wal->retry = true; /* retry after the kept files have been deleted */
             return;
         }
         if (!wal->full) logger_warn(wal->config.logger, "no room for the log", "cause=\"%s\"", task->outcome.text);
@@ -276,7 +275,7 @@ static void preallocate_done(struct wal *wal)
     }
     spare->filled_bytes = task->offset + task->bytes;
     if (!task->ends) {
-        wal->retry = true; /* there is room, so the next slice needn't wait for a tick */
+        wal->retry = true; /* space is available, so don't wait for the next tick */
         return;
     }
     spare_done(wal);
@@ -294,7 +293,7 @@ static void maintenance_done(struct disk_job *job)
     }
     free_maintenance_buffers(task);
     if (task->saves && (task->out_of_space || task->gone)) {
-        wal->resave = true; /* the save has a generation but wasn't written, and the scrub would notice */
+        wal->resave = true; /* the generation advanced without a write, which the scrub would report */
     } else if (task->saves) {
         slot_file_saved(&wal->metadata_file);
         wal->metadata = task->metadata;
@@ -318,7 +317,7 @@ static void maintenance_done(struct disk_job *job)
         segment_switch_done(wal);
         break;
     }
-    /* The callbacks may have begun a write or failed. */
+    /* The callbacks above may have started an append, or failed the WAL. */
     if (!wal->failed && wal->write.waiting) wal->begin_batch(wal);
     wal_schedule_maintenance(wal);
 }
@@ -334,13 +333,13 @@ static void submit_maintenance(struct wal *wal, enum wal_maintenance_kind kind)
         uint64_t generation = slot_file_begin(&wal->metadata_file, &task->save);
         wal_metadata_encode(&task->metadata, generation, task->save.slot);
     }
-    /* A spare or a removal isn't urgent, unless a write or a reset waits for it. */
+    /* Maintenance has low priority unless an append or a reset is waiting for it. */
     bool urgent = kind == WAL_RESET || wal->write.waiting || wal->resetting;
     task->job = (struct disk_job){.run = maintenance_run, .done = maintenance_done, .urgent = urgent};
     disk_submit(wal->config.queue, &task->job);
 }
 
-/* Returns the position of the first retired file that isn't kept, or retired_count if there is none. */
+/* Returns the index of the first retired file that isn't kept for recycling, or retired_count if there is none. */
 static uint32_t first_removable_file(const struct wal *wal)
 {
     uint32_t i = 0;
@@ -356,15 +355,15 @@ static struct wal_retired pop_retired(struct wal *wal, uint32_t at)
     return retired;
 }
 
-/* Returns true if files must stay although nothing needs them, since somebody may be copying them (log_copy.h). A full
-   disk comes first. */
+/* Returns true if obsolete files must stay because another process may be copying the directory ('Live copies' in
+   wal.h). A full disk overrides this. */
 static bool must_keep_files(const struct wal *wal)
 {
     return !wal->full && disk_is_being_copied(wal->config.disk, wal->config.directory);
 }
 
-/* Saves the metadata if necessary. With `outdated`, also removes a file that isn't needed; only one at a time, because
-   writes have to wait meanwhile. */
+/* Saves the metadata if necessary. With `outdated`, also deletes one obsolete file. Files are deleted one at a time
+   because appends have to wait for the job. */
 static void submit_clean_up(struct wal *wal, bool outdated)
 {
     struct wal_maintenance *task = &wal->task;
@@ -385,7 +384,7 @@ static void submit_clean_up(struct wal *wal, bool outdated)
     submit_maintenance(wal, WAL_CLEAN_UP);
 }
 
-/* Small segments, such as a witness's, are for small machines. */
+/* A small segment size, such as a witness's, implies a small host, so use a smaller buffer there. */
 static size_t urgent_step_bytes(const struct wal *wal)
 {
     return wal->config.segment_bytes > URGENT_STEP_BYTES ? URGENT_STEP_BYTES : VERIFY_STEP_BYTES;
@@ -445,8 +444,7 @@ static void submit_preallocate(struct wal *wal)
     uint64_t left = spare->target_bytes - spare->filled_bytes;
     task->path = wal_segment_path(wal, spare->file);
     task->offset = spare->filled_bytes;
-    /* Slices are small so that other writes can run between them. If a write waits for this segment, they are
-       larger. */
+    /* Use small steps so that appends can run in between, unless an append is waiting for this very segment. */
     size_t step_bytes = wal->write.waiting ? urgent_step_bytes(wal) : wal->config.fill_bytes;
     task->bytes = left < step_bytes ? (size_t)left : step_bytes;
     task->data = mem_alloc_aligned(DISK_ALIGNMENT, task->bytes);
@@ -454,7 +452,7 @@ static void submit_preallocate(struct wal *wal)
     task->begins = task->offset == 0;
     task->ends = task->bytes == left;
     uint64_t end = task->offset + task->bytes;
-    /* A spare that is ready and is extended for a large batch may be taken after any slice. */
+    /* A ready spare that is being extended for a large batch may be put to use after any step, so sync every step. */
     task->syncs = task->ends || spare->ready || task->offset / DISK_UNSYNCED_BYTES_MAX != end / DISK_UNSYNCED_BYTES_MAX;
     task->space_needed = check_space ? left : 0;
     task->ready_bytes = spare->ready ? spare->filled_bytes : 0;
@@ -467,9 +465,8 @@ static void submit_preallocate(struct wal *wal)
     submit_maintenance(wal, WAL_PREALLOCATE);
 }
 
-/* Prepares the next spare from the oldest segment that was kept. If that one can't be used, it is removed first, to
-   free its room. So the segments that are left are always the end of the log before the first segment, without a
-   gap. */
+/* Prepares the next spare, by recycling the oldest kept file if possible. If that file is unsuitable, it is deleted
+   first to free its space. Going oldest first keeps the remaining files contiguous with the WAL's first segment. */
 static void submit_spare(struct wal *wal)
 {
     struct wal_retired *oldest = wal->retired_count > 0 && wal->retired[0].kept ? &wal->retired[0] : NULL;
@@ -489,8 +486,8 @@ static void submit_spare(struct wal *wal)
     }
 }
 
-/* Turns the spare into a segment by its header alone, which says that the log continues after its last entry. Returns
-   the segment's number. */
+/* Turns the spare into an empty segment that continues after the WAL's last entry, and encodes its header for the
+   maintenance job to write. Returns the segment number. */
 static uint64_t activate_spare(struct wal *wal)
 {
     struct wal_maintenance *task = &wal->task;
@@ -523,14 +520,15 @@ static void submit_segment_switch(struct wal *wal)
     submit_maintenance(wal, WAL_SWITCH_SEGMENT);
 }
 
-/* Returns true if the segment for the next write is damaged, and no write is running that may begin another one. */
+/* Returns true if the current segment is corrupt, a spare is ready, and no append is in flight that could switch
+   segments itself. */
 static bool must_switch_segment(const struct wal *wal)
 {
     bool corrupt = wal->segment_count > 0 && wal->segments[wal->segment_count - 1].corrupt;
     return corrupt && !wal->write.active && wal->spare.ready;
 }
 
-/* Returns true if a file isn't needed any more, or if the metadata don't say so yet. */
+/* Returns true if a file is waiting to be deleted, or if the metadata still lists a retired segment. */
 static bool has_outdated_files(const struct wal *wal)
 {
     if (first_removable_file(wal) < wal->retired_count) return true;
@@ -549,8 +547,8 @@ void wal_schedule_maintenance(struct wal *wal)
         submit_clean_up(wal, outdated);
     } else if (!wal_spare_suffices(wal) && !(wal->write.submitted && wal->write.begins_segment) &&
                (!wal->full || wal->retry)) {
-        /* No other spare is made while a write begins a segment. Otherwise a crash could leave two unused files, and
-           recovery couldn't tell which one comes next. */
+        /* Don't create another spare while an append is starting a segment. A crash could then leave two unused files,
+           and recovery couldn't tell which one comes next. */
         submit_spare(wal);
     }
 }
@@ -579,12 +577,13 @@ void wal_reset(struct wal *wal, raft_index index, raft_term term, uint32_t chain
     wal->resetting = true;
     wal->reset_done = done;
     wal->reset_user = user;
-    /* The last segment stays until another one has taken its place, since the metadata must name a segment. */
+    /* Keep the last segment until its replacement exists, because the metadata must always list a segment. */
     if (!wal->spare.ready && wal->segment_count > 1) retire_segments(wal, wal->segment_count - 1, false);
     wal_schedule_maintenance(wal);
 }
 
-/* The evidence that the log is uncertain must stay until the next segment's header says so. */
+/* Returns true if recovery found the WAL uncertain and no new segment header records that yet. Until then the old
+   segments are the only evidence, and must not be removed. */
 static bool uncertainty_is_unrecorded(const struct wal *wal)
 {
     return wal->uncertain && wal->roll;

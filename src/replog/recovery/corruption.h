@@ -1,5 +1,6 @@
 /*
- * corruption.h - the kinds of files that can be damaged, and counts of the damage found, for the metrics.
+ * corruption.h - detects and repairs disk corruption while the node is serving. file_scrub.c finds it, and
+ * corruption_repair.c repairs it. recovery.h covers corruption that is found at startup.
  */
 #ifndef CORACLE_REPLOG_RECOVERY_CORRUPTION_H
 #define CORACLE_REPLOG_RECOVERY_CORRUPTION_H
@@ -16,8 +17,8 @@ enum corrupt_file {
 };
 
 struct corruption_counts {
-    uint64_t found[CORRUPT_FILE_COUNT]; /* slots, segments, snapshots */
-    uint64_t open;                      /* found at the start; repaired once this member has recovered */
+    uint64_t found[CORRUPT_FILE_COUNT]; /* corrupt slots, segments and snapshots detected */
+    uint64_t open;                      /* found at startup, and unrepaired until the member has recovered */
     uint64_t repaired;
 };
 

@@ -38,7 +38,7 @@ void repair_bad_slot(struct repair *repair, struct replog *replog, enum corrupt_
 
 void repair_bad_snapshot(struct repair *repair, struct replog *replog, uint64_t epoch, const char *text)
 {
-    if (epoch != snapshot_store_current(repair->snapshots)->epoch) return; /* there is a newer snapshot */
+    if (epoch != snapshot_store_current(repair->snapshots)->epoch) return; /* already superseded */
     PROBE(SNAPSHOT_SCRUBBED_BAD);
     logger_error(repair->logger, "the snapshot is damaged; another one is made", "%s", text);
     count_corruption(repair, CORRUPT_SNAPSHOT);
@@ -73,7 +73,7 @@ void repair_member_recovered(struct repair *repair)
     repair->counts->open = 0;
 }
 
-/* Counts the repairs that have ended since the last check. */
+/* Counts the repairs that have completed since the last call. */
 static void count_finished_repairs(struct repair *repair, uint32_t segments, bool renewing)
 {
     if (segments < repair->segments) count_repaired(repair, repair->segments - segments, "log");
@@ -102,7 +102,7 @@ enum repair_action repair_next(struct repair *repair, const struct replog *replo
     struct replog_status status;
     replog_status(replog, &status);
     raft_index covered = snapshot_store_current(repair->snapshots)->index;
-    if (status.raft.applied < covered) return REPAIR_NOTHING; /* a leader's snapshot is being installed */
+    if (status.raft.applied < covered) return REPAIR_NOTHING; /* a snapshot from the leader is being installed */
     if (!renewing && covered >= until) return REPAIR_REMOVE_LOG;
     if (now < repair->retry_at || snapshot_store_is_creating(repair->snapshots)) return REPAIR_NOTHING;
     bool state_is_complete = !status.raft.recovering && !status.diverged && status.raft.applied >= until;

@@ -7,28 +7,28 @@
 _Static_assert(SCRUB_READ_BYTES % WAL_BATCH_ALIGNMENT == 0, "a slice ends where a batch may begin");
 _Static_assert(SCRUB_READ_BYTES >= SLOT_COUNT * SLOT_BYTES, "a file of slots is one slice");
 
-/* One slice of one file. */
+/* A disk job that reads and verifies one buffer of one file. */
 struct scrub_job {
     struct disk_job job;
     bool active;
-    /* For the job's run: */
+    /* Used by the writer thread while the job runs: */
     enum corrupt_file file;
     char *path;
     uint64_t offset;
     size_t bytes;
     uint8_t *data; /* SCRUB_READ_BYTES, aligned */
     size_t got;
-    /* The expected values, if the file has slots. */
+    /* For a two-slot file, the expected values: */
     uint32_t magic, version;
     uint64_t generation_min;
-    /* If the file is a segment: */
+    /* For a WAL segment: */
     struct wal_scrub verify;
-    bool last; /* this is the last slice of the file */
-    /* If the file is a snapshot: */
+    bool last; /* this is the file's last buffer */
+    /* For a snapshot: */
     struct snapshot_reader *reader;
     uint64_t total;
     /* The result: */
-    enum error error; /* ERR_CORRUPT_FILE with the fields below; another error if the file couldn't be opened */
+    enum error error; /* ERR_CORRUPT_FILE, detailed below, or an error from opening or reading the file */
     unsigned bad_slot;
     uint64_t bad_offset;
     char text[ERROR_TEXT_BYTES];
@@ -40,19 +40,19 @@ struct scrub {
     void *user;
     bool started, stopped;
     time_ns now;
-    time_ns due;      /* when the next slice begins, if there is one */
+    time_ns due;      /* when the next read is due */
     time_ns pass_due; /* when the next pass begins */
     bool running;
     time_ns began;
 
     enum corrupt_file file; /* the file that the pass is checking */
-    uint64_t segment;       /* the segment's number; 0 if there is none yet */
+    uint64_t segment;       /* the current segment number; 0 before the first */
     struct wal_segment_view view;
-    uint64_t epoch; /* of the snapshot that is being read; 0 if there is none */
+    uint64_t epoch; /* the snapshot being read; 0 if none */
     uint64_t offset;
 
-    bool suspected; /* the snapshot must be checked now */
-    bool checking;  /* the snapshot is being checked out of turn */
+    bool suspected; /* an on-demand snapshot scrub was requested */
+    bool checking;  /* an on-demand snapshot scrub is in progress */
     time_ns next_on_demand;
 
     struct scrub_job job;
@@ -79,7 +79,7 @@ void scrub_free(struct scrub *scrub)
     mem_free(scrub);
 }
 
-/* ---- on the writer ---- */
+/* ---- On the writer thread ---- */
 
 static enum error record_scrub_failure(struct scrub_job *job, uint64_t offset, const char *what)
 {
@@ -94,7 +94,7 @@ static enum error scrub_slots(struct scrub_job *job)
     char corruption[SLOT_CORRUPTION_BYTES] = "";
     struct bytes file = bytes_of(job->data, job->got);
     enum error error = slot_choose(job->magic, job->version, file, &content, corruption);
-    if (error == ERR_BAD_VERSION) return ERR_OK; /* another version wrote it, which isn't damage */
+    if (error == ERR_BAD_VERSION) return ERR_OK; /* another format version isn't corruption */
     for (unsigned slot = 0; slot < SLOT_COUNT; slot++) {
         if (error == ERR_OK && content.slot_good[slot]) continue;
         job->bad_slot = slot;
@@ -129,7 +129,7 @@ static enum error scrub_snapshot(struct scrub_job *job)
     if (error == ERR_CORRUPT_FILE) {
         return record_scrub_failure(job, snapshot_reader_offset(job->reader), snapshot_reader_corruption(job->reader));
     }
-    if (error != ERR_NOT_READY) return ERR_OK; /* another version wrote it */
+    if (error != ERR_NOT_READY) return ERR_OK; /* another format version isn't corruption */
     if (job->got < job->bytes) return record_scrub_failure(job, job->offset + job->got, "the file ends early");
     if (job->last && !snapshot_reader_complete(job->reader))
         return record_scrub_failure(job, job->total, "the end is missing");
@@ -169,7 +169,7 @@ static void scrub_job_run(struct disk_job *disk_job, struct disk *disk)
     if (job->error != ERR_OK && unreadable.bytes > 0) disk_text_copy(job->text, unreadable.text);
 }
 
-/* ---- where a pass is ---- */
+/* ---- Advancing a pass ---- */
 
 static void scrub_job_done(struct disk_job *disk_job);
 
@@ -201,8 +201,8 @@ static const struct slot_file *slots_of(const struct scrub *scrub, enum corrupt_
     }
 }
 
-/* Checks the slots of a file. Every save that has begun is complete before this job runs, because the job isn't urgent
-   and jobs run in order. */
+/* Submits a check of a two-slot file. Every save started so far completes first, because this job has low priority and
+   jobs run in order. */
 static void submit_slots_scrub(struct scrub *scrub, const struct slot_file *slots)
 {
     struct scrub_job *job = &scrub->job;
@@ -220,7 +220,7 @@ static void advance_to_next_file(struct scrub *scrub)
     scrub->epoch = 0;
 }
 
-/* Reads the next slice of the log. Returns false if the whole log was checked. */
+/* Submits the next read of the WAL. Returns false if all segments have been verified. */
 static bool submit_wal_scrub(struct scrub *scrub)
 {
     const struct wal *wal = scrub->config.wal;
@@ -237,13 +237,14 @@ static bool submit_wal_scrub(struct scrub *scrub)
     return true;
 }
 
-/* Reads the next slice of the snapshot. Returns false if all of it was checked, or if there is none. */
+/* Submits the next read of the snapshot. Returns false if it has been verified completely, or if there is none to
+   verify. */
 static bool submit_snapshot_scrub(struct scrub *scrub)
 {
     const struct snapshot_store *snapshots = scrub->config.snapshots;
     const struct snapshot_metadata *current = snapshot_store_current(snapshots);
     if (current->epoch == 0 || snapshot_store_needs_replacement(snapshots)) return false;
-    if (scrub->epoch != current->epoch) { /* begins, also if another snapshot has replaced it */
+    if (scrub->epoch != current->epoch) { /* start, or restart if the snapshot was replaced */
         if (scrub->job.reader != NULL) snapshot_reader_free(scrub->job.reader);
         scrub->job.reader = snapshot_reader_new();
         scrub->job.total = current->size_bytes;
@@ -277,7 +278,7 @@ static void end_scrub_pass(struct scrub *scrub)
                  (unsigned long long)scrub->passes, (unsigned long long)scrub->bytes);
 }
 
-/* Begins the next slice. */
+/* Submits the next read, or finishes the pass. */
 static void scrub_step(struct scrub *scrub)
 {
     if (scrub->job.active || scrub->stopped) return;
@@ -289,7 +290,7 @@ static void scrub_step(struct scrub *scrub)
     if (scrub->checking) {
         if (submit_snapshot_scrub(scrub)) return;
         end_snapshot_scrub(scrub);
-        scrub->segment = 0; /* a pass that was reading the log begins with the oldest segment again */
+        scrub->segment = 0; /* an interrupted pass over the WAL restarts at the oldest segment */
         if (!scrub->running) return;
     }
     while (scrub->file < CORRUPT_LOG) {
@@ -309,7 +310,7 @@ static void scrub_step(struct scrub *scrub)
     end_scrub_pass(scrub);
 }
 
-/* Returns true if the checked file is still in use. The file may have been removed or replaced meanwhile. */
+/* Returns false if the file was removed or replaced while the job was in flight. */
 static bool scrubbed_file_is_in_use(const struct scrub *scrub)
 {
     struct wal_segment_view view;
@@ -372,7 +373,7 @@ static void scrub_job_done(struct disk_job *disk_job)
     scrub->due = scrub->checking || scrub->suspected ? scrub->now : scrub->now + pause;
 }
 
-/* ---- time ---- */
+/* ---- Scheduling ---- */
 
 void scrub_start(struct scrub *scrub, time_ns now)
 {

@@ -1,23 +1,20 @@
 /*
- * file_scrub.h - slowly reads the node's files again and again, so that damage is found while memory and the other
- * members still have what is lost, and not only at the next start.
+ * ---- Scrub ----
  *
- * A pass checks every byte on which recovery would rely, past the page cache:
+ * The scrub periodically rereads the node's files, so that latent corruption is found while memory and the peers still
+ * have the data. A pass bypasses the page cache, and verifies every byte that recovery would rely on:
  *
- *   - the two slots of the raft state, of the log's metadata and of the snapshot's metadata. Both must be good, equal,
- *     and not older than the last save (an older one is a write that the device lost).
- *   - the log's segments, oldest first. The bytes that are written and synced are checked (replog/log/log_verify.h), or
- *     the whole segment if the start didn't read it.
- *   - the current snapshot: every chunk and its end. A snapshot that is being written isn't checked.
+ * - Both slots of the raft state, the WAL metadata and the snapshot metadata. They must be good, identical, and at
+ *   least as new as the last save; an older slot means that the device lost a write.
+ * - The WAL segments, oldest first: the synced part, or the whole file if recovery skipped it.
+ * - Every chunk of the current snapshot. A snapshot that is still being written is skipped.
  *
- * A pass begins every `interval`, the first one soon after the start. The scrub reads slices of
- * SCRUB_READ_BYTES, each in a disk job that isn't urgent, and pauses after each slice to keep to `bytes_per_second`.
- * Between passes nothing happens and no timer is set. With interval 0 there are no passes, but a suspected snapshot is
- * still checked.
+ * A pass starts every `interval`, and the first one soon after startup. Each low-priority disk job reads
+ * SCRUB_READ_BYTES, and pauses between jobs enforce `bytes_per_second`. An interval of 0 disables the passes, but not
+ * on-demand scrubs of the snapshot.
  *
- * The scrub only finds damage; the owner repairs it (damage_repair.h). Missing files and unreadable parts (ERR_IO)
- * count as damaged. A file that can't be opened for another reason is skipped, and this is logged. Everything runs on
- * the core thread except the `run` of the job, which reads and checks a slice.
+ * Missing files and unreadable sectors (ERR_IO) count as corrupt. A file that can't be opened for another reason is
+ * skipped with a warning. Reading and verifying run on the writer thread, and everything else on the core thread.
  */
 #ifndef CORACLE_REPLOG_RECOVERY_FILE_SCRUB_H
 #define CORACLE_REPLOG_RECOVERY_FILE_SCRUB_H
@@ -28,17 +25,17 @@
 #include "replog/snapshot/snapshot_store.h"
 
 #define SCRUB_READ_BYTES (256u * 1024)
-/* The first pass begins after `interval` divided by this, but no later than the limit. No file remembers the last pass,
-   so a node that restarts often would otherwise never scrub. */
+/* The first pass starts after `interval` divided by this, capped at the maximum below. The time of the last pass isn't
+   persisted, so a node that restarts often would otherwise never scrub. */
 #define SCRUB_FIRST_PASS_DIVISOR 24
 #define SCRUB_FIRST_PASS_DELAY_MAX (120 * TIME_NS_PER_S)
-/* The minimum time between two checks of a suspected snapshot. */
+/* The minimum time between two on-demand scrubs of the snapshot. */
 #define SCRUB_ON_DEMAND_INTERVAL (30 * TIME_NS_PER_S)
 
 struct scrub_config {
-    time_ns interval; /* 0 switches the passes off */
+    time_ns interval; /* 0 disables periodic passes */
     uint64_t bytes_per_second;
-    struct disk_queue *queue; /* borrowed, like all pointers below, as long as the scrub lives */
+    struct disk_queue *queue; /* borrowed for the lifetime of the scrub, like all pointers here */
     struct logger *logger;
     const struct state_file *state_file;
     const struct wal *wal;
@@ -46,7 +43,7 @@ struct scrub_config {
 };
 
 struct scrub_handler {
-    /* A slot of one of the first three files is bad. `text` says what is wrong, with the file's path. */
+    /* A slot of the raft state or of a metadata file is bad. `text` describes the problem and includes the path. */
     void (*bad_slot)(void *user, enum corrupt_file file, unsigned slot, const char *text);
     void (*bad_segment)(void *user, uint64_t number, uint64_t offset, const char *text);
     void (*bad_snapshot)(void *user, uint64_t epoch, const char *text);
@@ -54,25 +51,26 @@ struct scrub_handler {
 
 struct scrub_status {
     uint64_t passes, bytes; /* finished passes; bytes read */
-    time_ns last_pass;      /* when the last pass ended, in the loop's time; 0 if none has */
+    time_ns last_pass;      /* loop time at which the last pass finished; 0 if none has */
     bool running;
 };
 
 struct scrub;
 
 struct scrub *scrub_new(const struct scrub_config *config, const struct scrub_handler *handler, void *user);
-/* No job may be running (scrub_idle), unless the writer has ended. */
+/* No job may be in flight (scrub_idle), unless the writer thread has exited. */
 void scrub_free(struct scrub *scrub);
 
-/* Starts the timer of the passes, since the node serves now. */
+/* Schedules the first pass. Call it when the node starts serving. */
 void scrub_start(struct scrub *scrub, time_ns now);
-/* Ends the scrub: no further job begins. */
+/* Stops the scrub. No further job is submitted. */
 void scrub_stop(struct scrub *scrub);
-/* Checks the current snapshot at once and without pauses, also during a pass. */
+/* Scrubs the current snapshot immediately and at full speed, even during a pass. Ignored within
+   SCRUB_ON_DEMAND_INTERVAL of the last request. */
 void scrub_suspect_snapshot(struct scrub *scrub, time_ns now);
 
 void scrub_tick(struct scrub *scrub, time_ns now);
-/* Returns when scrub_tick must be called; TIME_NS_NEVER while a job is running. */
+/* Returns when scrub_tick must be called next, or TIME_NS_NEVER while a job is in flight. */
 time_ns scrub_deadline(const struct scrub *scrub);
 bool scrub_idle(const struct scrub *scrub);
 void scrub_status(const struct scrub *scrub, struct scrub_status *out);

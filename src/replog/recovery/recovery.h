@@ -1,8 +1,52 @@
 /*
- * recovery.h - makes a replog from the files, at a first start and at a restart.
+ * recovery.h - startup recovery: what a node concludes from its files before it sends its first message.
  *
- * Order: lock; raft state; snapshot; log. All of this happens before the first message is sent, reads past the page
- * cache, and runs on the core thread, since the node doesn't serve yet.
+ * Raft assumes that a member never loses its term, its vote, or an entry that it has acknowledged. Real disks break
+ * that assumption. Recovery decides whether the member can have lost any of them, and if so, keeps it out of quorums
+ * until its peers have repaired it. Repairing from peers, rather than truncating or crashing, follows Alagappan et al.,
+ * "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018). docs/RECOVERY.md has the operator's view.
+ *
+ * TERMS
+ *
+ *    torn        A crash interrupted the last WAL write. It was never acknowledged, so nothing is lost (wal_scan.h).
+ *    uncertain   The WAL is corrupt or incomplete, so acknowledged entries may be lost.
+ *    extent      The term and index of the last entry that the member ever had. It may be unknown.
+ *    recovering  The member's state while it may have lost something (raft.h, 'Recovering').
+ *    sole voter  A member of a cluster with no other voter.
+ *
+ * SEQUENCE
+ *
+ *      lock ──▶ raft state ──▶ new incarnation ──▶ snapshot ──▶ WAL ──▶ recovering? ──▶ connect to peers
+ *               └─── startup_recover_state ───┘    └───── startup_recover_log ─────┘
+ *
+ * Everything runs synchronously on the core thread. Reads bypass the page cache, which after a failed fsync can show
+ * data that isn't on disk. Whatever is kept is synced again, since the previous process may have died before its fsync.
+ *
+ * DECISIONS
+ *
+ *    found on disk                            with other voters                  as the sole voter
+ *    no files                                 bootstrap or join                  bootstrap
+ *    clean or torn WAL                        continue                           continue
+ *    one bad slot in a two-slot file          continue; rewrite the slot         continue; rewrite the slot
+ *    raft state lost                          recovering; votes unknown          continue
+ *    raft state and WAL metadata lost         rejoin as if wiped                 fail to start
+ *    uncertain WAL                            recovering                         fail to start
+ *    snapshot lost                            recovering if the WAL lacks its    fail to start if no valid
+ *                                             entries                            snapshot is left
+ *    files copied while the member ran        recovering; votes unknown          truncate the WAL at its first gap
+ *
+ * A wiped or rolled-back disk looks healthy, so it is detected later, in the handshake with the peers (stale_disk.h).
+ *
+ * WHY THIS IS SAFE
+ *
+ * A recovering member doesn't campaign, and its acknowledgments count toward no quorum. It votes only for a candidate
+ * whose log reaches its own former extent, and not at all if that is unknown. So it can't help elect a leader that
+ * lacks a committed entry. It recovers once it durably has the log up to a read index confirmed by a quorum without it.
+ * By Leader Completeness, that index covers every committed entry that it can have acknowledged. If its votes are lost
+ * too, it first learns every peer's term, and votes only in later terms.
+ *
+ * The recovering flag is saved in the raft state before the first new append, so a crash during the repair can't make
+ * the member look healthy. An operator can override these rules with the one-time settings below.
  */
 #ifndef CORACLE_REPLOG_RECOVERY_RECOVERY_H
 #define CORACLE_REPLOG_RECOVERY_RECOVERY_H
@@ -14,32 +58,34 @@
 #include "replog/snapshot/snapshot_store.h"
 
 struct startup {
-    struct member_config *config;        /* startup_recover_state clears spent one-time settings (forced_start.h) */
-    const struct configuration *members; /* the members at the log's beginning, if no snapshot names them */
+    struct member_config *config;        /* startup_recover_state disables spent one-time settings in it */
+    const struct configuration *members; /* the configuration at the start of the log, if there is no snapshot */
     const struct member_ports *ports;
     struct state_file *state_file;
     struct wal *wal;
     struct snapshot_store *snapshots;
-    struct corruption_counts *corruption; /* counts the damage that is found */
+    struct corruption_counts *corruption; /* updated with the corruption found */
     const struct replog_machine *functions;
-    void *machine; /* the state machine of the new log */
+    void *machine; /* the state machine for the new replog */
 };
 
 /*
- * Loads or creates the raft state, and counts the start (a new incarnation), durably. If the raft state is damaged, or
- * missing although there is a log or a snapshot, it is made again from the identity in the log's metadata, and the
- * member must catch up first. If the identity is lost, too, the member waits for a cluster that the others have founded
- * (founding_nonce 0). Errors: ERR_CORRUPT_FILE if both are lost and there are no other members (no file is changed);
- * ERR_CONFIG if the data don't fit the configuration, for example if they belong to another node; ERR_REMOVED if this
- * member has left its cluster; ERR_BAD_VERSION if member_config_is_compatible rejects the cluster (no file is changed).
+ * Loads or creates the raft state, and durably starts a new incarnation. If the state is corrupt, or missing although
+ * other files exist, it is rebuilt from the identity in the WAL metadata. If that is lost too, the node waits to join a
+ * cluster that the others have bootstrapped.
+ *
+ * Errors, described in `text`: ERR_CORRUPT_FILE if both are lost and there are no other members (no file is changed);
+ * ERR_CONFIG if the files contradict the configuration, for example by belonging to another node; ERR_REMOVED if this
+ * member was removed from its cluster; ERR_BAD_VERSION if member_config_fits rejects the cluster (no file is changed);
+ * and I/O errors.
  */
 enum error startup_recover_state(const struct startup *startup, struct raft_state *state,
                                  char text[static ERROR_TEXT_BYTES]);
 
 /*
- * Recovers snapshot and log into a new replog (out, owned by the caller) of the cluster `state->cluster_id`. If the log
- * is uncertain, the raft state says so, durably, before anything is written over the log. Returns ERR_CORRUPT_FILE if
- * entries are lost and there is no other member to take them from.
+ * Loads the snapshot and replays the WAL into a new replog, which the caller owns (*out). If entries may be lost,
+ * durably sets state->recovering before returning. Errors, described in `text`: ERR_CORRUPT_FILE if entries may be lost
+ * and there is no other voter; ERR_BAD_VERSION; and I/O errors.
  */
 enum error startup_recover_log(const struct startup *startup, struct raft_state *state, struct replog **out,
                                char text[static ERROR_TEXT_BYTES]);

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-/* Adds a life in front of the older ones. */
+/* Records a past incarnation. If the list is full, the oldest one is dropped and marked as handled. */
 static void push_past_incarnation(struct raft_state *state, uint64_t incarnation)
 {
     if (state->past_incarnation_count == RAFT_STATE_INCARNATIONS_MAX) {
@@ -46,7 +46,7 @@ const char *stale_disk_detect(const struct raft_state *state, const struct incar
                               const struct incarnation_record *known)
 {
     if (!stale_disk_knows_incarnation(state, known->incarnation)) return "a start of this member";
-    if (known->incarnation >= files->incarnation) return NULL; /* a life of this process */
+    if (known->incarnation >= files->incarnation) return NULL; /* an incarnation of the running process */
     if (known->term > files->term) return "a term in which it may have voted";
     if (known->term == files->term &&
         incarnation_log_is_newer(known->last_term, known->last_index, files->last_term, files->last_index)) {

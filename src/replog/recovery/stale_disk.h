@@ -1,37 +1,39 @@
 /*
- * stale_disk.h - remembers a member's lives, and finds out what an old disk has forgotten.
+ * stale_disk.h - detects that a member has restarted from a stale (rolled-back) disk.
  *
- * A disk may be older than what its member has told others, for example after a virtual machine was rolled back, a
- * volume was restored, or the data directory was copied. Then votes and acknowledged entries are missing, as on a wiped
- * disk, but nothing on the disk shows that. The other members know about it:
+ * After a VM rollback, a volume restore, or a copy of the data directory, the disk may lack votes and entries that the
+ * member has acknowledged. That is as dangerous as a wiped disk, but the files are intact, so only the peers can
+ * notice:
  *
- *   - Each member durably notes the newest life (replog/cluster/incarnation.h) of every other member before it works
- *     with that member. Its History message tells the other member what it knows (replog/peers/handshake.h).
- *   - The other member compares this knowledge with its own files. If its files lack a life, a term or an entry, it
- *     begins anew like a member whose disk was wiped: it neither votes nor counts until it has caught up (raft.h,
- *     'Recovering'). The member answers only once that is durable, and only then the first member replaces its note.
+ * - Each member persists the latest incarnation (replog/cluster/incarnation.h) of every peer before it exchanges Raft
+ *   messages with that peer. It sends this record back to the peer in the handshake's History message
+ *   (replog/peers/handshake.h).
+ * - The peer compares the record with its own files. If they lack an incarnation, a term or an entry, it enters
+ *   recovery as if its disk had been wiped: it neither votes nor counts toward a quorum until it has caught up (raft.h,
+ *   'Recovering'). It responds only once that decision is durable, and only then is the record replaced.
  *
- * So no member counts another member's votes and acknowledgements before this comparison. RECOVERY.md, 'An old disk',
- * describes the remaining risk if no member with this knowledge can be reached.
+ * So no vote or acknowledgment from a member is counted before this comparison. RECOVERY.md, 'A stale disk', describes
+ * the risk that remains if no peer with a record is reachable.
  */
 #ifndef CORACLE_REPLOG_RECOVERY_STALE_DISK_H
 #define CORACLE_REPLOG_RECOVERY_STALE_DISK_H
 
 #include "replog/files/raft_state.h"
 
-/* Begins a new life at a start, and remembers the last one. `random` can be any number. */
+/* Generates a new incarnation at startup, and records the previous one. `random` is any random number. */
 void stale_disk_begin_incarnation(struct raft_state *state, uint64_t wall_clock_s, uint64_t random);
-/* Continues with a later life in the same process. */
+/* Switches the running process to a later incarnation, and records the previous one. */
 void stale_disk_switch_incarnation(struct raft_state *state, uint64_t incarnation);
-/* Notes that this member has begun anew since the life `incarnation`. The other members' knowledge of this life and of
-   earlier ones doesn't matter any more. */
+/* Marks `incarnation` and all earlier ones as handled, typically because the member has entered recovery since. A
+   peer's record of a handled incarnation no longer counts as unknown. */
 void stale_disk_mark_handled(struct raft_state *state, uint64_t incarnation);
+/* Returns true if the incarnation is the current one, a recorded past one, or already handled. */
 bool stale_disk_knows_incarnation(const struct raft_state *state, uint64_t incarnation);
 
-/* Compares this member's files with what another member knows of it. Returns a text that says what the files lack, or
-   NULL if they lack nothing. `files` is the first life of this process, with term and last entry as the files had them
-   at its start. If the files have a later term than the other member knows, they are newer than that knowledge, and
-   lack nothing: a later leader may have replaced the last entry that it names. */
+/* Compares this member's files with a peer's record of it (`known`). Returns a static description of what the files
+   lack, or NULL if they aren't stale. `files` holds this process's first incarnation, with the term and last entry that
+   were on disk at startup. If the files have a higher term than the record, the last entry isn't compared, because a
+   later leader may have replaced it. */
 const char *stale_disk_detect(const struct raft_state *state, const struct incarnation_record *files,
                               const struct incarnation_record *known);
 

@@ -10,11 +10,11 @@
 
 #include <stdio.h>
 
-/* ---- the raft state ---- */
+/* ---- The raft state ---- */
 
 struct file_search {
     bool (*is_ours)(const char *name);
-    char *found; /* a name */
+    char *found; /* the first matching file name */
 };
 
 static bool is_segment_name(const char *name)
@@ -35,8 +35,8 @@ static void match_data_file(void *user, const char *name)
     if (search->found == NULL && search->is_ours(name)) search->found = mem_copy_string(name);
 }
 
-/* Finds a segment or snapshot, which shows that this member existed before. *out is its path, or NULL if there is
-   none. */
+/* Searches for a segment or a snapshot, which would prove that this isn't the first start. Sets *out to its path (owned
+   by the caller), or to NULL. */
 static enum error find_data_file(const struct startup *startup, char **out, char text[static ERROR_TEXT_BYTES])
 {
     const char *directories[] = {startup->config->log_directory, startup->config->snapshot_directory};
@@ -61,7 +61,7 @@ static uint64_t random_nonzero(const struct startup *startup)
     return number;
 }
 
-/* Returns true if no other member votes, so that nobody else has the entries that this member may lack. */
+/* Returns true if this member is the only voter, so that no peer can supply missing entries. */
 static bool is_sole_voter(const struct startup *startup, const struct raft_state *state)
 {
     if (startup->config->force_new_cluster && !(state->spent_settings & SPENT_FORCE_NEW_CLUSTER)) return true;
@@ -83,17 +83,17 @@ static void init_fresh_state(const struct startup *startup, struct raft_state *s
     }
 }
 
-/* ---- the raft state is lost (RECOVERY.md, 'A lost raft state') ---- */
+/* ---- Rebuilding a lost raft state (RECOVERY.md, 'A lost raft state') ---- */
 
-/* Makes a raft state from the identity in the log's metadata. Only the term and the vote are lost. */
+/* Turns the copy from the WAL metadata into a usable raft state. Only the term and the vote are lost. */
 static void state_from_identity(const struct startup *startup, struct raft_state *state)
 {
     state->vote = 0;
-    /* The knowledge about the lives of other members is old, too. A member that has begun anew since then doesn't
-       remember those lives any more. */
+    /* The peer records in the copy are stale, too. A peer that has entered recovery since then wouldn't recognize those
+       incarnations. */
     state->other_count = 0;
-    if (state->term == 0) state->term = 1;     /* there was a log, so this isn't a first start */
-    if (is_sole_voter(startup, state)) return; /* no other member ever got its vote */
+    if (state->term == 0) state->term = 1;     /* a WAL exists, so this isn't the first start */
+    if (is_sole_voter(startup, state)) return; /* it never voted for another member */
     state->recovering = true;
     if (state->no_vote_before_term == 0) state->no_vote_before_term = 1;
 }
@@ -104,18 +104,20 @@ static void count_startup_corruption(const struct startup *startup, enum corrupt
     startup->corruption->open++;
 }
 
-/* Makes a raft state if even the identity is lost. The member joins the cluster again, which others must have founded.
-   A founder keeps its old id, which may have voted. A member that joined later gets a new id. */
+/* Creates a raft state when the identity is lost as well. The node rejoins a cluster that the others must have
+   bootstrapped. An initial member gets its old ID back, and may already have voted under it. A member that joined later
+   gets a new ID. */
 static void state_without_identity(const struct startup *startup, struct raft_state *state)
 {
     init_fresh_state(startup, state);
-    state->bootstrap_nonce = 0; /* it founds no cluster */
+    state->bootstrap_nonce = 0; /* never take part in a bootstrap */
     state->term = 1;
     state->recovering = !startup->config->members.joins;
     state->no_vote_before_term = state->recovering;
 }
 
-/* Adds advice to the error if this node is alone. Other nodes would take damaged data from each other. */
+/* Appends salvage instructions to a corruption error if this node is the sole voter. Other nodes recover from their
+   peers. */
 static void append_salvage_advice(const struct startup *startup, const struct raft_state *state, enum error error,
                                   char text[static ERROR_TEXT_BYTES])
 {
@@ -126,7 +128,8 @@ static void append_salvage_advice(const struct startup *startup, const struct ra
     memcpy(text + (size < limit ? size : limit), advice, sizeof advice);
 }
 
-/* Makes a raft state if there is no good one. `text` says why, and later what failed. Changes no file. */
+/* Creates a raft state in memory when none could be loaded. On entry, `why` and `text` describe the load error; on
+   failure, `text` describes the new error. Changes no file. */
 static enum error rebuild_raft_state(const struct startup *startup, enum error why, struct raft_state *state,
                                      char text[static ERROR_TEXT_BYTES])
 {
@@ -183,9 +186,9 @@ static enum error quarantine_raft_state(const struct startup *startup, char text
     return error;
 }
 
-/* Checks if the files are a copy. A copy that was made while the member ran lacks what the member has said since. If
-   the member had stopped in order, the copy is complete, and the other members know if the original continued after
-   that (stale_disk.h). */
+/* Detects a live copy: files that were copied while the member ran, and may lack its later votes and acknowledgments. A
+   copy made after a clean shutdown is complete, and the peers notice if the original ran again afterward
+   (stale_disk.h). */
 static void detect_live_copy(const struct startup *startup, struct raft_state *state)
 {
     const struct member_config *config = startup->config;
@@ -193,7 +196,7 @@ static void detect_live_copy(const struct startup *startup, struct raft_state *s
     bool other_file = identity != 0 && state->file_identity != 0 && identity != state->file_identity;
     bool copied = other_file && !state->stopped && state->cluster_id != 0;
     if (copied && is_sole_voter(startup, state)) {
-        /* The state doesn't name the new file before the log is recovered, so that a crash doesn't hide the copy. */
+        /* Keep the old file identity until the WAL is recovered, so that the copy is detected again after a crash. */
         wal_expect_gap(startup->wal);
         return;
     }
@@ -207,21 +210,22 @@ static void detect_live_copy(const struct startup *startup, struct raft_state *s
     if (state->no_vote_before_term == 0) state->no_vote_before_term = 1;
 }
 
-/* Returns true if the node in the settings may be the one that the files belong to, under another name. Returns false
-   if the old and the new name stand for two nodes, so that somebody has mixed up the paths. */
+/* Returns true if the differing node name in the settings can be a rename. Returns false if the old and new names
+   belong to two different nodes, which suggests a wrong data directory. */
 static bool is_renamed(const struct startup *startup, const struct raft_state *state)
 {
     const struct member_config *config = startup->config;
     const struct configured_member *namesake = configuration_find_name(&state->members, config->node_id);
     if (state->cluster_id == 0 || (namesake != NULL && namesake->id != state->member)) return false;
     if (configuration_find_name(&config->members, state->node_id) != NULL) return false;
-    /* Somebody may have copied the data of a cluster's only member to a node that is to join it. */
+    /* The data directory of a single-member cluster may have been copied to a node that is meant to join that
+       cluster. */
     return !(config->members.joins && is_sole_voter(startup, state));
 }
 
 /*
- * A damaged file is copied aside and stays in place until the new state is written over it. So a crash in between
- * leaves the old file, and the next start never looks like a first start.
+ * A corrupt raft state file is copied to quarantine rather than moved, and stays until the new state overwrites it.
+ * After a crash in between, the next start therefore can't be mistaken for a first start.
  */
 enum error startup_recover_state(const struct startup *startup, struct raft_state *state,
                                  char text[static ERROR_TEXT_BYTES])
@@ -251,7 +255,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     bool forced = forced_start_review(startup->config, state, startup->ports->logger);
     bool named_alone = config->members.count == 1 && !config->members.joins;
     if (state->cluster_id == 0 && named_alone && state->member != name_hash(state->node_id)) {
-        /* Only a node that joins has a random id. The members that it asked aren't in its files. */
+        /* Only a joining node has a random ID. Its files don't record which members it contacted. */
         snprintf(text, ERROR_TEXT_BYTES,
                  "%s says that this node was stopped before it had joined its cluster. To let it continue, start it "
                  "with --join=HOST:PORT of a member again. For a node that runs alone, use an empty directory",
@@ -277,7 +281,8 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
             config->raft_state_file, config->members.count);
         return ERR_CONFIG;
     }
-    /* Before anything is written, so that the release that the message names can still use the files. */
+    /* Check this before writing anything, so that the release that the error message recommends can still use the
+       files. */
     if (!member_config_is_compatible(config, &state->members, state->member, text)) return ERR_BAD_VERSION;
     if (loaded == ERR_CORRUPT_FILE) error = quarantine_raft_state(startup, text);
     if (error != ERR_OK) return error;
@@ -293,14 +298,14 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
         state->recovering = false;
         state->no_vote_before_term = 0;
     }
-    /* This limit has no effect any more. But if the log turns out to be damaged, it would say that this member's votes
-       are lost. */
+    /* Clear a voting restriction that has expired. If the WAL turns out to be corrupt, it would wrongly indicate that
+       the votes are lost, too. */
     if (!state->recovering && state->term >= state->no_vote_before_term) state->no_vote_before_term = 0;
     struct private_key none = {{0}};
     if (memcmp(&state->key, &none, sizeof none) == 0) {
         loop_entropy(startup->ports->loop, &state->key, sizeof state->key);
     }
-    if (state->cluster_id != 0 && state->members.count == 0) { /* this node founds a cluster alone */
+    if (state->cluster_id != 0 && state->members.count == 0) { /* bootstrapping a single-node cluster */
         membership_record_initial_members(&config->members, state);
         state->members.release = member_config_release(config);
         membership_set_initial_policy(config, startup->ports->keys, &state->members);
@@ -314,7 +319,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     return state_file_save_now(startup->state_file, state, text);
 }
 
-/* ---- snapshot and log ---- */
+/* ---- Snapshot and WAL ---- */
 
 static void replay_entry(void *user, struct entry *entry)
 {
@@ -367,8 +372,8 @@ static struct replog *create_replog(const struct startup *startup, const struct 
     return replog;
 }
 
-/* Returns true if a damaged snapshot held entries that the log doesn't have. A member that is alone never got a
-   snapshot from a leader, so its log reaches at least as far as its snapshot. */
+/* Returns true if a lost snapshot may have covered entries that the WAL doesn't have. A sole voter never received a
+   snapshot from a leader, so its WAL reaches at least as far as its snapshot. */
 static bool lost_with_snapshot(const struct startup *startup, const struct raft_state *state,
                                const struct wal_scan_result *scan)
 {
@@ -377,7 +382,8 @@ static bool lost_with_snapshot(const struct startup *startup, const struct raft_
     return !lost->extent_known || incarnation_log_is_newer(lost->term, lost->index, scan->last_term, scan->last_index);
 }
 
-/* Notes that the log is uncertain, before anything may be written over the evidence. */
+/* Puts the member into recovery if it may have lost entries, and persists that before any append can overwrite the
+   evidence. Fails for a sole voter, which has no peer to recover from. */
 static enum error enter_recovery_if_needed(const struct startup *startup, struct raft_state *state,
                                            struct replog *replog, const struct wal_scan_result *scan,
                                            char text[static ERROR_TEXT_BYTES])
@@ -406,7 +412,7 @@ static enum error enter_recovery_if_needed(const struct startup *startup, struct
         wal_clear_uncertainty(startup->wal);
         return ERR_OK;
     }
-    /* If the member was already recovering before the restart, the extent of its old log isn't known any more. */
+    /* If the member was already recovering before this restart, the extent of its original log is no longer known. */
     struct raft_uncertainty uncertainty = {.extent_known = scan->extent_known && !state->recovering,
                                            .known_last_index = scan->known_last_index,
                                            .known_last_term = scan->known_last_term};
@@ -447,7 +453,8 @@ enum error startup_recover_log(const struct startup *startup, struct raft_state 
     enum error error = snapshot_store_recover(startup->snapshots, replog, &snapshot, text);
     if (error == ERR_CORRUPT_FILE && !is_sole_voter(startup, state)) {
         PROBE(SNAPSHOT_CORRUPT);
-        /* The log then lacks its beginning. So it is uncertain from there on, and a peer sends its snapshot. */
+        /* Continue without a snapshot. If the WAL has been compacted, the scan finds it uncertain, and the leader sends
+           its snapshot. */
         logger_error(logger, "the snapshot is damaged; taking the state from the other members", "damage=\"%s\"", text);
         count_startup_corruption(startup, CORRUPT_SNAPSHOT);
         error = ERR_OK;

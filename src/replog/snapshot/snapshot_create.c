@@ -18,7 +18,7 @@ static void finish_create(struct snapshot_store *store)
     create->state = CREATE_IDLE;
 }
 
-/* Produces the next slice of chunks and submits it to the disk. */
+/* Serializes the next few chunks and submits them for writing. */
 static void write_next_chunks(struct snapshot_store *store)
 {
     struct snapshot_create *create = &store->create;
@@ -44,7 +44,7 @@ static void abort_create(struct snapshot_store *store, bool corrupt, const char 
     snapshot_task_submit(&create->task, SNAPSHOT_DISCARD);
 }
 
-/* Checks the slice that was read back. Then reads the next one or, after the last one, saves the metadata. */
+/* Verifies the buffer that was read back. Then reads the next one or, at the end of the file, saves the metadata. */
 static void verify_read_back(struct snapshot_store *store)
 {
     struct snapshot_create *create = &store->create;
@@ -80,7 +80,7 @@ static void create_task_done(struct snapshot_store *store)
     enum error error = task->outcome.error;
     enum snapshot_create_state state = create->state;
 
-    /* The metadata are written in place and need no room, except when they are saved for the first time. */
+    /* The metadata is overwritten in place, so only its first save can run out of space. */
     bool may_run_out_of_space =
         state == CREATE_WRITING || state == CREATE_SEALING || (state == CREATE_SAVING && task->save.create);
     if (error == ERR_NO_SPACE && may_run_out_of_space) {
@@ -145,7 +145,7 @@ static void create_task_done(struct snapshot_store *store)
 void snapshot_store_create(struct snapshot_store *store, struct replog *replog)
 {
     struct snapshot_create *create = &store->create;
-    /* A snapshot that is being received doesn't prevent this: its leader may be gone for good. */
+    /* A transfer that is still receiving doesn't block a local snapshot, because its sender may never finish. */
     bool installing = store->receive.state != RECEIVE_IDLE && store->receive.state != RECEIVE_RECEIVING;
     if (store->failed || create->state != CREATE_IDLE || installing) return;
 
@@ -180,7 +180,7 @@ bool snapshot_store_is_creating(const struct snapshot_store *store)
 
 void snapshot_create_free(struct snapshot_store *store)
 {
-    /* The replog may already be freed, and its pin with it. So the pin isn't released here. */
+    /* Don't release the pin: the replog that holds it may already have been freed. */
     store->create.pinned = false;
     finish_create(store);
 }

@@ -1,4 +1,4 @@
-/* snapshot_damage.c - what follows if the snapshot that counts is found damaged while the member serves. */
+/* ---- Corruption found at run time ---- */
 #include "replog/snapshot/snapshot_store_internal.h"
 
 void snapshot_store_mark_bad(struct snapshot_store *store, uint64_t epoch, bool corrupt)

@@ -86,10 +86,10 @@ void snapshot_write_copy(struct snapshot_writer *writer, const struct snapshot_c
 /* ---- Reading ---- */
 
 struct snapshot_reader {
-    struct buffer kept; /* the part of a chunk that was fed earlier */
-    bool kept_done;     /* the chunk in `kept` was returned */
-    struct bytes fed;   /* borrowed: the bytes after `kept` */
-    uint64_t offset;    /* of the next chunk in the file */
+    struct buffer kept; /* a chunk that spans several feeds is assembled here */
+    bool kept_done;     /* the chunk in `kept` has been returned */
+    struct bytes fed;   /* borrowed input that follows `kept` */
+    uint64_t offset;    /* file offset of the next chunk */
     uint32_t chunk_count;
     uint32_t digest;
     uint8_t last_type;
@@ -126,8 +126,8 @@ static struct bytes consume_input(struct snapshot_reader *reader, size_t size)
     return taken;
 }
 
-/* Returns the next `size` bytes, without a copy if all of them are in the bytes that were fed last. Returns NULL if
-   more bytes must be fed. */
+/* Returns the next `size` bytes without consuming them, or NULL if more input is needed. Copies only if they span
+   several feeds. */
 static const uint8_t *peek_input(struct snapshot_reader *reader, size_t size)
 {
     if (reader->kept.size == 0 && reader->fed.size >= size) return reader->fed.data;
@@ -181,8 +181,8 @@ enum error snapshot_reader_next(struct snapshot_reader *reader, struct snapshot_
     }
     const uint8_t *chunk = peek_input(reader, SNAPSHOT_CHUNK_HEADER_BYTES);
     if (chunk == NULL) return ERR_NOT_READY;
-    /* The header is checked before the payload has arrived, so that a damaged length can't make the reader collect
-       memory. */
+    /* Validate the chunk header before waiting for the payload, so that a corrupt length can't cause unbounded
+       buffering. */
     uint32_t payload_bytes = get_u32(chunk + 4);
     if (payload_bytes > SNAPSHOT_CHUNK_PAYLOAD_BYTES_MAX)
         return snapshot_reader_fail(reader, ERR_CORRUPT_FILE, "the chunk is too long");
@@ -247,7 +247,7 @@ const char *snapshot_reader_corruption(const struct snapshot_reader *reader)
     return reader->corruption;
 }
 
-/* ---- Reading a damaged snapshot ---- */
+/* ---- Salvaging a corrupt snapshot ---- */
 
 bool snapshot_header_decode(struct bytes payload, struct snapshot_header *out)
 {

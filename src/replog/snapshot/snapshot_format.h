@@ -1,50 +1,50 @@
 /*
- * snapshot_format.h - a snapshot file: the state at an applied index. (SnapshotPersistence, SnapshotMetadataPersistence)
+ * snapshot_format.h - the format of a snapshot, which holds the replicated state as of an applied index.
  *
- * A codec of chunks with checksums. The state machine defines the payload of its chunks. The same bytes are stored on
- * disk and sent to peers.
+ * A snapshot is a sequence of checksummed chunks, most of whose payloads are defined by the state machine. The same
+ * bytes are stored on disk and sent to peers. This module does no I/O; see snapshot_store.h.
  *
- * File `snapshot-<epoch>.snap` (16 hex digits; the epoch counts the snapshots of this member):
+ * The file is named `snapshot-<epoch>.snap`. The epoch, 16 hex digits, is a sequence number local to the member.
  *
- *     chunk 0:       SNAPSHOT_CHUNK_HEADER
- *     chunk 1:       SNAPSHOT_CHUNK_SESSIONS (replog/command_sessions.h)
- *     chunks 2..n-2: chunks of the state machine, in an order that it defines
- *     chunk n-1:     SNAPSHOT_CHUNK_END
+ *      chunk 0:       SNAPSHOT_CHUNK_HEADER
+ *      chunk 1:       SNAPSHOT_CHUNK_SESSIONS (replog/command_sessions.h)
+ *      chunks 2..n-2: the state machine's chunks, in non-decreasing order of type
+ *      chunk n-1:     SNAPSHOT_CHUNK_END
  *
  * A chunk:
  *
- *          0  4   crc32c of the snapshot id (8 bytes), then bytes 4.. to the payload's end
- *          4  4   payload bytes, at most SNAPSHOT_CHUNK_PAYLOAD_BYTES_MAX
- *          8  4   chunk number, from 0
- *         12  1   type (enum snapshot_chunk_type)
- *         13  3   zero
- *         16  …   payload
+ *           0  4   CRC-32C of the snapshot ID (8 bytes) and the rest of the chunk
+ *           4  4   payload bytes, at most SNAPSHOT_CHUNK_PAYLOAD_BYTES_MAX
+ *           8  4   chunk number, from 0
+ *          12  1   type (enum snapshot_chunk_type)
+ *          13  3   zero
+ *          16  …   payload
  *
- * The snapshot id is random. Chunk 0, which has the id in its payload, is checked with id 0. All later chunks are
- * checked with the id, so that chunks of two snapshots are never mixed.
+ * The snapshot ID is random. Including it in the checksums prevents chunks of two snapshots from being mixed. Chunk 0
+ * contains the ID, so its checksum uses 0 instead.
  *
  * Payload of SNAPSHOT_CHUNK_HEADER:
  *
- *          0  4   magic "CSNP"
- *          4  4   format version
- *          8  8   snapshot id
- *         16  8   cluster id
- *         24  8   index of the last entry that the snapshot covers
- *         32  8   that entry's term
- *         40  4   that entry's chain value
- *         44  4   zero
- *         48  8   the machine's position
- *         56  8   the machine's floor
- *         64  8   apply hash at the index
- *         72  …   the members at that entry (replog/cluster/configuration.h)
+ *           0  4   magic "CSNP"
+ *           4  4   format version
+ *           8  8   snapshot ID
+ *          16  8   cluster ID
+ *          24  8   index of the last entry that the snapshot covers
+ *          32  8   that entry's term
+ *          40  4   that entry's chain value
+ *          44  4   zero
+ *          48  8   the state machine's position
+ *          56  8   the state machine's floor
+ *          64  8   apply hash at the index
+ *          72  …   the configuration at the index (replog/cluster/configuration.h)
  *
- * Payload of SNAPSHOT_CHUNK_END: u32 number of earlier chunks, u32 crc32c over the crc fields of all earlier chunks.
+ * Payload of SNAPSHOT_CHUNK_END: u32 count of preceding chunks, u32 CRC-32C over their checksum fields.
  *
- * A file is valid if and only if every chunk is good, their numbers are 0, 1, 2, …, and the file ends right after an
- * END chunk that matches.
+ * A file is valid if and only if every checksum matches, the chunks are numbered consecutively, and the file ends
+ * directly after a matching END chunk.
  *
- * A saved copy, as `coracle backup` receives it, consists of the file, zeros up to the next multiple of
- * SNAPSHOT_COPY_ALIGNMENT bytes, and the SHA-256 of both. etcd's own tools recognise a complete copy by its size.
+ * A backup, as `coracle backup` receives it, is the file, zero-padded to a multiple of SNAPSHOT_COPY_ALIGNMENT bytes
+ * and followed by the SHA-256 of both. etcd's tools recognize a complete backup by its size.
  */
 #ifndef CORACLE_REPLOG_SNAPSHOT_SNAPSHOT_FORMAT_H
 #define CORACLE_REPLOG_SNAPSHOT_SNAPSHOT_FORMAT_H
@@ -59,14 +59,14 @@
 #define SNAPSHOT_MAGIC 0x504e5343u /* "CSNP" */
 #define SNAPSHOT_VERSION 5u
 #define SNAPSHOT_CHUNK_HEADER_BYTES 16u
-/* The payload size that a writer aims at. A single large value may make a chunk longer, up to the limit below. */
+/* The target payload size. A single large value may make a chunk larger, up to the maximum below. */
 #define SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET (256u * 1024)
 #define SNAPSHOT_CHUNK_PAYLOAD_BYTES_MAX (ENTRY_PAYLOAD_BYTES_MAX + 1024u * 1024)
 
 enum snapshot_chunk_type {
     SNAPSHOT_CHUNK_HEADER = 1,
     SNAPSHOT_CHUNK_SESSIONS = 2,
-    /* 3 to 254 are the machine's own (kv/kv_snapshot.h). */
+    /* The state machine defines types 3 to 254 (kv/kv_chunks.h). */
     SNAPSHOT_CHUNK_END = 255,
 };
 
@@ -76,13 +76,13 @@ struct snapshot_header {
     raft_index index;
     raft_term term;
     uint32_t chain;
-    int64_t position; /* the state machine's position at the index, in its own count */
-    int64_t floor;    /* the oldest position that the state still has */
+    int64_t position; /* the state machine's own version counter; for kv, the revision */
+    int64_t floor;    /* the oldest position that is still readable */
     uint64_t apply_hash;
     struct configuration members;
 };
 
-/* Writes chunks, which are appended to `out`. A new writer is all zero except for the id. */
+/* The state of the encoder, whose functions append chunks to `out`. Initialize it to zero, except for snapshot_id. */
 struct snapshot_writer {
     uint64_t snapshot_id;
     uint32_t chunk_count;
@@ -93,12 +93,12 @@ void snapshot_write_header(struct snapshot_writer *writer, const struct snapshot
 void snapshot_write_chunk(struct snapshot_writer *writer, uint8_t type, struct bytes payload, struct buffer *out);
 void snapshot_write_end(struct snapshot_writer *writer, struct buffer *out);
 struct snapshot_chunk;
-/* Writes a copy of a chunk that snapshot_reader_next returned. The chunk must have the same snapshot id and the same
-   number as the next one of the writer. */
+/* Appends a chunk from snapshot_reader_next verbatim. The chunk must have the writer's snapshot ID and its next chunk
+   number. */
 void snapshot_write_copy(struct snapshot_writer *writer, const struct snapshot_chunk *chunk, struct buffer *out);
 
-/* Reads chunks: the caller feeds bytes as they arrive, and takes out good chunks. Fed bytes are borrowed until
-   snapshot_reader_next returns something other than ERR_OK, which must happen before the next feed. */
+/* A streaming decoder that verifies each chunk. Fed bytes are borrowed until snapshot_reader_next returns something
+   other than ERR_OK, which must happen before the next feed. */
 struct snapshot_reader;
 struct snapshot_reader *snapshot_reader_new(void);
 void snapshot_reader_free(struct snapshot_reader *reader);
@@ -107,48 +107,51 @@ void snapshot_reader_feed(struct snapshot_reader *reader, struct bytes bytes);
 struct snapshot_chunk {
     uint8_t type;
     struct bytes payload; /* valid until the next call */
-    uint64_t offset;      /* where the chunk begins in the file */
+    uint64_t offset;      /* file offset of the chunk */
 };
-/* Takes the chunks of a snapshot in order. Returns false to stop, after reporting the reason. */
+/* Called for each chunk of a snapshot, in order. To stop, it reports the reason itself and returns false. */
 typedef bool snapshot_chunk_consumer(void *user, const struct snapshot_header *header,
                                      const struct snapshot_chunk *chunk);
 
 /*
- * Returns the next chunk and ERR_OK, or ERR_NOT_READY if more bytes are needed. Returns ERR_CORRUPT_FILE or ERR_BAD_VERSION,
- * also from all later calls, if the file can't be read; snapshot_reader_offset then says where, and
- * snapshot_reader_corruption what is wrong. The header chunk is already decoded: see snapshot_reader_header.
+ * Returns the next chunk in *out, or ERR_NOT_READY if more input is needed. The errors ERR_CORRUPT_FILE and
+ * ERR_BAD_VERSION are permanent; snapshot_reader_offset and snapshot_reader_corruption then give the location and the
+ * cause. The decoded header chunk is available from snapshot_reader_header.
  */
 enum error snapshot_reader_next(struct snapshot_reader *reader, struct snapshot_chunk *out);
 /* Returns the header, or NULL before the header chunk was returned. */
 const struct snapshot_header *snapshot_reader_header(const struct snapshot_reader *reader);
-/* Returns true once the END chunk was returned, if nothing was fed after it. */
+/* Returns true if the END chunk has been returned and no input follows it. */
 bool snapshot_reader_complete(const struct snapshot_reader *reader);
 uint64_t snapshot_reader_offset(const struct snapshot_reader *reader);
 const char *snapshot_reader_corruption(const struct snapshot_reader *reader);
 
 /*
- * Finds the first good chunk in `bytes`, a part of a damaged file, whose number is at least `number_min`. `snapshot_id`
- * is from the header chunk or from the metadata; 0 finds the header chunk. *offset is where the chunk begins. Returns
- * false if there is no such chunk, or not all of it.
+ * Searches `bytes`, a part of a corrupt file, for the first intact chunk whose number is at least `number_min`.
+ * `snapshot_id` comes from the header chunk or the metadata; pass 0 to find the header chunk. Sets *number, and *offset
+ * relative to `bytes`. Returns false if `bytes` contains no complete such chunk.
  */
 bool snapshot_find_chunk(struct bytes bytes, uint64_t snapshot_id, uint32_t number_min, struct snapshot_chunk *out,
                          uint32_t *number, size_t *offset);
-/* Decodes the payload of a header chunk. Returns false if the payload makes no sense. */
+/* Decodes the payload of a header chunk. Returns false if it is malformed. */
 bool snapshot_header_decode(struct bytes payload, struct snapshot_header *out);
 
-/* The alignment of a saved copy's size, not counting its SHA-256. */
+/* A backup's size, excluding its SHA-256, is a multiple of this. */
 #define SNAPSHOT_COPY_ALIGNMENT 512u
 
-/* "snapshot-%016x.snap" */
+/* The size of a file name, "snapshot-%016x.snap", with its terminating NUL. */
 #define SNAPSHOT_NAME_BYTES 31
 void snapshot_name(uint64_t epoch, char *out);
 bool snapshot_name_parse(const char *name, uint64_t *epoch);
 
 /*
- * The metadata name the snapshot that counts, in the file `metadata` with two slots (slots.h), magic "CSMD", version 1:
- *          0  8   epoch      8  8  index     16  8  term      24  8  size in bytes    32  8  snapshot id
- * The metadata are saved after the snapshot and its directory are synced and the file was read back. Only then may the
- * log that the snapshot covers be removed.
+ * The snapshot metadata identifies the current snapshot. It is the two-slot file (slots.h) `metadata`, with magic
+ * "CSMD" and version 1:
+ *
+ *           0  8   epoch      8  8  index     16  8  term      24  8  size in bytes    32  8  snapshot ID
+ *
+ * It is saved only after the snapshot and its directory are synced and the file has been read back and verified. Only
+ * then may the entries that the snapshot covers be removed from the WAL.
  */
 #define SNAPSHOT_METADATA_MAGIC 0x444d5343u /* "CSMD" */
 #define SNAPSHOT_METADATA_VERSION 1u

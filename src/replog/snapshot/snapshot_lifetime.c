@@ -1,4 +1,4 @@
-/* snapshot_lifetime.c - makes, stops and frees the handler of snapshots. */
+/* ---- Construction and destruction ---- */
 #include "base/mem.h"
 #include "replog/snapshot/snapshot_store_internal.h"
 

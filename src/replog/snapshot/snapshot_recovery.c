@@ -1,10 +1,11 @@
-/* snapshot_recovery.c - loads the newest good snapshot at the start, and removes what a crash left. */
+/* snapshot_recovery.c - opens the snapshot store: loads the newest valid snapshot at startup, and cleans up after a
+   crash. */
 #include "base/mem.h"
 #include "replog/snapshot/snapshot_store_internal.h"
 
-/* Bytes of one read. Large, since a start holds up nothing else. */
+/* Bytes per read. Reads can be large because nothing else uses the disk during startup. */
 #define RECOVERY_READ_BYTES (1024u * 1024)
-/* Files whose names end like this are removed at the start. */
+/* Files with this suffix are deleted at startup. */
 #define TEMPORARY ".tmp"
 
 static bool name_has_suffix(const char *name, const char *end)
@@ -14,7 +15,7 @@ static bool name_has_suffix(const char *name, const char *end)
 }
 
 struct snapshot_listing {
-    uint64_t last_current_epoch; /* no snapshot of a later epoch has counted; UINT64_MAX if that isn't known */
+    uint64_t last_current_epoch; /* no later epoch was ever current; UINT64_MAX if unknown */
     uint64_t *epochs;            /* ascending, as the directory lists them */
     uint32_t epoch_count, epoch_capacity;
     char **temporaries;
@@ -105,7 +106,7 @@ static enum error load_snapshot_file(struct snapshot_store *store, struct replog
         }
         disk_close(disk, file);
     }
-    if (error == ERR_IO) error = ERR_CORRUPT_FILE; /* an unreadable file is as useless as a damaged one */
+    if (error == ERR_IO) error = ERR_CORRUPT_FILE; /* treat an unreadable file as corrupt */
     if (error == ERR_OK &&
         (!snapshot_reader_complete(reader) || (expected != NULL && offset != expected->size_bytes))) {
         disk_text_format(text, "%s: offset %llu: the file ends early", path, (unsigned long long)offset);
@@ -128,8 +129,8 @@ static enum error load_snapshot_file(struct snapshot_store *store, struct replog
     return error;
 }
 
-/* Syncs the file and the directory. Then saves the metadata, or only makes them durable if they already name this
-   snapshot. */
+/* Syncs the snapshot and its directory. Then saves the metadata, or only syncs it if `saved` says that it is up to
+   date. */
 static enum error sync_recovered_snapshot(struct snapshot_store *store, const struct snapshot_metadata *snapshot,
                                           bool saved, char text[static ERROR_TEXT_BYTES])
 {
@@ -184,7 +185,7 @@ static enum error quarantine_snapshot(struct snapshot_store *store, uint64_t epo
     return error;
 }
 
-/* Removes what a crash left, and every snapshot except the one that counts. */
+/* Deletes temporary files, and deletes or quarantines the snapshots that aren't current. */
 static enum error remove_other_snapshots(struct snapshot_store *store, const struct snapshot_listing *found,
                                          const bool *corrupt, const char *corruption)
 {
@@ -194,13 +195,14 @@ static enum error remove_other_snapshots(struct snapshot_store *store, const str
     for (uint32_t i = 0; i < found->temporary_count && error == ERR_OK; i++) {
         char *path = path_join(store->config.directory, found->temporaries[i]);
         error = disk_remove(disk, path);
-        if (error == ERR_NO_FILE) error = ERR_OK; /* it has been renamed to the metadata's file */
+        if (error == ERR_NO_FILE) error = ERR_OK; /* saving the metadata has just renamed it */
         mem_free(path);
         changed = true;
     }
     for (uint32_t i = 0; i < found->epoch_count && error == ERR_OK; i++) {
         if (found->epochs[i] == store->current.epoch) continue;
-        /* Somebody may have removed the metadata. If not, this snapshot wasn't finished, and the next one replaces it. */
+        /* Keep this file in case an operator deleted the metadata. If it is merely unfinished, the next snapshot
+           overwrites it. */
         if (store->current.epoch == 0 && found->epochs[i] > found->last_current_epoch) continue;
         changed = true;
         if (corrupt[i]) {
@@ -215,8 +217,8 @@ static enum error remove_other_snapshots(struct snapshot_store *store, const str
     return error;
 }
 
-/* Loads the snapshot that the metadata name or, if it isn't good, the newest good one of the others. Returns ERR_OK
-   with out->epoch 0 if none is good. */
+/* Loads the snapshot that the metadata names, falling back to the others from newest to oldest. Returns ERR_OK with
+   out->epoch 0 if none is valid. */
 static enum error load_newest_snapshot(struct snapshot_store *store, struct replog *replog,
                                        const struct snapshot_listing *found, const struct snapshot_metadata *named,
                                        bool *corrupt, struct snapshot_metadata *out, char *corruption)
@@ -228,8 +230,8 @@ static enum error load_newest_snapshot(struct snapshot_store *store, struct repl
             const struct snapshot_metadata *expected = others == 1 ? NULL : named;
             enum error error = load_snapshot_file(store, replog, found->epochs[i], expected, out, text);
             if (error == ERR_CORRUPT_FILE && found->epochs[i] > found->last_current_epoch)
-                continue; /* it wasn't finished */
-            /* The file may be good, and only this read of it was wrong. */
+                continue; /* never finished */
+            /* Retry once, in case the read error was transient. */
             if (error == ERR_CORRUPT_FILE) {
                 logger_warn(store->config.logger, "a snapshot seems to be damaged, reading it again", "cause=\"%s\"",
                             text);
@@ -300,7 +302,8 @@ enum error snapshot_store_recover(struct snapshot_store *store, struct replog *r
     record_lost_snapshot(store, &found, corrupt, metadata_error, &named);
     store->next_epoch = (store->current.epoch > named.epoch ? store->current.epoch : named.epoch) + 1;
     if (error == ERR_OK && store->current.epoch == 0 && metadata_error != ERR_NO_FILE) {
-        /* A snapshot counted, and the log that it covers may be removed. So the owner must decide what to do. */
+        /* A snapshot was current once, so the WAL may no longer have the entries that it covered. The caller decides
+           how to proceed. */
         if (corruption[0] == 0) {
             disk_text_format(corruption, "%s: names snapshot %016llx, which is missing", store->metadata_file.path,
                              (unsigned long long)named.epoch);

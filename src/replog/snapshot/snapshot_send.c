@@ -61,7 +61,7 @@ static void snapshot_send_read_done(struct disk_job *job)
         sender_stop(sender);
         return;
     }
-    if (sender->read_serial != sender->serial) { /* the peer needs other bytes by now */
+    if (sender->read_serial != sender->serial) { /* the send offset changed during the read */
         sender_pump(sender);
         return;
     }
@@ -89,7 +89,7 @@ static void snapshot_send_read_done(struct disk_job *job)
     sender_pump(sender);
 }
 
-/* Reads the next chunk, if the window has room for it. */
+/* Reads the next chunk, if the flow-control window allows it. */
 static void sender_pump(struct snapshot_sender *sender)
 {
     struct snapshot_store *store = sender->store;
@@ -110,8 +110,8 @@ static void sender_pump(struct snapshot_sender *sender)
     disk_submit(store->config.queue, &sender->job);
 }
 
-/* Treats the chunks that were sent last, or the replies to them, as lost. Sends one chunk to find out what the peer
-   has. */
+/* Presumes that the unacknowledged chunks or their replies were lost, and resends one chunk to learn the peer's
+   offset. */
 static void retransmit_snapshot(struct snapshot_sender *sender)
 {
     sender->silent_heartbeats = 0;
@@ -130,18 +130,18 @@ void snapshot_store_send(struct snapshot_store *store, member_id peer, raft_term
                      (unsigned long long)peer);
         return;
     }
-    /* A new snapshot is being made, and the peer will ask again. */
+    /* A replacement is being created, and Raft will request a transfer again. */
     if (store->corrupt) return;
     struct snapshot_sender *sender = find_sender(store, peer);
-    /* A transfer of an earlier term is stale: its receiver ignored the chunks that came after this member had stepped
+    /* A transfer from an earlier term must be restarted: the receiver ignored its chunks after this member stepped
        down. */
     if (sender != NULL && sender->active && sender->term == term) {
         if (++sender->silent_heartbeats >= SNAPSHOT_SEND_RETRY_HEARTBEATS) retransmit_snapshot(sender);
         return;
     }
-    /* The peer found this snapshot damaged twice, each time after it had arrived as a whole. */
+    /* The peer has reported this snapshot as corrupt twice, so don't send it again. */
     if (sender != NULL && sender->rejected && sender->corrupt_epoch == store->current.epoch) return;
-    /* A peer that has no room, or can't read the snapshot, will probably refuse it at the next heartbeat, too. */
+    /* Back off: a peer that lacks space or can't read the format would probably reject the next attempt, too. */
     if (sender != NULL && sender->rejected && ++sender->silent_heartbeats < SNAPSHOT_SEND_RETRY_HEARTBEATS) return;
     if (sender == NULL) sender = find_free_sender(store);
     CHECK(sender != NULL); /* there are at most MEMBERS_MAX - 1 peers */
@@ -187,7 +187,7 @@ void snapshot_store_handle_reply(struct snapshot_store *store, const struct peer
                     (unsigned long long)sender->peer, (unsigned long long)message->index,
                     message->reason < ERROR_COUNT ? error_code((enum error)message->reason) : "unknown");
         bool current = sender->snapshot.epoch == store->current.epoch;
-        /* After damage, another try may help, but not a third one. */
+        /* Retry once after a report of corruption. */
         bool is_first_corruption =
             message->reason == ERR_CORRUPT_FILE && sender->corrupt_epoch != sender->snapshot.epoch;
         sender->rejected = !is_first_corruption;

@@ -1,9 +1,9 @@
-/* snapshot_store.c - the snapshot that counts, and the removal of those that it replaced. */
+/* snapshot_store.c - tracks the current snapshot, deletes superseded ones, and does the file I/O for new ones. */
 #include "base/mem.h"
 #include "replog/snapshot/snapshot_store_internal.h"
 
-/* The most bytes to free at a time. A file system needs half a second to free a gigabyte, and log writes wait for
-   it. */
+/* The maximum number of bytes to free per job. A file system takes about half a second to free a gigabyte, and WAL
+   appends would wait that long. */
 #define REMOVE_BYTES (64ull * 1024 * 1024)
 
 char *snapshot_path(const struct snapshot_store *store, uint64_t epoch)
@@ -41,7 +41,7 @@ static void add_superseded_snapshot(struct snapshot_store *store, struct snapsho
     store->olds[store->old_count++] = old;
 }
 
-/* Cuts a part off the end of a large file, so that log writes can run in between. */
+/* Truncates a large file by one step, so that WAL appends can run between the steps. */
 static enum error shrink_old_snapshot(struct snapshot_removal *removal, struct disk *disk)
 {
     struct disk_file *file;
@@ -165,7 +165,7 @@ void snapshot_set_current(struct snapshot_store *store, const struct snapshot_me
     logger_info(store->config.logger, "snapshot counts", "epoch=%llu index=%llu bytes=%llu",
                 (unsigned long long)metadata->epoch, (unsigned long long)metadata->index,
                 (unsigned long long)metadata->size_bytes);
-    /* A received snapshot replaces the log only after this. Until the owner has finished, the older snapshot is
-       kept. */
+    /* A received snapshot isn't fully installed yet: the owner still has to reset the WAL. Keep the older snapshot
+       until then. */
     if (store->receive.state != RECEIVE_RECEIVED) snapshot_remove_old(store);
 }

@@ -2,7 +2,8 @@
 #include "base/mem.h"
 #include "replog/snapshot/snapshot_store_internal.h"
 
-/* The most bytes that wait for the disk. A correct sender keeps to its window, so more bytes come from a faulty one. */
+/* The maximum number of received bytes that may wait for the disk. Only a sender that ignores its window exceeds
+   this. */
 #define INCOMING_BYTES_MAX (2 * SNAPSHOT_SEND_WINDOW)
 
 static void send_snapshot_reply(struct snapshot_store *store, const struct peer_message *to, uint64_t offset,
@@ -30,7 +31,8 @@ static void reply_to_leader(struct snapshot_store *store, uint64_t offset, bool 
     send_snapshot_reply(store, &to, offset, rejected, reason);
 }
 
-/* Returns true if a snapshot with this index isn't needed. A damaged one may be replaced by one with the same index. */
+/* Returns true if the current snapshot makes one at `index` redundant. A bad snapshot may be replaced at the same
+   index. */
 static bool has_snapshot_at(const struct snapshot_store *store, raft_index index)
 {
     return index < store->current.index || (index == store->current.index && !store->needs_replacement);
@@ -50,7 +52,8 @@ static void free_receive_state(struct snapshot_receive *receive)
     snapshot_task_end(&receive->task);
 }
 
-/* Ends the transfer. If another transfer's chunk arrived meanwhile, the reply tells its sender where to continue. */
+/* Cleans up after a transfer. If a competing transfer sent a chunk in the meantime, replies with the offset at which it
+   should continue. */
 static void finish_receive(struct snapshot_store *store)
 {
     struct snapshot_receive *receive = &store->receive;
@@ -65,15 +68,15 @@ static void finish_receive(struct snapshot_store *store)
     }
 }
 
-/* Gives up the transfer, and sends `reason` to the leader. With ERR_OK nothing is sent: another transfer or this
-   member's own snapshot takes the place of this one. */
+/* Aborts the transfer and reports `reason` to the leader. ERR_OK means that another transfer or a local snapshot has
+   superseded it, and sends no reply. */
 static void abort_receive(struct snapshot_store *store, enum error reason)
 {
     struct snapshot_receive *receive = &store->receive;
     if (!receive->aborted) receive->reason = reason;
     receive->aborted = true;
     abandon_load(receive);
-    if (receive->task.active) return; /* abort_receive is called again when the task ends */
+    if (receive->task.active) return; /* receive_task_done calls this function again */
     receive->state = RECEIVE_DISCARDING;
     snapshot_task_submit(&receive->task, SNAPSHOT_DISCARD);
 }
@@ -87,13 +90,13 @@ static void abort_corrupt_receive(struct snapshot_store *store, const char *what
     abort_receive(store, ERR_CORRUPT_FILE);
 }
 
-/* Returns true if the file's header belongs to the snapshot that the messages announced. */
+/* Returns true if the snapshot's header has the index and term that the leader's messages announced. */
 static bool header_matches_transfer(const struct snapshot_receive *receive, const struct snapshot_header *header)
 {
     return header->index == receive->index && header->term == receive->log_term;
 }
 
-/* Checks received bytes. Returns false if the transfer was given up. */
+/* Verifies received bytes. On failure, aborts the transfer and returns false. */
 static bool verify_incoming(struct snapshot_store *store, struct bytes bytes)
 {
     struct snapshot_receive *receive = &store->receive;
@@ -232,7 +235,7 @@ static void receive_task_done(struct snapshot_store *store)
             reply_to_leader(store, receive->written, false, ERR_OK);
             break;
         }
-        /* The reply for the last bytes is sent only once the snapshot is installed. */
+        /* The last bytes are acknowledged only after the snapshot is installed. */
         receive->state = RECEIVE_SEALING;
         snapshot_task_submit(task, SNAPSHOT_SEAL);
         break;
@@ -281,13 +284,12 @@ static void accept_snapshot_bytes(struct snapshot_store *store, const struct pee
 {
     struct snapshot_receive *receive = &store->receive;
     if (message->offset > receive->accepted) {
-        send_snapshot_reply(store, message, receive->accepted, true,
-                            ERR_OK); /* bytes are missing: the sender must go back */
+        send_snapshot_reply(store, message, receive->accepted, true, ERR_OK); /* a gap: the sender must rewind */
         return;
     }
     uint64_t end = message->offset + message->data.size;
     if (end <= receive->accepted) {
-        send_snapshot_reply(store, message, receive->accepted, false, ERR_OK); /* these bytes are already there */
+        send_snapshot_reply(store, message, receive->accepted, false, ERR_OK); /* a duplicate */
         return;
     }
     size_t known = (size_t)(receive->accepted - message->offset);
@@ -324,7 +326,7 @@ void snapshot_store_receive(struct snapshot_store *store, struct replog *replog,
     receive->replog = replog;
     receive->leader = message->from;
     receive->leader_term = message->term;
-    /* After the last byte, the reply waits for the installation. */
+    /* Once all bytes have arrived, don't reply until the snapshot is installed. */
     if (receive->state == RECEIVE_RECEIVING && receive->accepted < receive->total)
         accept_snapshot_bytes(store, message);
 }
@@ -356,7 +358,7 @@ void snapshot_receive_proceed(struct snapshot_store *store)
 
 void snapshot_receive_free(struct snapshot_store *store)
 {
-    /* The replog may already be freed, and with it the state that was loaded beside its own. */
+    /* Don't abandon the load: the replog that holds the loaded state may already have been freed. */
     store->receive.loading = false;
     free_receive_state(&store->receive);
 }

@@ -47,7 +47,7 @@ struct member_config {
     uint64_t offer;
     uint32_t priority; /* see replog.h, also for the next field */
     time_ns priority_pause;
-    time_ns scrub_interval; /* between two passes over all files; 0 disables them (file_scrub.h) */
+    time_ns scrub_interval; /* between two passes over all files; 0 disables them (corruption.h) */
     uint64_t scrub_bytes_per_second;
     /* Distinguishes clusters that are bootstrapped with the same members. NULL or "" if there is none. */
     const char *cluster_token;

@@ -1,5 +1,5 @@
 /* ---- force_start and force_new_cluster (recovery/forced_start.h) ---- */
-#include "replog/recovery/forced_start.h"
+#include "replog/recovery/recovery.h"
 #include "replog/recovery/stale_disk.h"
 #include "replog/running_member_internal.h"
 

@@ -82,7 +82,7 @@ const char *member_failure(const struct member *member);
 
 /* Returns true if the member was permanently removed from the cluster. The owner must then stop it. */
 bool member_was_removed(const struct member *member);
-/* Returns true while force_new_cluster is pending (recovery/forced_start.h). */
+/* Returns true while force_new_cluster is pending (recovery/recovery.h). */
 bool member_is_forcing(const struct member *member);
 
 /* Transfers leadership to the most up-to-date follower. Does nothing if this member isn't the leader. */

@@ -10,8 +10,7 @@
 
 #include "replog/cluster/membership.h"
 #include "replog/cluster/startup_verification.h"
-#include "replog/recovery/damage_repair.h"
-#include "replog/recovery/file_scrub.h"
+#include "replog/recovery/corruption.h"
 #include "replog/recovery/recovery.h"
 #include "replog/running_member.h"
 #include "replog/witness_files.h"

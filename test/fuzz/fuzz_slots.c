@@ -13,7 +13,7 @@
 #include "base/crc32c.h"
 #include "cli/backup/debug_print.h"
 #include "replog/files/raft_state.h"
-#include "replog/log/log_metadata.h"
+#include "replog/log/wal_format.h"
 #include "replog/snapshot/snapshot_format.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -16,7 +16,7 @@
 #include "replog/command_sessions.h"
 #include "replog/files/disk_tools.h"
 #include "replog/files/raft_state.h"
-#include "replog/log/log_metadata.h"
+#include "replog/log/wal_format.h"
 #include "replog/log/wal_salvage.h"
 #include "replog/replog.h"
 #include "store/store_snapshot.h"

@@ -34,7 +34,6 @@
 #include "os/disk.h"
 #include "replog/files/disk_tools.h"
 #include "replog/files/raft_state.h"
-#include "replog/log/log_metadata.h"
 #include "replog/log/wal_format.h"
 
 #define EPOCH 1u

@@ -8,8 +8,6 @@
 #include "kv/command.h"
 #include "kv/kv_snapshot.h"
 #include "replog/files/raft_state.h"
-#include "replog/log/log_batch.h"
-#include "replog/log/log_metadata.h"
 #include "replog/log/wal_format.h"
 #include "replog/snapshot/snapshot_format.h"
 

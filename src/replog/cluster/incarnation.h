@@ -30,7 +30,7 @@ static inline uint64_t incarnation_next(uint64_t previous, uint64_t wall_clock_s
     return order << INCARNATION_RANDOM_BITS | random >> (64 - INCARNATION_RANDOM_BITS);
 }
 
-/* All of these bits are set if the process was started with a one-time setting (recovery/forced_start.h). Release 0.4
+/* All of these bits are set if the process was started with a one-time setting (recovery/recovery.h). Release 0.4
    chose them at random, so one bit would not do. */
 #define INCARNATION_FORCED_BITS UINT64_C(0xff)
 

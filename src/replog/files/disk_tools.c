@@ -1,5 +1,6 @@
 #include "replog/files/disk_tools.h"
 
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -71,8 +72,8 @@ enum error disk_check_free_space(struct disk *disk, const char *directory, uint6
     uint64_t free_bytes;
     enum error error = disk_free_space(disk, directory, &free_bytes);
     if (error != ERR_OK || free_bytes >= bytes) return error;
-    disk_text_format(disk->error_text, "%s: %llu bytes are needed for %s and %llu are free", directory,
-                     (unsigned long long)bytes, what_for, (unsigned long long)free_bytes);
+    disk_text_format(disk->error_text, "%s: %" PRIu64 " bytes are needed for %s and %" PRIu64 " are free", directory,
+                     bytes, what_for, free_bytes);
     return ERR_NO_SPACE;
 }
 
@@ -115,15 +116,29 @@ enum error disk_read_tolerant(struct disk *disk, struct disk_file *file, uint64_
     return ERR_OK;
 }
 
+enum error disk_sync_parent(struct disk *disk, const char *path)
+{
+    char *parent = path_directory(path);
+    enum error error = disk_sync_directory(disk, parent);
+    mem_free(parent);
+    return error;
+}
+
+enum error disk_sync_path(struct disk *disk, const char *path)
+{
+    struct disk_file *file;
+    enum error error = disk_open(disk, path, DISK_WRITE, &file);
+    if (error != ERR_OK) return error;
+    error = disk_sync(disk, file);
+    disk_close(disk, file);
+    return error;
+}
+
 enum error disk_make_directory(struct disk *disk, const char *path)
 {
     if (disk_is_directory(disk, path)) return ERR_OK;
     enum error error = disk_make_directories(disk, path);
-    if (error != ERR_OK) return error;
-    char *parent = path_directory(path);
-    error = disk_sync_directory(disk, parent);
-    mem_free(parent);
-    return error;
+    return error == ERR_OK ? disk_sync_parent(disk, path) : error;
 }
 
 /* Returns ERR_OK if the file exists, ERR_NO_FILE if it doesn't, or another error from opening it. */
@@ -196,10 +211,7 @@ static enum error copy_file_durably(struct disk *disk, const char *path, const c
     }
     disk_close(disk, from);
     if (error != ERR_OK) return error;
-    char *directory = path_directory(copy);
-    error = disk_sync_directory(disk, directory);
-    mem_free(directory);
-    return error;
+    return disk_sync_parent(disk, copy);
 }
 
 enum error disk_quarantine_copy(struct disk *disk, const char *path, const char *what, char **new_path)

@@ -46,6 +46,11 @@ struct disk_unreadable {
 enum error disk_read_tolerant(struct disk *disk, struct disk_file *file, uint64_t offset, uint8_t *data, size_t size,
                               size_t *got, struct disk_unreadable *unreadable);
 
+/* Opens, syncs and closes an existing file. */
+enum error disk_sync_path(struct disk *disk, const char *path);
+/* Syncs the directory that contains `path`. */
+enum error disk_sync_parent(struct disk *disk, const char *path);
+
 /* Creates the directory and any missing parents. If the directory is new, its parent is synced. */
 enum error disk_make_directory(struct disk *disk, const char *path);
 

@@ -2,7 +2,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "replog/files/text.h"
+#include "replog/files/fixed_text.h"
 
 #define FIXED_BYTES 73u /* includes the length byte of the node ID */
 #define BASE_BYTES 20u

@@ -67,12 +67,7 @@ enum error slot_file_load(struct slot_file *file, struct disk *disk, uint8_t *da
 
 enum error slot_file_make_durable(struct slot_file *file, struct disk *disk)
 {
-    struct disk_file *open;
-    enum error error = disk_open(disk, file->path, DISK_WRITE, &open);
-    if (error == ERR_OK) {
-        error = disk_sync(disk, open);
-        disk_close(disk, open);
-    }
+    enum error error = disk_sync_path(disk, file->path);
     if (error == ERR_OK) error = disk_sync_directory(disk, file->directory);
     file->name_is_durable = error == ERR_OK;
     return error;

@@ -1,4 +1,6 @@
 /* wal_append.c - appends batches to the WAL, with one write and one fsync each. */
+#include <inttypes.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 #include "replog/log/wal_internal.h"
@@ -109,13 +111,13 @@ static void wal_append_done(struct disk_job *job)
         wal->roll = wal->roll_again;
         wal->roll_again = false;
         write->file_bytes += WAL_SEGMENT_HEADER_BYTES;
-        logger_info(wal->config.logger, "log segment begins", "number=%llu first_index=%llu bytes=%llu",
-                    (unsigned long long)segment->file.number, (unsigned long long)first_index,
-                    (unsigned long long)segment->size_bytes);
+        logger_info(wal->config.logger, "log segment begins",
+                    "number=%" PRIu64 " first_index=%" PRIu64 " bytes=%" PRIu64, segment->file.number, first_index,
+                    segment->size_bytes);
     }
     struct wal_segment *segment = &wal->segments[wal->segment_count - 1];
     if (first_index <= wal->last_index) wal_index_truncate(wal, first_index);
-    wal_index_add(wal, segment, first_index, write->location.offset, write->batch_bytes);
+    wal_index_add(segment, first_index, write->location.offset, write->batch_bytes);
     segment->used_bytes = write->location.offset + write->batch_bytes;
     wal->next_batch_number++;
     wal->last_index = entry_index(last);

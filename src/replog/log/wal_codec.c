@@ -1,203 +1,16 @@
+/* wal_codec.c - encodes and decodes WAL batches, segment file names and the WAL metadata (wal_format.h). */
 #include "replog/log/wal_format.h"
 
 #include "base/check.h"
-#include "base/crc32c.h"
-#include "replog/files/file_name.h"
-
-#define SEGMENT_MAGIC 0x47534c43u /* "CLSG" */
-#define CRC_OFFSET 4u
-#define END_MARKER_OFFSET 510u
-
-#define HEADER_UNCERTAIN 1u
-#define HEADER_EXTENT_UNKNOWN 2u
-
-_Static_assert(WAL_BLOCK_CONTENT_OFFSET + WAL_BLOCK_CONTENT_BYTES == END_MARKER_OFFSET, "the content fills a block");
+#include "base/mem.h"
+#include "replog/files/fixed_text.h"
 
 #define NAME_PREFIX "log-"
 #define NAME_SUFFIX ".seg"
 #define NAME_NUMBER_BYTES (sizeof NAME_PREFIX - 1 + FILE_NAME_DIGITS)
 _Static_assert(NAME_NUMBER_BYTES + 1 + FILE_NAME_DIGITS + sizeof NAME_SUFFIX == WAL_SEGMENT_NAME_BYTES, "fits exactly");
 
-/* Returns the tag for a slot in [0, WAL_TAGS). Multiples of 8 are skipped, because their end markers contain a zero
-   byte. */
-static uint8_t tag_at(uint32_t slot)
-{
-    return (uint8_t)(1 + slot + slot / 7);
-}
-
-static uint8_t tag_of(uint64_t segment_number)
-{
-    return tag_at((uint32_t)(segment_number % WAL_TAGS));
-}
-
-/* Returns the tag's codeword in the 16-bit first-order Reed-Muller code. */
-static uint16_t end_marker(uint8_t tag)
-{
-    static const uint16_t rows[] = {0xaaaa, 0xcccc, 0xf0f0, 0xff00, 0xffff};
-    uint16_t marker = 0;
-    for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
-        if ((tag >> i & 1) != 0) marker ^= rows[i];
-    }
-    return marker;
-}
-
-bool wal_block_is_partial(uint64_t segment_number, const uint8_t *block)
-{
-    uint8_t tag = tag_of(segment_number);
-    uint16_t marker = get_u16(block + END_MARKER_OFFSET), own = end_marker(tag);
-    /* A write that stopped one byte short leaves the first byte of the new marker, or a zero if the block is
-       padding. */
-    bool half = (marker & 0xff) == (own & 0xff) || (block[0] == 0 && (marker & 0xff) == 0);
-    if (marker == 0 || (half && marker >> 8 == 0)) return true;
-    if (marker == own || (block[0] != tag && block[0] != 0)) return false;
-    for (uint32_t i = 0; i < WAL_TAGS; i++) {
-        uint16_t before = end_marker(tag_at(i));
-        if (marker == before || (half && marker >> 8 == before >> 8)) return true;
-    }
-    return false;
-}
-
-bool wal_block_is_zero(const uint8_t *block)
-{
-    /* Fast path: every used block has a nonzero byte among its first or last 8. */
-    if (get_u64(block) != 0 || get_u64(block + WAL_BLOCK_BYTES - 8) != 0) return false;
-    /* The first 8 bytes are zero, so the block is zero if each byte equals the one 8 bytes earlier. */
-    return memcmp(block, block + 8, WAL_BLOCK_BYTES - 8) == 0;
-}
-
-bool wal_block_has_end_marker(const uint8_t *block)
-{
-    return block[0] != 0 && get_u16(block + END_MARKER_OFFSET) == end_marker(block[0]);
-}
-
-/* Returns the checksum of a block, which covers all bytes except the four that hold it. */
-static uint32_t block_crc(uint32_t seed, const uint8_t *block)
-{
-    size_t after = CRC_OFFSET + sizeof(uint32_t);
-    return crc32c(crc32c(seed, block, CRC_OFFSET), block + after, WAL_BLOCK_BYTES - after);
-}
-
-/* ---- Segment headers ---- */
-
-void wal_segment_header_encode(const struct wal_segment_header *header, uint8_t *block)
-{
-    memset(block, 0, WAL_BLOCK_BYTES);
-    block[0] = tag_of(header->file.number);
-    put_u32(block + 8, SEGMENT_MAGIC);
-    put_u32(block + 12, WAL_VERSION);
-    put_u64(block + 16, header->log_id);
-    put_u64(block + 24, header->file.number);
-    put_u64(block + 32, header->size_bytes);
-    put_u64(block + 40, header->first_index);
-    put_u64(block + 48, header->previous_term);
-    put_u32(block + 56, header->previous_chain);
-    put_u64(block + 64, header->first_batch_number);
-    if (header->uncertain) {
-        put_u64(block + 72, header->known_last_index);
-        put_u64(block + 80, header->known_last_term);
-        block[88] = (uint8_t)(HEADER_UNCERTAIN | (header->extent_known ? 0 : HEADER_EXTENT_UNKNOWN));
-    }
-    put_u64(block + 96, header->file.created_as);
-    put_u16(block + END_MARKER_OFFSET, end_marker(block[0]));
-    put_u32(block + CRC_OFFSET, block_crc(0, block));
-}
-
-enum error wal_segment_header_decode(const uint8_t *block, struct wal_segment_header *out)
-{
-    if (wal_block_is_zero(block)) return ERR_NO_FILE;
-    if (!wal_block_has_end_marker(block) || get_u32(block + CRC_OFFSET) != block_crc(0, block)) return ERR_CORRUPT_FILE;
-    if (get_u32(block + 8) != SEGMENT_MAGIC) return ERR_CORRUPT_FILE;
-    uint32_t version = get_u32(block + 12);
-    if (version == 0) return ERR_CORRUPT_FILE;
-    if (version != WAL_VERSION) return ERR_BAD_VERSION;
-    uint8_t flags = block[88];
-    *out = (struct wal_segment_header){
-        .log_id = get_u64(block + 16),
-        .file = {.number = get_u64(block + 24), .created_as = get_u64(block + 96)},
-        .size_bytes = get_u64(block + 32),
-        .first_index = get_u64(block + 40),
-        .previous_term = get_u64(block + 48),
-        .previous_chain = get_u32(block + 56),
-        .first_batch_number = get_u64(block + 64),
-        .uncertain = flags != 0,
-        .extent_known = flags == HEADER_UNCERTAIN,
-        .known_last_index = get_u64(block + 72),
-        .known_last_term = get_u64(block + 80),
-    };
-    bool possible = out->first_index > 0 && out->file.number > 0 && block[0] == tag_of(out->file.number);
-    return possible ? ERR_OK : ERR_CORRUPT_FILE;
-}
-
-bool wal_segment_header_is_stale(const struct wal_segment_header *header, uint64_t log_id, struct wal_file file)
-{
-    return header->log_id == log_id && header->file.created_as == file.created_as && header->file.number < file.number;
-}
-
-/* ---- Blocks ---- */
-
-/* Returns the CRC of the log ID and the file's identity, which seeds the checksum of every block in the file. */
-static uint32_t file_seed(uint64_t log_id, struct wal_file file)
-{
-    uint8_t front[16];
-    put_u64(front, log_id);
-    put_u64(front + 8, file.created_as);
-    return crc32c(0, front, sizeof front);
-}
-
-static uint32_t located_block_crc(uint32_t seed, uint32_t block_number, const uint8_t *block)
-{
-    uint8_t number[4];
-    put_u32(number, block_number);
-    return block_crc(crc32c(seed, number, sizeof number), block);
-}
-
-void wal_block_header_decode(const uint8_t *block, struct wal_block_header *out)
-{
-    *out = (struct wal_block_header){
-        .batch_number = get_u32(block + 8),
-        .number = get_u16(block + 12) | (uint32_t)(block[1] & 0xf) << 16,
-        .count = get_u16(block + 14) | (uint32_t)(block[1] >> 4) << 16,
-        .used_bytes = get_u16(block + 2),
-        .last_index = get_u64(block + 16),
-        .last_term = get_u64(block + 24),
-    };
-}
-
-enum wal_block_state wal_block_verify(uint64_t log_id, struct wal_file file, uint32_t block_number,
-                                      const uint8_t *block, struct wal_block_header *out)
-{
-    if (wal_block_is_zero(block)) return WAL_BLOCK_UNWRITTEN;
-    if (wal_block_is_partial(file.number, block)) return WAL_BLOCK_PARTIAL;
-    if (!wal_block_has_end_marker(block)) return WAL_BLOCK_CORRUPT;
-    if (get_u32(block + CRC_OFFSET) != located_block_crc(file_seed(log_id, file), block_number, block)) {
-        return WAL_BLOCK_CORRUPT;
-    }
-    if (block[0] != tag_of(file.number)) return WAL_BLOCK_UNWRITTEN;
-    wal_block_header_decode(block, out);
-    /* Check that a writer could have produced this header. All blocks of a batch except the last are full. */
-    bool last = out->number + 1 == out->count;
-    bool possible = out->number < out->count && out->count <= WAL_BATCH_BLOCKS_MAX && out->number <= block_number &&
-                    out->used_bytes >= 1 && out->used_bytes <= WAL_BLOCK_CONTENT_BYTES &&
-                    (last || out->used_bytes == WAL_BLOCK_CONTENT_BYTES) && out->last_index > 0;
-    return possible ? WAL_BLOCK_GOOD : WAL_BLOCK_CORRUPT;
-}
-
-const char *wal_block_state_name(enum wal_block_state state)
-{
-    switch (state) {
-    case WAL_BLOCK_GOOD:
-        return "good";
-    case WAL_BLOCK_UNWRITTEN:
-        return "untouched";
-    case WAL_BLOCK_PARTIAL:
-        return "cut";
-    case WAL_BLOCK_CORRUPT:
-        return "damaged";
-    }
-    return "unknown";
-}
-
-/* ---- Batches ---- */
+/* ---- Encoding batches ---- */
 
 static size_t batch_block_count(size_t record_bytes)
 {
@@ -232,11 +45,11 @@ static void content_write(struct content_writer *writer, const uint8_t *data, si
     }
 }
 
-void wal_batch_encode(const struct wal_batch_location *slot, raft_index commit, struct entry *const *entries,
+void wal_batch_encode(const struct wal_batch_location *location, raft_index commit, struct entry *const *entries,
                       uint32_t entry_count, uint8_t *out)
 {
     CHECK(entry_count > 0);
-    CHECK(slot->offset % WAL_BATCH_ALIGNMENT == 0 && slot->offset >= WAL_SEGMENT_HEADER_BYTES);
+    CHECK(location->offset % WAL_BATCH_ALIGNMENT == 0 && location->offset >= WAL_SEGMENT_HEADER_BYTES);
     size_t record_bytes = 0;
     for (uint32_t i = 0; i < entry_count; i++) {
         CHECK(entry_index(entries[i]) == entry_index(entries[0]) + i);
@@ -258,24 +71,123 @@ void wal_batch_encode(const struct wal_batch_location *slot, raft_index commit, 
     memset(writer.content + writer.filled, 0, WAL_BLOCK_CONTENT_BYTES - writer.filled);
 
     const struct entry *last = entries[entry_count - 1];
-    uint32_t seed = file_seed(slot->log_id, slot->file);
-    uint8_t tag = tag_of(slot->file.number);
-    uint16_t marker = end_marker(tag);
-    uint32_t first_block = (uint32_t)(slot->offset / WAL_BLOCK_BYTES);
     for (size_t i = 0; i < count; i++) {
         uint8_t *block = out + i * WAL_BLOCK_BYTES;
-        block[0] = tag;
         block[1] = (uint8_t)(i >> 16 | count >> 16 << 4);
         put_u16(block + 2, (uint16_t)(i + 1 == count ? writer.filled : WAL_BLOCK_CONTENT_BYTES));
-        put_u32(block + 8, (uint32_t)slot->batch_number);
+        put_u32(block + 8, (uint32_t)location->batch_number);
         put_u16(block + 12, (uint16_t)i);
         put_u16(block + 14, (uint16_t)count);
         put_u64(block + 16, entry_index(last));
         put_u64(block + 24, entry_term(last));
-        put_u16(block + END_MARKER_OFFSET, marker);
-        put_u32(block + CRC_OFFSET, located_block_crc(seed, first_block + (uint32_t)i, block));
     }
+    wal_blocks_seal(location, out, count);
     memset(out + count * WAL_BLOCK_BYTES, 0, wal_batch_file_bytes(record_bytes) - count * WAL_BLOCK_BYTES);
+}
+
+/* ---- Decoding batches ---- */
+
+void wal_batch_clear(struct wal_batch *batch)
+{
+    for (uint32_t i = 0; i < batch->entry_count; i++) entry_unref(batch->entries[i]);
+    batch->entry_count = 0;
+}
+
+void wal_batch_free(struct wal_batch *batch)
+{
+    wal_batch_clear(batch);
+    mem_free(batch->entries);
+    *batch = (struct wal_batch){0};
+}
+
+static const char *parse_batch_content(struct wal_batch *batch, struct bytes content,
+                                       const struct wal_block_header *header)
+{
+    struct reader reader = reader_of(content);
+    batch->first_index = reader_u64(&reader);
+    batch->commit = reader_u64(&reader);
+    uint32_t count = reader_u32(&reader);
+    uint32_t record_bytes = reader_u32(&reader);
+    if (reader.failed || record_bytes != reader_left(&reader)) return "its records' size is wrong";
+    /* Bound the allocation by the number of records that can fit. */
+    if (count == 0 || count > record_bytes / ENTRY_HEADER_BYTES) return "its count of entries is wrong";
+    if (batch->first_index == 0 || batch->first_index > UINT64_MAX - count) return "its first index is impossible";
+
+    if (count > batch->entry_capacity) {
+        batch->entries = mem_realloc(batch->entries, count * sizeof(struct entry *));
+        batch->entry_capacity = count;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        struct entry *entry;
+        if (entry_read(&reader, &entry) != ERR_OK) return "a record is malformed";
+        batch->entries[batch->entry_count++] = entry;
+        if (entry_index(entry) != batch->first_index + i) return "a record's index is out of order";
+        if (i == 0) continue;
+        if (entry_term(entry) < entry_term(batch->entries[i - 1])) return "a record's term is out of order";
+        if (!entry_follows(entry, entry_chain(batch->entries[i - 1]))) return "a record breaks the chain";
+    }
+    if (reader_left(&reader) != 0) return "bytes follow its last record";
+    batch->last_index = batch->first_index + count - 1;
+    batch->last_term = entry_term(batch->entries[count - 1]);
+    if (batch->last_index != header->last_index || batch->last_term != header->last_term) {
+        return "its last record isn't the one that its blocks name";
+    }
+    return NULL;
+}
+
+enum error wal_batch_parse(struct wal_batch *batch, struct bytes content, const struct wal_block_header *header,
+                           const char **reason)
+{
+    batch->entry_count = 0;
+    *reason = parse_batch_content(batch, content, header);
+    if (*reason == NULL) return ERR_OK;
+    wal_batch_clear(batch);
+    return ERR_CORRUPT_FILE;
+}
+
+enum error wal_batch_decode(const struct wal_batch_location *location, const uint8_t *data, size_t size,
+                            struct entry ***entries, uint32_t *entry_count, uint64_t *bad_offset)
+{
+    struct buffer content = {0};
+    struct wal_block_header first = {.count = 1};
+    enum error error = ERR_OK;
+    for (uint32_t i = 0; i < first.count && error == ERR_OK; i++) {
+        *bad_offset = location->offset + (uint64_t)i * WAL_BLOCK_BYTES;
+        if (size < WAL_BLOCK_BYTES) {
+            error = ERR_CORRUPT_FILE;
+            break;
+        }
+        struct wal_block_header header;
+        uint32_t block_number = (uint32_t)(*bad_offset / WAL_BLOCK_BYTES);
+        if (wal_block_verify(location->log_id, location->file, block_number, data, &header) != WAL_BLOCK_GOOD) {
+            error = ERR_CORRUPT_FILE;
+            break;
+        }
+        if (i == 0) first = header;
+        if (header.number != i || header.count != first.count || header.batch_number != first.batch_number ||
+            header.batch_number != (uint32_t)location->batch_number || header.last_index != first.last_index ||
+            header.last_term != first.last_term) {
+            error = ERR_CORRUPT_FILE;
+            break;
+        }
+        buffer_append(&content, data + WAL_BLOCK_CONTENT_OFFSET, header.used_bytes);
+        data += WAL_BLOCK_BYTES;
+        size -= WAL_BLOCK_BYTES;
+    }
+    if (error == ERR_OK) {
+        struct wal_batch batch = {0};
+        const char *reason;
+        *bad_offset = location->offset;
+        error = wal_batch_parse(&batch, buffer_bytes(&content), &first, &reason);
+        if (error == ERR_OK) {
+            *entries = batch.entries;
+            *entry_count = batch.entry_count;
+        } else {
+            wal_batch_free(&batch);
+        }
+    }
+    buffer_free(&content);
+    return error;
 }
 
 /* ---- File names ---- */
@@ -306,4 +218,37 @@ bool wal_segment_name_parse(const char *name, struct wal_file *out)
     if (created_as == 0) return false;
     *out = (struct wal_file){.number = number, .created_as = created_as};
     return true;
+}
+
+/* ---- WAL metadata ---- */
+
+void wal_metadata_encode(const struct wal_metadata *metadata, uint64_t generation, uint8_t *slot)
+{
+    struct buffer payload = {0};
+    buffer_append_u64(&payload, metadata->log_id);
+    buffer_append_u64(&payload, metadata->first_segment);
+    buffer_append_u64(&payload, metadata->last_segment);
+    if (metadata->identity.member != 0) raft_state_append_payload(&metadata->identity, &payload);
+    slot_encode(WAL_METADATA_MAGIC, WAL_METADATA_VERSION, generation, buffer_bytes(&payload), slot);
+    buffer_free(&payload);
+}
+
+enum error wal_metadata_decode(struct bytes file, struct wal_metadata *out, uint64_t *generation, char *corruption)
+{
+    struct slot_content content;
+    enum error error = slot_choose(WAL_METADATA_MAGIC, WAL_METADATA_VERSION, file, &content, corruption);
+    if (error != ERR_OK) return error;
+    struct reader reader = reader_of(content.payload);
+    *out = (struct wal_metadata){0};
+    out->log_id = reader_u64(&reader);
+    out->first_segment = reader_u64(&reader);
+    out->last_segment = reader_u64(&reader);
+    struct bytes identity = reader_bytes(&reader, reader_left(&reader));
+    if (reader.failed || (identity.size > 0 && !raft_state_decode_payload(identity, &out->identity))) {
+        text_format(corruption, SLOT_CORRUPTION_BYTES, "the log's metadata at offset %zu make no sense",
+                    (size_t)(content.payload.data - file.data));
+        return ERR_CORRUPT_FILE;
+    }
+    *generation = content.generation;
+    return ERR_OK;
 }

@@ -106,6 +106,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "base/types.h"
+#include "replog/files/raft_state.h"
 #include "replog/log/entry.h"
 
 #define WAL_VERSION 3u
@@ -195,6 +196,8 @@ bool wal_block_is_zero(const uint8_t *block);
 /* Returns true if the block has a tag and the matching end marker. */
 bool wal_block_has_end_marker(const uint8_t *block);
 
+/* Writes the tag, the end marker and the checksum into the `count` otherwise complete blocks of a batch. */
+void wal_blocks_seal(const struct wal_batch_location *location, uint8_t *blocks, size_t count);
 /* Verifies the checksum of a batch's block and classifies the block. `block_number` is its file offset divided by
    WAL_BLOCK_BYTES. *out is valid only if the result is WAL_BLOCK_GOOD. */
 enum wal_block_state wal_block_verify(uint64_t log_id, struct wal_file file, uint32_t block_number,
@@ -209,5 +212,98 @@ const char *wal_block_state_name(enum wal_block_state state);
 void wal_segment_name(struct wal_file file, char *out);
 /* Returns false if `name` isn't a valid segment file name. */
 bool wal_segment_name_parse(const char *name, struct wal_file *out);
+
+/* ---- Decoding batches ---- */
+
+struct wal_batch {
+    raft_index first_index;
+    raft_index last_index;
+    raft_term last_term;
+    raft_index commit;
+    struct entry **entries;
+    uint32_t entry_count;
+    uint32_t entry_capacity;
+};
+
+/*
+ * Parses `content`, the concatenated content areas of a batch's blocks, into `batch`. The entry array is reused and
+ * grows as needed. The caller owns the entries.
+ *
+ * Validates the batch in isolation: sizes, consecutive indexes, non-decreasing terms, the chain values after the first
+ * record, and that the last record matches `header`. The caller checks how the first record connects to the log. On
+ * failure, returns ERR_CORRUPT_FILE, sets *reason to a static string, and leaves `batch` empty.
+ */
+enum error wal_batch_parse(struct wal_batch *batch, struct bytes content, const struct wal_block_header *header,
+                           const char **reason);
+
+/* Releases the entries, but keeps the array for reuse. */
+void wal_batch_clear(struct wal_batch *batch);
+void wal_batch_free(struct wal_batch *batch);
+
+/*
+ * Verifies and decodes the batch at a known location. `data` holds `size` bytes of the file from that location on. The
+ * caller owns the returned entries and their array (mem_free). On failure, returns ERR_CORRUPT_FILE and sets
+ * *bad_offset to the file offset of the first bad block.
+ */
+enum error wal_batch_decode(const struct wal_batch_location *location, const uint8_t *data, size_t size,
+                            struct entry ***entries, uint32_t *entry_count, uint64_t *bad_offset);
+
+/*
+ * ---- WAL metadata ----
+ *
+ * The metadata records the range of segments that must exist, and is saved whenever that range changes. It is a
+ * two-slot file (slots.h) with magic "CLMD" and version 5, which was introduced with WAL version 3. The payload:
+ *
+ *           0     8  log ID
+ *           8     8  first segment: the oldest one that is still needed
+ *          16     8  last segment: the newest one, which may be a ready spare
+ *          24     …  a copy of the raft state's payload (raft_state.h). If the raft state file is lost, this preserves
+ *                    the member's identity. Its term and vote are stale, so it never simply replaces the raft state.
+ */
+
+#define WAL_METADATA_MAGIC 0x444d4c43u /* "CLMD" */
+#define WAL_METADATA_VERSION 5u
+
+struct wal_metadata {
+    uint64_t log_id;
+    uint64_t first_segment;
+    uint64_t last_segment;
+    struct raft_state identity; /* identity.member is 0 if there is no copy */
+};
+
+void wal_metadata_encode(const struct wal_metadata *metadata, uint64_t generation, uint8_t *slot);
+enum error wal_metadata_decode(struct bytes file, struct wal_metadata *out, uint64_t *generation, char *corruption);
+
+/*
+ * ---- Scrubbing a segment ----
+ *
+ * Verifies that the used part of a segment is still as it was written: the header, then a sequence of batches, each
+ * made of good blocks followed by unwritten padding. A torn tail is beyond the used part and must not be fed. Entries
+ * and chain values aren't decoded, because a block's checksum already covers its offset, its file and its WAL.
+ */
+
+struct wal_scrub {
+    uint64_t log_id;
+    struct wal_file file;
+    bool headless;   /* tolerate a header that a crash left unwritten or partial */
+    bool blockwise;  /* only check for corrupt blocks, as the used size is unknown; set after wal_scrub_begin */
+    uint64_t offset; /* file offset of the next byte to be fed */
+    struct wal_block_header batch;
+    uint32_t left; /* blocks of `batch` that are still expected */
+};
+
+/* Starts verifying a segment at offset 0. */
+void wal_scrub_begin(struct wal_scrub *verify, uint64_t log_id, struct wal_file file, bool headless);
+
+/* Verifies the next `size` bytes, a multiple of WAL_BATCH_ALIGNMENT. On a bad block, returns ERR_CORRUPT_FILE and sets
+   *bad_offset; nothing more may be fed after that. */
+enum error wal_scrub_feed(struct wal_scrub *verify, const uint8_t *data, size_t size, uint64_t *bad_offset);
+
+/* Returns true if none of these blocks, read from file offset `offset`, is corrupt or partial. */
+bool wal_blocks_are_recyclable(uint64_t log_id, struct wal_file file, uint64_t offset, const uint8_t *data,
+                               size_t size);
+
+/* Call it after all used bytes were fed. Returns ERR_CORRUPT_FILE if the last batch is incomplete. */
+enum error wal_scrub_end(const struct wal_scrub *verify, uint64_t *bad_offset);
 
 #endif

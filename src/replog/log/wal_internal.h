@@ -11,8 +11,8 @@
 #include <sys/queue.h>
 
 #include "replog/files/slot_file.h"
-#include "replog/log/log_metadata.h"
 #include "replog/log/wal.h"
+#include "replog/log/wal_format.h"
 
 /* The smallest segment: its header and one aligned batch. */
 #define WAL_SEGMENT_BYTES_MIN (WAL_SEGMENT_HEADER_BYTES + WAL_BATCH_ALIGNMENT)
@@ -181,9 +181,10 @@ static inline uint32_t wal_tag_bit(uint64_t number)
 }
 /* Returns the header for a new segment. The caller fills in first_index, previous_term and previous_chain. */
 struct wal_segment_header wal_next_header(const struct wal *wal, struct wal_file file, uint64_t size_bytes);
+/* Writes and syncs an encoded header block at the start of an existing file. Blocks the calling thread. */
+enum error wal_write_segment_header(struct disk *disk, const char *path, const uint8_t *block);
 /* Adds a batch to the index. */
-void wal_index_add(struct wal *wal, struct wal_segment *segment, raft_index first_index, uint64_t offset,
-                   uint64_t file_bytes);
+void wal_index_add(struct wal_segment *segment, raft_index first_index, uint64_t offset, uint64_t file_bytes);
 /* Removes all batches that start at or after `first_index` from the index. */
 void wal_index_truncate(struct wal *wal, raft_index first_index);
 /* Returns the first entry index stored in wal->segments[segment] or a later segment, or last_index + 1 if they are all

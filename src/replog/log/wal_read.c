@@ -1,6 +1,6 @@
 #include "base/check.h"
 #include "base/mem.h"
-#include "replog/log/log_batch.h"
+#include "replog/log/wal_format.h"
 #include "replog/log/wal_internal.h"
 
 /* The position of a batch in the in-memory index. */

@@ -1,8 +1,11 @@
+/* wal_recovery.c - opens the WAL at startup: finds its files, runs the scan (wal_scan.h), and prepares for appends. */
+#include <inttypes.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/probe.h"
-#include "replog/log/log_copy.h"
-#include "replog/log/log_start.h"
+#include "replog/files/disk_tools.h"
+#include "replog/files/fixed_text.h"
 #include "replog/log/wal_internal.h"
 
 /* Bytes per read. Reads can be large because nothing else uses the disk during startup. */
@@ -123,7 +126,7 @@ static void replay_batches(struct wal_recovery *recovery)
         struct wal_segment *segment = &wal->segments[wal->segment_count - 1];
         CHECK(segment->file.number == batch.segment_number);
         wal_index_truncate(wal, batch.first_index);
-        wal_index_add(wal, segment, batch.first_index, batch.offset, batch.file_bytes);
+        wal_index_add(segment, batch.first_index, batch.offset, batch.file_bytes);
         segment->used_bytes = batch.offset + batch.file_bytes;
         recovery->last_index = batch.first_index + batch.entry_count - 1;
         for (uint32_t i = 0; i < batch.entry_count; i++) {
@@ -154,8 +157,8 @@ static void report_unreadable(const struct wal_recovery *recovery, const char *p
 {
     if (what->bytes == 0) return;
     logger_error(recovery->wal->config.logger, "a part of the log can't be read and counts as damaged",
-                 "file=%s offset=%llu bytes=%llu cause=\"%s\"", path, (unsigned long long)what->first_offset,
-                 (unsigned long long)what->bytes, what->text);
+                 "file=%s offset=%" PRIu64 " bytes=%" PRIu64 " cause=\"%s\"", path, what->first_offset, what->bytes,
+                 what->text);
 }
 
 /* Records the file's size, and passes its content to `slice` buffer by buffer unless `slice` is NULL. Unreadable
@@ -186,6 +189,34 @@ static enum error read_segment_file(struct wal_recovery *recovery, struct found_
     if (slice == scan_buffer) report_unreadable(recovery, path, &unreadable);
     mem_free(path);
     return record_disk_error(recovery, error);
+}
+
+bool wal_header_allows_scan_start(uint64_t log_id, struct wal_file file, struct log_position base, const uint8_t *block,
+                                  struct wal_segment_header *out)
+{
+    if (wal_segment_header_decode(block, out) != ERR_OK) return false;
+    if (out->log_id != log_id || out->file.number != file.number || out->file.created_as != file.created_as)
+        return false;
+    if (out->uncertain) return false;
+    if (out->first_index != base.index + 1) return out->first_index <= base.index;
+    return out->previous_term == base.term && out->previous_chain == base.chain;
+}
+
+bool wal_first_batch_matches_header(const struct wal_segment_header *header, const uint8_t *data, size_t size)
+{
+    struct wal_batch_location location = {.log_id = header->log_id,
+                                          .file = header->file,
+                                          .offset = WAL_SEGMENT_HEADER_BYTES,
+                                          .batch_number = header->first_batch_number};
+    struct wal_batch batch = {0};
+    uint64_t bad_offset;
+    if (wal_batch_decode(&location, data, size, &batch.entries, &batch.entry_count, &bad_offset) != ERR_OK)
+        return false;
+    const struct entry *first = batch.entries[0];
+    bool continues = entry_index(first) == header->first_index && entry_term(first) >= header->previous_term &&
+                     entry_follows(first, header->previous_chain);
+    wal_batch_free(&batch);
+    return continues;
 }
 
 /* Returns true if the scan may start at this segment. An unreadable file yields false, so that the scan reaches it and
@@ -288,8 +319,8 @@ static enum error mark_corrupt_segments(struct wal_recovery *recovery)
         if (found->corrupt) {
             char name[WAL_SEGMENT_NAME_BYTES];
             wal_segment_name(found->file, name);
-            logger_error(recovery->wal->config.logger, "log segment is damaged", "file=%s/%s offset=%llu",
-                         recovery->wal->config.directory, name, (unsigned long long)found->corrupt_offset);
+            logger_error(recovery->wal->config.logger, "log segment is damaged", "file=%s/%s offset=%" PRIu64,
+                         recovery->wal->config.directory, name, found->corrupt_offset);
         }
     }
     return ERR_OK;
@@ -303,12 +334,7 @@ static enum error sync_scanned_segments(struct wal_recovery *recovery)
     enum error error = ERR_OK;
     for (uint32_t i = recovery->first_needed; i < recovery->file_count && error == ERR_OK; i++) {
         char *path = wal_segment_path(recovery->wal, recovery->files[i].file);
-        struct disk_file *file;
-        error = disk_open(disk, path, DISK_WRITE, &file);
-        if (error == ERR_OK) {
-            error = disk_sync(disk, file);
-            disk_close(disk, file);
-        }
+        error = disk_sync_path(disk, path);
         mem_free(path);
     }
     if (error == ERR_OK) error = disk_sync_directory(disk, recovery->wal->config.directory);
@@ -361,6 +387,55 @@ static uint64_t expected_segment(const struct wal_recovery *recovery)
 }
 
 /* ---- Live copies (see wal.h) ---- */
+
+#define ZERO_FILL_BYTES (1024u * 1024)
+
+/* Zeroes the file from `offset` on. The file can't be shortened, because its header records its size. */
+static enum error fill_with_zeros(struct disk *disk, struct disk_file *file, uint64_t offset)
+{
+    uint64_t end;
+    enum error error = disk_size(disk, file, &end);
+    uint8_t *zeros = mem_alloc_aligned(DISK_ALIGNMENT, ZERO_FILL_BYTES);
+    memset(zeros, 0, ZERO_FILL_BYTES);
+    while (error == ERR_OK && offset < end) {
+        size_t size = end - offset < ZERO_FILL_BYTES ? (size_t)(end - offset) : ZERO_FILL_BYTES;
+        error = disk_write(disk, file, offset, zeros, size);
+        offset += size;
+    }
+    mem_free(zeros);
+    return error == ERR_OK ? disk_sync(disk, file) : error;
+}
+
+static enum error zero_segment_tail(struct disk *disk, const char *path, uint64_t offset, char **quarantined)
+{
+    struct disk_file *file;
+    enum error error = disk_quarantine_copy(disk, path, "incomplete", quarantined);
+    if (error == ERR_OK) error = disk_open(disk, path, DISK_WRITE, &file);
+    if (error != ERR_OK) return error;
+    error = fill_with_zeros(disk, file, offset);
+    disk_close(disk, file);
+    return error;
+}
+
+static enum error quarantine_segment(struct disk *disk, const char *path, char **quarantined)
+{
+    enum error error = disk_quarantine(disk, path, "incomplete", quarantined);
+    return error == ERR_OK ? disk_sync_parent(disk, path) : error;
+}
+
+/* Discards the segment from `offset` on, after copying its file to quarantine. If `offset` is 0, the file itself is
+   quarantined. Durable on return. */
+static enum error wal_truncate_copied_segment(struct disk *disk, const char *path, uint64_t offset,
+                                              struct logger *logger)
+{
+    char *quarantined = NULL;
+    enum error error = offset == 0 ? quarantine_segment(disk, path, &quarantined)
+                                   : zero_segment_tail(disk, path, offset, &quarantined);
+    if (error == ERR_OK)
+        logger_info(logger, "a part of the log that was copied too late is set aside", "file=%s", quarantined);
+    mem_free(quarantined);
+    return error;
+}
 
 /* Returns true if the gap is near enough to the end for a live copy to explain it. Otherwise the WAL is corrupt. */
 static bool is_gap_of_copy(const struct wal_recovery *recovery, const struct wal_gap *gap)
@@ -500,13 +575,7 @@ static enum error start_segment_with_header(struct wal_recovery *recovery, const
     wal_segment_header_encode(&header, block);
 
     char *path = wal_segment_path(wal, header.file);
-    struct disk_file *file;
-    enum error error = disk_open(disk, path, DISK_WRITE, &file);
-    if (error == ERR_OK) {
-        error = disk_write(disk, file, 0, block, WAL_BLOCK_BYTES);
-        if (error == ERR_OK) error = disk_sync(disk, file);
-        disk_close(disk, file);
-    }
+    enum error error = wal_write_segment_header(disk, path, block);
     mem_free(path);
     if (error != ERR_OK) return record_disk_error(recovery, error);
     struct wal_segment *segment = wal_add_segment(wal, header.file);
@@ -585,21 +654,12 @@ static enum error prepare_for_appends(struct wal_recovery *recovery, const struc
     return remove_obsolete_segments(recovery, metadata.first_segment);
 }
 
-static void set_corruption(struct wal_scan_result *result, const struct buffer *text)
+/* Prepends `prefix` and `separator` to the scan's diagnostic. */
+static void prefix_diagnostic(struct wal_scan_result *result, const char *prefix, const char *separator)
 {
-    size_t size = text->size < sizeof result->corruption ? text->size : sizeof result->corruption - 1;
-    memcpy(result->corruption, text->data, size);
-    result->corruption[size] = 0;
-}
-
-/* Prepends the directory to the scan's diagnostic, which starts with a bare file name. */
-static void prefix_corruption_path(const struct wal *wal, struct wal_scan_result *result)
-{
-    if (result->corruption[0] == 0) return;
-    struct buffer corruption = {0};
-    buffer_append_format(&corruption, "%s/%s", wal->config.directory, result->corruption);
-    set_corruption(result, &corruption);
-    buffer_free(&corruption);
+    char text[sizeof result->corruption];
+    text_format(text, sizeof text, "%s%s%s", prefix, separator, result->corruption);
+    memcpy(result->corruption, text, strlen(text) + 1);
 }
 
 static enum error recover_segments(struct wal_recovery *recovery, struct wal_scan_result *result)
@@ -625,16 +685,13 @@ static enum error recover_segments(struct wal_recovery *recovery, struct wal_sca
         logger_error(wal->config.logger, "log metadata are lost", "cause=\"%s\"", recovery->metadata_text);
     }
     wal_scan_finish(recovery->scan, expected_segment(recovery), result);
-    prefix_corruption_path(wal, result);
+    if (result->corruption[0] != 0) prefix_diagnostic(result, wal->config.directory, "/");
     if (result->other_version) {
         disk_text_copy(recovery->text, result->corruption);
         return ERR_BAD_VERSION;
     }
     if (recovery->metadata_lost && result->outcome == WAL_UNCERTAIN) {
-        struct buffer corruption = {0};
-        buffer_append_format(&corruption, "%s; %s", recovery->metadata_text, result->corruption);
-        set_corruption(result, &corruption);
-        buffer_free(&corruption);
+        prefix_diagnostic(result, recovery->metadata_text, "; ");
     }
     if (result->gap.segment_number != 0) {
         if (!is_gap_of_copy(recovery, &result->gap)) {
@@ -689,8 +746,38 @@ enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index 
     enum logger_level level = result->outcome == WAL_UNCERTAIN ? LOGGER_LEVEL_ERROR : LOGGER_LEVEL_INFO;
     if (result->outcome == WAL_CLEAN && result->corrupt_blocks > 0) level = LOGGER_LEVEL_WARN;
     logger_line(wal->config.logger, level, "log recovered",
-                "outcome=%s last_index=%llu last_term=%llu damaged_blocks=%llu damage=\"%s\"",
-                wal_outcome_name(result->outcome), (unsigned long long)result->last_index,
-                (unsigned long long)result->last_term, (unsigned long long)result->corrupt_blocks, result->corruption);
+                "outcome=%s last_index=%" PRIu64 " last_term=%" PRIu64 " damaged_blocks=%" PRIu64 " damage=\"%s\"",
+                wal_outcome_name(result->outcome), result->last_index, result->last_term, result->corrupt_blocks,
+                result->corruption);
     return ERR_OK;
+}
+
+/* ---- Construction and destruction ---- */
+
+struct wal *wal_new(const struct wal_config *config, const struct wal_callbacks *callbacks, void *user)
+{
+    struct wal *wal = mem_alloc_zero(sizeof *wal);
+    wal->config = *config;
+    wal->callbacks = *callbacks;
+    wal->user = user;
+    wal->begin_batch = wal_submit_batch;
+    slot_file_init(&wal->metadata_file, config->metadata_file, WAL_METADATA_MAGIC, WAL_METADATA_VERSION);
+    return wal;
+}
+
+void wal_free(struct wal *wal)
+{
+    if (wal == NULL) return;
+    wal_write_free(wal);
+    wal_maintenance_free(wal);
+    wal_reads_free(wal);
+    for (uint32_t i = 0; i < wal->segment_count; i++) mem_free(wal->segments[i].batches);
+    mem_free(wal->segments);
+    slot_file_free(&wal->metadata_file);
+    mem_free(wal);
+}
+
+bool wal_idle(const struct wal *wal)
+{
+    return !wal->write.submitted && !wal->task.active && LIST_EMPTY(&wal->reads);
 }

@@ -8,15 +8,218 @@
  */
 #include "replog/log/wal_scan.h"
 
+#include <inttypes.h>
+
 #include "base/check.h"
 #include "base/mem.h"
-#include "replog/log/log_batch.h"
-#include "replog/log/log_proof.h"
 
 #define HEADER_BLOCKS (WAL_SEGMENT_HEADER_BYTES / WAL_BLOCK_BYTES)
 #define ALIGNMENT_BLOCKS (WAL_BATCH_ALIGNMENT / WAL_BLOCK_BYTES)
 /* An upper bound on the batch numbers that a missing segment could have used. */
 #define MISSING_SEGMENT_BATCHES ((uint64_t)1 << 20)
+
+/*
+ * ---- The verified log ----
+ *
+ * This part tracks entries rather than blocks. The verified log starts after the base, the snapshot's last entry. A
+ * batch that continues the chain of a verified entry extends the log, after truncating it if necessary. The batch's
+ * first index says what it replaces, and its chain value says what precedes it. So a valid batch vouches for the entire
+ * log as of its writing, even if earlier blocks are corrupt.
+ *
+ *          base        anchor                      last
+ *      ──────┤ … committed ├─── may be replaced ─────┤
+ *
+ * The anchor is the last entry that can't change: initially the base, later the last committed entry. Chain values
+ * below it are discarded, so a batch that starts at or below the anchor can't be checked where it starts. Such batches
+ * are followed as a side branch, which must match the anchor when it gets there. A side branch with another term at the
+ * base's index was superseded by an installed snapshot, as was everything that continues it.
+ */
+
+struct wal_chain_link {
+    raft_term term;
+    uint32_t chain;
+};
+
+/* The branch on which the most recent batch or header ended. */
+enum wal_chain_branch { BRANCH_VERIFIED, BRANCH_BELOW_ANCHOR, BRANCH_SUPERSEDED };
+
+struct wal_chain {
+    struct log_position base;
+    struct log_position anchor;
+    struct log_position last;
+    enum wal_chain_branch branch;
+    struct log_position side;     /* the end of the side branch, if `branch` is one */
+    struct wal_chain_link *links; /* one for each entry in (anchor, last], starting at links[links_begin] */
+    size_t links_begin;
+    size_t links_end;
+    size_t links_capacity;
+};
+
+enum wal_chain_verdict {
+    CHAIN_APPENDS,     /* follows the last verified entry */
+    CHAIN_TRUNCATES,   /* follows an earlier verified entry, and replaces the later ones */
+    CHAIN_SIDE_BRANCH, /* below the anchor or superseded: verifies nothing, but implies no loss */
+    CHAIN_REJECTED,
+};
+
+static void wal_chain_init(struct wal_chain *log_chain, struct log_position base)
+{
+    *log_chain = (struct wal_chain){.base = base, .anchor = base, .last = base};
+}
+
+static void wal_chain_free(struct wal_chain *log_chain)
+{
+    mem_free(log_chain->links);
+    *log_chain = (struct wal_chain){0};
+}
+
+/* Returns the position of `index`, which must be in [anchor, last]. */
+static struct log_position chain_position_at(const struct wal_chain *log_chain, raft_index index)
+{
+    CHECK(index >= log_chain->anchor.index && index <= log_chain->last.index);
+    if (index == log_chain->anchor.index) return log_chain->anchor;
+    const struct wal_chain_link *link =
+        &log_chain->links[log_chain->links_begin + (index - log_chain->anchor.index - 1)];
+    return (struct log_position){.index = index, .term = link->term, .chain = link->chain};
+}
+
+/* Truncates the verified log after `index`, which must be in [anchor, last]. */
+static void chain_truncate_after(struct wal_chain *log_chain, raft_index index)
+{
+    log_chain->last = chain_position_at(log_chain, index);
+    log_chain->links_end = log_chain->links_begin + (index - log_chain->anchor.index);
+}
+
+static void chain_append_entry(struct wal_chain *log_chain, const struct entry *entry)
+{
+    CHECK(entry_index(entry) == log_chain->last.index + 1);
+    size_t count = log_chain->links_end - log_chain->links_begin;
+    if (log_chain->links_end == log_chain->links_capacity && log_chain->links_begin > count) {
+        memcpy(log_chain->links, log_chain->links + log_chain->links_begin, count * sizeof *log_chain->links);
+        log_chain->links_begin = 0;
+        log_chain->links_end = count;
+    }
+    MEM_GROW(log_chain->links, log_chain->links_end, log_chain->links_capacity);
+    log_chain->links[log_chain->links_end++] =
+        (struct wal_chain_link){.term = entry_term(entry), .chain = entry_chain(entry)};
+    log_chain->last = (struct log_position){entry_index(entry), entry_term(entry), entry_chain(entry)};
+}
+
+static void raise_anchor(struct wal_chain *log_chain, raft_index commit)
+{
+    raft_index index = commit < log_chain->last.index ? commit : log_chain->last.index;
+    if (index <= log_chain->anchor.index) return;
+    struct log_position anchor = chain_position_at(log_chain, index);
+    log_chain->links_begin += index - log_chain->anchor.index;
+    log_chain->anchor = anchor;
+}
+
+static bool continues_side_branch(const struct wal_chain *log_chain, raft_index previous)
+{
+    return log_chain->branch == BRANCH_SUPERSEDED && log_chain->side.index == previous;
+}
+
+/* Checks how a segment header connects to the verified log. A header alone never truncates the log. On rejection, sets
+   *reason to a static string. */
+static enum wal_chain_verdict wal_chain_check_header(struct wal_chain *log_chain,
+                                                     const struct wal_segment_header *header, const char **reason)
+{
+    struct log_position previous = {header->first_index - 1, header->previous_term, header->previous_chain};
+    if (previous.index < log_chain->anchor.index) {
+        log_chain->branch = BRANCH_BELOW_ANCHOR;
+        log_chain->side = previous;
+        return CHAIN_SIDE_BRANCH;
+    }
+    if (previous.index <= log_chain->last.index) {
+        struct log_position ours = chain_position_at(log_chain, previous.index);
+        if (ours.term == previous.term && ours.chain == previous.chain) {
+            if (previous.index != log_chain->last.index) return CHAIN_TRUNCATES;
+            log_chain->branch = BRANCH_VERIFIED;
+            return CHAIN_APPENDS;
+        }
+    }
+    if (continues_side_branch(log_chain, previous.index) && log_chain->side.term == previous.term &&
+        log_chain->side.chain == previous.chain) {
+        return CHAIN_SIDE_BRANCH;
+    }
+    *reason =
+        previous.index > log_chain->last.index ? "entries before it are missing" : "it doesn't continue the chain";
+    return CHAIN_REJECTED;
+}
+
+static void advance_side_branch(struct wal_chain *log_chain, enum wal_chain_branch branch,
+                                const struct wal_batch *batch)
+{
+    const struct entry *last = batch->entries[batch->entry_count - 1];
+    log_chain->branch = branch;
+    log_chain->side = (struct log_position){entry_index(last), entry_term(last), entry_chain(last)};
+}
+
+/* Appends the batch's entries, except the first `skip`, to the verified log, which must end directly before them. */
+static void chain_append_batch(struct wal_chain *log_chain, const struct wal_batch *batch, uint32_t skip)
+{
+    for (uint32_t i = skip; i < batch->entry_count; i++) chain_append_entry(log_chain, batch->entries[i]);
+    log_chain->branch = BRANCH_VERIFIED;
+    raise_anchor(log_chain, batch->commit);
+}
+
+/* Applies a batch to the verified log. After CHAIN_APPENDS or CHAIN_TRUNCATES, the log ends with this batch. */
+static enum wal_chain_verdict wal_chain_apply_batch(struct wal_chain *log_chain, const struct wal_batch *batch,
+                                                    const char **reason)
+{
+    const struct entry *first = batch->entries[0];
+    raft_index previous = batch->first_index - 1;
+    struct log_position *anchor = &log_chain->anchor;
+
+    if (previous >= anchor->index) {
+        if (previous <= log_chain->last.index) {
+            struct log_position ours = chain_position_at(log_chain, previous);
+            if (entry_follows(first, ours.chain) && entry_term(first) >= ours.term) {
+                bool truncates = previous < log_chain->last.index;
+                chain_truncate_after(log_chain, previous);
+                chain_append_batch(log_chain, batch, 0);
+                return truncates ? CHAIN_TRUNCATES : CHAIN_APPENDS;
+            }
+        }
+        if (continues_side_branch(log_chain, previous) && entry_follows(first, log_chain->side.chain)) {
+            advance_side_branch(log_chain, BRANCH_SUPERSEDED, batch);
+            return CHAIN_SIDE_BRANCH;
+        }
+        *reason = previous > log_chain->last.index ? "entries before it are missing" : "it doesn't continue the chain";
+        return CHAIN_REJECTED;
+    }
+
+    if (log_chain->branch != BRANCH_VERIFIED && log_chain->side.index == previous &&
+        !entry_follows(first, log_chain->side.chain)) {
+        *reason = "it doesn't continue the chain";
+        return CHAIN_REJECTED;
+    }
+    if (batch->last_index < anchor->index) {
+        advance_side_branch(log_chain, BRANCH_BELOW_ANCHOR, batch);
+        return CHAIN_SIDE_BRANCH;
+    }
+    const struct entry *ours = batch->entries[anchor->index - batch->first_index];
+    if (entry_term(ours) == anchor->term && entry_chain(ours) == anchor->chain) {
+        bool truncates = anchor->index < log_chain->last.index;
+        if (truncates && batch->last_index == anchor->index) {
+            /* The batch ends at the anchor, so it doesn't replace the verified entries after it. */
+            advance_side_branch(log_chain, BRANCH_BELOW_ANCHOR, batch);
+            return CHAIN_SIDE_BRANCH;
+        }
+        chain_truncate_after(log_chain, anchor->index);
+        chain_append_batch(log_chain, batch, (uint32_t)(anchor->index - batch->first_index) + 1);
+        return truncates ? CHAIN_TRUNCATES : CHAIN_APPENDS;
+    }
+    if (log_chain->last.index == log_chain->base.index && entry_term(ours) != anchor->term) {
+        advance_side_branch(log_chain, BRANCH_SUPERSEDED, batch);
+        return CHAIN_SIDE_BRANCH;
+    }
+    *reason = log_chain->last.index == log_chain->base.index ? "it differs from the snapshot"
+                                                             : "it changes committed entries";
+    return CHAIN_REJECTED;
+}
+
+/* ---- The scan ---- */
 
 enum header_state { HEADER_UNREAD, HEADER_UNWRITTEN, HEADER_PARTIAL, HEADER_BAD, HEADER_GOOD };
 
@@ -155,7 +358,7 @@ static struct buffer *begin_diagnostic(struct wal_scan *scan, struct wal_file fi
     char name[WAL_SEGMENT_NAME_BYTES];
     wal_segment_name(file, name);
     buffer_clear(&scan->text);
-    buffer_append_format(&scan->text, "%s at offset %llu: ", name, (unsigned long long)offset);
+    buffer_append_format(&scan->text, "%s at offset %" PRIu64 ": ", name, offset);
     return &scan->text;
 }
 
@@ -288,8 +491,8 @@ static void scan_segment_header(struct wal_scan *scan, const uint8_t *block)
         .known_last = {.term = header->known_last_term, .index = header->known_last_index},
     };
     if (scan->header_verdict == CHAIN_REJECTED) {
-        DIAGNOSE(scan, 0, "the segment begins at entry %llu after a log that ends with %llu: %s",
-                 (unsigned long long)header->first_index, (unsigned long long)scan->log_chain.last.index, reason);
+        DIAGNOSE(scan, 0, "the segment begins at entry %" PRIu64 " after a log that ends with %" PRIu64 ": %s",
+                 header->first_index, scan->log_chain.last.index, reason);
         /* A live copy may lack the tail of the previous segment. If it lacks the whole file, acknowledged entries are
            lost. */
         bool misses = header->first_index > scan->log_chain.last.index + 1;
@@ -337,7 +540,7 @@ static void close_segment(struct wal_scan *scan)
 
     struct block_group *group = &scan->group;
     if (scan->header_state == HEADER_UNWRITTEN || scan->header_state == HEADER_PARTIAL) scan->torn = true;
-    /* A batch whose sync never returned doesn't prove that the damage before it was replaced. */
+    /* A torn batch doesn't prove that the corrupt blocks before it were replaced. */
     if (group->good && !group->complete && !group->corrupt && group->open_ended_before) scan->open_ended = true;
     if (group->good || group->partial) {
         scan->torn = true;
@@ -419,8 +622,8 @@ static bool complete_batch(struct wal_scan *scan)
         verdict = wal_chain_apply_batch(&scan->log_chain, batch, &reason);
     }
     if (verdict == CHAIN_REJECTED) {
-        DIAGNOSE(scan, group->start, "batch %u, up to entry %llu, is not part of the log: %s",
-                 group->batch.batch_number, (unsigned long long)group->batch.last_index, reason);
+        DIAGNOSE(scan, group->start, "batch %u, up to entry %" PRIu64 ", is not part of the log: %s",
+                 group->batch.batch_number, group->batch.last_index, reason);
         bool misses =
             group->number_fits && batch->entry_count > 0 && batch->first_index > scan->log_chain.last.index + 1;
         wal_batch_clear(batch);
@@ -477,8 +680,8 @@ static void scan_good_block(struct wal_scan *scan, uint32_t block, const struct 
 
     bool alone = !group->good && start == group->location;
     if (!alone) {
-        DIAGNOSE(scan, block, "a block of batch %u where batch %llu belongs", header->batch_number,
-                 (unsigned long long)scan->next_number);
+        DIAGNOSE(scan, block, "a block of batch %u where batch %" PRIu64 " belongs", header->batch_number,
+                 scan->next_number);
         if (end_at_gap(scan)) return;
         make_uncertain(scan);
     }
@@ -690,16 +893,16 @@ void wal_scan_finish(struct wal_scan *scan, uint64_t expected_last_segment, stru
         }
     }
     if (uncertain && scan->uncertainty.stated && begin_diagnostic(scan, scan->good_file, 0) != NULL) {
-        buffer_append_format(&scan->text, "entries up to %llu%s may be missing since an earlier damage",
-                             (unsigned long long)known.index, extent_known ? "" : " or more");
+        buffer_append_format(&scan->text, "entries up to %" PRIu64 "%s may be missing since an earlier damage",
+                             known.index, extent_known ? "" : " or more");
         end_diagnostic(scan);
     }
     bool side = scan->log_chain.branch != BRANCH_VERIFIED;
     if (side && begin_diagnostic(scan, scan->last_file, scan->last_end_block * WAL_BLOCK_BYTES) != NULL) {
-        buffer_append_format(&scan->text, "the log ends with entry %llu and %s the snapshot's entry %llu",
-                             (unsigned long long)scan->log_chain.side.index,
+        buffer_append_format(&scan->text, "the log ends with entry %" PRIu64 " and %s the snapshot's entry %" PRIu64,
+                             scan->log_chain.side.index,
                              scan->log_chain.branch == BRANCH_BELOW_ANCHOR ? "doesn't reach" : "doesn't match",
-                             (unsigned long long)scan->log_chain.base.index);
+                             scan->log_chain.base.index);
         end_diagnostic(scan);
     }
 

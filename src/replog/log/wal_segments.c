@@ -1,9 +1,94 @@
-/* ---- Background maintenance ---- */
+/* wal_segments.c - the WAL's segments: their list and batch index, preallocation, recycling, removal and reset. */
+#include <inttypes.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/probe.h"
-#include "replog/log/log_verify.h"
+#include "replog/log/wal_format.h"
 #include "replog/log/wal_internal.h"
+
+char *wal_segment_path(const struct wal *wal, struct wal_file file)
+{
+    char name[WAL_SEGMENT_NAME_BYTES];
+    wal_segment_name(file, name);
+    return path_join(wal->config.directory, name);
+}
+
+struct wal_segment *wal_add_segment(struct wal *wal, struct wal_file file)
+{
+    MEM_GROW(wal->segments, wal->segment_count, wal->segment_capacity);
+    struct wal_segment *segment = &wal->segments[wal->segment_count++];
+    *segment = (struct wal_segment){.file = file};
+    return segment;
+}
+
+struct wal_segment_header wal_next_header(const struct wal *wal, struct wal_file file, uint64_t size_bytes)
+{
+    return (struct wal_segment_header){
+        .log_id = wal->log_id,
+        .file = file,
+        .size_bytes = size_bytes,
+        .first_batch_number = wal->next_batch_number,
+        .uncertain = wal->uncertain,
+        .extent_known = wal->uncertain && wal->extent_known,
+        .known_last_index = wal->uncertain ? wal->known_last_index : 0,
+        .known_last_term = wal->uncertain ? wal->known_last_term : 0,
+    };
+}
+
+void wal_index_add(struct wal_segment *segment, raft_index first_index, uint64_t offset, uint64_t file_bytes)
+{
+    MEM_GROW(segment->batches, segment->batch_count, segment->batch_capacity);
+    segment->batches[segment->batch_count++] =
+        (struct wal_batch_ref){.first_index = first_index,
+                               .offset_units = (uint32_t)(offset / WAL_BATCH_ALIGNMENT),
+                               .size_units = (uint32_t)(file_bytes / WAL_BATCH_ALIGNMENT)};
+}
+
+void wal_index_truncate(struct wal *wal, raft_index first_index)
+{
+    for (uint32_t i = wal->segment_count; i-- > 0;) {
+        struct wal_segment *segment = &wal->segments[i];
+        while (segment->batch_count > 0 && segment->batches[segment->batch_count - 1].first_index >= first_index) {
+            segment->batch_count--;
+        }
+        if (segment->batch_count > 0) break;
+    }
+}
+
+raft_index wal_index_first(const struct wal *wal, uint32_t segment)
+{
+    for (uint32_t i = segment; i < wal->segment_count; i++) {
+        if (wal->segments[i].batch_count > 0) return wal->segments[i].batches[0].first_index;
+    }
+    return wal->last_index + 1;
+}
+
+bool wal_next_segment(const struct wal *wal, uint64_t after, struct wal_segment_view *out)
+{
+    for (uint32_t i = 0; i < wal->segment_count; i++) {
+        const struct wal_segment *segment = &wal->segments[i];
+        if (segment->file.number <= after) continue;
+        *out = (struct wal_segment_view){.log_id = wal->log_id,
+                                         .file = segment->file,
+                                         .used_bytes = segment->used_bytes,
+                                         .corrupt = segment->corrupt,
+                                         .headless = segment->headless,
+                                         .unread = segment->unread};
+        if (segment->unread) out->used_bytes = segment->size_bytes / WAL_BATCH_ALIGNMENT * WAL_BATCH_ALIGNMENT;
+        return true;
+    }
+    return false;
+}
+
+uint64_t wal_bytes(const struct wal *wal)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < wal->segment_count; i++) bytes += wal->segments[i].size_bytes;
+    return bytes;
+}
+
+/* ---- Background maintenance ---- */
 
 /* Bytes to preallocate or verify per step while an append is waiting for the segment. */
 #define URGENT_STEP_BYTES (4u * 1024 * 1024)
@@ -127,12 +212,12 @@ static void verify_retired_step(struct wal_maintenance *task, struct disk *disk)
     disk_close(disk, file);
 }
 
-static enum error write_segment_header(struct wal_maintenance *task, struct disk *disk)
+enum error wal_write_segment_header(struct disk *disk, const char *path, const uint8_t *block)
 {
     struct disk_file *file;
-    enum error error = disk_open(disk, task->path, DISK_WRITE, &file);
+    enum error error = disk_open(disk, path, DISK_WRITE, &file);
     if (error != ERR_OK) return error;
-    error = disk_write(disk, file, 0, task->header, WAL_BLOCK_BYTES);
+    error = disk_write(disk, file, 0, block, WAL_BLOCK_BYTES);
     if (error == ERR_OK) error = disk_sync(disk, file);
     disk_close(disk, file);
     return error;
@@ -168,11 +253,11 @@ static void maintenance_run(struct disk_job *job, struct disk *disk)
         if (error == ERR_OK && task->removes) error = remove_retired(task, disk);
         break;
     case WAL_RESET:
-        error = write_segment_header(task, disk);
+        error = wal_write_segment_header(disk, task->path, task->header);
         if (error == ERR_OK) error = slot_save_run(&task->save, disk);
         break;
     case WAL_SWITCH_SEGMENT:
-        error = write_segment_header(task, disk); /* the metadata already lists the spare */
+        error = wal_write_segment_header(disk, task->path, task->header); /* the metadata already lists the spare */
         break;
     }
     disk_outcome_set(&task->outcome, error, disk);
@@ -568,7 +653,7 @@ void wal_reset(struct wal *wal, raft_index index, raft_term term, uint32_t chain
 {
     if (wal->failed) return;
     CHECK(!wal->write.active && !wal->resetting);
-    logger_info(wal->config.logger, "log begins anew", "after_index=%llu", (unsigned long long)index);
+    logger_info(wal->config.logger, "log begins anew", "after_index=%" PRIu64, index);
     wal_index_truncate(wal, 0);
     wal->last_index = index;
     wal->last_term = term;
@@ -635,4 +720,41 @@ bool wal_resaving_metadata(const struct wal *wal)
 const struct slot_file *wal_metadata_file(const struct wal *wal)
 {
     return &wal->metadata_file;
+}
+
+/* ---- Corruption found at run time ---- */
+
+uint32_t wal_corrupt_segments(const struct wal *wal, raft_index *until)
+{
+    uint32_t count = 0;
+    *until = 0;
+    for (uint32_t i = 0; i < wal->segment_count; i++) {
+        if (!wal->segments[i].corrupt) continue;
+        count++;
+        *until = wal_index_first(wal, i + 1) - 1;
+    }
+    return count;
+}
+
+void wal_segment_mark_corrupt(struct wal *wal, struct wal_segment *segment, uint64_t offset, const char *why)
+{
+    if (segment->corrupt || wal->failed) return;
+    segment->corrupt = true;
+    char *path = wal_segment_path(wal, segment->file);
+    logger_error(wal->config.logger, "log segment is damaged", "file=%s offset=%" PRIu64 " cause=\"%s\"", path, offset,
+                 why);
+    mem_free(path);
+    /* Direct later appends to a new segment. An append that is in flight still goes to this one. */
+    if (segment == &wal->segments[wal->segment_count - 1] && !wal->resetting) wal->roll = true;
+    wal->callbacks.corrupt(wal->user);
+    wal_schedule_maintenance(wal);
+}
+
+void wal_mark_corrupt(struct wal *wal, uint64_t number, uint64_t offset, const char *why)
+{
+    for (uint32_t i = 0; i < wal->segment_count; i++) {
+        if (wal->segments[i].file.number != number) continue;
+        wal_segment_mark_corrupt(wal, &wal->segments[i], offset, why);
+        return;
+    }
 }

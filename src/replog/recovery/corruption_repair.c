@@ -1,4 +1,5 @@
-#include "replog/recovery/damage_repair.h"
+/* corruption_repair.c - repairs corruption that is found while the node is serving (corruption.h). */
+#include "replog/recovery/corruption.h"
 
 #include "base/probe.h"
 

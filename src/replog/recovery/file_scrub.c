@@ -1,8 +1,11 @@
-#include "replog/recovery/file_scrub.h"
+/* file_scrub.c - periodically rereads the WAL, the snapshot and the metadata files to find corruption (corruption.h). */
+#include "replog/recovery/corruption.h"
+
+#include <inttypes.h>
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "replog/log/log_verify.h"
+#include "replog/log/wal_format.h"
 
 _Static_assert(SCRUB_READ_BYTES % WAL_BATCH_ALIGNMENT == 0, "a slice ends where a batch may begin");
 _Static_assert(SCRUB_READ_BYTES >= SLOT_COUNT * SLOT_BYTES, "a file of slots is one slice");
@@ -228,7 +231,7 @@ static bool submit_wal_scrub(struct scrub *scrub)
     while (scrub->segment == 0 || scrub->offset >= view->used_bytes) {
         if (!wal_next_segment(wal, scrub->segment, view)) return false;
         scrub->segment = view->file.number;
-        scrub->offset = view->corrupt ? view->used_bytes : 0; /* known damage isn't reported again */
+        scrub->offset = view->corrupt ? view->used_bytes : 0; /* don't report it twice */
         wal_scrub_begin(&scrub->job.verify, view->log_id, view->file, view->headless);
         scrub->job.verify.blockwise = view->unread;
     }
@@ -274,8 +277,8 @@ static void end_scrub_pass(struct scrub *scrub)
     scrub->pass_due = scrub->began + scrub->config.interval;
     mem_free(scrub->job.data);
     scrub->job.data = NULL;
-    logger_debug(scrub->config.logger, "scrubbed all files", "passes=%llu bytes=%llu",
-                 (unsigned long long)scrub->passes, (unsigned long long)scrub->bytes);
+    logger_debug(scrub->config.logger, "scrubbed all files", "passes=%" PRIu64 " bytes=%" PRIu64, scrub->passes,
+                 scrub->bytes);
 }
 
 /* Submits the next read, or finishes the pass. */
@@ -330,7 +333,7 @@ static void report_scrub_failure(struct scrub *scrub)
     struct scrub_job *job = &scrub->job;
     if (!scrubbed_file_is_in_use(scrub)) return;
     char text[ERROR_TEXT_BYTES];
-    disk_text_format(text, "%s: offset %llu: %.200s", job->path, (unsigned long long)job->bad_offset, job->text);
+    disk_text_format(text, "%s: offset %" PRIu64 ": %.200s", job->path, job->bad_offset, job->text);
     switch (job->file) {
     case CORRUPT_LOG:
         scrub->handler.bad_segment(scrub->user, scrub->view.file.number, job->bad_offset, job->text);

@@ -1,4 +1,5 @@
-#include "replog/recovery/forced_start.h"
+/* forced_start.c - ensures that force_start and force_new_cluster take effect only once (recovery.h). */
+#include "replog/recovery/recovery.h"
 
 unsigned forced_start_settings(const struct member_config *config)
 {

@@ -1,3 +1,4 @@
+/* startup_recovery.c - loads the raft state, the snapshot and the WAL at startup. recovery.h has the overview. */
 #include "replog/recovery/recovery.h"
 
 #include "base/mem.h"
@@ -6,8 +7,8 @@
 #include "replog/cluster/incarnation.h"
 #include "replog/cluster/membership.h"
 #include "replog/files/disk_tools.h"
-#include "replog/recovery/forced_start.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 /* ---- The raft state ---- */
@@ -147,7 +148,7 @@ static enum error rebuild_raft_state(const struct startup *startup, enum error w
         PROBE(STATE_LOST);
         state_from_identity(startup, state);
         logger_error(startup->ports->logger, "the raft state is lost: term and vote are unknown, the log is kept",
-                     "cluster_id=%016llx cause=\"%s\"", (unsigned long long)state->cluster_id, text);
+                     "cluster_id=%016" PRIx64 " cause=\"%s\"", state->cluster_id, text);
     } else if (identity_error != ERR_NO_FILE && identity_error != ERR_CORRUPT_FILE) {
         snprintf(text, ERROR_TEXT_BYTES, "%s", identity_text);
         error = identity_error;
@@ -402,13 +403,14 @@ static enum error enter_recovery_if_needed(const struct startup *startup, struct
     }
     if (is_sole_voter(startup, state)) {
         snprintf(text, ERROR_TEXT_BYTES,
-                 "the log is damaged (%s): entry %llu can't be read, and there is no other member to take it from",
-                 scan->corruption, (unsigned long long)(scan->last_index + 1));
+                 "the log is damaged (%s): entry %" PRIu64
+                 " can't be read, and there is no other member to take it from",
+                 scan->corruption, scan->last_index + 1);
         return ERR_CORRUPT_FILE;
     }
     if (startup->config->force_start) {
         logger_warn(logger, "voting without what was lost of the log, as the operator forced; writes may be lost",
-                    "last_index=%llu damage=\"%s\"", (unsigned long long)scan->last_index, scan->corruption);
+                    "last_index=%" PRIu64 " damage=\"%s\"", scan->last_index, scan->corruption);
         wal_clear_uncertainty(startup->wal);
         return ERR_OK;
     }
@@ -428,16 +430,14 @@ static enum error enter_recovery_if_needed(const struct startup *startup, struct
     if (corrupt) {
         count_startup_corruption(startup, CORRUPT_LOG);
         logger_error(logger, "the log is damaged; taking what is missing from the other members",
-                     "from_index=%llu known_last_index=%llu damage=\"%s\"", (unsigned long long)(scan->last_index + 1),
-                     (unsigned long long)scan->known_last_index, scan->corruption);
+                     "from_index=%" PRIu64 " known_last_index=%" PRIu64 " damage=\"%s\"", scan->last_index + 1,
+                     scan->known_last_index, scan->corruption);
     } else if (shorter) {
-        logger_error(logger,
-                     "the damaged snapshot held more than the log; taking what is missing from the other members",
-                     "from_index=%llu known_last_index=%llu", (unsigned long long)(scan->last_index + 1),
-                     (unsigned long long)uncertainty.known_last_index);
+        logger_error(
+            logger, "the damaged snapshot held more than the log; taking what is missing from the other members",
+            "from_index=%" PRIu64 " known_last_index=%" PRIu64, scan->last_index + 1, uncertainty.known_last_index);
     } else {
-        logger_info(logger, "catching up before this member votes again", "last_index=%llu",
-                    (unsigned long long)scan->last_index);
+        logger_info(logger, "catching up before this member votes again", "last_index=%" PRIu64, scan->last_index);
     }
     if (state->recovering) return ERR_OK;
     state->recovering = true;
@@ -474,11 +474,11 @@ enum error startup_recover_log(const struct startup *startup, struct raft_state 
     }
     if (error == ERR_OK && scan.outcome == WAL_TORN && scan.gap.segment_number != 0) {
         logger_warn(logger, "these files were copied while the node ran: it continues where the copy has a gap",
-                    "last_index=%llu what=\"%s\"", (unsigned long long)scan.last_index, scan.corruption);
+                    "last_index=%" PRIu64 " what=\"%s\"", scan.last_index, scan.corruption);
     } else if (error == ERR_OK && scan.outcome == WAL_TORN) {
         PROBE(LOG_TORN);
-        logger_info(logger, "cut the torn end of the log", "last_index=%llu what=\"%s\"",
-                    (unsigned long long)scan.last_index, scan.corruption);
+        logger_info(logger, "cut the torn end of the log", "last_index=%" PRIu64 " what=\"%s\"", scan.last_index,
+                    scan.corruption);
     }
     if (error == ERR_OK) error = enter_recovery_if_needed(startup, state, replog, &scan, text);
     if (error != ERR_OK) {

@@ -1,3 +1,6 @@
+/* snapshot_create.c - creates a snapshot of the local state: write, sync, read back and verify, save the metadata. */
+#include <inttypes.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 #include "replog/snapshot/snapshot_store_internal.h"
@@ -66,8 +69,8 @@ static void verify_read_back(struct snapshot_store *store)
         snapshot_task_save_metadata(task, &create->metadata);
     } else {
         const char *what = error == ERR_NOT_READY ? "it ends early" : snapshot_reader_corruption(create->reader);
-        disk_text_format(text, "%s: offset %llu: damaged when read back: %s", task->path,
-                         (unsigned long long)snapshot_reader_offset(create->reader), what);
+        disk_text_format(text, "%s: offset %" PRIu64 ": damaged when read back: %s", task->path,
+                         snapshot_reader_offset(create->reader), what);
         logger_error(store->config.logger, "snapshot is damaged", "cause=\"%s\"", text);
         abort_create(store, true, text);
     }
@@ -161,8 +164,8 @@ void snapshot_store_create(struct snapshot_store *store, struct replog *replog)
         .epoch = epoch, .index = create->header.index, .term = create->header.term, .snapshot_id = snapshot_id};
 
     snapshot_task_begin(&create->task, store, create_task_done, epoch);
-    logger_info(store->config.logger, "snapshot begins", "file=%s index=%llu", create->task.path,
-                (unsigned long long)create->header.index);
+    logger_info(store->config.logger, "snapshot begins", "file=%s index=%" PRIu64, create->task.path,
+                create->header.index);
     write_next_chunks(store);
 }
 

@@ -3,8 +3,7 @@
 #include "base/check.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "replog/files/file_name.h"
-#include "replog/files/text.h"
+#include "replog/files/fixed_text.h"
 
 #define END_PAYLOAD_BYTES 8u
 #define METADATA_PAYLOAD_BYTES 40u

@@ -1,5 +1,7 @@
 /* snapshot_recovery.c - opens the snapshot store: loads the newest valid snapshot at startup, and cleans up after a
    crash. */
+#include <inttypes.h>
+
 #include "base/mem.h"
 #include "replog/snapshot/snapshot_store_internal.h"
 
@@ -61,13 +63,13 @@ static enum error load_chunks(struct replog *replog, struct snapshot_reader *rea
             error = replog_load_begin(replog, header);
         }
         if (error != ERR_OK) {
-            disk_text_format(text, "%s: offset %llu: the chunk can't be loaded: %s", path,
-                             (unsigned long long)chunk.offset, error_text(error));
+            disk_text_format(text, "%s: offset %" PRIu64 ": the chunk can't be loaded: %s", path, chunk.offset,
+                             error_text(error));
             return error;
         }
     }
     if (error == ERR_NOT_READY) return ERR_OK;
-    disk_text_format(text, "%s: offset %llu: %s", path, (unsigned long long)snapshot_reader_offset(reader),
+    disk_text_format(text, "%s: offset %" PRIu64 ": %s", path, snapshot_reader_offset(reader),
                      snapshot_reader_corruption(reader));
     return error;
 }
@@ -100,8 +102,8 @@ static enum error load_snapshot_file(struct snapshot_store *store, struct replog
             snapshot_reader_feed(reader, bytes_of(slice, got));
             error = load_chunks(replog, reader, &begun, expected, path, text);
             if (error == ERR_CORRUPT_FILE && unreadable.bytes > 0) {
-                disk_text_format(text, "%s: offset %llu can't be read (%.200s)", path,
-                                 (unsigned long long)unreadable.first_offset, unreadable.text);
+                disk_text_format(text, "%s: offset %" PRIu64 " can't be read (%.200s)", path, unreadable.first_offset,
+                                 unreadable.text);
             }
         }
         disk_close(disk, file);
@@ -109,7 +111,7 @@ static enum error load_snapshot_file(struct snapshot_store *store, struct replog
     if (error == ERR_IO) error = ERR_CORRUPT_FILE; /* treat an unreadable file as corrupt */
     if (error == ERR_OK &&
         (!snapshot_reader_complete(reader) || (expected != NULL && offset != expected->size_bytes))) {
-        disk_text_format(text, "%s: offset %llu: the file ends early", path, (unsigned long long)offset);
+        disk_text_format(text, "%s: offset %" PRIu64 ": the file ends early", path, offset);
         error = ERR_CORRUPT_FILE;
     }
     if (error == ERR_OK) {
@@ -136,12 +138,7 @@ static enum error sync_recovered_snapshot(struct snapshot_store *store, const st
 {
     struct disk *disk = store->config.disk;
     char *path = snapshot_path(store, snapshot->epoch);
-    struct disk_file *file;
-    enum error error = disk_open(disk, path, DISK_WRITE, &file);
-    if (error == ERR_OK) {
-        error = disk_sync(disk, file);
-        disk_close(disk, file);
-    }
+    enum error error = disk_sync_path(disk, path);
     if (error == ERR_OK) error = disk_sync_directory(disk, store->config.directory);
     if (error == ERR_OK && !saved) {
         struct slot_save *save = mem_alloc_zero(sizeof *save);
@@ -305,8 +302,8 @@ enum error snapshot_store_recover(struct snapshot_store *store, struct replog *r
         /* A snapshot was current once, so the WAL may no longer have the entries that it covered. The caller decides
            how to proceed. */
         if (corruption[0] == 0) {
-            disk_text_format(corruption, "%s: names snapshot %016llx, which is missing", store->metadata_file.path,
-                             (unsigned long long)named.epoch);
+            disk_text_format(corruption, "%s: names snapshot %016" PRIx64 ", which is missing",
+                             store->metadata_file.path, named.epoch);
         }
         disk_text_copy(text, corruption);
         error = remove_other_snapshots(store, &found, corrupt, corruption);
@@ -324,7 +321,7 @@ enum error snapshot_store_recover(struct snapshot_store *store, struct replog *r
     if (store->current.epoch != 0) {
         if (metadata_error == ERR_NO_FILE) {
             logger_warn(store->config.logger, "snapshot metadata are missing; the newest complete snapshot is used",
-                        "file=%s epoch=%llu", store->metadata_file.path, (unsigned long long)store->current.epoch);
+                        "file=%s epoch=%" PRIu64, store->metadata_file.path, store->current.epoch);
         }
         bool saved = store->current.epoch == named.epoch && !store->metadata_file.slots_differ;
         error = sync_recovered_snapshot(store, &store->current, saved, text);
@@ -337,4 +334,65 @@ out:
     free_snapshot_listing(&found);
     mem_free(corrupt);
     return error;
+}
+
+/* ---- Corruption found at run time ---- */
+
+void snapshot_store_mark_bad(struct snapshot_store *store, uint64_t epoch, bool corrupt)
+{
+    if (store->failed || epoch != store->current.epoch || epoch == 0) return;
+    store->needs_replacement = true;
+    if (!corrupt) return;
+    store->corrupt = true;
+    snapshot_senders_reject(store);
+}
+
+bool snapshot_store_needs_replacement(const struct snapshot_store *store)
+{
+    return store->needs_replacement;
+}
+
+void snapshot_store_request_scrub(struct snapshot_store *store, uint64_t epoch)
+{
+    if (epoch == store->current.epoch) store->callbacks.suspect(store->user);
+}
+
+/* ---- Construction and destruction ---- */
+
+struct snapshot_store *snapshot_store_new(const struct snapshot_store_config *config,
+                                          const struct snapshot_store_callbacks *callbacks, void *user)
+{
+    struct snapshot_store *store = mem_alloc_zero(sizeof *store);
+    store->config = *config;
+    store->callbacks = *callbacks;
+    store->user = user;
+    store->next_epoch = 1;
+    store->create_finished = snapshot_receive_proceed;
+    char *path = path_join(config->directory, "metadata");
+    slot_file_init(&store->metadata_file, path, SNAPSHOT_METADATA_MAGIC, SNAPSHOT_METADATA_VERSION);
+    mem_free(path);
+    return store;
+}
+
+void snapshot_store_stop(struct snapshot_store *store)
+{
+    store->failed = true;
+}
+
+void snapshot_store_free(struct snapshot_store *store)
+{
+    if (store == NULL) return;
+    snapshot_create_free(store);
+    snapshot_receive_free(store);
+    snapshot_senders_free(store);
+    mem_free(store->removal.path);
+    mem_free(store->olds);
+    slot_file_free(&store->metadata_file);
+    mem_free(store);
+}
+
+bool snapshot_store_idle(const struct snapshot_store *store)
+{
+    return !store->create.task.active && !store->receive.task.active && !store->removal.active &&
+           snapshot_senders_idle(store);
 }

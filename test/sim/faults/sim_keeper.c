@@ -3,7 +3,6 @@
 #include "api/api.h"
 #include "base/check.h"
 #include "replog/files/raft_state.h"
-#include "replog/log/log_metadata.h"
 #include "replog/log/wal_format.h"
 #include "replog/snapshot/snapshot_format.h"
 #include "test/sim/ports/sim_damage.h"

@@ -9,7 +9,7 @@
 #include "../commands.h"
 #include "../replog/log_fixture.h"
 #include "replog/files/raft_state.h"
-#include "replog/log/log_metadata.h"
+#include "replog/log/wal_format.h"
 #include "replog/snapshot/snapshot_format.h"
 
 #define NO_LOG "damage offset=0 what=\"this isn't a segment of a log\"\n"

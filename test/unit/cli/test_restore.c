@@ -29,7 +29,7 @@
 #include "kv/users.h"
 #include "os/disk.h"
 #include "replog/files/raft_state.h"
-#include "replog/log/log_metadata.h"
+#include "replog/log/wal_format.h"
 
 static char directory[512];
 static int saved_stdout = -1;

@@ -7,8 +7,8 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "replog/log/log_batch.h"
-#include "replog/log/log_start.h"
+#include "replog/log/wal.h"
+#include "replog/log/wal_format.h"
 
 bool fixture_reuses;
 

@@ -102,11 +102,11 @@ struct fixture_found {
     uint64_t *segment_numbers; /* the segment number of each entry */
     raft_index commit;         /* the highest commit index in its batches */
     uint32_t batches;
-    uint32_t start; /* the last segment that a scan may begin with (log_start.h) */
+    uint32_t start; /* the last segment that a scan may begin with (wal.h) */
 };
 
 /* Scans all segments that aren't missing, in slices of random sizes. Fails the test if the entries don't fit together,
-   if the result doesn't name the last of them, or if a scan that begins at the last segment that log_start.h allows
+   if the result doesn't name the last of them, or if a scan that begins at the last segment that wal.h allows
    gives another result. */
 struct fixture_found fixture_scan(struct fixture *fixture, struct fixture_base base, uint64_t expected_last_segment);
 struct fixture_base fixture_base_at(const struct fixture_log *log, raft_index index);

@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "replog/log/log_metadata.h"
+#include "replog/log/wal_format.h"
 #include "replog/member_config.h"
 
 static uint8_t file[SLOT_COUNT * SLOT_BYTES];

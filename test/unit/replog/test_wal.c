@@ -10,7 +10,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "replog/log/log_metadata.h"
+#include "replog/log/wal_format.h"
 
 #define KIB 1024u
 #define MIB (1024u * 1024)

@@ -8,7 +8,6 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/random.h"
-#include "replog/log/log_batch.h"
 
 static const struct wal_segment_header example_header = {
     .log_id = 0x1122334455667788u,

@@ -1,5 +1,5 @@
 /* Checks the used part of a segment: every changed byte there is found, and changes elsewhere are ignored. */
-#include "replog/log/log_verify.h"
+#include "replog/log/wal_format.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -10,7 +10,6 @@
 #include "../quick.h"
 #include "base/mem.h"
 #include "replog/files/slots.h"
-#include "replog/log/log_metadata.h"
 #include "replog/log/wal_format.h"
 #include "test/sim/clients/sim_workload.h"
 #include "test/sim/ports/sim_damage.h"

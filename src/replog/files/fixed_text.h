@@ -1,0 +1,53 @@
+/*
+ * fixed_text.h - formats the names of numbered files (prefix, 16 hex digits, suffix) and short diagnostics into fixed-size
+ * buffers. Used only inside replog/.
+ */
+#ifndef CORACLE_REPLOG_FILES_FIXED_TEXT_H
+#define CORACLE_REPLOG_FILES_FIXED_TEXT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/hex.h"
+
+#define FILE_NAME_DIGITS 16
+
+/* Writes the name to `out`, which must hold all three parts and a terminating NUL. */
+static inline void file_name_encode(const char *prefix, uint64_t number, const char *suffix, char *out)
+{
+    size_t prefix_bytes = strlen(prefix);
+    memcpy(out, prefix, prefix_bytes);
+    hex_encode_number(number, out + prefix_bytes);
+    memcpy(out + prefix_bytes + FILE_NAME_DIGITS, suffix, strlen(suffix) + 1);
+}
+
+/* Parses a name from file_name_encode. Returns false for any other name, including another spelling of the number. */
+static inline bool file_name_parse(const char *prefix, const char *suffix, const char *name, uint64_t *number)
+{
+    size_t prefix_bytes = strlen(prefix);
+    if (strncmp(name, prefix, prefix_bytes) != 0) return false;
+    const char *digits = name + prefix_bytes;
+    if (strlen(digits) < FILE_NAME_DIGITS || strcmp(digits + FILE_NAME_DIGITS, suffix) != 0) return false;
+    return hex_decode_number(bytes_of(digits, FILE_NAME_DIGITS), number);
+}
+
+/* Like snprintf, which deterministic code must not call. The result is truncated to fit, and NUL-terminated. */
+static inline void text_format(char *out, size_t out_size, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
+static inline void text_format(char *out, size_t out_size, const char *format, ...)
+{
+    struct buffer buffer = {0};
+    va_list arguments;
+    va_start(arguments, format);
+    buffer_append_vformat(&buffer, format, arguments);
+    va_end(arguments);
+    size_t size = buffer.size < out_size - 1 ? buffer.size : out_size - 1;
+    if (size > 0) memcpy(out, buffer.data, size);
+    out[size] = '\0';
+    buffer_free(&buffer);
+}
+
+#endif

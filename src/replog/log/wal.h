@@ -22,7 +22,7 @@
  * raft.h). Corrupt files are never deleted. They are quarantined (disk_quarantine) once a snapshot covers them.
  *
  * LIVE COPIES. A member can start from a copy of its files that was made while it ran, as `cp -r` and `kubeadm upgrade`
- * do. While another process may be copying (disk_is_copied), no segment or snapshot is deleted, renamed or recycled.
+ * do. While another process may be copying (disk_is_being_copied), no segment or snapshot is deleted, renamed or recycled.
  * Files are only added or appended to, and appends never wait. So the copy has everything that was acknowledged before
  * copying began, and possibly some later writes:
  *

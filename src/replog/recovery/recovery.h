@@ -78,7 +78,7 @@ struct startup {
  *
  * Errors, described in `text`: ERR_CORRUPT_FILE if both are lost and there are no other members (no file is changed);
  * ERR_CONFIG if the files contradict the configuration, for example by belonging to another node; ERR_REMOVED if this
- * member was removed from its cluster; ERR_BAD_VERSION if member_config_fits rejects the cluster (no file is changed);
+ * member was removed from its cluster; ERR_BAD_VERSION if member_config_is_compatible rejects the cluster (no file is changed);
  * and I/O errors.
  */
 enum error startup_recover_state(const struct startup *startup, struct raft_state *state,

@@ -563,7 +563,7 @@ void snapshot_store_handle_reply(struct snapshot_store *store, const struct peer
         return;
     }
     sender->silent_heartbeats = 0;
-    if (sender->probing && message->offset > sender->next) PROBE(SNAPSHOT_TRANSFER_WENT_ON);
+    if (sender->probing && message->offset > sender->next) PROBE(SNAPSHOT_TRANSFER_RESUMED);
     sender->probing = false;
     if (message->rejected || message->offset > sender->next) {
         sender->next = message->offset;

@@ -1,5 +1,5 @@
-/* bolt.c - reads nothing outside the file, whatever it contains, and every walk ends: keys must be in ascending
-   order, and no page but a root may be empty. */
+/* bolt.c - the reader treats the file as untrusted. It never reads out of bounds, and every traversal terminates,
+   because keys must be strictly ascending and only a root page may be empty. */
 #include "etcd_files/bolt.h"
 #include "base/check.h"
 
@@ -16,7 +16,8 @@ bool bolt_has_magic(struct bytes beginning)
            get_u32(beginning.data + BOLT_PAGE_HEADER_BYTES) == BOLT_MAGIC;
 }
 
-/* Takes the values of one of the first two pages, if it is valid and newer than `transaction`. */
+/* Loads the meta page at `offset`, if it is valid and newer than the one loaded so far. *transaction is the loaded
+   page's transaction id plus 1, or 0 if there is none. */
 static void bolt_read_meta(struct bolt *bolt, uint64_t offset, uint64_t *transaction)
 {
     if (bolt->file.size < BOLT_META_BYTES || offset > bolt->file.size - BOLT_META_BYTES) return;
@@ -37,7 +38,7 @@ enum error bolt_open(struct bolt *bolt, struct bytes file)
     if (!bolt_has_magic(file)) return bolt_set_corrupt(bolt, 0, "this isn't the database of an etcd");
     if (get_u32(file.data + 20) != BOLT_VERSION) return ERR_BAD_VERSION;
     bolt_read_meta(bolt, 0, &transaction);
-    /* The place of the second page follows from the page size, which only a valid first page tells. */
+    /* The second meta page's offset is the page size. If the first meta page is invalid, try all plausible sizes. */
     for (uint64_t size = transaction > 0 ? bolt->page_bytes : 1024; size <= 65536; size *= 2) {
         bolt_read_meta(bolt, size, &transaction);
         if (transaction > 0) break;
@@ -56,7 +57,7 @@ struct bolt_bucket bolt_root(const struct bolt *bolt)
     return (struct bolt_bucket){.root = bolt->root};
 }
 
-/* Finds a page, with the pages that belong to it. */
+/* Returns a page, including its overflow pages. */
 static enum error bolt_get_page(struct bolt *bolt, uint64_t number, struct bytes *out)
 {
     if (number < 2 || number >= bolt->page_count) return bolt_set_corrupt(bolt, number, "there is no such page");
@@ -105,7 +106,7 @@ void bolt_cursor_open(struct bolt_cursor *cursor, struct bolt *bolt, const struc
     *cursor = (struct bolt_cursor){.bolt = bolt, .bucket = *bucket};
 }
 
-/* Returns a view of a part of a page. An element names the part's place, counted from the element itself. */
+/* Returns a view of `size` bytes at `offset` from the element. Returns false if they aren't within the page. */
 static bool bolt_page_range(struct bytes page, size_t element, uint32_t offset, uint32_t size, struct bytes *out)
 {
     if (offset > page.size - element || size > page.size - element - offset) return false;
@@ -191,13 +192,13 @@ static void bolt_write_meta(struct buffer *out, uint64_t number, uint64_t root, 
     buffer_append_u32(out, 0);
     buffer_append_u64(out, root);
     buffer_append_u64(out, 0);
-    buffer_append_u64(out, UINT64_MAX); /* no list of free pages */
+    buffer_append_u64(out, UINT64_MAX); /* no freelist */
     buffer_append_u64(out, page_count);
-    buffer_append_u64(out, number); /* as if each page had been a transaction */
+    buffer_append_u64(out, number); /* use the page id as the transaction id */
     buffer_append_u64(out, bolt_checksum(out->data + begin));
 }
 
-/* Appends zeros up to the end of the page that began at `begin`, and of the pages that belong to it. */
+/* Pads the page that starts at `begin` with zeros, up to a multiple of the page size. */
 static void bolt_pad_page(struct buffer *out, size_t begin)
 {
     size_t over = (out->size - begin) % BOLT_PAGE_BYTES, zeros = over == 0 ? 0 : BOLT_PAGE_BYTES - over;
@@ -233,7 +234,7 @@ static bool bolt_next_page_ref(struct reader *pages, struct bytes *first_key, ui
     return true;
 }
 
-/* Returns where an element has the distance to its key. */
+/* Returns the position of the key offset field within an element. */
 static size_t bolt_key_offset_field(enum bolt_page_kind kind)
 {
     return kind == BOLT_LEAF ? 4 : 0;
@@ -265,7 +266,7 @@ static void bolt_finish_page(struct bolt_writer *writer, enum bolt_page_kind kin
     writer->data_bytes = 0;
 }
 
-/* Makes room for an element, its key and its value. Begins another page if this one is full. */
+/* Starts a new page if the current one can't hold another element with this key and value. */
 static void bolt_begin_element(struct bolt_writer *writer, enum bolt_page_kind kind, struct bytes key,
                                size_t value_bytes)
 {
@@ -309,7 +310,7 @@ uint8_t *bolt_writer_put(struct bolt_writer *writer, struct bytes key, size_t va
     return writer->out == NULL ? NULL : writer->data.data + writer->data.size - value_bytes;
 }
 
-/* Ends the tree that is being made, and returns its root. */
+/* Builds the branch pages above the current leaves, and returns the root's page id. */
 static uint64_t bolt_finish_tree(struct bolt_writer *writer)
 {
     if (writer->elements.size > 0 || writer->pages.size == 0) bolt_finish_page(writer, BOLT_LEAF);

@@ -1,32 +1,31 @@
 /*
- * bolt.h - reads and writes the pages of a bbolt database. etcd keeps its keys in such a file, and its backups are such
- * files.
+ * bolt.h - reads and writes bbolt databases, the format of etcd's backend and of its snapshots.
  *
- * A file is a sequence of pages, 4096 bytes each unless the first ones say otherwise. All numbers are little-endian.
- * Pages 0 and 1 say where the rest begins. The valid one with the higher transaction number is used. A page begins with
+ * A file is a sequence of pages, usually of 4096 bytes. All numbers are little-endian. The tables below give the offset
+ * and size of each field. Every page begins with this header:
  *
- *          0  8   its number
- *          8  2   kind: 1 branch, 2 leaf, 4 one of the first two, 16 free pages
- *         10  2   elements
- *         12  4   pages that it takes beyond the first
+ *           0  8   page id
+ *           8  2   type: 1 branch, 2 leaf, 4 meta, 16 freelist
+ *          10  2   number of elements
+ *          12  4   number of overflow pages that follow
  *
- * Pages 0 and 1 go on with
+ * Pages 0 and 1 are meta pages. The valid one with the higher transaction id is used. After the header, they have:
  *
- *         16  4   magic 0xed0cdaed        20  4   version 2       24  4   bytes of a page     28  4   zero
- *         32  8   page of the root bucket 40  8   zero            48  8   page of the list of free pages, or all ones
- *         56  8   pages in use            64  8   transaction     72  8   FNV-1a (64 bits) of bytes 16 to 71
+ *          16  4   magic 0xed0cdaed       20  4   version 2      24  4   page size      28  4   zero
+ *          32  8   root bucket's page     40  8   zero           48  8   freelist page, or all ones
+ *          56  8   pages in use           64  8   transaction    72  8   64-bit FNV-1a of bytes 16 to 71
  *
- * Other pages go on with their elements, 16 bytes each. An element has the places of its key and value, counted from
- * the element's start:
+ * Branch and leaf pages continue with their elements, 16 bytes each. A key's offset is relative to the start of its
+ * element:
  *
- *     leaf:    0  4   1: the value is a bucket     4  4  place     8  4  bytes of the key    12  4  bytes of the value
- *     branch:  0  4   place                        4  4  bytes of the key                     8  8  page
+ *      leaf:    0  4   flags (1: the value is a bucket)    4  4   key offset    8  4   key size    12  4   value size
+ *      branch:  0  4   key offset                          4  4   key size      8  8   child page
  *
- * A value follows its key. Keys are in ascending order. A branch has, for each page below it, the first key of that
- * page. The value of a bucket is the page number of its root and a counter, 8 bytes each. If that page number is 0, a
- * leaf follows in the value itself.
+ * A value immediately follows its key. Keys are in ascending order, and a branch element holds the first key of its
+ * child page. A bucket's value is its root page id and a sequence counter, 8 bytes each. If that page id is 0, the
+ * bucket is inline: its only leaf follows in the value itself.
  *
- * A file is valid if the pages that lead from the root to the leaves are undamaged. Free pages aren't read.
+ * A file is valid if all pages reachable from the root are intact. Free pages are never read.
  *
  * Source: go.etcd.io/bbolt.
  */
@@ -38,7 +37,7 @@
 #include "etcd_files/bolt.h"
 
 #define BOLT_PAGE_BYTES 4096u
-/* The most branches above one another. A bucket of 2^64 keys needs fewer. */
+/* The maximum depth of a tree. Real databases are much shallower. */
 #define BOLT_DEPTH_MAX 32u
 
 #define BOLT_MAGIC 0xed0cdaedu
@@ -48,9 +47,9 @@
 #define BOLT_ELEMENT_BYTES 16u
 
 enum bolt_page_kind { BOLT_BRANCH = 1, BOLT_LEAF = 2, BOLT_META = 4 };
-#define BOLT_IS_BUCKET 1u /* flag of a leaf's element */
+#define BOLT_IS_BUCKET 1u /* flag of a leaf element */
 
-/* Returns the checksum of one of the first two pages: 64-bit FNV-1a. */
+/* Returns a meta page's checksum (64-bit FNV-1a). */
 static inline uint64_t bolt_checksum(const uint8_t *page)
 {
     uint64_t hash = 0xcbf29ce484222325u;
@@ -58,29 +57,29 @@ static inline uint64_t bolt_checksum(const uint8_t *page)
     return hash;
 }
 
-/* ---- reading a whole file in memory ---- */
+/* ---- reading a file that is completely in memory ---- */
 
 struct bolt {
     struct bytes file;
     uint32_t page_bytes;
     uint64_t page_count; /* in use */
     uint64_t root;
-    uint64_t bad_page;      /* after ERR_CORRUPT_FILE, the damaged page */
+    uint64_t bad_page;      /* after ERR_CORRUPT_FILE, the corrupt page */
     const char *corruption; /* after ERR_CORRUPT_FILE, what is wrong with it */
 };
 
-/* Returns true if the file begins like a bbolt database. 24 bytes are enough. */
+/* Returns true if the file starts with bbolt's magic number. Needs the first 24 bytes. */
 bool bolt_has_magic(struct bytes beginning);
-/* Returns ERR_CORRUPT_FILE or ERR_BAD_VERSION if the file can't be read. */
+/* `file` is borrowed for as long as `bolt` is used. Errors: ERR_CORRUPT_FILE, ERR_BAD_VERSION. */
 enum error bolt_open(struct bolt *bolt, struct bytes file);
 
 struct bolt_bucket {
-    uint64_t root;     /* its page; 0 if `leaf` is its root */
-    struct bytes leaf; /* its only page, which has no number */
+    uint64_t root;     /* the root page; 0 for an inline bucket */
+    struct bytes leaf; /* the only page of an inline bucket */
 };
 struct bolt_bucket bolt_root(const struct bolt *bolt);
 
-/* Walks a bucket in the order of its keys. */
+/* Iterates over a bucket in key order. */
 struct bolt_cursor {
     struct bolt *bolt;
     struct bolt_bucket bucket;
@@ -94,45 +93,45 @@ struct bolt_cursor {
 };
 struct bolt_item {
     struct bytes key, value; /* views into the file */
-    const uint8_t *element;  /* bolt_element_get finds the key and the value with it */
+    const uint8_t *element;  /* for bolt_element_get */
     bool is_bucket;
     struct bolt_bucket bucket;
 };
 void bolt_cursor_open(struct bolt_cursor *cursor, struct bolt *bolt, const struct bolt_bucket *bucket);
 /* Returns ERR_NOT_FOUND if there are no more items, or ERR_CORRUPT_FILE. */
 enum error bolt_cursor_next(struct bolt_cursor *cursor, struct bolt_item *out);
-/* Finds the key and the value of an element that a cursor returned, for callers that remember many elements. */
+/* Returns the key and value of an element that a cursor has validated. This lets a caller store one pointer per
+   item. */
 void bolt_element_get(const uint8_t *element, struct bytes *key, struct bytes *value);
 
-/* ---- writing: from the first page to the last ---- */
+/* ---- writing sequentially ---- */
 
 /*
- * The first pages say where the others are. So the caller puts everything twice. The first time, without values,
- * measures the file. The second time, after bolt_writer_begin_writing, writes it. Both times need the same buckets in
- * the order of their names, with the same keys in order.
+ * Writing takes two passes, because the meta pages come first but point to the root, which comes last. The first pass
+ * only computes the layout. The second, after bolt_writer_begin_writing, produces the pages. Both passes must put the
+ * same buckets and keys, in ascending order.
  */
 struct bolt_writer {
-    struct buffer *out;  /* whole pages are appended; NULL while it measures */
-    uint64_t page_count; /* complete pages, without the first two */
+    struct buffer *out;  /* receives complete pages; NULL during the first pass */
+    uint64_t page_count; /* complete pages, excluding the meta pages */
     uint64_t measured_root, measured_pages;
-    /* The page that is being filled: its elements, and the keys and values that they point to. While the writer
-       measures, only the length of these is counted. */
+    /* The page that is being filled: its elements, and the keys and values that they point to. During the first pass,
+       keys and values are only counted in data_bytes. */
     struct buffer elements, data;
     uint64_t data_bytes;
     struct buffer first_key;
-    struct buffer pages;   /* pages of the bucket that need branches above them: first key and number */
-    struct buffer buckets; /* complete buckets: name and root */
+    struct buffer pages;   /* the current bucket's pages that still need a parent: first key and page id */
+    struct buffer buckets; /* finished buckets: name and root page */
 };
 
-/* A writer that is all zero is new, and measures. */
+/* Starts the second pass. A zero-initialized writer is in the first pass. */
 void bolt_writer_begin_writing(struct bolt_writer *writer, struct buffer *out);
-/* Returns where the caller must write the value's bytes before the next call. Returns NULL while the writer
-   measures. */
+/* Adds a key. Returns where the caller must write its value before the next call, or NULL during the first pass. */
 uint8_t *bolt_writer_put(struct bolt_writer *writer, struct bytes key, size_t value_bytes);
-/* Makes a bucket of everything that was put since the one before. */
+/* Creates a bucket from all keys that were put since the previous bucket. */
 void bolt_writer_end_bucket(struct bolt_writer *writer, const char *name);
 void bolt_writer_end(struct bolt_writer *writer);
-/* Returns the size of the whole file, after it was measured. */
+/* Returns the size of the file. Valid after the first pass. */
 static inline uint64_t bolt_writer_file_bytes(const struct bolt_writer *writer)
 {
     return writer->measured_pages * BOLT_PAGE_BYTES;

@@ -1,21 +1,20 @@
 /*
- * etcd_db.h - reads etcd's database as a snapshot of ours, and writes such a database from a snapshot. (etcd:
- * server/storage/schema)
+ * etcd_db.h - converts between etcd's backend database and Coracle's snapshots. Source: etcd's server/storage/schema.
  *
- * The file is a bbolt database (bolt.h). In a backup made by `etcdctl snapshot save`, the SHA-256 of the database
- * follows it. These are its buckets. Numbers are in big-endian order, and messages in protobuf:
+ * The file is a bbolt database (bolt.h). In a backup from `etcdctl snapshot save`, it is followed by its SHA-256.
+ * Numbers are big-endian, and messages are protobuf. The buckets are:
  *
- *     key         revision (8 bytes), '_', sub revision (8 bytes), and 't' if it is a deletion  ->  mvccpb.KeyValue
- *     lease       id (8 bytes)                                        ->  leasepb.Lease: ID 1, TTL 2, RemainingTTL 3
- *     alarm       AlarmMember: memberID 1, alarm 2                    ->  nothing
- *     auth        authEnabled (1 byte), authRevision (8 bytes)
- *     authUsers   name  ->  authpb.User: name 1, password 2, roles 3, options 4 { no_password 1 }
- *     authRoles   name  ->  authpb.Role: name 1, keyPermission 2 { permType 1, key 2, range_end 3 }
- *     meta        consistent_index and term (8 bytes each), scheduledCompactRev and finishedCompactRev (a revision as
- *                 in `key`), confState (JSON), storageVersion
- *     cluster, members, members_removed: who is in the cluster
+ *      key         revision (8 bytes), '_', sub revision (8 bytes), and 't' for a tombstone  ->  mvccpb.KeyValue
+ *      lease       id (8 bytes)                                        ->  leasepb.Lease: ID 1, TTL 2, RemainingTTL 3
+ *      alarm       AlarmMember: memberID 1, alarm 2                    ->  empty
+ *      auth        authEnabled (1 byte), authRevision (8 bytes)
+ *      authUsers   name  ->  authpb.User: name 1, password 2, roles 3, options 4 { no_password 1 }
+ *      authRoles   name  ->  authpb.Role: name 1, keyPermission 2 { permType 1, key 2, range_end 3 }
+ *      meta        consistent_index and term (8 bytes each), scheduledCompactRev and finishedCompactRev (a revision as
+ *                  in `key`), confState (JSON), storageVersion
+ *      cluster, members, members_removed: the cluster's membership
  *
- * The members aren't read: the cluster that is made from the file has its own.
+ * The membership isn't imported, since a cluster restored from the file has its own members.
  */
 #ifndef CORACLE_ETCD_FILES_ETCD_DB_H
 #define CORACLE_ETCD_FILES_ETCD_DB_H
@@ -24,21 +23,22 @@
 #include "replog/snapshot/snapshot_format.h"
 
 /*
- * Reads a backup, or the file `db` of a stopped member, which is in memory as a whole. Passes its content to `take` as
- * the chunks of a snapshot: all versions of the keys that aren't compacted, with their revisions, leases, users, roles
- * and alarms. Only chunks that a store could load are passed. The header's snapshot id follows from the file's bytes.
- * Returns ERR_CORRUPT_FILE, ERR_BAD_VERSION or ERR_TOO_LARGE, with `text` saying what and where, or ERR_IO if `take`
- * returned false.
+ * Imports an etcd backup, or the `db` file of a stopped etcd member, from memory. Passes its content to `consume` as
+ * snapshot chunks: all uncompacted versions of the keys with their revisions, and the leases, users, roles and alarms.
+ * Keys and leases are first loaded into a scratch store, to validate them. The snapshot id is derived from the file's
+ * SHA-256.
+ *
+ * Errors: ERR_CORRUPT_FILE, ERR_BAD_VERSION or ERR_TOO_LARGE, described in `text`; ERR_IO if `consume` returned false.
  */
 enum error etcd_db_read(struct bytes file, snapshot_chunk_consumer *consume, void *user,
                         char text[static ERROR_TEXT_BYTES]);
 
-/* A backup ends with the SHA-256 of the rest, and a member's own file doesn't. Removes the SHA-256 from `file` if there
-   is one, and stores that of the rest in `digest` (32 bytes). Returns ERR_CORRUPT_FILE, with `text`. */
+/* Verifies a backup's trailing SHA-256, and removes it from `file`. A member's own `db` file has none. Stores the
+   database's SHA-256 in `digest` (32 bytes). Error: ERR_CORRUPT_FILE, described in `text`. */
 enum error etcd_db_check_digest(struct bytes *file, uint8_t *digest, char text[static ERROR_TEXT_BYTES]);
 
-/* The facts that etcdutl reports about such a file: a CRC-32C of everything in its buckets, the bytes in use, and the
-   version of its schema ("" before 3.6). Errors are the same as for etcd_db_read. */
+/* What `etcdutl snapshot status` reports: a CRC-32C of all buckets, the bytes in use, and the storage version (""
+   before etcd 3.6). Errors are the same as for etcd_db_read. */
 struct etcd_db_status {
     uint32_t hash;
     uint64_t size_bytes;
@@ -47,20 +47,20 @@ struct etcd_db_status {
 enum error etcd_db_describe(struct bytes file, struct etcd_db_status *out, char text[static ERROR_TEXT_BYTES]);
 
 /*
- * Makes such a database, without the SHA-256, from a snapshot file. The work is done in steps of some milliseconds, so
- * that it can run on a disk thread that others wait for. First the file is read and checked. Then the versions are
- * sorted by their revisions and measured. Then the pages are written one after the other. This takes 72 to 80 bytes of
- * memory for each version. If `has_users` is false, users, roles and the switch for authentication are left out.
+ * Exports a snapshot file as an etcd database, without the trailing SHA-256. The work runs in steps of a few
+ * milliseconds, so that it can share the disk thread. The writer first reads and verifies the snapshot, then sorts the
+ * versions by revision and computes the layout, and finally produces the pages in order. It needs 72 to 80 bytes of
+ * memory per version. If `has_users` is false, users and roles are omitted, and authentication is disabled.
  */
 struct etcd_db_writer;
 struct etcd_db_writer *etcd_db_writer_new(const char *snapshot_path, bool has_users);
-void etcd_db_writer_free(struct etcd_db_writer *writer); /* may be NULL */
-/* Appends the bytes that are ready, maybe none, to `out`. Returns ERR_CORRUPT_FILE, ERR_IO and the like, with `text` naming
-   the file and the offset. After an error the writer can only be freed. */
+void etcd_db_writer_free(struct etcd_db_writer *writer); /* accepts NULL */
+/* Runs one step, and appends its output, if any, to `out`. Returns ERR_CORRUPT_FILE or a disk error, with the file and
+   offset in `text`. After an error, the writer may only be freed. */
 enum error etcd_db_writer_step(struct etcd_db_writer *writer, struct disk *disk, struct buffer *out,
                                char text[static ERROR_TEXT_BYTES]);
 bool etcd_db_writer_done(const struct etcd_db_writer *writer);
-/* Returns the size of the whole database, which is known before its first page comes. */
+/* Returns the size of the database. It is known before the first page is produced. */
 uint64_t etcd_db_writer_file_bytes(const struct etcd_db_writer *writer);
 
 #endif

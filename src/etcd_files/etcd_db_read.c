@@ -21,14 +21,13 @@
 #include "store/store_leases.h"
 #include "store/store_snapshot.h"
 
-/* The size of a revision as the key of a version: the number, '_', and the sub revision. A deletion has a 't' after
-   it. */
+/* The size of a key in the bucket "key": revision, '_', sub revision. A tombstone has an additional 't'. */
 #define REVISION_BYTES 17u
 
-/* The most changes that one revision may lack; see `gaps`. */
+/* The maximum number of missing sub revisions; see `gaps`. */
 #define GAPS_MAX (1u << 20)
 
-/* What is needed to sort a version of a key. Its value stays in the file until the version is given out. */
+/* The sort key of one version. Its value stays in the file until the version is emitted. */
 struct imported_version {
     const uint8_t *element;
     store_revision mod_revision;
@@ -41,27 +40,28 @@ struct etcd_db_importer {
     struct bolt bolt;
     snapshot_chunk_consumer *consume;
     void *user;
-    char *text; /* of an error */
+    char *text; /* receives the error message */
     struct snapshot_header *header;
     uint64_t chunk_count;
     struct buffer payload; /* of the next chunk */
 
-    /* Loads everything before it is given out, so that no data are accepted that a node couldn't start with. */
+    /* A scratch store that loads the data before it is emitted, so that nothing is imported that a node couldn't start
+       from. */
     struct store *store;
     struct store_loader *loader;
 
-    struct arena unpacked; /* the last message */
+    struct arena unpacked; /* holds the last unpacked message */
 
     const void **versions; /* struct imported_version, in version_arena */
     size_t version_count, version_capacity;
     struct arena version_arena;
 
-    /* The sub revisions that are missing at the compacted revision, up to the last change that is left. etcd may have
-       dropped deletions there, but a store numbers the changes of a revision without gaps. */
+    /* The sub revisions missing from the compacted revision, up to its last remaining change. etcd may have dropped
+       tombstones there, but the store requires contiguous sub revisions, so placeholders are emitted. */
     struct buffer gaps;
-    struct reader gaps_left; /* those that import_emit_gaps hasn't given out yet */
+    struct reader gaps_left; /* the gaps that haven't been emitted yet */
     uint32_t next_at_floor;
-    uint32_t absent_key; /* the number of the next one */
+    uint32_t absent_key; /* the number of the next placeholder key */
 
     struct alarms alarms;
     struct users *users;
@@ -105,7 +105,7 @@ static bool bolt_key_equals(struct bytes key, const char *name)
     return bytes_equal(key, bytes_of_string(name));
 }
 
-/* Returns a struct of `type`, which lives until the next call, or NULL if the message is invalid. */
+/* Returns the unpacked message, which is valid until the next call, or NULL if it is invalid. */
 static const void *import_unpack(struct etcd_db_importer *importer, const ProtobufCMessageDescriptor *type,
                                  struct bytes message)
 {
@@ -116,7 +116,7 @@ static const void *import_unpack(struct etcd_db_importer *importer, const Protob
     return verdict == PROTOBUF_OK ? unpacked : NULL;
 }
 
-/* ---- giving chunks out ---- */
+/* ---- emitting chunks ---- */
 
 static enum error import_emit_chunk(struct etcd_db_importer *importer, uint8_t type, struct bytes payload)
 {
@@ -134,7 +134,7 @@ static enum error import_emit_payload(struct etcd_db_importer *importer, uint8_t
 
 /* ---- versions of keys ---- */
 
-/* Returns false if the element is invalid. The views in *out live until the next message is unpacked. */
+/* Returns false if the element is invalid. *out is valid until the next message is unpacked. */
 static bool import_read_version(struct etcd_db_importer *importer, const uint8_t *element, struct snapshot_item *out)
 {
     struct bytes revision, message;
@@ -175,7 +175,7 @@ static int compare_imported_versions(const void *a, const void *b, const void *u
     return left->sub_revision > right->sub_revision ? -1 : 1;
 }
 
-/* Notes a change of the compacted revision. Sub revisions between the last one and this one are gaps. */
+/* Records a change in the compacted revision. Any sub revisions skipped since the previous change are gaps. */
 static enum error import_record_gaps(struct etcd_db_importer *importer, uint32_t sub_revision)
 {
     if (sub_revision - importer->next_at_floor > GAPS_MAX - importer->gaps.size / sizeof(uint32_t)) {
@@ -216,7 +216,7 @@ static enum error import_version(struct etcd_db_importer *importer, const struct
     return version.mod_revision == header->floor ? import_record_gaps(importer, version.sub_revision) : ERR_OK;
 }
 
-/* Gives out the versions that were collected, after a store has accepted them. */
+/* Emits the collected versions, once the scratch store has accepted them. */
 static enum error import_emit_collected(struct etcd_db_importer *importer)
 {
     enum error error = store_loader_feed(importer->loader, buffer_bytes(&importer->payload));
@@ -228,7 +228,7 @@ static enum error import_emit_if_full(struct etcd_db_importer *importer)
     return importer->payload.size < SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET ? ERR_OK : import_emit_collected(importer);
 }
 
-/* Gives out the gaps whose keys come before that of `next`, or all of them if it is NULL. */
+/* Emits the placeholders that sort before the key of `next`, or all of them if it is NULL. */
 static enum error import_emit_gaps(struct etcd_db_importer *importer, const struct snapshot_item *next)
 {
     enum error error = ERR_OK;
@@ -241,12 +241,12 @@ static enum error import_emit_gaps(struct etcd_db_importer *importer, const stru
     return error;
 }
 
-/* Leaves out compacted versions, since etcd may not have removed all of them yet. */
+/* Skips compacted versions, which etcd may not have deleted yet. */
 static enum error import_emit_versions(struct etcd_db_importer *importer)
 {
     store_revision floor = importer->header->floor;
     struct bytes last_key = {0};
-    bool past_floor = false; /* older versions of that key are compacted */
+    bool past_floor = false; /* the current key's remaining versions are compacted */
     enum error error = ERR_OK;
     importer->gaps_left = reader_of(buffer_bytes(&importer->gaps));
     for (size_t i = 0; error == ERR_OK && i < importer->version_count; i++) {
@@ -262,7 +262,8 @@ static enum error import_emit_versions(struct etcd_db_importer *importer)
         if (is_other) {
             error = import_emit_gaps(importer, &item);
             if (error != ERR_OK) break;
-            /* A later lease with the same id would get the key, but only on members that load a snapshot. */
+            /* Detach the key from a missing lease. Otherwise a later lease with that id would own the key, but only on
+               members that load a snapshot. */
             if (store_lease_find(importer->store, item.lease) == NULL) item.lease = 0;
         } else {
             item.same_key = true;
@@ -288,7 +289,7 @@ static enum error import_emit_keys(struct etcd_db_importer *importer)
 
 typedef enum error (*item_handler)(struct etcd_db_importer *importer, const struct bolt_item *item);
 
-/* Takes nothing if there is no such bucket, since old versions of etcd lack some. */
+/* Calls `consume` for each item. A missing bucket is treated as empty, since old versions of etcd lack some buckets. */
 static enum error import_bucket(struct etcd_db_importer *importer, const char *name, item_handler consume)
 {
     struct bolt_bucket root = bolt_root(&importer->bolt);
@@ -320,7 +321,7 @@ static enum error import_meta(struct etcd_db_importer *importer, const struct bo
     bool compacts =
         bolt_key_equals(item->key, "scheduledCompactRev") || bolt_key_equals(item->key, "finishedCompactRev");
     if (compacts && item->value.size >= 8) {
-        /* A scheduled compaction counts, even if the work isn't done. */
+        /* A scheduled compaction counts, even if it hasn't finished. */
         store_revision revision = (store_revision)get_big_endian(item->value.data);
         if (revision > header->floor) header->floor = revision;
     }
@@ -359,7 +360,7 @@ static enum error import_alarm(struct etcd_db_importer *importer, const struct b
     return ERR_OK;
 }
 
-/* ---- users and roles: made anew by the changes that lead to them ---- */
+/* ---- users and roles: rebuilt by replaying the changes that create them ---- */
 
 static enum error import_users_change(struct etcd_db_importer *importer, const struct users_change *change)
 {
@@ -430,7 +431,8 @@ static enum error import_emit_users(struct etcd_db_importer *importer)
         error = import_users_change(importer, &(struct users_change){.kind = USERS_ENABLE});
     }
     if (error != ERR_OK || importer->users->revision <= 1) return error;
-    /* Clients may know a higher revision, since some of the changes that it counts are gone. */
+    /* Keep etcd's auth revision if it is higher, since clients may have seen it. It also counts changes that were later
+       undone. */
     if (importer->users->revision < importer->users_revision) importer->users->revision = importer->users_revision;
     struct buffer payload = {0};
     users_encode(importer->users, &payload);
@@ -443,7 +445,7 @@ static enum error import_emit_users(struct etcd_db_importer *importer)
     return error;
 }
 
-/* ---- all of it ---- */
+/* ---- the import ---- */
 
 enum error etcd_db_check_digest(struct bytes *file, uint8_t *digest, char text[static ERROR_TEXT_BYTES])
 {
@@ -539,7 +541,7 @@ enum error etcd_db_read(struct bytes file, snapshot_chunk_consumer *consume, voi
     return error;
 }
 
-/* ---- the facts for etcdutl ---- */
+/* ---- snapshot status ---- */
 
 enum error etcd_db_describe(struct bytes file, struct etcd_db_status *out, char text[static ERROR_TEXT_BYTES])
 {

@@ -18,16 +18,16 @@
 #include "store/store_leases.h"
 #include "store/store_snapshot.h"
 
-/* A step ends after this many bytes were read or written, or this many versions were measured. */
+/* A step reads or writes about this many bytes, or processes this many versions. */
 #define STEP_BYTES (128u * 1024)
 #define STEP_VERSIONS 8192u
 
-/* A version's place in the snapshot. */
+/* A version's location in the snapshot file. */
 struct exported_version {
     store_revision revision;
     uint32_t sub_revision;
     uint32_t item_bytes, key_bytes;
-    uint32_t checksum; /* of item and key, which are read once more */
+    uint32_t checksum; /* of the item and its key, to verify them when they are reread */
     uint64_t item_at, key_at;
     uint64_t message_bytes; /* of its mvccpb.KeyValue */
     bool is_deletion;
@@ -38,7 +38,7 @@ enum export_phase { READ, SORT_LEASES, SORT_VERSIONS, MEASURE, WRITE, DONE };
 struct etcd_db_writer {
     enum export_phase phase;
     char *path;
-    uint64_t offset; /* the file was read up to here */
+    uint64_t offset; /* the number of bytes read so far */
     struct snapshot_reader *reader;
     struct snapshot_header *header;
     struct buffer leases, users_payload;
@@ -47,8 +47,9 @@ struct etcd_db_writer {
     struct alarms alarms;
 
     struct arena arena;
-    const struct exported_version *last_key; /* the version that has the key of the next ones */
-    struct buffer key;                       /* that key */
+    /* The last version that carried a key, which the following versions share. */
+    const struct exported_version *last_key;
+    struct buffer key; /* a copy of that key */
     struct pointer_array {
         const void **items, **scratch;
         size_t count, capacity;
@@ -117,7 +118,7 @@ static enum error export_set_corrupt(const struct etcd_db_writer *writer, uint64
 
 /* ---- reading the snapshot ---- */
 
-/* The result has views into the item and the key. A deletion has only its key. */
+/* The result points into the item and the key. For a tombstone, only the key is set. */
 static Mvccpb__KeyValue export_key_value(const struct snapshot_item *item, struct bytes key)
 {
     Mvccpb__KeyValue message = MVCCPB__KEY_VALUE__INIT;
@@ -205,7 +206,7 @@ static void export_begin_sort(struct etcd_db_writer *writer, struct pointer_arra
                                        .compare = compare};
 }
 
-/* Returns true when it is done. */
+/* Returns true when the sort is complete. */
 static bool export_sort_step(struct etcd_db_writer *writer, struct pointer_array *pointer_array)
 {
     bool done = sort_step(&writer->sort);
@@ -255,7 +256,7 @@ static enum error export_read_step(struct etcd_db_writer *writer, struct disk *d
     return got < STEP_BYTES ? export_finish_reading(writer, text) : ERR_OK;
 }
 
-/* ---- writing the database: each part is put twice, see bolt.h ---- */
+/* ---- writing the database, in two passes (bolt.h) ---- */
 
 static void put_big_endian(uint8_t *at, uint64_t number)
 {
@@ -301,7 +302,7 @@ static void export_alarms(struct etcd_db_writer *writer)
         alarm.alarm = (Etcdserverpb__AlarmType)writer->alarms.items[i].type;
         protobuf_pack(&alarm.base, &keys[i]);
     }
-    qsort(keys, count, sizeof keys[0], compare_buffers); /* the messages have another order than the alarms */
+    qsort(keys, count, sizeof keys[0], compare_buffers); /* encoded alarms sort differently than the structs */
     for (uint32_t i = 0; i < count; i++) {
         export_put(writer, buffer_bytes(&keys[i]), bytes_of(NULL, 0));
         buffer_free(&keys[i]);
@@ -434,7 +435,7 @@ static enum error export_version(struct etcd_db_writer *writer, const struct exp
     return ERR_OK;
 }
 
-/* Puts the next versions. Also puts what comes before the first one and after the last one. */
+/* Puts the next batch of versions, plus the buckets that come before the first version and after the last. */
 static enum error export_versions_step(struct etcd_db_writer *writer, struct disk *disk, struct disk_file *file,
                                        char *text)
 {

@@ -12,7 +12,7 @@
 #define RECORD_HEADER_BYTES 8u
 #define SECTOR_BYTES 512u
 
-enum record_type { ENTRY = 2, CHECKSUM = 4, SNAPSHOT = 5 }; /* the types that matter here */
+enum record_type { ENTRY = 2, CHECKSUM = 4, SNAPSHOT = 5 }; /* other types are ignored */
 
 static enum error etcd_wal_set_corrupt(size_t offset, const char *what, char *text)
 {
@@ -45,8 +45,8 @@ static enum error etcd_wal_add_entry(struct etcd_wal *wal, const EtcdFiles__Entr
     return ERR_OK;
 }
 
-/* A member notes its own snapshots, which follow from its entries, and snapshots that the leader sent because the
-   member was far behind. Such a snapshot is ahead of the entries, and replaces those that never came. */
+/* etcd records both its own snapshots and those received from the leader. A received snapshot is ahead of the entries
+   read so far, and supersedes them. */
 static enum error etcd_wal_add_snapshot(struct etcd_wal *wal, const EtcdFiles__Snapshot *message, size_t offset,
                                         char *text)
 {
@@ -57,7 +57,8 @@ static enum error etcd_wal_add_snapshot(struct etcd_wal *wal, const EtcdFiles__S
     return ERR_OK;
 }
 
-/* Finds the message of the record at *offset, and advances past it. Returns false if the file ends within it. */
+/* Returns the message of the record at *offset, and advances past it. Returns false if the record extends beyond the
+   file. */
 static bool etcd_wal_next_record(struct bytes file, size_t *offset, struct bytes *message)
 {
     uint64_t header = get_u64(file.data + *offset);
@@ -76,8 +77,8 @@ static bool etcd_wal_is_zeroed(struct bytes bytes)
     return i == bytes.size;
 }
 
-/* Returns true if the damaged record from `begin` to `end` was torn by a crash while it was written: nothing follows
-   it, and a whole sector of it is still zero. A disk writes whole sectors, so anything else is damage. */
+/* Returns true if the invalid record from `begin` to `end` is a torn write: nothing follows it, and one of its sectors
+   is still zero. Sector writes are atomic, so anything else is corruption. */
 static bool etcd_wal_is_torn(struct bytes file, size_t begin, size_t end)
 {
     if (!etcd_wal_is_zeroed(bytes_of(file.data + end, file.size - end))) return false;
@@ -89,13 +90,13 @@ static bool etcd_wal_is_torn(struct bytes file, size_t begin, size_t end)
     return false;
 }
 
-/* Returns true if there is another record. The space after the last one was allocated in advance, and is zero. */
+/* Returns true if there is another record. The preallocated space after the last record is zero. */
 static bool etcd_wal_has_record(struct bytes file, size_t offset)
 {
     return file.size - offset >= RECORD_HEADER_BYTES && get_u64(file.data + offset) != 0;
 }
 
-/* Takes the record at *offset, and advances past it. `scratch` is for the unpacked messages. */
+/* Processes the record at *offset, and advances past it. Messages are unpacked into `scratch`. */
 static enum error etcd_wal_read_record(struct etcd_wal *wal, struct bytes file, size_t *offset, struct arena *scratch,
                                        char *text)
 {
@@ -113,7 +114,7 @@ static enum error etcd_wal_read_record(struct etcd_wal *wal, struct bytes file, 
     }
     if (record != NULL) wal->checksum = crc32c(wal->checksum, record->data.data, record->data.len);
     if (record == NULL || wal->checksum != record->crc) {
-        wal->torn = etcd_wal_is_torn(file, begin, *offset); /* then the write was never acknowledged */
+        wal->torn = etcd_wal_is_torn(file, begin, *offset); /* a torn write was never acknowledged */
         return wal->torn ? ERR_OK : etcd_wal_set_corrupt(begin, "this record is corrupt", text);
     }
 

@@ -19,22 +19,22 @@
 #include "os/thread.h"
 #include "replog/files/disk_tools.h"
 
-/* There are two buffers of this size: the queue, and the lines that are being written. */
+/* There are two buffers of this size: the queue, and the batch that is being written. */
 #define QUEUE_BYTES_MAX (16u * 1024 * 1024)
-/* The thread doesn't wait for its next round if the queue holds this much. */
+/* The thread is woken early once the queue holds this much. */
 #define WAKE_BYTES (1u * 1024 * 1024)
 #define FLUSH_INTERVAL (250 * TIME_NS_PER_MS)
-/* How long a node that stops waits for a disk that hangs. */
+/* How long shutdown waits for a hung disk. */
 #define CLOSE_TIMEOUT_S 3
-/* How long a file may be gone from its path before SIGUSR1 comes. Lines go to the moved file meanwhile. */
+/* How long after the file was moved SIGUSR1 may arrive. Meanwhile, lines are written to the moved file. */
 #define MOVED_GRACE_PERIOD (3 * TIME_NS_PER_S)
-/* The limit of what a line has beside its head and its fields. */
+/* The maximum size of a line, excluding its prefix and fields. */
 #define LINE_FRAME_BYTES_MAX 32u
 
 #define SYSLOG "syslog"
 #define SYSLOG_SOCKET "/dev/log"
 
-/* The beginning of a line, up to the node's name. It is formatted once a second. */
+/* The start of a line, up to and including the node's name. It is formatted once per second. */
 struct line_prefix {
     time_t second;
     struct buffer text;
@@ -51,30 +51,30 @@ struct audit_writer {
     struct os_signal *signal;
     pthread_t thread;
 
-    /* For the core thread: */
+    /* Used only by the core thread: */
     struct line_prefix prefix;
     uint64_t sequence;    /* of the last line, including dropped ones */
-    uint64_t found_bytes; /* the file's size at the start */
+    uint64_t found_bytes; /* the file's size at startup */
     char *marker_path;    /* NULL until audit_writer_resume has succeeded */
 
-    pthread_mutex_t mutex; /* protects the fields of this paragraph */
+    pthread_mutex_t mutex; /* protects this group of fields */
     pthread_cond_t wake;
     struct buffer queue;
     struct audit_sink_state state;
-    uint64_t dropped;        /* lines that found no room after those in the queue */
-    const char *earlier_gap; /* the reason of a gap before this run, until the thread takes it */
+    uint64_t dropped;        /* lines dropped after the queued ones, because the queue was full */
+    const char *earlier_gap; /* the reason for a gap before this run, until the thread has recorded it */
     bool reopens, stops;
 
-    /* For the writer's thread: */
+    /* Used only by the audit thread: */
     int fd; /* -1 if it isn't open */
     bool is_regular;
-    bool is_watched;  /* it is a regular file that had a name when it was opened */
-    time_ns moved_at; /* since when its path leads elsewhere; 0 if it doesn't */
-    bool is_torn;     /* the file ends within a line */
+    bool is_watched;  /* a regular file that wasn't already unlinked when it was opened */
+    time_ns moved_at; /* when the path was first found to name another file, or none; else 0 */
+    bool is_torn;     /* the file ends with a partial line */
     bool is_unsynced;
     uint64_t file_bytes;
-    uint64_t unreported;        /* missing lines that the log doesn't mention yet */
-    const char *unreported_gap; /* the reason of a gap that the log doesn't mention yet, or NULL */
+    uint64_t unreported;        /* missing lines that the audit log doesn't report yet */
+    const char *unreported_gap; /* the reason for a gap that the audit log doesn't report yet, or NULL */
     struct buffer batch;
 };
 
@@ -105,7 +105,7 @@ static void audit_record_gap(struct audit_writer *writer, const char *reason)
     pthread_mutex_unlock(&writer->mutex);
 }
 
-/* ---- the file or socket; functions that return an int return 0 or an errno ---- */
+/* ---- the file or socket (an int result is 0 or an errno value) ---- */
 
 static int audit_open_socket(struct audit_writer *writer)
 {
@@ -116,7 +116,7 @@ static int audit_open_socket(struct audit_writer *writer)
     return writer->fd >= 0 && connect(writer->fd, (struct sockaddr *)&address, sizeof address) == 0 ? 0 : errno;
 }
 
-/* Returns true if a crash or a full disk has left the beginning of a line at the end of the file. */
+/* Returns true if the file ends with a partial line, as after a crash or a full disk. */
 static bool ends_within_line(const char *path, off_t size)
 {
     char last = '\n';
@@ -130,7 +130,7 @@ static bool ends_within_line(const char *path, off_t size)
 static int audit_open_file(struct audit_writer *writer)
 {
     struct stat status;
-    /* Without O_NONBLOCK, opening a pipe would wait for its reader. */
+    /* Without O_NONBLOCK, opening a FIFO would block until it has a reader. */
     writer->fd = open(writer->path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NONBLOCK | O_NOCTTY, 0600);
     if (writer->fd < 0 || fcntl(writer->fd, F_SETFL, O_APPEND) != 0 || fstat(writer->fd, &status) != 0) return errno;
     writer->is_regular = S_ISREG(status.st_mode);
@@ -166,14 +166,15 @@ static int audit_open_target(struct audit_writer *writer)
     return error;
 }
 
-/* Returns true if the path is the file's own name. A link, such as /dev/stdout, must not be renamed. */
+/* Returns false for symbolic links and special files, such as /dev/stdout, which must not be rotated. */
 static bool may_rename(const char *path)
 {
     struct stat status;
     return lstat(path, &status) != 0 || S_ISREG(status.st_mode);
 }
 
-/* Returns the name of the old file with this number, or of the file itself for 0. `room` owns the result. */
+/* Returns the name of the rotated file with this number, or of the current file for 0. The result points into
+   `storage`. */
 static const char *rotated_file_name(const struct audit_writer *writer, unsigned number, struct buffer *storage)
 {
     buffer_clear(storage);
@@ -183,8 +184,8 @@ static const char *rotated_file_name(const struct audit_writer *writer, unsigned
     return (const char *)storage->data;
 }
 
-/* Old files move up only as far as the first free number. Otherwise each try would delete one more of them if the file
-   itself can't be renamed, as with `chattr +a`. */
+/* Rotated files are shifted only up to the first unused number. Otherwise, if the current file can't be renamed (as
+   with `chattr +a`), each attempt would delete one more of them. */
 static int audit_rotate_file(struct audit_writer *writer)
 {
     struct buffer from = {0}, to = {0};
@@ -201,7 +202,7 @@ static int audit_rotate_file(struct audit_writer *writer)
     return error != 0 ? error : audit_open_target(writer);
 }
 
-/* Returns the size of the whole lines within the first `size` bytes. */
+/* Returns the total size of the complete lines within the first `size` bytes. */
 static size_t complete_lines_bytes(struct bytes lines, size_t size)
 {
     const uint8_t *last = memrchr(lines.data, '\n', size);
@@ -226,7 +227,8 @@ static int audit_send_to_syslog(struct audit_writer *writer, struct bytes lines,
     return 0;
 }
 
-/* Appends as many lines as the file has room for. Sets *taken to the size of those that were written whole. */
+/* Appends as many lines as fit below the file's size limit. Sets *consumed to the size of the lines that were written
+   completely. */
 static int audit_append_to_file(struct audit_writer *writer, struct bytes lines, size_t *consumed)
 {
     size_t size = lines.size, done = 0;
@@ -248,18 +250,18 @@ static int audit_append_to_file(struct audit_writer *writer, struct bytes lines,
     }
     *consumed = complete_lines_bytes(lines, done);
     writer->file_bytes += *consumed;
-    if (*consumed < done) { /* removes the beginning of a line, if that is possible */
+    if (*consumed < done) { /* try to remove the partial line */
         off_t end = lseek(writer->fd, 0, SEEK_END);
         writer->is_torn = end < 0 || ftruncate(writer->fd, end - (off_t)(done - *consumed)) != 0;
     }
     return error;
 }
 
-/* Leaves the lines that weren't written in *lines. */
+/* On return, *lines holds the lines that weren't written. */
 static int audit_write_lines(struct audit_writer *writer, struct bytes *lines)
 {
     int error = 0;
-    /* The second try is for a syslog that was restarted. */
+    /* Retry once, in case the syslog daemon was restarted. */
     for (unsigned tries = 0; lines->size > 0 && tries < 2;) {
         size_t consumed = 0;
         error = audit_open_target(writer);
@@ -273,7 +275,7 @@ static int audit_write_lines(struct audit_writer *writer, struct bytes *lines)
     return error;
 }
 
-/* ---- the thread ---- */
+/* ---- the audit thread ---- */
 
 static uint64_t audit_count_lines(struct bytes lines)
 {
@@ -282,7 +284,7 @@ static uint64_t audit_count_lines(struct bytes lines)
     return count;
 }
 
-/* Writes a line "lines_missing" with the reason, or with the count if `reason` is NULL. */
+/* Writes a "lines_missing" line with the reason, or with the count if `reason` is NULL. */
 static int audit_write_missing_line(struct audit_writer *writer, const char *reason)
 {
     struct line_prefix prefix = {0};
@@ -312,7 +314,7 @@ static int audit_report_missing(struct audit_writer *writer)
     return error;
 }
 
-/* Writes the batch, after which `dropped` lines are missing. Sets the figures of this round in *out. */
+/* Writes the batch, and reports the `dropped` lines that followed it. Stores this batch's stats in *out. */
 static void audit_write_batch(struct audit_writer *writer, uint64_t dropped, bool syncs, struct audit_sink_state *out)
 {
     struct bytes left = buffer_bytes(&writer->batch);
@@ -333,8 +335,8 @@ static time_ns audit_monotonic_now(void)
     return (time_ns)uv_hrtime();
 }
 
-/* Notes a gap if somebody has taken lines away. Closes a file that is gone, so that the next write creates it again.
-   `may_move` says that SIGUSR1 has announced a move. */
+/* Records a gap if the file was deleted, truncated or moved. Closes a deleted or moved file, so that the next write
+   recreates it. `may_move` is true if SIGUSR1 has announced a move. */
 static void audit_detect_tampering(struct audit_writer *writer, bool may_move, bool stops)
 {
     struct stat own, named;
@@ -460,7 +462,7 @@ static struct audit_writer *audit_writer_new(const struct config *config, const 
     writer->file_bytes_max = config_number(config, SETTING_AUDIT_LOG_BYTES);
     writer->old_files_max = (unsigned)config_number(config, SETTING_AUDIT_LOG_KEEP);
     writer->fd = -1;
-    /* The core thread never has to copy a queue that grows. Pages that aren't used cost nothing. */
+    /* Reserve both buffers now, so that the core thread never reallocates the queue. Untouched pages use no memory. */
     buffer_reserve(&writer->queue, QUEUE_BYTES_MAX);
     buffer_reserve(&writer->batch, QUEUE_BYTES_MAX);
     pthread_condattr_t attributes;
@@ -489,7 +491,7 @@ enum error audit_writer_open(const struct config *config, struct os_loop *loop, 
 {
     const char *target = config_text(config, SETTING_AUDIT_LOG);
     *out = NULL;
-    signal(SIGUSR1, SIG_IGN); /* a forgotten rule of logrotate must not end a node that has no audit log */
+    signal(SIGUSR1, SIG_IGN); /* a leftover logrotate rule must not kill a node without an audit log */
     if (target == NULL) return ERR_OK;
     struct audit_writer *writer = audit_writer_new(config, target);
     int error = audit_open_target(writer);
@@ -513,7 +515,8 @@ enum error audit_writer_open(const struct config *config, struct os_loop *loop, 
 
 /* ---- the marker file ---- */
 
-/* Writes the file in place: any torn content counts as a crash. Returns 0 or an errno. */
+/* Overwrites the file in place. That is safe, since a torn marker is treated as a crash. Returns 0 or an errno
+   value. */
 static int audit_write_marker(const char *path, const char *content)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
@@ -532,7 +535,7 @@ static int audit_write_marker(const char *path, const char *content)
     return error;
 }
 
-/* Returns the reason of the gap that the marker file shows, or NULL if it shows none. */
+/* Returns the reason for the gap that the marker file indicates, or NULL if it indicates none. */
 static const char *audit_read_marker(const char *path, uint64_t file_bytes)
 {
     FILE *file = fopen(path, "re");
@@ -571,12 +574,12 @@ enum error audit_writer_resume(struct audit_sink *sink, const struct config *con
     return error != 0 ? ERR_IO : ERR_OK;
 }
 
-/* Leaves the marker at "open" if the log lacks lines and doesn't say so, or if this write fails. */
+/* The marker stays "open" if the audit log has an unreported gap, or if this write fails. */
 static void audit_mark_closed(const struct audit_writer *writer)
 {
     if (writer->marker_path == NULL || writer->unreported > 0 || writer->unreported_gap != NULL) return;
     char content[48];
-    bool keeps_size = writer->is_regular && may_rename(writer->path); /* /dev/stdout is new at each start */
+    bool keeps_size = writer->is_regular && may_rename(writer->path); /* /dev/stdout is a different file in each run */
     snprintf(content, sizeof content, "closed %" PRIu64 "\n", (keeps_size ? writer->file_bytes : 0));
     audit_write_marker(writer->marker_path, content);
 }
@@ -590,7 +593,7 @@ bool audit_writer_close(struct audit_sink *sink)
     audit_signal_thread(writer, &writer->stops);
     struct timespec until = {.tv_sec = time(NULL) + CLOSE_TIMEOUT_S + 1};
     if (pthread_timedjoin_np(writer->thread, NULL, &until) != 0) {
-        pthread_detach(writer->thread); /* it keeps the writer until the process ends */
+        pthread_detach(writer->thread); /* the thread still uses the writer, so leak it */
         return false;
     }
     audit_mark_closed(writer);

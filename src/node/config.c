@@ -25,10 +25,10 @@
 #define GIB (UINT64_C(1) << 30)
 #define HOUR_MS UINT64_C(3600000)
 
-/* A value, its key of up to 64 KiB and the command around them are one entry. */
+/* One entry must hold the value, a key of up to 64 KiB, and the command's framing. */
 #define REQUEST_BYTES_HIGH (ENTRY_PAYLOAD_BYTES_MAX - 1024u * 1024)
 
-/* Numbers without a default have theirs in server_config_defaults. */
+/* Most numeric settings without a default here get theirs from server_config_defaults. */
 /* clang-format off */
 const struct setting settings_table[SETTING_COUNT] = {
     [SETTING_NODE_ID] = {
@@ -316,7 +316,7 @@ const struct setting settings_table[SETTING_COUNT] = {
 };
 /* clang-format on */
 
-/* Returns true if the name is that of the flag, with underscores for hyphens. */
+/* Returns true if `name` is the flag's name, with underscores in place of hyphens. */
 static bool matches_flag_name(const char *name, const char *flag)
 {
     while (*name != 0 && *name == (*flag == '-' ? '_' : *flag)) name++, flag++;
@@ -370,8 +370,8 @@ char *settings_unquote(const char *text)
     return copy;
 }
 
-/* Reads digits and, for sizes, an optional unit. Returns false for anything else. *overflow is true if the number is
-   too large. */
+/* Parses digits and, for sizes, an optional unit. Returns false for anything else. Sets *overflow if the number doesn't
+   fit into 64 bits. */
 static bool parse_setting_number(const char *text, bool with_unit, uint64_t *number, bool *overflow)
 {
     static const struct {
@@ -403,11 +403,11 @@ bool settings_parse_count(const char *text, uint64_t high, uint64_t *out)
     return parse_setting_number(text, false, out, &overflow) && !overflow && *out <= high;
 }
 
-/* Returns the length of the unit's name at the start of `text`, and stores the unit in nanoseconds. Returns 0 if there
-   is none. */
+/* Returns the length of the time unit at the start of `text`, or 0 if there is none. Stores its value in nanoseconds in
+   *ns. */
 static size_t read_time_unit(const char *text, double *ns)
 {
-    /* A unit that begins like another one comes first. */
+    /* "ms" must come before its prefix "m". */
     static const struct {
         const char *name;
         double ns;
@@ -695,7 +695,7 @@ json_t *settings_file_parse(enum settings_file file, const char *path, struct by
                             struct buffer *problems)
 {
     struct buffer why = {0};
-    if (text.size > 3 && memcmp(text.data, "\xEF\xBB\xBF", 3) == 0) /* a byte order mark, from an editor of Windows */
+    if (text.size > 3 && memcmp(text.data, "\xEF\xBB\xBF", 3) == 0) /* a byte order mark, as Windows editors write */
         text = bytes_of(text.data + 3, text.size - 3);
     json_t *root = json_parse(text, arena, &why);
     if (root == NULL) {

@@ -1,21 +1,20 @@
 /*
- * config.h - the values of one node's settings. config.h reads them, and config.h tries what they name.
- * (Config)
+ * config.h - a node's settings: their definitions and values, and how they are loaded and validated.
  *
- * A setting is a row of the table in config.c: the name of its JSON field, its flag, its allowed values, its default,
- * its meaning. A flag replaces the environment variable, which replaces the value in the file of --config-file, which
- * replaces the default. The environment variable of --some-flag is CORACLE_SOME_FLAG. NODE_ID, CLUSTER_CONFIG_PATH and
- * RUNNING_IN_K8S_ENV are also read. systemd's STATE_DIRECTORY only replaces the default of data_dir.
+ * Each setting is a row of settings_table in config.c, with its JSON field, flag, allowed values, default and help
+ * text. In order of precedence, a value comes from a flag, an environment variable, the --config-file, or the default.
+ * The environment variable for --some-flag is CORACLE_SOME_FLAG. NODE_ID, CLUSTER_CONFIG_PATH and RUNNING_IN_K8S_ENV
+ * are also read. systemd's STATE_DIRECTORY only overrides the default of data_dir.
  *
- * All problems are found at once. Each one is a line:
+ * Validation collects all problems instead of stopping at the first. Each problem is one line:
  *
- *     field: what is wrong (value, from where); what to do
+ *      field: what is wrong (value, from where); what to do
  *
- * Durations are whole milliseconds; sizes are bytes, or take KiB, MiB, GiB.
+ * Durations are integers in milliseconds. Sizes are in bytes, or have the suffix KiB, MiB or GiB.
  *
- * If a path exists as a directory, or ends in a slash, our file is made inside it. Otherwise the path is the file. This
- * rule holds for the log's metadata and the raft state. The paths of the log and of the snapshots are directories.
- * Reading the settings creates nothing.
+ * The paths of the WAL and of the snapshots are directories. The paths of the WAL metadata and of the Raft state are
+ * files, unless they end in a slash or name an existing directory; then the file is created inside that directory.
+ * Loading the settings creates no files.
  */
 #ifndef CORACLE_NODE_CONFIG_H
 #define CORACLE_NODE_CONFIG_H
@@ -114,7 +113,7 @@ enum setting_id {
     SETTING_COUNT,
 };
 
-/* The values of the choices, in the order of their rows in config.c. */
+/* The values of the SETTING_IS_CHOICE settings, in the order of their `choices` strings. */
 enum cluster_mode { CLUSTER_MODE_STATIC, CLUSTER_MODE_CLUSTER_FILE, CLUSTER_MODE_K8S };
 enum compaction_mode { COMPACTION_MODE_PERIODIC, COMPACTION_MODE_REVISION };
 
@@ -131,44 +130,44 @@ enum setting_kind {
 };
 
 struct setting {
-    const char *field;       /* in JSON */
+    const char *field;       /* the name in JSON */
     const char *flag;        /* without "--" */
-    const char *second_flag; /* another name for it, or NULL */
-    const char *environment; /* also read, besides CORACLE_<FLAG>; NULL if there is none */
+    const char *second_flag; /* an alias, or NULL */
+    const char *environment; /* a variable that is read in addition to CORACLE_<FLAG>, or NULL */
     enum setting_kind kind;
-    const char *default_text; /* NULL if there is none, or if it follows from other settings */
-    uint64_t low, high;       /* for numbers, inclusive */
+    const char *default_text; /* NULL if there is no default, or if it is derived from other settings */
+    uint64_t low, high;       /* the inclusive range of a number */
     const char *choices;      /* for a choice: "a|b" */
-    const char *help;         /* the meaning, in one sentence or two; NULL if the help doesn't show the setting */
+    const char *help;         /* NULL for a hidden setting */
 };
 
 extern const struct setting settings_table[SETTING_COUNT];
 
-/* Returns the setting with this field, or SETTING_COUNT if there is none. */
+/* Returns the setting with this JSON field name, or SETTING_COUNT if there is none. */
 enum setting_id settings_find_field(const char *name);
 
-/* Returns the field that was probably meant, or NULL. The text is static. */
+/* Returns the closest field name to a misspelled one, or NULL. The string is static. */
 const char *settings_nearest_field(const char *name);
 
-/* Writes the name of the flag's variable to `out` (64 bytes): "CORACLE_API_PORT" for api-port. */
+/* Writes the name of the flag's environment variable to `out` (64 bytes): "CORACLE_API_PORT" for api-port. */
 void settings_environment_name(const char *flag, char *out);
 
-/* Returns a copy of a value that was given as a flag or a variable, without what is around it by mistake: quotes, which
-   container engines keep, and the line end of a file from Windows. The copy is complete if there is a file of that name,
-   since data may lie there. */
+/* Returns a copy of a flag or environment value without stray characters around it: quotes, which container engines
+   pass through, and a trailing CR from a Windows file. If a file with the unmodified name exists, nothing is removed,
+   since it may hold data. The caller owns the copy. */
 char *settings_unquote(const char *text);
 
-/* Reads a value. Returns NULL if it is good, and sets *number for all but texts and paths. Otherwise returns what is
-   wrong with it, as static text. */
+/* Parses a value. Returns NULL if it is valid, and sets *number unless it is a string or a path. Otherwise returns a
+   static description of the problem. */
 const char *settings_parse(enum setting_id id, const char *text, uint64_t *number);
 
-/* Reads a whole number of at most `high`. */
+/* Parses a nonnegative integer of at most `high`. */
 bool settings_parse_count(const char *text, uint64_t high, uint64_t *out);
-/* Reads a number of hours, or a duration in the form of Go's programs: "1h30m", "1.5h", "300ms". Rounds up to
-   milliseconds. The result must be at most `high_ms`. */
+/* Parses a number of hours, or a Go duration such as "1h30m", "1.5h" or "300ms". Rounds up to milliseconds. Returns
+   false if the result exceeds `high_ms`. */
 bool settings_parse_duration(const char *text, uint64_t high_ms, uint64_t *out_ms);
 
-/* Appends what to give instead, such as "give a port from 1 to 65535". */
+/* Appends a description of the setting's valid values, for use in an error message. */
 void settings_remedy(enum setting_id id, struct buffer *out);
 
 /* ---- one node's values ---- */
@@ -176,30 +175,29 @@ void settings_remedy(enum setting_id id, struct buffer *out);
 enum config_source { CONFIG_DEFAULT, CONFIG_FILE, CONFIG_ENVIRONMENT, CONFIG_FLAG, CONFIG_DERIVED };
 
 struct setting_value {
-    char *text; /* as it was given, owned; NULL if it isn't set */
-    /* The value, unless it is a text or a path. For a choice, its place in the list. For the compaction's retention,
-       milliseconds or revisions. */
+    char *text; /* the unparsed value, owned; NULL if it isn't set */
+    /* The parsed value, except for strings and paths. For a choice, its index in the list. For the compaction
+       retention, milliseconds or revisions. */
     uint64_t number;
-    bool valid; /* by itself, without the other settings */
+    bool valid; /* valid on its own, regardless of other settings */
     enum config_source source;
-    char origin[72]; /* for people: "--api-port", "CORACLE_API_PORT", "config.json", "default" */
+    char origin[72]; /* for display: "--api-port", "CORACLE_API_PORT", "config.json", "default" */
 };
 
 struct config {
     struct setting_value values[SETTING_COUNT];
-    /* The paths by the rule above, owned; config_load fills them in. */
+    /* The resolved paths, owned. config_load fills them in. */
     char *log_directory;
     char *log_metadata_file;
     char *raft_state_file;
     char *snapshot_directory;
-    char *lock_file;                         /* next to the raft state, which says who this node is */
-    struct buffer warnings;                  /* lines about unusual settings that aren't wrong, each ended by '\n' */
-    struct buffer given;                     /* for the log: lines of name=value for the settings that aren't
-                                                defaults */
-    bool print_config, check, help, version; /* flags that ask for something other than to serve */
+    char *lock_file;                         /* next to the Raft state, which holds this node's identity */
+    struct buffer warnings;                  /* one line for each valid but unusual setting */
+    struct buffer given;                     /* lines of name=value pairs for all non-default settings, to be logged */
+    bool print_config, check, help, version; /* flags that select an action other than serving */
 };
 
-/* Frees the values. config_load fills them in. */
+/* Frees everything that config_load has allocated. */
 void config_free(struct config *config);
 
 static inline const char *config_text(const struct config *config, enum setting_id id)
@@ -211,72 +209,74 @@ static inline uint64_t config_number(const struct config *config, enum setting_i
     return config->values[id].number;
 }
 
-/* Replaces a value by a copy of `text`. `origin` says for people where it comes from. */
+/* Replaces a value with a copy of `text`. `origin` names its source, for display. */
 void config_set(struct config *config, enum setting_id id, const char *text, enum config_source source,
                 const char *origin);
-/* Sets a setting that has its default to a value that follows from something else. `origin` says from what. */
+/* Replaces a setting's default with a derived value. `origin` names what it was derived from. */
 void config_derive_number(struct config *config, enum setting_id id, uint64_t number, const char *origin);
 
-/* Returns the field's name in JSON, with which its problems begin. */
+/* Returns the setting's JSON field name. */
 const char *config_field(enum setting_id id);
 
 /* Appends a line to the problems. */
 void config_add_problem(struct buffer *problems, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* Appends a problem's line: "field: what (value, from origin); remedy". A missing value is "(not set)". */
+/* Appends a line to the problems: "field: what (value, from origin); remedy". A missing value is shown as "(not
+   set)". */
 void config_problem(const struct config *config, struct buffer *problems, enum setting_id id, const char *what,
                     const char *remedy);
 
 /* Appends a line to the warnings. */
 void config_warn(struct config *config, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* Adds a pair to `given`. config_load has added the settings that it read. */
+/* Adds a name=value pair to `given`. config_load does this for the settings that it reads. */
 void config_record_given(struct config *config, const char *name, const char *value);
 
-/* Returns the directory with the data of a node that was given `directory`: its member/, as in etcd. The caller owns
-   the path. */
+/* Returns the subdirectory member/ of a data directory, which holds the node's files, as in etcd. The caller owns the
+   path. */
 char *config_data_directory(const char *directory);
 
 bool config_is_directory(const char *path);
-/* Resolves a path by the rule above; owned by the caller. */
+/* Returns path/file_name if `path` is a directory or ends in a slash, and otherwise a copy of `path`. The caller owns
+   the result. */
 char *config_resolve_path(const char *path, const char *file_name);
 
 /* ---- files named by the settings ---- */
 
-/* The field that names the file. Problems begin with it. */
+/* The setting that names a file: config_file or cluster_config_path. Problems are reported under that name. */
 enum settings_file { SETTINGS_FILE_CONFIG, SETTINGS_FILE_CLUSTER };
 
 /* Reads a file of at most 1 MiB. Returns false after adding a problem. */
 bool settings_file_read(enum settings_file file, const char *path, struct buffer *out, struct buffer *problems);
 
-/* Adds the problem that the file can't be read. `failure` is an errno. */
+/* Adds a problem saying that the file can't be read. `failure` is an errno value. */
 void settings_file_unreadable(enum settings_file file, const char *path, int failure, struct buffer *problems);
 
-/* Parses the text of a file, with or without a byte order mark. Returns NULL after adding a problem. The result is in
-   `arena`. */
+/* Parses a JSON file's content, ignoring a byte order mark. The result is allocated in `arena`. Returns NULL after
+   adding a problem. */
 json_t *settings_file_parse(enum settings_file file, const char *path, struct bytes text, struct arena *arena,
                             struct buffer *problems);
 
 /* ---- loading, validating and printing (config_load.c) ---- */
 
 /*
- * Reads and validates the settings from `arguments` (without program and command), `environment` (NULL-terminated, like
- * environ) and the file that they name. Returns false if there is a problem; `problems` has one line for each, ended by
- * '\n'. The caller must call config_free in both cases. With --help or --version nothing is validated. join_resolve
- * checks that the ports differ, since they may come from the cluster configuration.
+ * Loads and validates the settings from `arguments` (without the binary and the subcommand), from `environment`
+ * (NULL-terminated, like environ), and from the config file that they name. Returns false after adding one line per
+ * problem to `problems`. The caller must call config_free in either case. With --help or --version, nothing is
+ * validated. Conflicting ports are detected later, by join_resolve, since ports may come from the cluster
+ * configuration.
  */
 bool config_load(struct config *config, int argument_count, char **arguments, char *const *environment,
                  struct buffer *problems);
 
-/* Appends the whole effective configuration as JSON: {"field": {"value": …, "from": "…"}, …}, ended by '\n'. */
+/* Appends the effective configuration as JSON: {"field": {"value": …, "from": "…"}, …}, followed by '\n'. */
 void config_print(const struct config *config, struct buffer *out);
 
 /* Appends one paragraph for each flag, as `serve --help` prints it. */
 void config_help(struct buffer *out);
 
 /*
- * Returns true if the paths, the certificates and auth_token can be used. Each path must exist or be possible to
- * create, and must be writable. Missing directories are created and removed again. Problems are added as by
- * config_load.
+ * Returns true if the paths, certificates and credentials are usable. Each path must be writable, and must exist or be
+ * creatable; to test that, missing directories are created and then removed. Adds problems as config_load does.
  */
 bool config_check_paths(const struct config *config, struct buffer *problems);
 
@@ -286,20 +286,20 @@ struct logger;
 struct server_config;
 
 /*
- * config.h - divides the memory that the process may use (os/limits.h) among its largest users.
+ * How the process's memory limit (os/limits.h) is divided:
  *
- *     the store          at most a third. While a leader's snapshot is installed there are two stores: the old one
- *                        serves until the new one is complete. So two thirds are reserved.
- *     its history        a quarter, unless it is set. This is part of the store's third: the history gets the room
- *                        that the live keys leave.
- *     clients            at most an eighth, unless it is set
- *     all the rest       the log's cache, entries that aren't applied yet, the allocator
+ *      the store          at most a third. Another third is reserved for installing a leader's snapshot,
+ *                         because the old store keeps serving until the new one is complete.
+ *      its history        a quarter, unless configured. This is part of the store's third, and history
+ *                         gets only the space that live keys leave free.
+ *      clients            at most an eighth, unless configured
+ *      the rest           the log cache, unapplied entries, and allocator overhead
  *
- * A witness has neither a store nor clients. It gets small limits, whatever its machine has.
+ * A witness has neither a store nor clients. It always gets small limits, regardless of the available memory.
  */
 
-/* Lowers the limits in `server` that don't fit into `limit_bytes`. `server` was filled in from `config`. Logs a warning
-   if it lowers a quota that was set, or if `limit_bytes` is too low for an ordinary load. */
+/* Lowers the limits in `server`, which was filled in from `config`, to fit into `limit_bytes`. Logs a warning if that
+   lowers an explicitly configured quota, or if `limit_bytes` is too low for a typical load. */
 void memory_budget_apply(const struct config *config, uint64_t limit_bytes, struct server_config *server,
                          struct logger *logger);
 

@@ -19,14 +19,15 @@
 #include "replog/files/disk_tools.h"
 #include "server/server_config.h"
 
-/* An election timeout must be longer than one heartbeat interval, or every delay starts an election. */
+/* An election timeout must span several heartbeat intervals. Otherwise every delayed heartbeat would start an
+   election. */
 #define HEARTBEATS_PER_ELECTION_TIMEOUT 3u
 
-/* The highest values for the history that is kept. */
+/* The maximum values of auto_compaction_retention. */
 #define RETENTION_MS_HIGH (UINT64_C(10) * 365 * 24 * 3600 * 1000)
 #define RETENTION_REVISIONS_HIGH ((uint64_t)INT64_MAX)
 
-/* The values of the arguments, before they take effect. All of them are borrowed. */
+/* The flags' values, before they are applied. All are borrowed. */
 struct flag_values {
     const char *values[SETTING_COUNT];
     const char *config_file;
@@ -49,7 +50,7 @@ static void set_default_number(struct config *config, enum setting_id id, uint64
     config_set(config, id, text, CONFIG_DEFAULT, "default");
 }
 
-/* Sets every value that has a default of its own. */
+/* Sets the defaults that don't depend on other settings. */
 static void config_set_defaults(struct config *config)
 {
     for (unsigned i = 0; i < SETTING_COUNT; i++) {
@@ -106,12 +107,12 @@ static const char *placeholder(const struct setting *setting)
     return NULL;
 }
 
-/* Flags that aren't settings. */
+/* The number of flags that aren't settings. */
 #define REQUEST_COUNT 4u
 #define FLAG_COUNT (REQUEST_COUNT + SETTING_COUNT)
 
-/* Makes the rows for the flags of `serve`, which are set in `config` and `flags`. All values are texts here, since
-   others may come from the file or the environment. */
+/* Builds the option table of `serve`, whose rows write into `config` and `flags`. All values are kept as strings, so
+   that they can be validated together with those from the config file and the environment. */
 static void build_flag_rows(struct config *config, struct flag_values *flags, struct option_row rows[static FLAG_COUNT])
 {
     const struct option_row requests[REQUEST_COUNT] = {
@@ -142,7 +143,7 @@ static void config_parse_flags(struct config *config, int count, char **argument
     build_flag_rows(config, flags, rows);
     const struct option_table table = {
         .usage = "coracle serve --id=NAME [flags]", .description = "", .rows = rows, .row_count = FLAG_COUNT};
-    struct buffer help = {0}; /* unused, since the caller's command has its own */
+    struct buffer help = {0}; /* discarded; the caller prints its own help */
     config->help = options_parse(&table, count, arguments, NULL, NULL, problems, &help) == OPTIONS_HELP;
     buffer_free(&help);
 }
@@ -159,7 +160,7 @@ static void config_apply_flags(struct config *config, const struct flag_values *
 
 /* ---- environment ---- */
 
-/* Returns NULL if the variable isn't set, or is empty: compose files unset a variable in this way. */
+/* Returns NULL if the variable is unset or empty. Compose files unset a variable by leaving it empty. */
 static const char *environment_get(char *const *environment, const char *name)
 {
     size_t size = strlen(name);
@@ -172,8 +173,9 @@ static const char *environment_get(char *const *environment, const char *name)
 }
 
 /*
- * Returns true if the value describes a service, and isn't a port of ours. Kubernetes and Docker describe a service
- * called `coracle-api` to every pod as CORACLE_API_PORT=tcp://10.0.0.7:7777. This must not keep a node from starting.
+ * Returns true if the variable is a service link rather than a port setting. For a service named `coracle-api`,
+ * Kubernetes and Docker set CORACLE_API_PORT=tcp://10.0.0.7:7777 in every container. This must not prevent a node from
+ * starting.
  */
 static bool is_service_link(struct config *config, enum setting_id id, const char *name, const char *value)
 {
@@ -213,7 +215,7 @@ static void config_apply_environment(struct config *config, char *const *environ
 
 /* ---- file ---- */
 
-/* Stores the field's value as text in `text`. Returns false if it has the wrong type. */
+/* Converts a JSON value to a string in *text. Returns false if it has the wrong type. */
 static bool json_to_text(enum setting_kind kind, const json_t *value, const char **text, char *number, size_t capacity)
 {
     *text = json_text(value);
@@ -345,7 +347,7 @@ static void validate_node_id(struct config *config, struct buffer *problems)
     }
 }
 
-/* Accepts both forms that etcd accepts: a number of hours or revisions, as the mode says, or a duration with units. */
+/* Accepts the same forms as etcd: a number of hours or revisions, depending on the mode, or a duration with units. */
 static void validate_retention(struct config *config, struct buffer *problems)
 {
     struct setting_value *value = &config->values[SETTING_COMPACTION_RETENTION];
@@ -410,8 +412,8 @@ static void default_path(struct config *config, enum setting_id id, const char *
     mem_free(path);
 }
 
-/* systemd makes the directory of StateDirectory= for a service, and passes its path in STATE_DIRECTORY, or a list with
-   colons if there are several. An existing <id>.coracle comes first, so that services find the data that they have. */
+/* systemd creates a service's StateDirectory=, and passes its path in STATE_DIRECTORY (colon-separated, if there are
+   several). An existing <id>.coracle takes precedence, so that a service keeps using the data it already has. */
 static void default_data_directory(struct config *config, char *const *environment)
 {
     char name[NODE_ID_BYTES_MAX + sizeof ".coracle"];
@@ -446,7 +448,7 @@ static void resolve_paths(struct config *config, char *const *environment)
     config->lock_file = (char *)lock.data;
 }
 
-/* Each file and directory of ours needs its own path. */
+/* Checks that no two of the node's files and directories have the same path. */
 static void validate_distinct_paths(struct config *config, struct buffer *problems)
 {
     char *snapshot_metadata = path_join(config->snapshot_directory, "metadata");
@@ -460,7 +462,7 @@ static void validate_distinct_paths(struct config *config, struct buffer *proble
     };
     for (size_t i = 0; i < ARRAY_COUNT(paths); i++) {
         for (size_t j = i + 1; j < ARRAY_COUNT(paths); j++) {
-            /* The log and the snapshots may share a directory, since their file names differ. */
+            /* The WAL and the snapshots may share a directory, since their file names differ. */
             if (i == 0 && j == 1) continue;
             if (strcmp(paths[i].path, paths[j].path) != 0) continue;
             char what[160];
@@ -565,7 +567,8 @@ struct created_directory {
     struct created_directory *next;
 };
 
-/* Makes the directory and its parents, and notes what it made, the deepest first. Returns 0 or an errno. */
+/* Creates the directory and its parents, and lists those that it created, deepest first. Returns 0 or an errno
+   value. */
 static int create_probe_directories(const char *path, struct created_directory **created)
 {
     char *partial = mem_copy_string(path);
@@ -610,7 +613,7 @@ static const char *remedy_for_errno(int failure)
 static void check_directory_setting(const struct config *config, enum setting_id id, const char *directory,
                                     struct created_directory **created, struct buffer *problems)
 {
-    if (!config->values[id].valid) return; /* its problem was reported already, and others would only follow from it */
+    if (!config->values[id].valid) return; /* already reported; avoid follow-on errors */
     int failure = create_probe_directories(directory, created);
     if (failure == 0 && access(directory, R_OK | W_OK | X_OK) != 0) failure = errno;
     if (failure == 0) return;
@@ -673,13 +676,13 @@ bool config_check_paths(const struct config *config, struct buffer *problems)
             is_checked = true;
             is_good = problems->size == size;
         }
-        /* A problem with the data directory is reported once. */
+        /* Report a problem with the data directory only once. */
         if (!is_inside || is_good) paths[i].check(config, paths[i].id, paths[i].path, &created, problems);
     }
     mem_free(data);
     while (created != NULL) {
         struct created_directory *next = created->next;
-        rmdir(created->path); /* fails only if another program uses it by now, which is fine */
+        rmdir(created->path); /* fails harmlessly if another process has started to use it */
         mem_free(created->path);
         mem_free(created);
         created = next;

@@ -37,7 +37,7 @@
 #include "replog/replog.h"
 #include "server/server.h"
 
-/* If there can be fewer connections than this, a warning is logged, unless fewer were asked for. */
+/* A warning is logged if the open files limit allows fewer connections than this, unless max_connections is set. */
 #define CONNECTIONS_ADVISED_COUNT 10000u
 
 struct context {
@@ -47,7 +47,7 @@ struct context {
 
     struct logger *logger;
     struct os_loop *loop;
-    struct os_disk bootstrap_disk; /* for the core thread, during the start */
+    struct os_disk bootstrap_disk; /* used by the core thread during startup */
     struct os_disk writer_disk;
     struct os_disk_queue *disk_queue;
     struct os_net *net;
@@ -56,14 +56,14 @@ struct context {
     struct os_tls *client_tls;                 /* NULL if the port isn't encrypted */
     struct os_tls *member_tls;
     struct os_passwords *passwords;
-    struct os_signer *signer; /* for users' tokens; NULL if there is none */
+    struct os_signer *signer; /* signs JWTs; NULL for simple auth tokens */
     struct node_credentials credentials;
-    struct configuration pods; /* in mode k8s */
+    struct configuration pods; /* the possible members in join mode k8s */
     struct audit_sink *audit;  /* NULL if there is no audit log */
     struct server *server;
 
-    bool stop_requested; /* a signal asked to stop */
-    bool ended;
+    bool stop_requested; /* SIGTERM or SIGINT was received */
+    bool has_exited;
     int exit_code;
 };
 
@@ -161,7 +161,8 @@ static void start_logging(struct context *context)
                                                LOGGER_LEVEL_ERROR};
     struct os_logger_options options = {
         .level = levels[config_number(config, SETTING_LOG_LEVEL)],
-        .format = (enum os_log_format)config_number(config, SETTING_LOG_FORMAT), /* in the order of the choices */
+        /* Same order as the setting's choices. */
+        .format = (enum os_log_format)config_number(config, SETTING_LOG_FORMAT),
         .fd = STDERR_FILENO,
     };
     context->logger = os_logger_new(&options);
@@ -170,14 +171,14 @@ static void start_logging(struct context *context)
     context_log_lines(context, LOGGER_LEVEL_WARN, "odd configuration", "what=\"", &context->config->warnings, "\"");
 }
 
-/* ---- limits of the system ---- */
+/* ---- resource limits ---- */
 
 static enum error apply_open_files_limit(struct context *context, char text[static ERROR_TEXT_BYTES])
 {
     struct server_config *server = &context->server_config;
     bool chosen = context->config->values[SETTING_MAX_CONNECTIONS].source != CONFIG_DEFAULT;
-    /* The reserve is doubled, so that the clients' own limit is reached before the system's. At the clients' own limit,
-       idle connections are closed for new ones. */
+    /* Double the reserve, so that max_connections is reached before the system's limit. At max_connections, the server
+       can still close idle connections to accept new ones. */
     uint64_t limit = os_raise_open_files_limit(), reserve = 2 * OTHER_FILES_COUNT;
     if (limit < OTHER_FILES_COUNT) {
         snprintf(text, ERROR_TEXT_BYTES, "a node needs at least %u open files, and its limit is %u; %s",
@@ -216,7 +217,7 @@ static enum error report_thread_failure(char text[static ERROR_TEXT_BYTES])
     return ERR_OVERLOADED;
 }
 
-/* Returns true if other machines can connect to the client port without TLS. */
+/* Returns true if other hosts can connect to the client port without TLS. */
 static bool is_exposed(const struct member_urls *listen)
 {
     for (uint32_t i = 0; i < listen->count; i++) {
@@ -225,7 +226,7 @@ static bool is_exposed(const struct member_urls *listen)
     return false;
 }
 
-/* Returns true if other machines can connect without a certificate of a trusted CA. */
+/* Returns true if other hosts can connect without a certificate from a trusted CA. */
 static bool accepts_unverified_hosts(const struct config *config, enum tls_port port, const struct member_urls *listen)
 {
     bool is_optional = port == TLS_PEER_PORT && config_number(config, SETTING_PEER_TLS_OPTIONAL) != 0;
@@ -293,12 +294,12 @@ static void context_refresh_host(void *user, struct api_host *host)
 static void context_on_signal(void *user, int signal_number)
 {
     struct context *context = user;
-    bool stop_requested = signal_number != SIGHUP; /* a terminal that closes may send it twice */
+    bool stop_requested = signal_number != SIGHUP; /* a closing terminal may send SIGHUP twice */
     if (stop_requested && context->stop_requested)
-        _exit(NODE_EXIT_FAILED); /* an operator who asks twice doesn't want to wait */
+        _exit(NODE_EXIT_FAILED); /* a second signal forces an immediate exit */
     context->stop_requested |= stop_requested;
     logger_info(context->logger, "stopping", "signal=%d", signal_number);
-    if (!context->ended) server_stop(context->server);
+    if (!context->has_exited) server_stop(context->server);
 }
 
 static enum error context_stop_loop(void *user, char text[static ERROR_TEXT_BYTES])
@@ -329,7 +330,7 @@ static enum error context_start_disk(void *user, char text[static ERROR_TEXT_BYT
     os_disk_init(&context->writer_disk);
     context->bootstrap_disk.logger = context->writer_disk.logger = context->logger;
     context->writer_disk.waits_for_files = true;
-    context->bootstrap_disk.avoid_read_ahead = context_is_witness(context); /* it takes 4 MB */
+    context->bootstrap_disk.avoid_read_ahead = context_is_witness(context); /* read-ahead needs 4 MB */
     char *marker = data_dir_failed_restore_marker(context->config);
     if (marker != NULL) {
         snprintf(text, ERROR_TEXT_BYTES,
@@ -343,7 +344,7 @@ static enum error context_start_disk(void *user, char text[static ERROR_TEXT_BYT
     return error;
 }
 
-/* Frees the disk queue, which ends its thread. */
+/* Frees the disk queue, which stops its thread. */
 static void free_disk_queue(struct context *context)
 {
     if (context->disk_queue != NULL) os_disk_queue_free(context->disk_queue);
@@ -493,12 +494,13 @@ static void context_on_server_exit(void *user, int exit_code, const char *text)
 {
     (void)text; /* the server has logged it */
     struct context *context = user;
-    context->ended = true;
+    context->has_exited = true;
     context->exit_code = exit_code;
     loop_stop(os_loop_port(context->loop));
 }
 
-/* A node that names no other members is taken to be alone, and then listens only on this machine. */
+/* Warns if this node listens only on loopback, but its cluster has remote members. That happens if it is restarted
+   without the settings that name the other members. */
 static void warn_if_unreachable(const struct context *context)
 {
     bool is_configured = config_text(context->config, SETTING_LISTEN_HOST) != NULL;
@@ -526,14 +528,14 @@ static void context_on_server_ready(void *user)
     os_notify(context_is_witness(context) ? "READY=1\nSTATUS=is a witness" : "READY=1\nSTATUS=serves clients");
 }
 
-/* The service manager may go on and start the next machine. */
+/* Reports readiness although there is no quorum yet, so that the service manager can start the next node. */
 static void context_on_server_waiting(void *user)
 {
     (void)user;
     os_notify("READY=1\nSTATUS=waits for the other members");
 }
 
-/* Jobs under way have pointers into the server. So the threads that run them end before the server is freed. */
+/* In-flight jobs hold pointers into the server, so their threads must stop before the server is freed. */
 static void context_free_server(struct context *context)
 {
     free_disk_queue(context);
@@ -603,7 +605,7 @@ static enum error context_start_server(void *user, char text[static ERROR_TEXT_B
 static enum error context_stop_server(void *user, char text[static ERROR_TEXT_BYTES])
 {
     struct context *context = user;
-    bool had_exited = context->ended; /* then context_run has returned its exit code */
+    bool had_exited = context->has_exited; /* if so, context_run has already returned the exit code */
     if (!had_exited) {
         server_stop(context->server);
         os_loop_run(context->loop);
@@ -614,7 +616,7 @@ static enum error context_stop_server(void *user, char text[static ERROR_TEXT_BY
     return ERR_INTERNAL;
 }
 
-/* ---- all together ---- */
+/* ---- public functions ---- */
 
 static const struct lifecycle_component components[] = {
     {"limits", context_start_limits, NULL},
@@ -648,8 +650,8 @@ bool context_start(struct context *context, struct lifecycle_error *error)
 
 int context_run(struct context *context)
 {
-    if (!context->ended) os_loop_run(context->loop);
-    CHECK(context->ended);
+    if (!context->has_exited) os_loop_run(context->loop);
+    CHECK(context->has_exited);
     return context->exit_code;
 }
 

@@ -1,12 +1,11 @@
 /*
- * context.h - one node from its configuration: makes the ports, and drives the replog on them. (Context, NewContext,
- * Start, Destroy)
+ * context.h - one node process: creates the real ports from the settings, and runs the server on them.
  *
- * The parts start in the order of their dependencies (lifecycle.h): limits, event loop, signals, disk, disk queue,
- * network, server; and stop in reverse.
+ * The components start in dependency order (lifecycle.h): resource limits, event loop and signals, disk, disk queue,
+ * network, server. They stop in reverse order.
  *
- * SIGTERM, SIGINT and SIGHUP stop the node in order, which hands leadership over. A second SIGTERM or SIGINT ends the
- * process at once.
+ * SIGTERM, SIGINT and SIGHUP shut the node down gracefully, which includes transferring leadership. A second SIGTERM or
+ * SIGINT makes the process exit immediately.
  */
 #ifndef CORACLE_NODE_CONTEXT_H
 #define CORACLE_NODE_CONTEXT_H
@@ -28,26 +27,27 @@ struct context;
 struct context *context_new(const struct config *config, const struct configuration *cluster,
                             const struct join_listen *listen, const char *version);
 
-/* Recovers the data and starts to serve. Returns false if a part failed: then nothing is left running, and the log and
-   `error` say everything that went wrong. */
+/* Recovers the data, and starts serving. Returns false if a component failed. In that case nothing is left running, and
+   all failures are logged and added to `error`. */
 bool context_start(struct context *context, struct lifecycle_error *error);
 
-/* Serves until the node ends; returns the exit code of enum node_exit. */
+/* Serves until the node stops. Returns an enum node_exit. */
 int context_run(struct context *context);
 
-/* Stops what is still running, and frees the context. Returns false if a part failed to stop. */
+/* Stops the components that are still running, and frees the context. Returns false if one failed to stop. */
 bool context_destroy(struct context *context, struct lifecycle_error *error);
 
-/* Fills in the effective server configuration, for tests. */
+/* Fills in the effective server configuration. Public for tests. */
 void context_server_config(const struct config *config, const struct configuration *cluster,
                            const struct join_listen *listen, const char *version, struct server_config *out);
 
 /*
- * context.h - how `coracle cluster cut` cuts a node off from the other members, without the rights of root.
+ * `coracle cluster cut` partitions a node from the other members with a signal, so that it needs no root privileges.
  *
- * Only a node that has the variable PARTITION_FILE_VARIABLE listens to the two signals. The variable names a file. The node
- * makes the file when it is cut off, and removes it when it is joined again, so that the sender can wait for that.
- * A process ignores both signals by default. So they can't end a node that isn't listening yet, and can be repeated.
+ * A node handles the two signals only if the environment variable PARTITION_FILE_VARIABLE names a file. It creates that
+ * file when it is partitioned and removes it when the partition heals, so that the sender can wait for either. Both
+ * signals are ignored by default, so they can't kill a node that hasn't installed its handlers yet, and can safely be
+ * repeated.
  */
 
 #define PARTITION_FILE_VARIABLE "CORACLE_CUT_FILE"

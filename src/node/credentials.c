@@ -11,7 +11,7 @@
 #include "replog/cluster/join_token.h"
 
 #define SECRET_FILE_BYTES_MAX 4096u
-/* The length of a join token of release 0.4, which had only hexadecimal digits. */
+/* The length of a release 0.4 join token, which consisted only of hexadecimal digits. */
 #define TOKEN_OF_0_4_BYTES 32u
 
 static bool is_ascii_whitespace(uint8_t c)
@@ -19,7 +19,7 @@ static bool is_ascii_whitespace(uint8_t c)
     return c == ' ' || (c >= '\t' && c <= '\r');
 }
 
-/* Removes what editors and shells put around a value: whitespace, and a byte order mark. */
+/* Strips surrounding whitespace, and a leading byte order mark. */
 static struct bytes trim_credential(struct bytes text)
 {
     if (text.size >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0) text = bytes_of(text.data + 3, text.size - 3);
@@ -33,7 +33,7 @@ static bool has_raft_state(const struct config *config)
     return config->raft_state_file != NULL && access(config->raft_state_file, F_OK) == 0;
 }
 
-/* The secret is the first line of the file that isn't blank. */
+/* The secret is the file's first nonblank line. */
 static enum error load_cluster_secret(const struct config *config, struct node_credentials *out,
                                       char text[static ERROR_TEXT_BYTES])
 {
@@ -79,7 +79,7 @@ static enum error load_join_token(const struct config *config, struct node_crede
     out->has_join_token = join_token_parse(token, &out->token);
     if (out->has_join_token) return ERR_OK;
 
-    /* A member may still have the token with which it joined under 0.4. */
+    /* A member's settings may still contain the join token that it used under release 0.4. */
     bool is_of_0_4 =
         token.size == TOKEN_OF_0_4_BYTES && strspn((const char *)token.data, "0123456789abcdef") == token.size;
     if (is_of_0_4 && has_raft_state(config)) return ERR_OK;
@@ -106,7 +106,8 @@ enum error credentials_load(const struct config *config, struct node_credentials
 enum { METHOD, PRIVATE_KEY, PUBLIC_KEY, TTL, OPTION_COUNT };
 static const char *const jwt_option_names[OPTION_COUNT] = {"sign-method", "priv-key", "pub-key", "ttl"};
 
-/* Stores the value of "name=value". Returns false, with `text`, if the option isn't known or comes twice. */
+/* Stores the value of a "name=value" option. Returns false, with a message in `text`, if the option is unknown or
+   repeated. */
 static bool parse_jwt_option(char *option, const char *values[OPTION_COUNT], char text[static ERROR_TEXT_BYTES])
 {
     char *equals = strchr(option, '=');

@@ -1,6 +1,6 @@
 /*
- * credentials.h - what the settings say to prove that a node belongs to its cluster (replog/cluster/admission.h):
- * the secret that all members share, and the token with which a new node joins.
+ * credentials.h - loads the secrets named in a node's settings: the cluster secret and the join token, with which it is
+ * admitted to its cluster (replog/cluster/admission.h), and the key that signs JWTs.
  */
 #ifndef CORACLE_NODE_CREDENTIALS_H
 #define CORACLE_NODE_CREDENTIALS_H
@@ -10,7 +10,8 @@
 #include "os/jwt_signature.h"
 #include "replog/member_config.h"
 
-/* The shortest secret. Whoever answers at a member's address gets a proof of it, and can test guesses offline. */
+/* The minimum length of the cluster secret. Any process listening at a member's address receives a proof of the secret,
+   and can then test guesses offline. */
 #define CLUSTER_SECRET_BYTES_MIN 32u
 
 struct node_credentials {
@@ -19,12 +20,13 @@ struct node_credentials {
     bool has_secret, has_join_token;
 };
 
-/* Ignores whitespace around both. Returns ERR_CONFIG if one can't be used; `text` says why, and quotes neither. */
+/* Loads the cluster secret and the join token, ignoring surrounding whitespace. Returns ERR_CONFIG if either is
+   unusable. `text` gives the reason, but never contains a secret. */
 enum error credentials_load(const struct config *config, struct node_credentials *out,
                             char text[static ERROR_TEXT_BYTES]);
 
-/* *out is NULL for simple tokens. Returns ERR_CONFIG if the setting is wrong; `text` says what is wrong, and what to
-   give instead. */
+/* Parses the setting auth_token, which has etcd's syntax: "simple", or "jwt,sign-method=RS256,priv-key=FILE,…". The
+   caller owns *out, which is NULL for "simple". Returns ERR_CONFIG, described in `text`, if the setting is invalid. */
 enum error credentials_open_jwt_signer(const char *setting, struct os_signer **out, char text[static ERROR_TEXT_BYTES]);
 
 #endif

@@ -14,7 +14,8 @@ static enum error create_parent_directory(struct disk *disk, const char *file)
     return error;
 }
 
-/* Returns the directory in which an etcd with the same settings has its log: that of --wal-dir itself. */
+/* Returns the WAL directory that etcd would use with the same settings: --wal-dir if it is set, or else
+   DATA/member/wal. The caller owns the path. */
 static char *etcd_wal_directory(const struct config *config)
 {
     if (config->values[SETTING_LOG_ENTRY_PATH].source != CONFIG_DEFAULT) return mem_copy_string(config->log_directory);
@@ -80,14 +81,14 @@ enum error data_dir_finish_restore(const struct config *config, struct disk *dis
 
 char *data_dir_failed_restore_marker(const struct config *config)
 {
-    /* The raft state is made last. */
+    /* A restore writes the Raft state last. */
     char *path = restore_marker_path(config);
     if (access(path, F_OK) == 0 && access(config->raft_state_file, F_OK) != 0) return path;
     mem_free(path);
     return NULL;
 }
 
-/* Returns true if there is a file of an etcd's log: "0000000000000000-0000000000000000.wal". */
+/* Returns true if the directory has an etcd WAL file, such as "0000000000000000-0000000000000000.wal". */
 static bool has_etcd_wal(const char *directory)
 {
     glob_t found;
@@ -100,7 +101,8 @@ static bool has_etcd_wal(const char *directory)
 
 bool data_dir_belongs_to_etcd(const struct config *config)
 {
-    /* If there are data of a node, an etcd that was kept out may have left its empty database. */
+    /* Coracle's data takes precedence. An etcd that was stopped by the guard file may have left an empty database
+       behind. */
     if (access(config->raft_state_file, F_OK) == 0 || access(config->log_metadata_file, F_OK) == 0) return false;
     char *data = config_data_directory(config_text(config, SETTING_DATA_DIR)), *database = path_join(data, "snap/db"),
          *wal = etcd_wal_directory(config);

@@ -1,12 +1,11 @@
 /*
- * data_dir.h - makes the directories for a node's data, and keeps programs from founding an empty cluster where data
- * should be.
+ * data_dir.h - creates a node's data directories, and guards against bootstrapping an empty cluster over existing data.
  *
- * etcd and this program keep their data in the same directory. Each would found an empty cluster there if it found no
- * data of its own. etcd ends with an error if its log directory has a *.wal that it can't read. So this program makes
- * such a file: coracle.wal.
+ * etcd and Coracle use the same data directory, and each would bootstrap an empty cluster if it found no data of its
+ * own there. So Coracle checks for etcd's files, and creates the guard file coracle.wal: etcd exits with an error if
+ * its WAL directory contains a *.wal file that it can't read.
  *
- * A node also doesn't start if its data were to be made from a backup, and that failed.
+ * A marker file also keeps a node from starting after a failed restore.
  */
 #ifndef CORACLE_NODE_DATA_DIR_H
 #define CORACLE_NODE_DATA_DIR_H
@@ -14,16 +13,16 @@
 #include "node/config.h"
 #include "port/disk.h"
 
-/* Makes the missing directories, and coracle.wal. disk->error_text has the reason of a failure. */
+/* Creates the missing directories and the guard file. Errors are described in disk->error_text. */
 enum error data_dir_create(const struct config *config, struct disk *disk);
 
-/* Notes in a durable file that data are being made, until data_dir_finish_restore. */
+/* Durably creates the marker for a restore in progress. data_dir_finish_restore removes it. */
 enum error data_dir_begin_restore(const struct config *config, struct disk *disk);
 enum error data_dir_finish_restore(const struct config *config, struct disk *disk);
-/* Returns the path of that file if the data were never completed, or NULL. The caller owns the path. */
+/* Returns the marker's path if a restore never completed, and otherwise NULL. The caller owns the path. */
 char *data_dir_failed_restore_marker(const struct config *config);
 
-/* Returns true if there are data of an etcd, and none of a node. The paths must be resolved. */
+/* Returns true if the directory holds etcd's data, and none of Coracle's. The config's paths must be resolved. */
 bool data_dir_belongs_to_etcd(const struct config *config);
 
 #endif

@@ -60,15 +60,16 @@ struct join_listen join_listen_on(const struct config *config, const char *liste
         .clients = member_urls_of(listen_host, (uint16_t)config_number(config, SETTING_API_PORT))};
     listen.clients.items[0].https = tls_config_is_enabled(config, TLS_CLIENT_PORT);
     listen.peers.items[0].https = tls_config_is_enabled(config, TLS_PEER_PORT);
-    struct buffer reported = {0}; /* join_resolve has reported them */
+    struct buffer reported = {0}; /* discarded; join_resolve has already reported these problems */
     join_parse_metrics_urls(config, &listen.metrics, &reported);
     buffer_free(&reported);
     return listen;
 }
 
-#define CONNECT_TIMEOUT_MS 500 /* for one address of a member */
+#define CONNECT_TIMEOUT_MS 500 /* per address */
 
-/* Stores this machine's address on the way to another one. With `reaches`, something must listen there. */
+/* Stores the local address that this host uses to reach `other`. With `must_connect`, a TCP connection must succeed.
+   Otherwise a route is enough. */
 static bool find_own_address(const struct addrinfo *other, bool must_connect, char out[static ADDRESS_BYTES_MAX + 1])
 {
     struct sockaddr_storage own;
@@ -76,7 +77,7 @@ static bool find_own_address(const struct addrinfo *other, bool must_connect, ch
     int error = 0,
         fd = socket(other->ai_family, (must_connect ? SOCK_STREAM : SOCK_DGRAM) | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0) return false;
-    bool good = connect(fd, other->ai_addr, other->ai_addrlen) == 0; /* a datagram socket sends nothing */
+    bool good = connect(fd, other->ai_addr, other->ai_addrlen) == 0; /* connecting a UDP socket sends nothing */
     if (!good && errno == EINPROGRESS) {
         struct pollfd connected = {.fd = fd, .events = POLLOUT};
         good = poll(&connected, 1, CONNECT_TIMEOUT_MS) == 1 &&
@@ -88,9 +89,9 @@ static bool find_own_address(const struct addrinfo *other, bool must_connect, ch
     return good;
 }
 
-/* Chooses the address at which the members find this node: the one from which it reaches one of them. A name can have
-   several addresses, and members may listen on only some of them. If no member runs at the moment, any address with a
-   route to them is taken. Returns false if there is none. */
+/* Chooses the address that this node advertises: the local address from which it can connect to a member. A name can
+   resolve to several addresses, and members may listen on only some of them. If no member is running, any local address
+   with a route to one is used. Returns false if there is none. */
 static bool choose_own_address(const struct configuration *members, char out[static ADDRESS_BYTES_MAX + 1])
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found;
@@ -124,7 +125,7 @@ static void describe_own_member(const struct config *config, const char *host, s
     self->client_urls = member_urls_of(host, (uint16_t)config_number(config, SETTING_API_PORT));
 }
 
-/* For a new node of an existing cluster: lists this node, and the members to ask. */
+/* For --join: lists this node, followed by the members to contact. */
 static bool list_join_contacts(const struct config *config, struct configuration *out, struct buffer *problems)
 {
     const char *text = config_text(config, SETTING_JOIN), *listen_host = specific_listen_host(config);
@@ -141,7 +142,7 @@ static bool list_join_contacts(const struct config *config, struct configuration
             return false;
         }
         other->peer_urls.count = 1;
-        other->id = out->count++; /* until it reports its own id */
+        other->id = out->count++; /* a placeholder until its Hello arrives */
         text = *end == 0 ? NULL : end + 1;
     }
     char host[ADDRESS_BYTES_MAX + 1] = "localhost";
@@ -151,8 +152,8 @@ static bool list_join_contacts(const struct config *config, struct configuration
     return true;
 }
 
-/* Adds a pod that isn't among the founders, since the StatefulSet was scaled up: "db-3", if "db-0" to "db-2" found the
-   cluster. Returns NULL if this node isn't such a pod. */
+/* Adds this node as a pod that was created by scaling up the StatefulSet: "db-3", if "db-0" to "db-2" are the initial
+   members. Returns NULL if this node isn't such a pod. */
 static const struct configured_member *add_scaled_up_pod(const struct config *config, struct configuration *out)
 {
     const char *name = config_text(config, SETTING_NODE_ID), *first = out->items[0].node_id;
@@ -166,7 +167,7 @@ static const struct configured_member *add_scaled_up_pod(const struct config *co
     return self;
 }
 
-/* Without a cluster configuration, this node is alone. */
+/* Without a cluster configuration, this node is the only member. */
 static void list_single_member(const struct config *config, struct configuration *out)
 {
     const char *listen_host = specific_listen_host(config);
@@ -175,8 +176,8 @@ static void list_single_member(const struct config *config, struct configuration
     describe_own_member(config, listen_host != NULL ? listen_host : "localhost", &out->items[0]);
 }
 
-/* If a port has its default, it is taken from the cluster configuration. Another port may be intended (a proxy, a
-   mapped port), but is more often a mistake. */
+/* A port left at its default is taken from the cluster configuration. An explicit port that differs gets a warning: it
+   may be intended (a proxy or a mapped port), but is usually a mistake. */
 static void adopt_listed_port(struct config *config, enum setting_id id, uint16_t listed)
 {
     if (!config->values[id].valid) return;
@@ -201,7 +202,7 @@ static void warn_about_extra_ports(struct config *config, enum setting_id id, co
     }
 }
 
-/* Returns NULL if this machine has the host's address, or else the reason why a node can't listen there. */
+/* Returns NULL if this host can listen on the address, and otherwise the reason why it can't. */
 static const char *listen_failure_reason(const char *host)
 {
     struct os_addresses addresses;
@@ -209,7 +210,7 @@ static const char *listen_failure_reason(const char *host)
     if (status != 0) return gai_strerror(status);
     for (size_t i = 0; i < addresses.count; i++) {
         const struct sockaddr_storage *address = &addresses.at[i];
-        if (address->ss_family == AF_UNIX) return NULL; /* bind would make a file */
+        if (address->ss_family == AF_UNIX) return NULL; /* don't test: bind would create a file */
         int fd = socket(address->ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
         bool good = fd >= 0 && bind(fd, (const struct sockaddr *)address, os_address_size(address)) == 0;
         if (!good) number = errno;
@@ -229,7 +230,7 @@ void join_check_listen_host(const struct config *config, struct buffer *problems
     config_problem(config, problems, SETTING_LISTEN_HOST, what, "give an address or a name of this machine");
 }
 
-/* Returns true if all addresses are loopback addresses. Clears *same unless all have this host. */
+/* Returns true if all URLs are loopback addresses. Clears *same unless all of them have this host. */
 static bool all_loopback(const struct member_urls *urls, const char *host, bool *same)
 {
     bool all = true;
@@ -255,20 +256,20 @@ static void choose_listen_host(const struct config *config, const struct configu
     } else if (same && is_numeric_address(host)) {
         snprintf(listen_host, capacity, "%s", host);
     } else {
-        /* A name says nothing about interfaces, least of all one that others resolve. "::" accepts IPv4, too. */
+        /* A name doesn't identify a local interface, so listen on all of them. "::" also accepts IPv4. */
         snprintf(listen_host, capacity, "%s", listen_failure_reason("::") == NULL ? "::" : "0.0.0.0");
     }
 }
 
-/* Only checks that the path can be read, since the mode isn't known. */
+/* Checks only that the path is readable, for when the join mode is invalid. */
 static void check_cluster_config_readable(const char *path, struct buffer *problems)
 {
     if (access(path, R_OK) != 0) settings_file_unreadable(SETTINGS_FILE_CLUSTER, path, errno, problems);
 }
 
 /*
- * Reads the members as the mode gives them. Returns false if some are missing; then `problems` says why, here or in the
- * line for the setting. Members whose names are known are listed nevertheless.
+ * Reads the members according to the join mode. Returns false if the list is incomplete, in which case a problem has
+ * been added, here or when the setting was validated. Members whose names are known are listed anyway.
  */
 static bool read_initial_members(const struct config *config, struct configuration *out, struct buffer *problems)
 {
@@ -290,7 +291,7 @@ static void report_unlisted_node(const struct config *config, const struct confi
     const char *before = "give one of ";
     for (uint32_t i = 0; i < cluster->count; i++) {
         const char *name = cluster->items[i].node_id;
-        if (name[0] == '\0') continue; /* was reported already */
+        if (name[0] == '\0') continue; /* already reported */
         buffer_append_format(&remedy, "%s%s", before, name);
         before = ", ";
     }
@@ -308,7 +309,7 @@ static void check_ports_differ(const struct config *config, struct buffer *probl
     config_problem(config, problems, SETTING_RPC_PORT, "is the same as api_port", "give two different ports");
 }
 
-/* Reports addresses that ask for TLS if it is off. Only this node's settings turn it on. */
+/* Reports https:// peer URLs if this node has no peer certificate. A URL alone doesn't enable one. */
 static void check_https_peer_urls(const struct config *config, const struct configuration *members,
                                   struct buffer *problems)
 {
@@ -323,7 +324,7 @@ static void check_https_peer_urls(const struct config *config, const struct conf
     }
 }
 
-/* If this node encrypts client connections, assumes the same of the other members until they announce their URLs. */
+/* If this node uses TLS for clients, assumes that the other members do too, until they announce their URLs. */
 static void assume_https_client_urls(const struct config *config, struct configuration *members)
 {
     if (!tls_config_is_enabled(config, TLS_CLIENT_PORT)) return;
@@ -333,7 +334,7 @@ static void assume_https_client_urls(const struct config *config, struct configu
     }
 }
 
-/* The list of founders says who is a witness. A node that joins says it with its flag. */
+/* An initial member is marked as a witness in the cluster file. A joining node uses --witness instead. */
 static void apply_witness_setting(const struct config *config, const struct configuration *members,
                                   struct configured_member *self, struct buffer *problems)
 {
@@ -379,7 +380,7 @@ bool join_resolve(struct config *config, struct configuration *out, char *listen
         if (self == NULL && good) self = add_scaled_up_pod(config, out);
         if (self == NULL) report_unlisted_node(config, out, problems);
     }
-    /* Nodes with a token are new, and the listed ones are addresses where they ask. */
+    /* A node with a join token is new, so the listed members are only addresses to contact. */
     if (listed && config_text(config, SETTING_JOIN_TOKEN) != NULL) out->joins = true;
     if (good && self != NULL) {
         adopt_listed_port(config, SETTING_RPC_PORT, self->peer_urls.items[0].port);
@@ -402,7 +403,7 @@ bool join_resolve(struct config *config, struct configuration *out, char *listen
 
 /* ---- the cluster file of join mode `static` ---- */
 
-/* The file that is being read, and where problems go. */
+/* The file that is being parsed, and the list of its problems. */
 struct cluster_file_parser {
     const char *name;
     struct configuration *cluster;
@@ -421,7 +422,7 @@ static void add_member_problem(struct cluster_file_parser *parser, size_t number
                          what, value, parser->name, remedy);
 }
 
-/* `value` has the wrong type, or is NULL if it is missing. */
+/* Reports a `value` of the wrong type, or a missing one if it is NULL. */
 static void add_member_type_problem(struct cluster_file_parser *parser, size_t number, const char *what,
                                     const json_t *value, const char *remedy)
 {
@@ -458,7 +459,7 @@ static void parse_member_url(struct cluster_file_parser *parser, size_t number, 
     }
 }
 
-/* Reads one address, or a list of them. */
+/* Parses one address, or a list of them. */
 static void parse_member_urls(struct cluster_file_parser *parser, size_t number, const json_t *row, const char *field,
                               struct member_urls *out)
 {
@@ -508,7 +509,7 @@ static void parse_cluster_member(struct cluster_file_parser *parser, size_t numb
     }
 }
 
-/* Reports an address that two members, or two purposes, share. */
+/* Reports an address that is in both lists. */
 static void check_urls_distinct(struct cluster_file_parser *parser, size_t number, const char *what,
                                 const struct member_urls *a, const struct member_urls *b, const char *remedy)
 {

@@ -16,7 +16,7 @@ static const char *const label_names[LABEL_COUNT] = {
 
 /* A label's value has at most 63 bytes (Kubernetes' own limit). */
 #define LABEL_BYTES_MAX 63
-/* A pod's name is one part of a host name (RFC 1035 §2.3.4). */
+/* A pod's name is a DNS label (RFC 1035 §2.3.4). */
 #define POD_NAME_BYTES_MAX 63
 
 struct pod_labels {
@@ -31,8 +31,8 @@ static void add_k8s_problem(struct buffer *problems, const char *where, const ch
     buffer_append_format(problems, "cluster_config_path: %s: %s (\"%.100s\"); %s\n", where, what, value, remedy);
 }
 
-/* Kubernetes writes values as Go quotes strings. A label's characters need no escape, so a value with a backslash is
-   invalid. */
+/* Kubernetes writes values as quoted Go strings. Valid label characters are never escaped, so a backslash is an
+   error. */
 static bool unquote_label(struct bytes text, char *out)
 {
     if (text.size < 2 || text.size - 2 > LABEL_BYTES_MAX) return false;
@@ -135,7 +135,7 @@ bool join_k8s_parse(struct bytes labels_text, struct bytes name_space, uint16_t 
         add_k8s_problem(problems, "labels", "raft-cluster/svcName can't be part of a host name", service,
                         "give the headless service's name");
     }
-    /* The names are listed even if something else is wrong. */
+    /* List the pods' names even if there are other problems. */
     if (!named) size = 0;
     out->count = size;
     for (uint32_t i = 0; i < size; i++) {
@@ -171,7 +171,7 @@ void join_k8s_list_pods(const struct configured_member *first, struct configurat
     }
 }
 
-/* Returns the text that was read. For an empty file this is "", since NULL data mean that the file couldn't be read. */
+/* Returns the file's content. An empty file yields "", because a NULL pointer would mean that it couldn't be read. */
 static struct bytes downward_api_text(const struct buffer *read)
 {
     return read->size > 0 ? buffer_bytes(read) : bytes_of_string("");
@@ -182,7 +182,7 @@ static char *downward_api_path(const char *path, const char *name)
     struct stat about;
     struct buffer out = {0};
     size_t size = strlen(path);
-    /* A file such as …/labels stands for its directory. */
+    /* If the path names a file, such as …/labels, use its directory. */
     if (stat(path, &about) == 0 && !S_ISDIR(about.st_mode)) {
         while (size > 0 && path[size - 1] != '/') size--;
     }

@@ -9,7 +9,7 @@ void lifecycle_error_add(struct lifecycle_error *error, const char *component, c
                          const char *text)
 {
     const uint32_t capacity = sizeof error->failures / sizeof error->failures[0];
-    if (error->failure_count == capacity) return; /* each part fails at most once to start and once to stop */
+    if (error->failure_count == capacity) return; /* each component fails at most twice: to start and to stop */
     struct lifecycle_failure *failure = &error->failures[error->failure_count++];
     failure->component = component;
     failure->action = action;

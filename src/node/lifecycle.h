@@ -1,6 +1,8 @@
 /*
- * lifecycle.h - starts parts in the order of a table, and stops them in reverse. A failed start stops the parts that
- * had started.
+ * lifecycle.h - starts a node's components in order, stops them in reverse, and collects their errors.
+ *
+ * If a component fails to start, those that have already started are stopped. Stopping continues after a failure, so
+ * one lifecycle_error may hold several failures.
  */
 #ifndef CORACLE_NODE_LIFECYCLE_H
 #define CORACLE_NODE_LIFECYCLE_H
@@ -19,7 +21,7 @@ struct lifecycle_failure {
     char text[ERROR_TEXT_BYTES];
 };
 
-/* An error that is all zero has no failures. */
+/* Zero-initialize before use. */
 struct lifecycle_error {
     struct lifecycle_failure failures[2 * LIFECYCLE_COMPONENTS_MAX];
     uint32_t failure_count;
@@ -31,27 +33,27 @@ void lifecycle_error_add(struct lifecycle_error *error, const char *component, c
 /* Returns the code of the first failure, or ERR_OK if there is none. */
 enum error lifecycle_error_code(const struct lifecycle_error *error);
 
-/* Logs "could not start network", cause="…", for each failure from number `first` on, in the order in which they
-   happened. */
+/* Logs each failure from index `first` on, in order, as "could not start network" with a `cause` field. */
 void lifecycle_error_log(const struct lifecycle_error *error, uint32_t first, struct logger *logger);
 
 struct lifecycle_component {
     const char *name;
-    /* `text` gets the reason of a failure. After a failure, the part has nothing left to stop. */
+    /* On failure, describes the error in `text`, and must leave nothing to be stopped. */
     enum error (*start)(void *user, char text[static ERROR_TEXT_BYTES]);
     enum error (*stop)(void *user, char text[static ERROR_TEXT_BYTES]); /* NULL if there is nothing to do */
 };
 
 struct lifecycle {
-    const struct lifecycle_component *components; /* each part comes after those that it needs; borrowed */
+    const struct lifecycle_component *components; /* in dependency order; borrowed */
     uint32_t component_count;                     /* at most LIFECYCLE_COMPONENTS_MAX */
     void *user;
     uint32_t started_count;
 };
 
-/* Returns false if a part failed: then the parts before it were stopped again, and `error` has all failures. */
+/* Returns false if a component failed. The components before it are then stopped again, and `error` holds all
+   failures. */
 bool lifecycle_start(struct lifecycle *lifecycle, struct lifecycle_error *error);
-/* Stops all parts that started, even if one of them fails to stop. A second call does nothing. */
+/* Stops all started components, even if some fail to stop. A second call does nothing. */
 bool lifecycle_stop(struct lifecycle *lifecycle, struct lifecycle_error *error);
 
 #endif

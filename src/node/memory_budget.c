@@ -3,7 +3,7 @@
 #include "server/server_config.h"
 #include <inttypes.h>
 
-/* With less memory, the process may be killed under an ordinary load. */
+/* With less memory, the process risks being OOM-killed under a typical load. */
 #define LIMIT_BYTES_ADVISED (128u * 1024 * 1024)
 
 #define KIB 1024u
@@ -30,7 +30,7 @@ static void apply_witness_budgets(const struct config *config, struct server_con
     if (!is_setting_given(config, SETTING_CACHE_BYTES)) member->cache_bytes_max = 256 * KIB;
     if (!is_setting_given(config, SETTING_LOG_TAIL_BYTES)) member->log_tail_bytes = 0;
     member->inflight_bytes_max = member->unapplied_bytes_max = MIB;
-    /* Only checks of health come, and clients that are sent away. */
+    /* A witness only serves health checks, and rejects other requests. */
     if (!is_setting_given(config, SETTING_MAX_CONNECTIONS)) server->connections_max = 256;
     if (!is_setting_given(config, SETTING_CONNECTION_MEMORY)) server->connection_memory_max = 4 * MIB;
     server->quota_bytes = 0;
@@ -62,7 +62,7 @@ void memory_budget_apply(const struct config *config, uint64_t limit_bytes, stru
     if (!is_setting_given(config, SETTING_HISTORY)) clamp_budget(&server->member.offer, limit_bytes / HISTORY_SHARE);
     if (!is_setting_given(config, SETTING_CONNECTION_MEMORY)) {
         clamp_budget(&server->connection_memory_max, limit_bytes / CLIENTS_SHARE);
-        /* The largest request arrives as base64, in a buffer that grows by doubling. */
+        /* Leave space for the largest request, which may arrive base64-encoded in a buffer that grows by doubling. */
         uint64_t minimum = 4 * server->value_bytes_max;
         if (server->connection_memory_max < minimum) server->connection_memory_max = minimum;
     }

@@ -11,7 +11,7 @@
 
 #define SECONDS_PER_DAY 86400
 
-/* The same settings, once for each port. SETTING_COUNT means that the port doesn't have this one. */
+/* The ids of one port's TLS settings. SETTING_COUNT marks a setting that the port doesn't have. */
 struct tls_setting_ids {
     enum setting_id certificate, key, requires_auth, ca, revocations, names, hosts, optional, automatic;
     enum setting_id dialing_certificate, dialing_key;
@@ -37,7 +37,7 @@ static bool tls_setting_is_on(const struct config *config, enum setting_id id)
     return id != SETTING_COUNT && config_number(config, id) != 0;
 }
 
-/* Returns true if the node makes its own certificate. A certificate that is given comes first. */
+/* Returns true if the node generates its own certificate. A configured certificate takes precedence. */
 static bool uses_auto_tls(const struct config *config, enum tls_port port)
 {
     return tls_setting_is_on(config, all_ids[port].automatic) && config_text(config, all_ids[port].certificate) == NULL;
@@ -63,9 +63,9 @@ bool tls_config_identifies_nodes(const struct config *config)
            has_rule && !accepts_any;
 }
 
-/* ---- certificates that the node makes itself ---- */
+/* ---- self-signed certificates (auto_tls) ---- */
 
-/* Returns "DATA/fixtures/client/cert.pem", as in etcd; owned by the caller. */
+/* Returns "DATA/fixtures/client/NAME", as in etcd. The caller owns the path. */
 static char *auto_certificate_path(const struct config *config, const char *name)
 {
     struct buffer path = {0};
@@ -84,7 +84,7 @@ static bool auto_certificate_is_valid(const char *certificate_file, const char *
     return good;
 }
 
-/* Makes the directories above a file. */
+/* Creates the parent directories of a file. */
 static bool create_certificate_directory(char *file, char text[static ERROR_TEXT_BYTES])
 {
     for (char *slash = file; (slash = strchr(slash + 1, '/')) != NULL;) {
@@ -144,7 +144,7 @@ enum error tls_config_prepare_auto_certificate(const struct config *config, cons
     return error;
 }
 
-/* ---- starting ---- */
+/* ---- loading ---- */
 
 struct os_tls *tls_config_load(const struct config *config, enum tls_port port, bool allows_plaintext,
                                struct logger *logger, char text[static ERROR_TEXT_BYTES])
@@ -179,9 +179,9 @@ struct os_tls *tls_config_load(const struct config *config, enum tls_port port, 
     return tls;
 }
 
-/* ---- checking ---- */
+/* ---- validation ---- */
 
-/* Reports rules for a port without a certificate. These would keep nobody out, and look as if they did. */
+/* Reports TLS settings on a port without a certificate. They would appear to restrict access, but have no effect. */
 static void check_rules_need_certificate(const struct config *config, const struct tls_setting_ids *ids,
                                          struct buffer *problems)
 {
@@ -198,7 +198,7 @@ static void check_rules_need_certificate(const struct config *config, const stru
     }
 }
 
-/* Reports rules about certificates that nobody is asked for, which wouldn't keep anybody out either. */
+/* Reports certificate restrictions on a port that doesn't require certificates. These would have no effect either. */
 static void check_rules_need_ca(const struct config *config, enum tls_port port, struct buffer *problems)
 {
     const struct tls_setting_ids *ids = &all_ids[port];
@@ -221,7 +221,7 @@ static void check_tls_port(const struct config *config, enum tls_port port, stru
         return;
     }
     check_rules_need_ca(config, port, problems);
-    if (uses_auto_tls(config, port)) return; /* its certificate is made at the start */
+    if (uses_auto_tls(config, port)) return; /* its certificate is generated at startup */
     if (config_text(config, ids->key) == NULL) {
         config_problem(config, problems, ids->key, "is missing", "give the private key of the certificate");
         return;
@@ -238,8 +238,7 @@ static void check_tls_port(const struct config *config, enum tls_port port, stru
     os_tls_free(tls);
 }
 
-/* Checks the cipher suites without a certificate, which may be missing or made at the start. Returns false if it added
-   a problem. */
+/* Validates the cipher suites without a certificate, which may not exist yet. Returns false if it added a problem. */
 static bool check_cipher_suites(const struct config *config, struct buffer *problems)
 {
     const struct os_tls_settings settings = {.cipher_suites = config_text(config, SETTING_CIPHER_SUITES)};

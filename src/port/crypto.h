@@ -1,7 +1,5 @@
 /*
- * crypto.h - the port to signatures with private keys (Ed25519, RFC 8032).
- *
- * Real: os/crypto.c (OpenSSL). Simulated: test/sim/ports/sim_keys.c, whose signatures cost nothing and prove nothing.
+ * crypto.h - the ports for cryptography: Ed25519 signatures, JWT signatures and password hashing.
  */
 #ifndef CORACLE_PORT_CRYPTO_H
 #define CORACLE_PORT_CRYPTO_H
@@ -10,6 +8,9 @@
 #include "base/error.h"
 #include "base/key.h"
 #include "base/types.h"
+
+/* Ed25519 signatures (RFC 8032), with which peers authenticate each other. Implementations: os/keys.c (OpenSSL);
+   test/sim/ports/sim_keys.c (simulated: fast, but not secure). */
 
 struct keys {
     struct public_key (*public_of)(const struct private_key *key);
@@ -21,19 +22,18 @@ struct keys {
 /* ---- JWT signatures ---- */
 
 /*
- * jwt_signature.h - the port that signs tokens with a key from a file, so that other programs can check or make tokens.
- *
- * Real: os/jwt_signature.c (OpenSSL). Without a signer, the cluster signs tokens with its own secret (kv/users.h).
+ * Signs and verifies JWTs with keys from files, so that other services can verify or issue auth tokens. Implemented by
+ * os/signer.c (OpenSSL). Without a signer, the cluster signs auth tokens with its replicated secret.
  */
 
 struct signer {
     const struct signer_operations *operations;
-    const char *algorithm; /* a name of RFC 7518 §3.1, such as "RS256" */
+    const char *algorithm; /* a JWS "alg" value (RFC 7518 §3.1), such as "RS256" */
     time_ns token_ttl;
 };
 
 struct signer_operations {
-    /* Appends the signature. Returns false if there is only a key for checking signatures. */
+    /* Appends the signature. Returns false if only a public key is configured. */
     bool (*sign)(struct signer *signer, struct bytes text, struct buffer *signature);
     bool (*verify)(struct signer *signer, struct bytes text, struct bytes signature);
 };
@@ -50,34 +50,33 @@ static inline bool signer_verify(struct signer *signer, struct bytes text, struc
 /* ---- password hashing ---- */
 
 /*
- * bcrypt.h - the port to password hashing. A hash takes tens of milliseconds on purpose.
- *
- * Real: os/bcrypt.c (bcrypt, on threads of its own). Simulated: test/sim/ports/sim_passwords.c.
+ * Password hashing is asynchronous, because a hash deliberately takes tens of milliseconds. Implementations:
+ * os/passwords.c (bcrypt, on worker threads); test/sim/ports/sim_passwords.c (simulated).
  */
 
-#define PASSWORD_HASH_BYTES 128u /* with the terminating zero */
+#define PASSWORD_HASH_BYTES 128u /* including the terminating NUL */
 
 struct passwords {
     const struct passwords_operations *operations;
 };
 
-/* Called once for each question, on the core thread. `hash` is the new hash, or the one that was given.
-   ERR_BAD_PASSWORD: the password doesn't match the hash. ERR_INTERNAL: the kind of hash is unknown. ERR_OVERLOADED: too
-   many others had to be hashed first. */
+/* Called once per request, on the core thread. `hash` is the new hash, or the one that was submitted. Errors:
+   ERR_BAD_PASSWORD if the password doesn't match; ERR_INTERNAL if the hash format is unknown; ERR_OVERLOADED if too
+   many other requests were ahead of this one. */
 typedef void (*passwords_done)(void *user, uint64_t number, enum error error, const char *hash);
 
-/* Hashes the password if `hash` is empty, or else compares the password with `hash`. "*" is a hash that no password
-   matches; comparing with it takes as long as making a new hash. */
+/* Hashes the password if `hash` is empty, and otherwise verifies it against `hash`. The hash "*" matches no password,
+   but verifying against it takes as long as computing a new hash. */
 struct password_request {
     struct bytes password, hash; /* copied */
-    uint64_t origin;             /* the machine that asks; the more is hashed for it, the longer it waits */
+    uint64_t origin;             /* the client's host; hosts that submit more requests wait longer */
     passwords_done done;
     void *user;
     uint64_t number;
 };
 
 struct passwords_operations {
-    /* Returns ERR_OVERLOADED if too many questions are waiting. `done` isn't called then. */
+    /* Queues the request. Returns ERR_OVERLOADED, and never calls `done`, if the queue is full. */
     enum error (*submit)(struct passwords *passwords, const struct password_request *request);
 };
 

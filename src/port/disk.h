@@ -1,15 +1,15 @@
 /*
- * disk.h - the port to files, directories and locks.
+ * disk.h - the port for files, directories and file locks.
  *
- * The port has two layers. `struct disk` is synchronous. One thread at a time uses it: first the core thread for the
- * bootstrap, then the writer. `struct disk_queue` runs jobs on the writer and reports on the core thread, so that disk
- * work doesn't block the core thread while the node serves.
+ * The port has two layers. `struct disk` is synchronous, and is used by one thread at a time: the core thread during
+ * startup, then the writer thread. `struct disk_queue` runs jobs on the writer thread and completes them on the core
+ * thread, so that disk I/O never blocks the core thread while the node is serving.
  *
- * Real: os/disk.c and os/disk_queue.c. Simulated, sector by sector: test/sim/ports/sim_disk.c.
+ * Implementations: os/disk.c and os/disk_queue.c (real); test/sim/ports/sim_disk.c (simulated, sector by sector).
  *
- * Errors: every operation returns ERR_OK or one of the errors that are named with it. If an operation fails,
- * disk->error_text says what failed, with path and cause ("fdatasync /d/log/…: Input/output error"). A failed write or
- * sync is never retried (docs/ARCHITECTURE.md, contract rule 7).
+ * Every operation returns ERR_OK or one of the errors listed with it. After a failure, disk->error_text holds the call,
+ * the path and the cause ("fdatasync /d/log/…: Input/output error"). A failed write or sync is never retried
+ * (durability rule 7 in replog/raft/raft.h).
  */
 #ifndef CORACLE_PORT_DISK_H
 #define CORACLE_PORT_DISK_H
@@ -27,16 +27,15 @@ struct disk_lock;
 #define DISK_WRITE 2u
 #define DISK_CREATE 4u    /* create the file if it doesn't exist */
 #define DISK_EXCLUSIVE 8u /* with DISK_CREATE: ERR_EXISTS if the file exists */
-#define DISK_UNCACHED                                                                                                  \
-    16u /* reads bypass the page cache if the file system can do that. So do aligned writes, which then cost less CPU,
-           but still need a sync */
+/* O_DIRECT, where supported: reads and aligned writes bypass the page cache. A sync is still needed. */
+#define DISK_UNCACHED 16u
 
-/* An uncached read must have this alignment of offset, size and memory. An uncached write may have it. */
+/* The alignment of offset, size and buffer for uncached I/O. Required for reads, optional for writes. */
 #define DISK_ALIGNMENT 4096u
 
 struct disk {
     const struct disk_operations *operations;
-    char error_text[ERROR_TEXT_BYTES]; /* of the last operation that failed */
+    char error_text[ERROR_TEXT_BYTES]; /* describes the last failed operation */
 };
 
 struct disk_operations {
@@ -53,7 +52,7 @@ struct disk_operations {
     /* Makes the file's contents durable, and the metadata that is needed to find them (fdatasync). ERR_IO,
        ERR_NO_SPACE. */
     enum error (*sync)(struct disk *disk, struct disk_file *file);
-    /* Writes, and returns once these bytes are durable. Earlier writes to the file may still need a `sync`. */
+    /* Writes the bytes, and returns once they are durable. Earlier writes to the file may still need a `sync`. */
     enum error (*write_through)(struct disk *disk, struct disk_file *file, uint64_t offset, const void *data,
                                 size_t size);
     /* Shortens the file, or extends it with zeros. */
@@ -64,27 +63,27 @@ struct disk_operations {
     enum error (*rename)(struct disk *disk, const char *from, const char *to);
     /* ERR_NO_FILE if the file doesn't exist. */
     enum error (*remove)(struct disk *disk, const char *path);
-    /* Makes the directory and its missing parents. Succeeds if the directory exists. */
+    /* Creates the directory and its missing parents, like `mkdir -p`. */
     enum error (*make_directories)(struct disk *disk, const char *path);
-    /* Calls `visit` with each file name in the directory (no "." and ".."), in the order of their bytes. */
+    /* Calls `visit` for each name in the directory except "." and "..", in bytewise order. */
     enum error (*list)(struct disk *disk, const char *path, void (*visit)(void *user, const char *name), void *user);
     bool (*is_directory)(struct disk *disk, const char *path);
-    /* Takes an exclusive lock that ends with the process. ERR_LOCKED if another process holds the lock; ERR_EXISTS if
-       the path is a symbolic link or not a regular file. */
+    /* Acquires an exclusive lock, which is released when the process exits. ERR_LOCKED if another process holds it;
+       ERR_EXISTS if the path is a symbolic link or not a regular file. */
     enum error (*lock)(struct disk *disk, const char *path, struct disk_lock **out);
     void (*unlock)(struct disk *disk, struct disk_lock *lock);
-    /* Returns the number of bytes that a new file can take on the path's file system. */
+    /* Stores the number of bytes available on the path's file system in *out. */
     enum error (*free_space)(struct disk *disk, const char *path, uint64_t *out);
-    /* Returns a number that identifies the file as long as it exists. A renamed file keeps its number, and a copy has
-       another one. Returns 0 if the file doesn't exist, or if the file system can't identify it. */
+    /* Returns a number that identifies the file while it exists, like an inode number: a rename preserves it, and a
+       copy gets a different one. Returns 0 if the file doesn't exist or the file system has no such identifier. */
     uint64_t (*identity)(struct disk *disk, const char *path);
-    /* Returns true if another process may be copying the files, one after the other, while this process serves. Until
-       that changes, no file should disappear, get another name, or be used again. Writes go on. Returns false if the
-       path's file system is nearly full. The core thread calls it. */
+    /* Returns true if another process may be copying the data directory file by file. While it is, the caller should
+       not delete, rename or recycle files, but may keep writing. Returns false if the path's file system is nearly
+       full. Called on the core thread. */
     bool (*is_being_copied)(struct disk *disk, const char *path);
 };
 
-/* A file system is nearly full if less than this part of it is free: one eighth. */
+/* A file system is nearly full if less than 1/8 of it is free. */
 #define DISK_NEARLY_FULL_DIVISOR 8u
 
 static inline enum error disk_open(struct disk *disk, const char *path, unsigned flags, struct disk_file **out)
@@ -168,10 +167,10 @@ static inline bool disk_is_being_copied(struct disk *disk, const char *path)
     return disk->operations->is_being_copied(disk, path);
 }
 
-/* The result of a job, which is passed from the writer to the core thread. */
+/* The result of a job, passed from the writer thread to the core thread. */
 struct disk_outcome {
     enum error error;
-    char text[ERROR_TEXT_BYTES]; /* says what failed */
+    char text[ERROR_TEXT_BYTES]; /* describes the error */
 };
 
 /* One write, with the semantics of disk_write_through. */
@@ -184,16 +183,16 @@ struct disk_write {
 };
 
 /*
- * A unit of disk work. The submitter owns the job, and keeps the job and everything that it points to alive until
- * `done` was called. `run` may use the disk and the job's own fields, nothing else. Jobs that are equally urgent run in
- * the order in which they were submitted.
+ * A unit of disk work. The submitter owns the job, and must keep it and everything it points to alive until `done` is
+ * called. `run` may access only the disk and the job's own fields. Jobs of equal urgency run in submission order.
  */
 struct disk_job {
-    void (*run)(struct disk_job *job, struct disk *disk); /* called on the writer */
-    void (*done)(struct disk_job *job);                   /* on the core thread, in the order in which jobs ran */
-    bool urgent;                     /* runs before all jobs that aren't urgent; for the log and the raft state */
-    struct disk_write *write;        /* if not NULL, all that `run` does; the queue may do it without `run` */
-    STAILQ_ENTRY(disk_job) in_queue; /* for the queue */
+    void (*run)(struct disk_job *job, struct disk *disk); /* called on the writer thread */
+    void (*done)(struct disk_job *job);                   /* called on the core thread, in execution order */
+    bool urgent; /* runs before all non-urgent jobs; for the WAL and the Raft state */
+    /* If not NULL, the job consists of this one write, and the queue may perform it without calling `run`. */
+    struct disk_write *write;
+    STAILQ_ENTRY(disk_job) in_queue; /* private to the queue */
 };
 
 STAILQ_HEAD(disk_jobs, disk_job);
@@ -211,10 +210,10 @@ static inline void disk_submit(struct disk_queue *queue, struct disk_job *job)
     queue->operations->submit(queue, job);
 }
 
-/* The free space where a node has its log and its snapshots. */
+/* The free space on the file systems that hold a node's WAL and snapshots. */
 struct disk_space {
     bool is_known;
-    bool is_shared; /* both are on one file system */
+    bool is_shared; /* the WAL and the snapshots are on the same file system */
     uint64_t log_free_bytes, snapshot_free_bytes;
 };
 

@@ -1,11 +1,11 @@
 /*
- * loop.h - the port to time and to the turns of the event loop.
+ * loop.h - the port for clocks, the timer and the event loop.
  *
- * In each turn, the loop delivers everything that is ready (bytes, completions, the timer), and then calls `iteration_end`
- * once, before it sleeps. `iteration_end` does the work that many events share, such as one disk write or one send for all
- * requests of the turn. So batches grow with the load.
+ * In each iteration, the loop delivers all ready events (received bytes, completions, the timer), and then calls
+ * `iteration_end` once before it sleeps. `iteration_end` does the work that these events share, such as one disk write
+ * and one send for all requests of the iteration. Batches therefore grow with the load.
  *
- * Real: os/loop.c (libuv). Simulated: test/sim/sim_world.c.
+ * Implementations: os/loop.c (libuv); test/sim/sim_world.c (simulated).
  */
 #ifndef CORACLE_PORT_LOOP_H
 #define CORACLE_PORT_LOOP_H
@@ -22,16 +22,17 @@ struct loop_handler {
 };
 
 struct loop_operations {
-    /* Returns monotonic time, which doesn't change within a turn. */
+    /* Returns the monotonic time, which is constant within a loop iteration. */
     time_ns (*now)(struct loop *loop);
     /* Returns monotonic time without caching it, to measure durations within a loop iteration. */
-    time_ns (*precise_now)(struct loop *loop);
-    /* Returns the wall-clock time since 1970. Only for people to read. */
+    time_ns (*precise_now)(
+        struct loop *
+            loop); /* Returns the wall-clock time since the Unix epoch. It may jump, so never use it to measure durations. */
     time_ns (*wall_clock)(struct loop *loop);
-    /* Sets the deadline of the handler's only timer, in place of the previous one. TIME_NS_NEVER clears the timer. */
+    /* Sets the deadline of the handler's single timer, replacing the previous one. TIME_NS_NEVER clears the timer. */
     void (*set_timer)(struct loop *loop, time_ns deadline);
     void (*attach)(struct loop *loop, const struct loop_handler *handler, void *user);
-    /* Ends the loop's run after this turn. The node ends itself with it: see exit_code in node/context.h. */
+    /* Stops the loop after the current iteration. A node calls this to exit (node/context.h). */
     void (*stop)(struct loop *loop);
     /* Fills `data` with random bytes from the operating system. */
     void (*entropy)(struct loop *loop, void *data, size_t size);

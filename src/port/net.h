@@ -1,11 +1,12 @@
 /*
- * net.h - the port to byte streams and names.
+ * net.h - the port for TCP streams and name resolution.
  *
- * All calls and callbacks are on the core thread. A callback may call any function here, and may also close its own
- * stream. No function here calls a callback before it returns. After `closed` was called, or after net_close or
- * net_abort returned, the stream must not be used, and gets no callback.
+ * All calls and callbacks run on the core thread. A callback may call any function of this port, and may close its own
+ * stream. No function invokes a callback synchronously. Once `closed` has been called, or net_close or net_abort has
+ * returned, the stream must not be used and gets no more callbacks.
  *
- * Real: os/net.c (TCP, no delay; names resolved off the core thread). Simulated: test/sim/ports/sim_net.c.
+ * Implementations: os/net.c (TCP_NODELAY; names are resolved off the core thread); test/sim/ports/sim_net.c
+ * (simulated).
  */
 #ifndef CORACLE_PORT_NET_H
 #define CORACLE_PORT_NET_H
@@ -14,24 +15,24 @@
 #include "base/error.h"
 #include "base/types.h"
 
-/* `drained` is certain to be called only if more than this number of bytes was queued. */
+/* `drained` is guaranteed to be called only if more than this many bytes were queued. */
 #define NET_DRAINED_BYTES_MIN (16u * 1024)
 
 #define NET_EXPORTER_BYTES 32u
 
-struct net_stream; /* defined by the implementation, as is the next */
+struct net_stream; /* both are defined by the implementation */
 struct net_listener;
 
 enum net_close_reason {
-    NET_CLOSED_BY_PEER, /* the peer ended the stream in order */
-    NET_RESET,          /* the peer's process is gone, or it aborted the stream */
+    NET_CLOSED_BY_PEER, /* orderly shutdown by the peer */
+    NET_RESET,          /* the peer's process has exited, or it aborted the stream */
     /* The stream was never connected: */
-    NET_CONNECT_FAILED,     /* the host can't be reached, or didn't answer in time */
+    NET_CONNECT_FAILED,     /* the host is unreachable, or the attempt timed out */
     NET_CONNECTION_REFUSED, /* the host can be reached, but nothing listens on the port */
-    NET_NO_ADDRESS,         /* the name has no address, or no name server answered */
-    /* Likewise, and net.error_text has the reason: */
-    NET_TLS_FAILED, /* the other end hung up during the handshake, or has no TLS; or a thread is missing */
-    NET_UNTRUSTED,  /* one end refused the other's certificate, or its version of TLS */
+    NET_NO_ADDRESS,         /* the name doesn't resolve, or no name server responded */
+    /* The TLS handshake failed, and net.error_text has the reason: */
+    NET_TLS_FAILED, /* the peer disconnected or doesn't speak TLS, or a thread couldn't be created */
+    NET_UNTRUSTED,  /* one side rejected the other's certificate or TLS version */
 };
 static inline bool net_was_connected(enum net_close_reason reason)
 {
@@ -46,65 +47,64 @@ static inline bool net_close_has_error_text(enum net_close_reason reason)
 struct net_stream_handler {
     /* The outgoing stream is connected. */
     void (*connected)(void *user);
-    /* Bytes arrived. `bytes` is a view until the callback returns. */
+    /* Bytes were received. `bytes` is valid until the callback returns. */
     void (*received)(void *user, struct bytes bytes);
-    /* All queued bytes were handed to the operating system. See NET_DRAINED_BYTES_MIN. */
+    /* All queued bytes were passed to the operating system. See NET_DRAINED_BYTES_MIN. */
     void (*drained)(void *user);
-    /* The peer ended its direction in order, and may still read. The stream lives until the callee closes it.
-       closed(NET_CLOSED_BY_PEER) is called instead if this is NULL, and in the simulator, where a peer always ends both
-       directions. */
+    /* The peer half-closed the stream, and may still be reading. The stream stays open until the callee closes it. If
+       this callback is NULL, closed(NET_CLOSED_BY_PEER) is called instead. The simulator has no half-close, and always
+       does the latter. */
     void (*ended)(void *user);
     void (*closed)(void *user, enum net_close_reason reason);
 };
 
 struct net_listener_handler {
-    /* The callee owns `stream`, and must net_attach or close it before it returns. `peer` is the peer's address as
-       text, a view until the callback returns. */
+    /* The callee owns `stream`, and must attach or close it before returning. `peer` is the remote address as text, and
+       is valid until the callback returns. */
     void (*accepted)(void *user, struct net_stream *stream, const char *peer);
-    /* The number of files that accepted streams leave for other uses, out of all that the process may open. At most
-       half of all files are left. If no more files can be used, a new connection is reset, and `accepted` isn't called.
-       A closed stream counts until its peer is gone too. A simulated process has no such limit. */
+    /* The number of file descriptors that accepted streams must leave free for other uses, capped at half of the
+       process's limit. When only these are left, new connections are reset without calling `accepted`. A closed stream
+       holds its descriptor until the peer has closed too. The simulator has no such limit. */
     uint32_t reserved_fds;
-    /* If true, net_stop_listening still accepts the connections that wait, before it returns. If false, they are reset.
-       In a simulated process no connection waits. */
+    /* If true, net_stop_listening first accepts the connections in the listen backlog. If false, they are reset. The
+       simulator has no backlog. */
     bool drains_backlog;
 };
 
 struct net {
     const struct net_operations *operations;
-    bool secured; /* all streams are encrypted */
-    char error_text
-        [ERROR_TEXT_BYTES]; /* of the last failed listen or net_certificate_covers_host, or stream without TLS */
+    bool secured;                      /* all streams are encrypted */
+    char error_text[ERROR_TEXT_BYTES]; /* describes the last failed listen, host check or TLS handshake */
 };
 
 struct net_operations {
-    /* Listens on the port, or on any free one if it is 0. ERR_ADDRESS_IN_USE, ERR_NO_PERMISSION, ERR_NETWORK. */
+    /* Listens on the port, or on an ephemeral port if it is 0. ERR_ADDRESS_IN_USE, ERR_NO_PERMISSION, ERR_NETWORK. */
     enum error (*listen)(struct net *net, const char *host, uint16_t port, const struct net_listener_handler *handler,
                          void *user, struct net_listener **out);
     uint16_t (*listener_port)(struct net_listener *listener);
     void (*stop_listening)(struct net_listener *listener);
-    /* Always returns a stream. If connecting fails, `closed` is called later, after all addresses of the name were
-       tried. Connecting takes as long as the look-up does, and a few seconds. */
+    /* Always returns a stream. If connecting fails, `closed` is called later, after every address of the host was
+       tried. An attempt times out a few seconds after name resolution has finished. */
     struct net_stream *(*connect)(struct net *net, const char *host, uint16_t port,
                                   const struct net_stream_handler *handler, void *user);
     void (*attach)(struct net_stream *stream, const struct net_stream_handler *handler, void *user);
-    /* Sends as much as the operating system takes at once, and queues a copy of the rest. The caller keeps the bytes.
+    /* Sends as much as the operating system accepts immediately, and queues a copy of the rest. `parts` is borrowed.
        Before `connected`, everything is queued. If sending fails, `closed` is called later. */
     void (*write)(struct net_stream *stream, const struct bytes *parts, size_t part_count);
-    /* Returns the number of queued bytes that weren't handed to the operating system yet. */
+    /* Returns the number of bytes that are still queued in this process. */
     size_t (*queued_bytes)(const struct net_stream *stream);
-    /* Stops or resumes `received`. While it is stopped, the sender is slowed down by back-pressure. */
+    /* Pauses or resumes `received`. While the stream is paused, backpressure slows the sender down. */
     void (*pause)(struct net_stream *stream, bool paused);
-    /* Sends the queued bytes, then ends the stream in order. */
+    /* Sends the queued bytes, then shuts the stream down gracefully. */
     void (*close)(struct net_stream *stream);
     /* Drops the queued bytes and resets the stream. */
     void (*abort)(struct net_stream *stream);
     /* See net_common_name. NULL if peers never have a common name, as in the simulator. */
     const char *(*common_name)(const struct net_stream *stream);
-    /* See net_certificate_covers_host. NULL if the result is always true, as in the simulator, and for clients, whose hosts aren't
-       compared. */
+    /* See net_certificate_covers_host. NULL means that every host is accepted, as in the simulator and on the client
+       port. */
     bool (*covers)(struct net *net, const struct net_stream *stream, const char *host);
-    /* See net_exporter. NULL if streams never have one. */
+    /* See net_exporter. NULL if the implementation has no TLS exporter. */
     bool (*exporter)(const struct net_stream *stream, uint8_t out[static NET_EXPORTER_BYTES]);
 };
 
@@ -151,21 +151,21 @@ static inline void net_abort(struct net *net, struct net_stream *stream)
 {
     net->operations->abort(stream);
 }
-/* Returns the common name of the peer's verified certificate, or NULL if no certificate was verified against a trusted
-   CA. The name is known from `accepted` on, and lives as long as the stream. */
+/* Returns the common name of the peer's certificate, or NULL if no certificate was verified against a trusted CA. The
+   name is available from `accepted` on, and is valid as long as the stream. */
 static inline const char *net_common_name(struct net *net, const struct net_stream *stream)
 {
     return net->operations->common_name != NULL ? net->operations->common_name(stream) : NULL;
 }
-/* Returns true if the peer's certificate covers `host`, a name or an IP address. Also returns true if certificates
-   aren't required or hosts aren't compared. If it returns false, net->error_text says which hosts the certificate
-   covers, but not what to do. Call it after `accepted` or `connected`. */
+/* Returns true if the peer's certificate is valid for `host` (a DNS name or an IP address), or if certificates or host
+   checks are disabled. If it returns false, net->error_text lists the certificate's hosts. Call it after `accepted` or
+   `connected`. */
 static inline bool net_certificate_covers_host(struct net *net, const struct net_stream *stream, const char *host)
 {
     return net->operations->covers == NULL || net->operations->covers(net, stream, host);
 }
-/* Writes the stream's tls-exporter channel binding (RFC 9266): a value that both ends share, and that no other connection
-   has. The two halves of a relay that terminates TLS have different values. Call it after `accepted` or `connected`.
+/* Writes the stream's tls-exporter channel binding (RFC 9266): a value that both sides share and that is unique to the
+   connection. A proxy that terminates TLS has a different value on each side. Call it after `accepted` or `connected`.
    Returns false unless the stream uses TLS 1.3. */
 static inline bool net_exporter(struct net *net, const struct net_stream *stream,
                                 uint8_t out[static NET_EXPORTER_BYTES])

@@ -10,8 +10,8 @@ static bool is_proven_key(const struct public_key *proven, const struct public_k
     return !public_key_is_none(wanted) && public_key_equal(proven, wanted);
 }
 
-/* Returns the secret that admits nodes: the cluster's, or this node's own while the cluster has none. A node without a
-   log has only its settings to go by. */
+/* Returns the public key of the secret that admits nodes: the replicated one, or else the one in this node's settings.
+   A node without a log always uses its settings. */
 static const struct public_key *secret_in_effect(const struct admission_rules *rules)
 {
     bool is_replicated = rules->has_log && !public_key_is_none(&rules->latest->secret_key);
@@ -25,8 +25,8 @@ static enum admission_policy policy_in_effect(const struct admission_rules *rule
     return rules->latest->policy == ADMISSION_ADDRESSES ? ADMISSION_ADDRESSES : ADMISSION_CREDENTIALS;
 }
 
-/* Returns true if a credential for `entry` supports the claim. A node that is in no cluster has a random id until it
-   has found its entry, or has been added in place of the member of its name. */
+/* Returns true if a credential for `entry` supports the claim. A node that is not yet in a cluster claims a random id
+   until it has found its entry, or has been added to replace the member with its name. */
 static bool claim_fits(const struct admission_rules *rules, const struct configured_member *entry,
                        const struct admission_claim *claim)
 {
@@ -35,7 +35,7 @@ static bool claim_fits(const struct admission_rules *rules, const struct configu
     return !configured_member_has_started(entry) || strcmp(entry->node_id, claim->node_id) == 0;
 }
 
-/* Returns the member whose pinned key, or whose join token, has this public key, or NULL. */
+/* Returns the member that has this pinned key and fits the claim, or NULL. */
 static const struct configured_member *find_member_by_key(const struct admission_rules *rules,
                                                           const struct public_key *key,
                                                           const struct admission_claim *claim)
@@ -44,7 +44,8 @@ static const struct configured_member *find_member_by_key(const struct admission
     for (size_t i = 0; i < ARRAY_COUNT(both); i++) {
         for (uint32_t j = 0; j < both[i]->count; j++) {
             const struct configured_member *entry = &both[i]->items[j];
-            /* A member gets its name and its own key at once. Before that, the key is a token's, which may never expire. */
+            /* A member's name and key are registered together. Until then, the key is that of a join token, possibly
+               without expiry. */
             bool is_pinned = entry->join_token_expiry_s == 0 && configured_member_has_started(entry);
             if (is_pinned && is_proven_key(key, &entry->key) && claim_fits(rules, entry, claim)) return entry;
         }
@@ -83,8 +84,8 @@ static bool is_found_at(const struct admission_rules *rules, const struct admiss
     return listed != NULL && member_urls_find_common(&listed->peer_urls, &evidence->found_at) != NULL;
 }
 
-/* Returns true if the first key that is found at the member's address becomes its key, under either policy. A member
-   that was restored from a backup has a name already. It has to prove the secret, if there is one. */
+/* Returns true if the member's key is trusted on first use at its address, under either policy. A member restored from
+   a backup already has a name, and must prove the cluster secret if there is one. */
 static bool awaits_first_key(const struct admission_rules *rules, const struct configured_member *entry)
 {
     if (!rules->has_log || !public_key_is_none(&entry->key)) return false;
@@ -118,8 +119,8 @@ static struct admission_decision decide_by_address(const struct admission_rules 
     }
     if (!trusts_addresses) return admitted(NOT_ADMITTED, NULL);
 
-    /* A member that this node hasn't heard of may have replaced the one at that address. A node without a log may only
-       have been given the address. Nobody can claim a member that is listed elsewhere. */
+    /* A member unknown to this node may have replaced the one at that address, and a node without a log may know
+       nothing but the address. In neither case may the peer claim to be a member that is listed at another address. */
     bool may_be_unknown_member =
         claim == NULL || (claim->is_in_cluster && configuration_find(rules->latest, claim->member) == NULL);
     bool is_contact = !rules->has_log && evidence->found_at.count > 0;

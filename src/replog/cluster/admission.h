@@ -1,29 +1,32 @@
 /*
- * admission.h - decides who a peer is, and whether it may take part. This is the only place that does. Pure.
+ * admission.h - decides which member a peer is, and whether it may take part in the cluster. No other module does.
+ * Pure.
  *
- * A member's identity is its key, which is pinned in the replicated configuration. The handshake (peers/handshake.h)
- * collects evidence about the other end of a connection; everything in it has been verified. A peer whose key isn't
- * pinned, because it is new or lost its disk, needs one of these instead:
+ * A member's identity is its public key, which is pinned in the replicated configuration. The handshake
+ * (peers/handshake.h) collects verified evidence about the other side of a connection. A peer whose key isn't pinned,
+ * because it is new or has lost its disk, needs one of these credentials instead:
  *
- *     credential     admits                                                       policy
- *     join token     the member for which the token was made, until it expires    both
- *     secret         any node                                                     CREDENTIALS
- *     certificate    the member named by its common name; any node if only        both
- *                    nodes have certificates
- *     address        a member that has no key yet (`etcdctl member add`)          both
- *     address        any listed member or pod                                     ADDRESSES
+ *      credential       admits                                                     under the policy
+ *      join token       the member it was issued for, until it expires             any
+ *      cluster secret   any node                                                   CREDENTIALS
+ *      certificate      the member named by its common name; or any node, if       any
+ *                       only nodes are issued certificates
+ *      address          a member that has no key yet (`etcdctl member add`)        any
+ *      address          any listed member or pod                                   ADDRESSES
  *
- * "Address" means that this node connected to the listed address itself, and found that key there.
+ * "Address" means that this node dialed the listed address itself, and found the peer's key there. Join tokens are
+ * verified in join_token.c.
  *
- * No decision needs a leader, so pinning can't deadlock: the key of an admitted node is pinned as soon as there is one.
- * The policy and the secret's public half are part of the configuration. A node's own settings and its applied state can
- * only make the policy stricter, until the leader has replicated that (admission_next_policy).
+ * No decision needs a leader, so admission can't deadlock: an admitted node's key is pinned as soon as there is a
+ * leader. The policy and the cluster secret's public key are part of the configuration. Until the leader has replicated
+ * a change (admission_next_policy), a node's own settings and applied state can only make the policy stricter.
  *
- * A node that has just started may have missed a change of the policy, or the use of a token. While it is `stale`
- * (startup_verification.h), it accepts neither tokens nor addresses.
+ * A node that has just started may have missed a policy change, or the use of a join token. While it is `stale`
+ * (startup_verification.h), it accepts neither join tokens nor addresses.
  *
- * A node without a log has no replicated configuration, and has to authenticate the cluster by its settings: by the
- * secret, or by finding one of its token's keys at an address that it was given. If it has neither, it trusts the addresses that it was given.
+ * A node without a log has no replicated configuration, so it authenticates the cluster by its settings: by the cluster
+ * secret, or by finding a member key from its join token at a configured address. If it has neither credential, it
+ * trusts the configured addresses.
  */
 #ifndef CORACLE_REPLOG_CLUSTER_ADMISSION_H
 #define CORACLE_REPLOG_CLUSTER_ADMISSION_H
@@ -31,36 +34,36 @@
 #include "replog/cluster/join_token.h"
 #include "replog/cluster/membership_change.h"
 
-/* What the other end of a connection has proven. Keys that it hasn't proven are none. */
+/* What the other side of a connection has proven. A key that it hasn't proven is all zero ("none"). */
 struct admission_evidence {
     struct public_key key, secret_key, join_token_key;
-    char common_name[NODE_ID_BYTES_MAX + 1]; /* of a certificate that the operator's CA issued; "" if there is none */
-    bool has_node_certificate;               /* one that only nodes have */
-    struct member_urls found_at;             /* this node has recently connected to these, and found `key` there */
+    char common_name[NODE_ID_BYTES_MAX + 1]; /* from a certificate issued by the operator's CA; "" if none */
+    bool has_node_certificate;               /* its certificate is of a kind that only nodes have */
+    struct member_urls found_at;             /* addresses that this node dialed recently, and found `key` at */
 };
 
-/* Who the peer says it is. */
+/* The identity that the peer claims in its Hello. */
 struct admission_claim {
     member_id member;
     const char *node_id;
-    bool is_in_cluster; /* false while it bootstraps or joins */
+    bool is_in_cluster; /* false while the peer is bootstrapping or joining */
 };
 
-/* What this node knows. All pointers are borrowed. */
+/* This node's inputs to an admission decision. All pointers are borrowed. */
 struct admission_rules {
-    /* The newest configuration in the log, and the newest committed one. Without a log, both are the members that this
-       node was given or told. */
+    /* The latest configuration in the log, and the latest committed one. Without a log, both are the members from this
+       node's settings, or those received from a peer. */
     const struct configuration *latest, *committed;
-    const struct configuration *settings;       /* may list further addresses of members, by name */
+    const struct configuration *settings;       /* may list additional addresses of members, by name */
     const struct configuration *expected_nodes; /* see member_config; may be NULL */
-    struct public_key own_secret_key;           /* of the secret in this node's settings; may be none */
-    const struct key_id *join_token_members;    /* from this node's join token */
+    struct public_key own_secret_key;           /* public key of this node's cluster secret; may be none */
+    const struct key_id *join_token_members;    /* the member keys listed in this node's join token */
     uint32_t join_token_member_count;
     bool has_log;
     bool has_users;
     bool stale;
-    bool only_pinned_keys; /* while a restarted member asks the others what it has missed (startup_verification.h) */
-    uint64_t now_s;        /* since 1970 */
+    bool only_pinned_keys; /* set during startup verification (startup_verification.h) */
+    uint64_t now_s;        /* Unix time */
 };
 
 enum admission_credential {
@@ -74,25 +77,25 @@ enum admission_credential {
 
 struct admission_decision {
     enum admission_credential credential;
-    /* The member that the credential belongs to, or that was removed. 0 if it belongs to no particular one. */
+    /* The member that the credential belongs to, or that was removed. 0 if the credential isn't tied to one member. */
     member_id member;
     /* ERR_OK if the peer is admitted. Otherwise ERR_REMOVED, ERR_JOIN_TOKEN_EXPIRED or ERR_PEER_UNAUTHENTICATED. */
     enum error error;
 };
 
-/* Decides whether the evidence supports the claim. If `claim` is NULL, decides whether it supports any claim. */
+/* Decides whether the evidence supports the claim. If `claim` is NULL, decides whether it could support any claim. */
 struct admission_decision admission_decide(const struct admission_rules *rules,
                                            const struct admission_evidence *evidence,
                                            const struct admission_claim *claim);
 
 /*
- * For a leader that has applied everything that was committed before its term. Returns true, and the change in `out`,
- * if the configuration's policy or secret is out of date. `secret_keys` has the secret that each member of
- * rules->latest has proven, by position, and `connected` says which of them are known, including the leader's own.
+ * Returns true, and the change in `out`, if the configuration's admission policy or cluster secret is out of date. Call
+ * it on a leader that has applied all entries from earlier terms. secret_keys[N] is the public key of the secret that
+ * rules->latest->items[N] has proven. `connected` is the set of members for which this is known, including the leader.
  *
- * A cluster without a secret takes the first one that a member has. It replaces its secret once no connected member has it
- * any more, and either a quorum has the same new one, or all members are connected. It drops the secret only in the second
- * case. So a rolling restart rotates it exactly once, also if a minority is lost.
+ * A cluster without a secret adopts the first one that any member has. The secret is replaced once no connected member
+ * has it, and either a quorum shares a new one or all members are connected. It is removed only if all members are
+ * connected. A rolling restart therefore rotates the secret exactly once, even if a minority of the members is down.
  */
 bool admission_next_policy(const struct admission_rules *rules, const struct public_key secret_keys[static MEMBERS_MAX],
                            member_set connected, struct member_change *out);

@@ -3,7 +3,7 @@
 #include "base/random.h"
 #include "base/release.h"
 
-/* ---- nodes that were met ---- */
+/* ---- known nodes ---- */
 
 const struct bootstrap_node *bootstrap_find(const struct bootstrap *bootstrap, member_id id)
 {
@@ -13,8 +13,8 @@ const struct bootstrap_node *bootstrap_find(const struct bootstrap *bootstrap, m
     return NULL;
 }
 
-/* Returns the node's place. A new node gets a free place, or else the place of a node that isn't connected. Returns
-   NULL if there is none. */
+/* Returns the node's slot. A new node gets a free slot, or else that of a disconnected node. Returns NULL if there is
+   neither. */
 static struct bootstrap_node *bootstrap_slot_of(struct bootstrap *bootstrap, member_id id)
 {
     struct bootstrap_node *slot = NULL;
@@ -51,8 +51,8 @@ uint64_t bootstrap_cluster_id(const struct initial_member *initial_members, uint
     return id == 0 ? 1 : id;
 }
 
-/* Returns true for a member that lost its raft state, and doesn't know in which cluster it was. Such a member joins the
-   cluster that the others founded, and founds none. */
+/* Returns true for a member that has lost its Raft state, and with it its nonce and cluster id. It can rejoin a cluster
+   that the others have bootstrapped, but can't take part in a bootstrap. */
 static bool has_lost_raft_state(const struct peer_hello *hello)
 {
     return hello->cluster_state != PEER_IN_CLUSTER && peer_hello_nonce(hello) == 0;
@@ -75,7 +75,7 @@ struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, co
         initial_members[count++] = (struct initial_member){.member = node->id, .nonce = peer_hello_nonce(&node->hello)};
         uint64_t id = peer_hello_cluster_id(&node->hello);
         if (id == 0) continue;
-        if (known_id != 0 && known_id != id) return wait; /* their connections will report the conflict */
+        if (known_id != 0 && known_id != id) return wait; /* the handshake will log the conflicting cluster ids */
         known_id = id;
         bootstrapped |= 1u << i;
     }
@@ -84,7 +84,7 @@ struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, co
         bool wiped = known_id != 0 && known_id != id && !forced;
         return (struct bootstrap_decision){.cluster_id = known_id == 0 ? id : known_id, .wiped = wiped};
     }
-    /* These members can elect a leader without this one. So this member can safely catch up first, and will finish. */
+    /* These members can elect a leader without this one, so it is safe to wait until this member has caught up. */
     if (configuration_is_quorum(members, bootstrapped)) {
         return (struct bootstrap_decision){.cluster_id = known_id, .wiped = !forced};
     }

@@ -1,10 +1,11 @@
 /*
- * bootstrap.h - decides from the Hello messages of other nodes whether to found the cluster, take part in it again, or wait.
+ * bootstrap.h - decides, from the other nodes' Hello messages, whether to bootstrap a new cluster, rejoin an existing
+ * one, or wait.
  *
- * An empty member makes a random founding nonce durable and sends it in its Hello. Once all members are connected, each of
- * them derives the cluster id from the nonces of all members, and stores the id. So a member that crashes in the
- * meantime derives the same id again. A member whose disk was wiped afterwards derives another id. In that case the
- * member takes its peers' id, and neither votes nor counts until it has caught up.
+ * An initial member with an empty disk persists a random bootstrap nonce, and sends it in its Hello. Once all initial
+ * members are connected, each derives the cluster id from all nonces, and persists it. A member that crashes in between
+ * derives the same id again. A member whose disk is wiped later has a new nonce, and so derives a different id. It then
+ * adopts its peers' id and enters recovery: it neither votes nor counts toward a quorum until it has caught up.
  */
 #ifndef CORACLE_REPLOG_CLUSTER_BOOTSTRAP_H
 #define CORACLE_REPLOG_CLUSTER_BOOTSTRAP_H
@@ -12,15 +13,15 @@
 #include "replog/files/raft_state.h"
 #include "replog/peers/peer_identity.h"
 
-/* Other nodes, whether members or not. Only connected ones count. A node that isn't connected may have founded the
-   cluster in the meantime, together with another node whose disk was wiped after that. */
+/* The other nodes seen so far, whether members or not. Only connected nodes count: a disconnected one may since have
+   bootstrapped the cluster together with a node whose disk was wiped afterward. */
 #define BOOTSTRAP_NODES_MAX (2u * MEMBERS_MAX)
 struct bootstrap {
     struct bootstrap_node {
         member_id id;
         bool connected;
         struct public_key key;
-        struct peer_hello hello; /* the last one that was received */
+        struct peer_hello hello; /* the last one received */
     } nodes[BOOTSTRAP_NODES_MAX];
     uint32_t count;
 };
@@ -30,7 +31,7 @@ const struct bootstrap_node *bootstrap_find(const struct bootstrap *bootstrap, m
 void bootstrap_peer_connected(struct bootstrap *bootstrap, const struct peer_identity *peer);
 void bootstrap_peer_lost(struct bootstrap *bootstrap, member_id id);
 
-/* A founder and its nonce. bootstrap_cluster_id returns the cluster id of these founders, whatever their order. The id
+/* An initial member and its nonce. bootstrap_cluster_id derives the cluster id from all of them, in any order. The id
    is never 0. */
 struct initial_member {
     member_id member;
@@ -39,18 +40,18 @@ struct initial_member {
 uint64_t bootstrap_cluster_id(const struct initial_member *initial_members, uint32_t count);
 
 struct bootstrap_decision {
-    uint64_t cluster_id; /* 0 means to wait for more members */
-    bool wiped; /* the others founded the cluster without this member's present disk, so it must catch up first */
+    uint64_t cluster_id; /* 0: wait for more members */
+    bool wiped; /* the cluster was bootstrapped before this disk was initialized, so this member must catch up first */
 };
-/* `forced` is true if an operator wants this member to take part at once. */
+/* `forced` is true if the operator wants this member to vote without waiting (--force-start). */
 struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, const struct configuration *members,
                                            const struct raft_state *state, bool forced);
 
-/* Returns the oldest release (base/release.h) among the founders' programs, which is the release of the new cluster.
-   `own` is this member's. */
+/* Returns the release of a new cluster: the oldest one (base/release.h) that any initial member runs. `own` is this
+   member's release. */
 uint32_t bootstrap_release(const struct bootstrap *bootstrap, const struct configuration *members, uint32_t own);
 
-/* Appends the names of the members that this one waits for, separated by commas. */
+/* Appends the comma-separated names of the members that this one is waiting for. */
 void bootstrap_append_missing(const struct bootstrap *bootstrap, const struct configuration *members,
                               const struct raft_state *state, struct buffer *out);
 

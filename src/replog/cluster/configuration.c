@@ -43,8 +43,7 @@ static bool parse_url_port(struct bytes text, uint16_t *port)
     return true;
 }
 
-/* Skips `beginning`, which is in lower case, whatever the case in the text. Returns false if the text begins
-   otherwise. */
+/* Skips `scheme` (in lower case), ignoring the case of the text. Returns false if the text doesn't start with it. */
 static bool skip_url_scheme(struct bytes *text, const char *scheme)
 {
     size_t size = strlen(scheme);
@@ -69,7 +68,7 @@ bool member_url_parse(struct bytes text, struct member_url *out)
     struct bytes digits = bytes_of(colon + 1, text.size - name.size - 1);
     bool bracketed = name.size >= 2 && name.data[0] == '[' && name.data[name.size - 1] == ']';
     if (bracketed) name = bytes_of(name.data + 1, name.size - 2);
-    /* The host must also fit with brackets and a port, as it is displayed. */
+    /* Leave space for the brackets and the port that are added when the address is displayed. */
     if (name.size == 0 || name.size > ADDRESS_BYTES_MAX - sizeof "[]:65535") return false;
     if (!parse_url_port(digits, &out->port)) return false;
 
@@ -237,11 +236,11 @@ static void encode_member_urls(const struct member_urls *urls, struct buffer *ou
     }
 }
 
-/* Added to the count of removed members if the members' keys follow. */
+/* Flag in the count of removed members: the members' keys follow. */
 #define KEYS_FOLLOW 128u
-/* Likewise, if the admission policy follows. */
+/* Flag in the count of removed members: the admission policy follows. */
 #define POLICY_FOLLOWS 64u
-/* Added to the role. */
+/* Flag in a member's role. */
 #define IS_WITNESS 128u
 
 void configuration_append(const struct configuration *members, struct buffer *out)
@@ -276,7 +275,7 @@ void configuration_append(const struct configuration *members, struct buffer *ou
         buffer_append(out, members->removed_keys[i].bytes, KEY_ID_BYTES);
 }
 
-/* `out` has bytes_max + 1 bytes. */
+/* `out` must have space for bytes_max + 1 bytes. */
 static bool decode_member_text(struct reader *reader, size_t size, size_t bytes_max, char *out)
 {
     struct bytes text = reader_bytes(reader, size);
@@ -377,7 +376,7 @@ bool configuration_has_removed(const struct configuration *members, member_id id
     return false;
 }
 
-/* ---- entries of the log ---- */
+/* ---- log entries ---- */
 
 struct entry *membership_entry(struct bytes head, const struct configuration *members)
 {

@@ -1,26 +1,13 @@
 /*
- * configuration.h - the members of the cluster, which of them vote, and what a quorum is (dissertation, figure 3.1;
- * learners: §4.2.1).
+ * configuration.h - the cluster's members, which of them vote, and what counts as a quorum (Raft dissertation, figure
+ * 3.1; learners: §4.2.1). Pure.
  *
- * All code that counts members uses this module. Pure.
+ * All code that counts votes or acknowledgments uses this module. membership_change.h explains how the configuration
+ * changes, including joint consensus.
  *
- * ---- Witnesses ----
- *
- * A witness is a member without data: it has the log and a vote, and applies nothing (replog/witness.c). All others are
- * data members. A member is one or the other for life. A cluster has at most one witness, beside one that replaces it.
- *
- * ---- Replacing a member ----
- *
- * A new member takes over the vote of the one that it replaces in one step of the log. From this entry on, until
- * another entry removes the old member, the configuration stands for two: one with the old member, and one with the new
- * member in its place. A quorum needs more than half of the voters in each of the two (joint consensus, §4.3). So the
- * old and the new member never count together. If the old one is dead, the others can do without it all the time: of
- * three members, the two that live are more than half of both.
- *
- * This is safe for clusters of any size. Two majorities of one configuration always have a member in
- * common. The configuration before the step is the first of the two, and the one after the removal is the second. So
- * a quorum of each configuration has a member in common with each quorum of the next one. Any other change in between
- * adds or removes one voter in both.
+ * A witness is a member without data: it stores the log and votes, but applies nothing (replog/witness.c). All other
+ * members are data members. A member never changes from one kind to the other. A cluster has at most one witness, plus
+ * one that is replacing it.
  */
 #ifndef CORACLE_REPLOG_CLUSTER_CONFIGURATION_H
 #define CORACLE_REPLOG_CLUSTER_CONFIGURATION_H
@@ -32,21 +19,21 @@
 
 /* An address as in http://HOST:PORT or https://HOST:PORT. */
 struct member_url {
-    bool https; /* with TLS */
+    bool https;
     uint16_t port;
     /* If the host contains a slash, it is the path of a Unix socket, and the port is 0. */
     char host[ADDRESS_BYTES_MAX + 1];
 };
 
-/* Reads "host:port" or "[v6]:port", with or without "http://" or "https://" before it. Returns false for anything else;
-   then `out` may be partly filled. */
+/* Parses "host:port" or "[v6]:port", optionally prefixed with "http://" or "https://". Returns false for anything else,
+   and may leave `out` partly filled. */
 bool member_url_parse(struct bytes text, struct member_url *out);
-/* Reads "unix://PATH", or "unixs://PATH" for TLS, for members on one machine. A path without a slash gets "./" before
-   it. Returns false for anything else. */
-#define MEMBER_SOCKET_BYTES_MAX 105u /* the size of a socket address in the system, without "./" and a zero byte */
+/* Parses "unix://PATH", or "unixs://PATH" for TLS. A path without a slash is prefixed with "./". Returns false for
+   anything else. */
+#define MEMBER_SOCKET_BYTES_MAX 105u /* the size of sun_path, minus "./" and the NUL */
 bool member_socket_parse(struct bytes text, struct member_url *out);
-/* Appends "http://host:port", "https://host:port", "unix://PATH" or "unixs://PATH", in the form that the two functions
-   above read. */
+/* Appends the URL in the form that the two functions above parse: "http://host:port", "https://host:port",
+   "unix://PATH" or "unixs://PATH". */
 void member_url_append(const struct member_url *url, struct buffer *out);
 /* Returns true if a host name may contain this byte: a letter, a digit, '-', '.' or '_'. */
 bool member_url_is_host_byte(uint8_t c);
@@ -61,13 +48,13 @@ struct member_urls {
 };
 /* Returns a list with one http address. The host has at most ADDRESS_BYTES_MAX bytes. */
 struct member_urls member_urls_of(const char *host, uint16_t port);
-/* Returns the first address of `b` that is also in `a`, whatever the scheme, or NULL if there is none. */
+/* Returns the first address in `b` that is also in `a`, ignoring the scheme, or NULL if there is none. */
 const struct member_url *member_urls_find_common(const struct member_urls *a, const struct member_urls *b);
 
 enum member_role {
     MEMBER_VOTER,
-    MEMBER_LEARNER, /* has the log, but no vote (dissertation §4.2.1) */
-    /* A learner that the leader makes a voter once it has caught up. Clients are told that it votes. */
+    MEMBER_LEARNER, /* receives the log, but doesn't vote (dissertation §4.2.1) */
+    /* A learner that the leader promotes automatically once it has caught up. The API reports it as a voter. */
     MEMBER_JOINING,
 };
 
@@ -76,14 +63,13 @@ struct configured_member {
     char node_id[NODE_ID_BYTES_MAX + 1]; /* "" if the member was added and hasn't started yet */
     enum member_role role;
     bool witness;
-    member_id replaces; /* the member whose vote this one takes over; 0 if there is none */
-    /* The member's pinned key, which is its identity (admission.h). Or the public half of a join token, with which a
-       node may become this member until `token_ends`. None if the member was added without a token, or restored from a
-       backup, and hasn't started yet. */
+    member_id replaces; /* the member that this one is replacing; 0 if none */
+    /* The member's pinned public key, which is its identity (admission.h). Until the member has started, this is the
+       public key of its join token instead, or none if it was added without a join token or restored from a backup. */
     struct public_key key;
-    uint64_t join_token_expiry_s;   /* in seconds since 1970; 0 if the key isn't a token's */
-    struct member_urls peer_urls;   /* where the other members find it; at least one */
-    struct member_urls client_urls; /* where clients find it, for display; empty if unknown */
+    uint64_t join_token_expiry_s;   /* Unix time; 0 if the key doesn't expire */
+    struct member_urls peer_urls;   /* for connections from other members; at least one */
+    struct member_urls client_urls; /* advertised to clients; empty if unknown */
 };
 
 /* Returns false for a member that an operator has added, until a node has started as that member and registered its name. */
@@ -92,16 +78,15 @@ static inline bool configured_member_has_started(const struct configured_member 
     return member->node_id[0] != 0;
 }
 
-/* Gives a founder its name, which has at most NODE_ID_BYTES_MAX bytes, and an id that is derived from the name.
-   Founders need each other's ids before they have met. A member that joins later gets a random id, whatever its name
-   is. */
+/* Sets an initial member's name (at most NODE_ID_BYTES_MAX bytes), and derives its id from the name, because initial
+   members need each other's ids before they first connect. A member that joins later gets a random id instead. */
 void configured_member_set_name(struct configured_member *member, const char *node_id);
 
-/* The number of removed members that are remembered. Their ids are never used again: a request to add one of them must
-   be an old request that was delayed. */
+/* The number of removed members that a configuration remembers. Ids are never reused, so a request to add one of these
+   is a delayed duplicate. */
 #define MEMBERS_REMOVED_MAX 16u
 
-/* How a node whose key isn't pinned gets in (admission.h). A cluster's policy only changes toward CREDENTIALS. */
+/* How a node without a pinned key is admitted (admission.h). A cluster's policy never changes back from CREDENTIALS. */
 enum admission_policy {
     /* Written by release 0.4, or by a restore. Treated as CREDENTIALS until the first leader decides. */
     ADMISSION_UNDECIDED,
@@ -112,90 +97,93 @@ enum admission_policy {
 struct configuration {
     struct configured_member items[MEMBERS_MAX];
     uint32_t count;
-    member_id removed[MEMBERS_REMOVED_MAX];          /* ids of removed members, the newest first */
-    struct key_id removed_keys[MEMBERS_REMOVED_MAX]; /* their keys, so that a removed member can be told; may be none */
+    member_id removed[MEMBERS_REMOVED_MAX];          /* ids of removed members, newest first */
+    struct key_id removed_keys[MEMBERS_REMOVED_MAX]; /* their keys, to recognize them if they connect; may be none */
     uint32_t removed_count;
     enum admission_policy policy;
-    struct public_key secret_key; /* the public half of the cluster secret; none if the cluster has no secret */
-    raft_index index;             /* of the log entry that made this configuration; 0 for the founders */
-    /* Members write only what this release (base/release.h) can read, to their disks and to each other. A new cluster
-       begins with the oldest release among its founders. After an upgrade, the release is raised once no member will go
-       back to the previous one (finish_upgrade.c). 0 if releases aren't counted. */
+    struct public_key secret_key; /* the cluster secret's public key; none if the cluster has no secret */
+    raft_index index;             /* of the log entry that holds this configuration; 0 for the initial one */
+    /* The cluster's format version: members write, to disk and to each other, only what this release (base/release.h)
+       can read. A new cluster starts at the oldest release among its initial members. After an upgrade, it is raised
+       once no member is expected to be downgraded (finish_upgrade.c). 0 if releases aren't tracked. */
     uint32_t release;
-    /* The cluster exists already, and this node isn't added yet. The other members are only addresses to try, and their
-       names and ids may be unknown. */
+    /* The cluster already exists, and this node hasn't been added yet. The other items are only addresses to contact,
+       whose names and ids may be unknown. */
     bool joins;
-    /* If the log has other peer URLs for this node, the log is right: no members were configured, or only by etcd's
-       flags for a new cluster. */
+    /* This list is only a default: no members were configured, or only through etcd's --initial-cluster flags. If the
+       log has different peer URLs for this node, those take precedence. */
     bool assumed;
 };
 
 /*
  * Appends the encoded configuration, without `joins` and `assumed`:
  *
- *     u64 index, u32 release
- *     u8 count, and for each member: u64 id, u8 role (+ 128: witness), u64 replaces, u8 length + name, peer URLs, client URLs
- *     u8 count, and for each removed member: u64 id
- *     if 128 was added to that count, for each member: its key (32 bytes), u64 end of the token
- *     if 64 was added to that count: u8 policy (never UNDECIDED), the secret's key, and each removed member's key id
+ *      u64 index, u32 release
+ *      u8 count; for each member:
+ *          u64 id, u8 role (| 128: witness), u64 replaces, u8 length + name, peer URLs, client URLs
+ *      u8 count | flags; for each removed member: u64 id
+ *      with flag 128, for each member: its key (32 bytes), u64 expiry of the join token
+ *      with flag 64: u8 policy (never UNDECIDED), the cluster secret's public key, each removed member's key id
  *
  * A list of URLs is a u8 count, and for each URL: u8 scheme (1: https), u16 length + host, u16 port.
  */
 void configuration_append(const struct configuration *members, struct buffer *out);
-/* The limit of what configuration_append writes. */
+/* The maximum size of an encoded configuration. */
 #define CONFIGURATION_BYTES_MAX                                                                                        \
     (8u + 4u + 3u + KEY_BYTES + (8u + KEY_ID_BYTES) * MEMBERS_REMOVED_MAX +                                            \
      MEMBERS_MAX * (20u + NODE_ID_BYTES_MAX + 2 * MEMBER_URLS_MAX * (5u + ADDRESS_BYTES_MAX) + KEY_BYTES + 8u))
-/* Reads what configuration_append wrote. Returns false if it isn't valid. */
+/* Decodes the output of configuration_append. Returns false if it is invalid. */
 bool configuration_read(struct reader *reader, struct configuration *out);
 
 /*
- * Changes of the members are entries of type ENTRY_MEMBERSHIP. Their payload:
+ * Configurations and change requests are entries of type ENTRY_MEMBERSHIP, with this payload:
  *
- *      0  24  the request's identity (replog/log/entry.h)
- *      24   …  the head: MEMBERSHIP_CONFIGURATION, or that of a request (membership_change.h)
- *          …  a configuration
+ *      offset  size
+ *           0    24  the proposal's identity (replog/log/entry.h)
+ *          24     …  a header: MEMBERSHIP_CONFIGURATION, or that of a change request (membership_change.h)
+ *           …     …  an encoded configuration
  *
- * These functions write an entry without identity, and read one. membership_entry_read returns false if the entry is of
- * another type, or if it isn't valid.
+ * membership_entry returns a new entry without an identity, which the caller owns. membership_entry_read returns false
+ * if the entry has another type or is invalid.
  */
 #define MEMBERSHIP_CONFIGURATION 0u
 struct entry *membership_entry(struct bytes head, const struct configuration *members);
 bool membership_entry_read(const struct entry *entry, uint8_t *head, size_t head_bytes, struct configuration *out);
-/* These write and read the configuration that is in effect from this entry on. If there is none in the entry,
-   configuration_of_entry returns false. Otherwise out->index is the entry's index. */
+/* These encode and decode an entry that holds a new configuration. configuration_of_entry sets out->index to the
+   entry's index, and returns false for any other kind of entry. */
 struct entry *configuration_entry(const struct configuration *members);
 bool configuration_of_entry(const struct entry *entry, struct configuration *out);
 
-/* These return the member with this id, or the newest one with this name, or NULL if there is none. */
+/* These return the member with this id, or the most recently added one with this name, or NULL if there is none. */
 const struct configured_member *configuration_find(const struct configuration *members, member_id id);
 const struct configured_member *configuration_find_name(const struct configuration *members, const char *node_id);
-/* Returns the new member that replaces this one, or NULL if there is none. */
+/* Returns the member that is replacing this one, or NULL if there is none. */
 const struct configured_member *configuration_successor(const struct configuration *members, member_id id);
-/* Returns the member's position in `items`, or MEMBERS_MAX if it isn't there. */
+/* Returns the member's index in `items`, or MEMBERS_MAX if it isn't a member. */
 uint32_t configuration_slot(const struct configuration *members, member_id id);
 
 /* Removes a member, which must be in the configuration. */
 void configuration_remove(struct configuration *members, member_id id);
 bool configuration_has_removed(const struct configuration *members, member_id id);
 
-/* A set of members: bit N stands for items[N]. */
+/* A set of members: bit N represents items[N]. */
 typedef uint32_t member_set;
 #define MEMBERS_ALL UINT32_MAX
-/* Returns the set that contains only this member, or an empty set if the id isn't a member's. */
+/* Returns the set that contains only this member. It is empty if the id is unknown. */
 member_set configuration_set_of(const struct configuration *members, member_id id);
-/* Returns false if the id isn't a member's. */
+/* Returns false if the id is unknown. */
 bool configuration_is_voter(const struct configuration *members, member_id id);
-/* Returns true if clients are told that the member is a learner. Returns false if the id isn't a member's. */
+/* Returns true for MEMBER_LEARNER, but not for MEMBER_JOINING or an unknown id. */
 bool configuration_is_learner(const struct configuration *members, member_id id);
-/* Both return false if the id isn't a member's. Leadership may be handed to voters that have the data. */
+/* Both return false if the id is unknown. Leadership may be transferred only to voters that aren't witnesses. */
 bool configuration_is_witness(const struct configuration *members, member_id id);
 bool configuration_may_lead(const struct configuration *members, member_id id);
 /* Returns the number of voters in the set. */
 uint32_t configuration_count_voters(const struct configuration *members, member_set set);
-/* Returns true if more than half of the voters are in the set. See 'Replacing a member' for the other case. */
+/* Returns true if the set contains a majority of the voters. During joint consensus, it must contain a majority of both
+   the old and the new voters (membership_change.h). */
 bool configuration_is_quorum(const struct configuration *members, member_set set);
-/* Returns true if this member is the only voter, so that nobody else has the entries that it may lack. */
+/* Returns true if this member alone is a quorum, so that it has no other member to catch up from. */
 bool configuration_is_sole_voter(const struct configuration *members, member_id id);
 /* Returns the highest index that a quorum has reached. reached[N] is the index of items[N]. */
 raft_index configuration_quorum_index(const struct configuration *members, const raft_index *reached);

@@ -1,14 +1,16 @@
 /*
- * finish_upgrade.c - raises the cluster's release (configuration.h) once all members have run this one for long enough.
+ * finish_upgrade.c - raises the cluster's release (configuration.h) once all members have run the new one for long
+ * enough.
  *
- * Each member adds up the time for which it has seen all members run the new release, so the wait goes on under any
- * leader. The host saves this sum in the raft state, since the log may have only what the old release can read. The wall
- * clock isn't used. A member that is away for a while doesn't restart the wait, but a member that goes back does.
+ * Each member accumulates the time during which it has seen all members run the new release, so the wait survives
+ * leader changes. The host persists this time in the Raft state, because the log may contain only what the old release
+ * can read. The wall clock isn't used. A member that is down for a while doesn't reset the wait, but a downgraded
+ * member does.
  */
 #include "replog/cluster/membership_change.h"
 #include "replog/replog_internal.h"
 
-/* Events come much more often. A longer gap means that the process was paused, or that its clock has jumped. */
+/* Events arrive much more often than this. A longer gap means that the process was paused, or that its clock jumped. */
 #define EVENT_GAP_MAX (5 * TIME_NS_PER_S)
 
 static bool has_older_member(struct replog *log)
@@ -35,7 +37,7 @@ void finish_upgrade(struct replog *log, struct replog_effects *effects)
         log->config.upgrade_waited = 0;
         return;
     }
-    if (!release_is_read_by_all(log, log->config.release)) return; /* some members haven't connected since the start */
+    if (!release_is_read_by_all(log, log->config.release)) return; /* some members haven't connected since startup */
 
     log->upgrade_counted_at = log->current.now;
     if (log->config.upgrade_waited < log->config.upgrade_wait) {

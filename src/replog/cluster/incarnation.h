@@ -1,28 +1,27 @@
 /*
- * incarnation.h - a member's life: one run of its process, from a start to its end.
+ * incarnation.h - an incarnation is one run of a member's process, identified by a 64-bit number.
  *
- * Each life has a number, the incarnation. No two lives share it, whatever happens to the member's disk and clock. The
- * upper half grows from life to life, so that a repeated command of an older life is recognised
- * (replog/command_sessions.h). The lower half is random. So two lives differ even if both continue from the same files,
- * for example if a copy of the files runs beside the original.
+ * No two runs share a number, whatever happens to the member's disk and clock. The upper half increases with each
+ * incarnation, so that a duplicate command from an older one is recognized (replog/command_sessions.h). The lower half
+ * is random, so that two runs differ even if they start from the same files, such as an original and a copy.
  */
 #ifndef CORACLE_REPLOG_CLUSTER_INCARNATION_H
 #define CORACLE_REPLOG_CLUSTER_INCARNATION_H
 
 #include "base/types.h"
 
-/* The knowledge that a member has about a life. */
+/* What is known about one incarnation of a member. */
 struct incarnation_record {
     uint64_t incarnation;  /* 0 if nothing is known */
-    raft_term term;        /* the highest term in which the member durably was */
-    raft_term last_term;   /* the last entry that the member durably had in that term: its term; 0 if none is known */
-    raft_index last_index; /* and its index */
+    raft_term term;        /* the highest term that the member has persisted */
+    raft_term last_term;   /* the term of its last durable entry during `term`; 0 if unknown */
+    raft_index last_index; /* the index of that entry */
 };
 
 #define INCARNATION_RANDOM_BITS 32u
 
-/* Returns the incarnation that follows `previous` (0 if there was none). `random` can be any number. The clock is only
-   needed for a member whose disk was wiped: its next incarnation must not be below its earlier ones. */
+/* Returns the incarnation after `previous` (0 if there was none). `random` can be any number. The wall clock matters
+   only after a disk was wiped: it keeps the new incarnation above the earlier ones. */
 static inline uint64_t incarnation_next(uint64_t previous, uint64_t wall_clock_s, uint64_t random)
 {
     uint64_t order = (previous >> INCARNATION_RANDOM_BITS) + 1;
@@ -30,8 +29,8 @@ static inline uint64_t incarnation_next(uint64_t previous, uint64_t wall_clock_s
     return order << INCARNATION_RANDOM_BITS | random >> (64 - INCARNATION_RANDOM_BITS);
 }
 
-/* All of these bits are set if the process was started with a one-time setting (recovery/recovery.h). Release 0.4
-   chose them at random, so one bit would not do. */
+/* All of these bits are set if the process was started with a --force flag (recovery/forced_start.h). One bit wouldn't
+   be enough, because release 0.4 chose these bits at random. */
 #define INCARNATION_FORCED_BITS UINT64_C(0xff)
 
 static inline bool incarnation_is_forced(uint64_t incarnation)
@@ -44,7 +43,8 @@ static inline uint64_t incarnation_set_forced(uint64_t incarnation, bool forced)
     return forced ? incarnation | INCARNATION_FORCED_BITS : incarnation - incarnation_is_forced(incarnation);
 }
 
-/* Returns true if a log that ends with the first entry is more up to date than a log that ends with the second one. */
+/* Returns true if a log that ends at (last_term, last_index) is more up to date than one that ends at (than_term,
+   than_index). */
 static inline bool incarnation_log_is_newer(raft_term last_term, raft_index last_index, raft_term than_term,
                                             raft_index than_index)
 {

@@ -1,13 +1,19 @@
 /*
- * join_token.h - the text form of a join token, which `coracle member add` prints and `--join-token` takes.
+ * join_token.h - formats, parses and verifies join tokens. Pure.
  *
- * It is one word, so that it survives shells, YAML and a double click: "cjt1", followed by these in hexadecimal:
+ * A join token admits one new node as one particular member. `coracle member add` prints it, and `--join-token` accepts
+ * it. It contains an Ed25519 private key, whose public key is stored in the new member's configuration entry. The node
+ * proves possession in the handshake (peers/handshake.h), so the token itself is never sent. Once the node's own key is
+ * pinned in that entry, the token is no longer valid.
  *
- *     32 bytes        the token's private key
- *     16 bytes each   the key ids of 1 to MEMBERS_MAX members
- *      4 bytes        CRC-32C of the above, little-endian. It detects slips, not forgeries.
+ * The text form is one word, so that it survives shells, YAML and a double click: "cjt1", followed by these in
+ * hexadecimal:
  *
- * A token is a secret: no message may quote it.
+ *      32 bytes        the token's private key
+ *      16 bytes each   the key ids of 1 to MEMBERS_MAX members
+ *       4 bytes        CRC-32C of the above, little-endian; detects typos, not forgeries
+ *
+ * A join token is a secret: never include it in a log or error message.
  */
 #ifndef CORACLE_REPLOG_CLUSTER_JOIN_TOKEN_H
 #define CORACLE_REPLOG_CLUSTER_JOIN_TOKEN_H
@@ -22,15 +28,16 @@ struct join_token {
 };
 
 #define JOIN_TOKEN_PREFIX "cjt1"
-/* The size of the longest token, with its terminating zero. */
+/* The size of the longest join token, including the terminating NUL. */
 #define JOIN_TOKEN_TEXT_BYTES (sizeof JOIN_TOKEN_PREFIX + 2 * (KEY_BYTES + MEMBERS_MAX * KEY_ID_BYTES + 4u))
 
-/* The token must have at least one member: without one, the joiner couldn't authenticate the cluster. */
+/* The token must list at least one member. Otherwise the joining node couldn't authenticate the cluster. */
 void join_token_format(const struct join_token *token, char text[static JOIN_TOKEN_TEXT_BYTES]);
 /* Returns false, and leaves `out` undefined, unless `text` is exactly what join_token_format writes. */
 bool join_token_parse(struct bytes text, struct join_token *out);
 
-/* Adds a member by its `key_id` in the REST API. Returns false if the id is invalid, or if the token is full. */
+/* Adds a member key, given as the hexadecimal `key_id` from the REST API. Returns false if the id is invalid or the
+   list is full. */
 bool join_token_add_member(struct join_token *token, struct bytes key_id);
 
 struct join_token_check {

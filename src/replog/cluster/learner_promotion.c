@@ -1,17 +1,16 @@
 /*
- * learner_promotion.c - when a learner becomes a voter (dissertation §4.2.1).
+ * learner_promotion.c - when a learner becomes a voter (Raft dissertation §4.2.1; overview in membership_change.h).
  *
- * A joining member has no vote at first, so that the quorum never depends on a member without data. The leader gives it
- * the vote by itself once the member
+ * A joining member has no vote at first, so that the quorum never depends on a member without data. The leader promotes
+ * it automatically once
  *
- *   - has started, and so has a name (it asks for the name itself: member_peers.c),
- *   - has caught up with the log (progress_has_caught_up in raft/follower_progress.c),
- *   - and the cluster can go on with one more voter (check_quorum in membership_change.c).
+ * - the member has started, and has registered its name,
+ * - it has caught up with the log (progress_has_caught_up in raft/follower_progress.c), and
+ * - the cluster has a healthy quorum with the additional voter (check_quorum_after_change in membership_change.c).
  *
- * Other learners wait for a request to promote them, which needs the same. If the new voter replaces another member, it
- * takes over that one's vote (configuration.h, 'Replacing a member'). The old member is removed as soon as that is
- * committed, and before anybody else becomes a voter. All of this follows from the configuration alone, so the next
- * leader can continue it.
+ * Other learners are promoted only on request, under the same conditions. If the new voter replaces another member, the
+ * promotion begins joint consensus. The old member is removed as soon as the promotion is committed, and before any
+ * other joining member is promoted. All of this follows from the configuration alone, so a new leader can resume it.
  */
 #include "base/probe.h"
 
@@ -58,7 +57,7 @@ static void remove_replaced_member(struct replog *log, const struct configured_m
 void promotion_continue(struct replog *log, struct replog_effects *effects)
 {
     const struct configuration *members = raft_members(log->raft);
-    bool is_replacing = false; /* then nobody else takes over a vote: configuration.h, 'Replacing a member' */
+    bool is_replacing = false; /* no further promotion during joint consensus */
     for (uint32_t i = 0; i < members->count && raft_may_change_members(log->raft); i++) {
         const struct configured_member *member = &members->items[i];
         if (member->role != MEMBER_VOTER || member->replaces == 0) continue;

@@ -7,7 +7,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* ---- the members before there is a log ---- */
+/* ---- the members before this node has a log ---- */
 
 uint64_t membership_cluster_token_hash(const struct member_config *config)
 {
@@ -15,7 +15,7 @@ uint64_t membership_cluster_token_hash(const struct member_config *config)
     return any ? name_hash(config->cluster_token) : 0;
 }
 
-/* Returns a hash of the initial members and the secret, which shows whether nodes have different settings. */
+/* Returns a hash of the initial members and the cluster secret, to detect nodes with mismatched settings. */
 static uint64_t hash_of_settings(const struct membership *membership)
 {
     const struct configuration *members = &membership->config->members;
@@ -37,7 +37,7 @@ void membership_record_initial_members(const struct configuration *members, stru
     state->members.assumed = false;
 }
 
-/* Gives the founders the addresses in the settings. `self` may have another name there than at the founding. */
+/* Updates the initial members' addresses from the settings. `self` may have been renamed since the bootstrap. */
 static void apply_configured_addresses(const struct member_config *config, member_id self,
                                        struct configuration *initial_members, struct logger *logger)
 {
@@ -67,7 +67,7 @@ static void apply_configured_addresses(const struct member_config *config, membe
     }
 }
 
-/* Returns true for the members that a restore writes. Nothing has happened to these yet that a node could have missed. */
+/* Returns true if the configuration is unchanged since a restore wrote it, so that no node can have missed a change. */
 static bool is_freshly_restored(const struct configuration *members)
 {
     for (uint32_t i = 0; i < members->count; i++) {
@@ -104,15 +104,15 @@ void membership_init(struct membership *membership)
         apply_configured_addresses(config, state->member, &membership->members, membership->ports->logger);
 }
 
-/* ---- what this node says ---- */
+/* ---- what this node sends in the handshake ---- */
 
-/* Returns the saved state: a member must not reveal anything that isn't durable (contract rule 1). */
+/* Returns the last saved Raft state. A member must not send anything that isn't durable (durability rule 1). */
 static const struct raft_state *durable_raft_state(const struct membership *membership)
 {
     return state_file_saved(membership->state_file);
 }
 
-/* Adds to the noted life of a member what that member has told this one since. */
+/* Merges the peer's latest term and acknowledged index into its persisted record. */
 static struct incarnation_record merge_peer_progress(struct incarnation_record recorded, member_id member,
                                                      const struct replog *replog)
 {
@@ -127,7 +127,7 @@ static struct incarnation_record merge_peer_progress(struct incarnation_record r
 void membership_record_incarnations(struct membership *membership, const struct replog *replog)
 {
     struct raft_state *state = membership->state;
-    /* Account for no life if the save was issued before this member heard that it has to begin anew. */
+    /* Don't mark old incarnations as handled if this save predates entering recovery. */
     struct replog_status status;
     replog_status(replog, &status);
     if (status.raft.recovering == state->recovering) stale_disk_mark_handled(state, membership->accounted_for);
@@ -152,8 +152,8 @@ static struct incarnation_record recorded_incarnation(const struct raft_state *s
     return (struct incarnation_record){0};
 }
 
-/* Returns the note on the life of this member that `member` named and with which this one has compared itself. The note
-   is 0 if there was no comparison. */
+/* Returns the slot for the own incarnation that `member` reported and that this member has checked its disk against.
+   The slot holds 0 before the first check. */
 static uint64_t *compared_incarnation_slot(struct membership *membership, member_id member)
 {
     for (uint32_t i = 0; i < membership->compared_count; i++) {
@@ -203,7 +203,7 @@ struct peer_history membership_history(struct membership *membership, member_id 
                                  .compared = *compared_incarnation_slot(membership, receiver)};
 }
 
-/* ---- judging a peer ---- */
+/* ---- evaluating a peer ---- */
 
 struct admission_rules membership_rules(const struct membership *membership, const struct replog *replog)
 {
@@ -222,8 +222,8 @@ struct admission_rules membership_rules(const struct membership *membership, con
                                     .now_s = (uint64_t)(loop_wall_clock(loop) / TIME_NS_PER_S)};
 }
 
-/* Returns true if this cluster has removed a peer that was in it. A peer that isn't in the known members may also have
-   been added since. In that case the peer knows newer members. */
+/* Returns true if the peer was removed from this cluster. An unlisted peer may instead have been added recently, but
+   then its configuration is newer than this node's. */
 static bool was_removed(const struct membership *membership, const struct peer_hello *hello,
                         const struct replog *replog)
 {
@@ -233,7 +233,7 @@ static bool was_removed(const struct membership *membership, const struct peer_h
            committed->index >= hello->cluster.members_index;
 }
 
-/* Returns the joiner as its Hello describes it. */
+/* Builds the configuration entry for a joining node from its Hello. */
 static struct configured_member joining_member_of(const struct peer_identity *joiner)
 {
     const struct peer_hello *hello = &joiner->hello;
@@ -248,7 +248,7 @@ static struct configured_member joining_member_of(const struct peer_identity *jo
     return member;
 }
 
-/* Returns true if an operator has added a member for this joiner, and no node has started as that member yet. */
+/* Returns true if an operator has added a member for this joining node, and no node has started as that member yet. */
 static bool has_unstarted_entry(const struct configuration *members, const struct peer_identity *joiner)
 {
     struct member_urls urls = {.count = 1, .items = {joiner->hello.peer_url}};
@@ -267,7 +267,7 @@ static bool is_member_connected(const struct membership *membership, member_id i
     return id == membership->state->member || (node != NULL && node->connected);
 }
 
-/* Returns the reason why a joiner can't be added, or ERR_OK. The reason holds as long as nothing else changes. */
+/* Returns the reason why a joining node can't be added, or ERR_OK. Retrying won't help unless the cluster changes. */
 static enum error check_join_request(const struct membership *membership, const struct peer_identity *joiner,
                                      const struct replog *replog)
 {
@@ -297,7 +297,7 @@ static bool is_unlisted(const struct membership *membership)
            configuration_find(&membership->members, membership->state->member) == NULL;
 }
 
-/* Returns true if the others have bootstrapped the cluster without this node, and it doesn't ask to be added. */
+/* Returns true if the cluster was bootstrapped without this node, and the node isn't configured to join it. */
 static bool is_excluded_from_cluster(const struct membership *membership)
 {
     return is_unlisted(membership) && !membership->joins && !membership->config->may_join;
@@ -318,7 +318,7 @@ static enum handshake_state reject_settings(const struct membership *membership,
     return reject_for(ERR_WRONG_CLUSTER, rejection);
 }
 
-/* An initial member knows the cluster token, also after its disk was wiped. A node that is to be added needn't. */
+/* An initial member must have the right cluster token, even after its disk was wiped. A joining node needs none. */
 static enum handshake_state evaluate_peer_without_log(const struct membership *membership,
                                                       const struct peer_identity *peer, struct peer_reject *rejection)
 {
@@ -371,7 +371,7 @@ bool membership_receive_configuration(struct membership *membership, const struc
     membership->members = *members;
     membership->has_received_members = true;
     membership->has_changed = true;
-    if (is_excluded_from_cluster(membership)) membership->report_at = 0; /* an operator should know at once */
+    if (is_excluded_from_cluster(membership)) membership->report_at = 0; /* log the problem immediately */
     return true;
 }
 
@@ -388,12 +388,12 @@ bool membership_build_join_request(const struct peer_identity *peer, const struc
     return true;
 }
 
-/* ---- being rejected ---- */
+/* ---- rejections by peers ---- */
 
-/* Longer than a rejected node waits before it connects again. */
+/* Longer than the maximum reconnect backoff of a rejected node. */
 #define REJECTION_LIFETIME (5 * TIME_NS_PER_S)
-/* How long a rejected joiner retries, in multiples of rpc_timeout. A process of the same name that has just exited may
-   seem to run for a while, and a member that has just started is stale for a while. */
+/* How long a rejected joining node retries, in multiples of rpc_timeout. Some rejections are transient: an exited
+   process with the same name may still appear connected, and a member that has just started is stale for a while. */
 #define JOIN_RETRY_TIMEOUTS 5
 
 /* Returns true if members have been rejecting this node for at least this long, and still do. */
@@ -412,8 +412,8 @@ bool membership_may_announce_removal(enum admission_credential credential)
 bool membership_receive_rejection(struct membership *membership, const struct peer_identity *peer,
                                   const struct peer_reject *rejection, const struct replog *replog)
 {
-    /* A peer with an older configuration than this member's is on a fork of the log, such as a copy that was forced to run
-       alone. */
+    /* Ignore the removal if the peer's configuration is older than this member's. Such a peer is on a fork of the log,
+       such as a copy started with --force-new-cluster. */
     if (replog != NULL && rejection->reason == ERR_REMOVED) {
         return membership_may_announce_removal(peer->admitted.credential) &&
                rejection->removed_member == membership->state->member &&
@@ -429,7 +429,7 @@ bool membership_receive_rejection(struct membership *membership, const struct pe
     return false;
 }
 
-/* Writes how an operator gets this node admitted. */
+/* Writes instructions for the operator on how to get this node admitted with a join token. */
 static void format_join_token_advice(const struct membership *membership, char *text, size_t size)
 {
     const struct configured_member *own = member_config_self(membership->config);
@@ -463,8 +463,8 @@ static bool member_urls_equal(const struct member_urls *a, const struct member_u
     return true;
 }
 
-/* Returns false if the settings don't name the client URLs of all founders, as with etcd's flags. Then each founder
-   puts its own into the log, so that clients are told about a member that is down. */
+/* Returns false if the settings lack the client URLs of some initial member, as etcd's flags do. Each initial member
+   then registers its own in the log, so that they are known even while it is down. */
 static bool all_have_client_urls(const struct configuration *initial_members)
 {
     for (uint32_t i = 0; i < initial_members->count; i++) {
@@ -473,8 +473,8 @@ static bool all_have_client_urls(const struct configuration *initial_members)
     return true;
 }
 
-/* Returns true if this is the address that a restored node has if none was given (cli/etcd/etcd_cluster.c). No other
-   machine can reach it. */
+/* Returns true for etcd's default peer URL, which a restored node gets if none was given. Other hosts can't reach
+   it. */
 static bool is_etcd_default_peer_url(const struct member_url *url)
 {
     return !url->https && url->port == 2380 && strcmp(url->host, "localhost") == 0;
@@ -484,7 +484,8 @@ bool membership_build_self_update(const struct membership *membership, const str
                                   struct member_change *out)
 {
     const struct configured_member *own = member_config_self(membership->config);
-    /* As long as the log has no members, the others know this one from the founding, not from its present settings. */
+    /* Until the log contains a configuration, the others know this member by its entry from the bootstrap, not by its
+       current settings. */
     bool in_log = replog_members(replog)->index > 0;
     const struct configuration *members = in_log ? replog_members(replog) : &membership->state->members;
     const struct configured_member *listed = configuration_find(members, membership->state->member);
@@ -504,7 +505,7 @@ bool membership_build_self_update(const struct membership *membership, const str
     return true;
 }
 
-/* Compares this member's files with what another member knows of it. */
+/* Detects a stale disk by comparing this member's persisted state with a peer's record of it. */
 static void detect_stale_disk(struct membership *membership, const struct incarnation_record *known,
                               const struct replog *replog, struct membership_comparison *out)
 {
@@ -512,7 +513,7 @@ static void detect_stale_disk(struct membership *membership, const struct incarn
     struct replog_status status;
     replog_status(replog, &status);
     bool is_in_recovery = status.raft.recovering && status.raft.no_vote_before_term > 0;
-    /* A member that is the only voter can't catch up from another one. */
+    /* A sole voter has no other member to catch up from. */
     bool votes_alone = configuration_is_sole_voter(replog_members(replog), state->member);
     if (!is_in_recovery && !votes_alone && !membership->config->force_start)
         out->forgotten = stale_disk_detect(state, &membership->files, known);
@@ -520,7 +521,7 @@ static void detect_stale_disk(struct membership *membership, const struct incarn
     out->known_incarnation = known->incarnation;
     if (!is_in_recovery && out->forgotten == NULL) return;
     if (known->incarnation > membership->accounted_for) membership->accounted_for = known->incarnation;
-    membership->files.term = UINT64_MAX; /* this member catches up, whatever its files lacked */
+    membership->files.term = UINT64_MAX; /* recovery restores everything, so skip further checks */
 }
 
 struct membership_comparison membership_compare_history(struct membership *membership, const struct peer_identity *peer,
@@ -529,7 +530,7 @@ struct membership_comparison membership_compare_history(struct membership *membe
     struct membership_comparison comparison = {0};
     const struct peer_hello *hello = &peer->hello;
     const struct peer_history *history = &peer->history;
-    /* If a later life of this member is being saved, the comparison has to wait until that is done. */
+    /* If a new incarnation of this member is being saved, defer the comparison until it is durable. */
     if (!peer->has_history || replog_incarnation(replog) != durable_raft_state(membership)->incarnation)
         return comparison;
     if (history->known.incarnation != 0) {
@@ -550,7 +551,7 @@ struct membership_comparison membership_compare_history(struct membership *membe
     return comparison;
 }
 
-/* Returns the Hello of any connected member, or NULL if there is none. */
+/* Returns the Hello of any connected peer that is in a cluster, or NULL if there is none. */
 static const struct peer_hello *any_cluster_member(const struct membership *membership)
 {
     for (uint32_t i = 0; i < membership->others.count; i++) {
@@ -587,10 +588,10 @@ void membership_contacts(const struct membership *membership, struct configurati
     }
 }
 
-/* ---- founding and joining ---- */
+/* ---- bootstrapping and joining ---- */
 
-/* Returns this node's entry in the received members, or NULL. The entry has this node's id. Or an operator has added
-   the entry for it. */
+/* Returns this node's entry in the received configuration, or NULL. That is the entry with this node's id, or else one
+   that an operator added with this node's join token or peer URL. */
 static const struct configured_member *find_own_entry(const struct membership *membership)
 {
     const struct configuration *members = &membership->members;
@@ -610,7 +611,7 @@ static const struct configured_member *find_own_entry(const struct membership *m
     return self;
 }
 
-/* Returns the reason, with `text`, if a joiner that no member accepts should exit. */
+/* Returns an error, described in `text`, if a joining node has been rejected for so long that it should exit. */
 static enum error check_join_aborted(const struct membership *membership, char text[static ERROR_TEXT_BYTES])
 {
     const struct member_config *config = membership->config;
@@ -618,7 +619,7 @@ static enum error check_join_aborted(const struct membership *membership, char t
     enum error reason = membership->rejected.reason;
     if (!is_rejected_for(membership, JOIN_RETRY_TIMEOUTS * config->rpc_timeout)) return ERR_OK;
 
-    /* A node that was given a list of members may be in it, and only wait until its name resolves. */
+    /* A node with a list of members may be in that list, and may only be waiting for its DNS name to resolve. */
     bool was_given_list = configuration_find_name(&config->members, "") == NULL;
     bool lacks_credential =
         reason == ERR_PEER_UNAUTHENTICATED && config->token == NULL && config->secret == NULL && !was_given_list;
@@ -647,7 +648,7 @@ static enum error try_to_join(struct membership *membership, char text[static ER
     const struct peer_hello *member = any_cluster_member(membership);
     if (member == NULL) return check_join_aborted(membership, text);
     const struct configured_member *self = find_own_entry(membership);
-    if (self == NULL) return ERR_OK; /* the node has asked, and waits */
+    if (self == NULL) return ERR_OK; /* not added yet; keep waiting */
 
     state->cluster_id = member->cluster.id;
     state->cluster_token = member->cluster.cluster_token;
@@ -661,8 +662,8 @@ static enum error try_to_join(struct membership *membership, char text[static ER
     return state_file_save_now(membership->state_file, state, text);
 }
 
-/* Asks to be added, since the others founded the cluster without this node, or removed it before its disk was wiped.
-   Ids aren't used again, so the node gets a new one. */
+/* Switches from bootstrapping to joining, because the cluster was bootstrapped without this node, or removed it before
+   its disk was wiped. Ids are never reused, so the node gets a new one. */
 static enum error switch_to_joining(struct membership *membership, char text[static ERROR_TEXT_BYTES])
 {
     struct raft_state *state = membership->state;
@@ -676,7 +677,6 @@ static enum error switch_to_joining(struct membership *membership, char text[sta
     return state_file_save_now(membership->state_file, state, text);
 }
 
-/* Notes the keys of all founders. */
 static void pin_initial_member_keys(struct membership *membership)
 {
     for (uint32_t i = 0; i < membership->members.count; i++) {
@@ -697,7 +697,8 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
     struct bootstrap_decision decision =
         bootstrap_decide(&membership->others, &membership->members, state, config->force_start);
     if (decision.cluster_id == 0) return ERR_OK;
-    /* Members that were heard stay as the others recorded them. A new key has to be pinned through the log. */
+    /* A received configuration must stay exactly as the others recorded it. A new key has to be pinned through the
+       log. */
     if (!membership->has_received_members) {
         membership->members.release =
             bootstrap_release(&membership->others, &membership->members, member_config_release(config));
@@ -722,9 +723,9 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
     return ERR_OK;
 }
 
-/* ---- reports on what the node waits for ---- */
+/* ---- logging what the node is waiting for ---- */
 
-/* Reports a node that isn't in the cluster yet. Returns false if the node doesn't wait for that. */
+/* Logs why this node hasn't been added to the cluster yet. Returns false if it isn't waiting for that. */
 static bool log_join_status(const struct membership *membership)
 {
     enum error reason = membership->rejected.reason;
@@ -756,7 +757,8 @@ static bool log_join_status(const struct membership *membership)
     return true;
 }
 
-/* A node without a log can authenticate the cluster only by its own credential, which the members may not share. */
+/* Warns if this node keeps rejecting the members. Without a log, it can authenticate them only by its own credential,
+   which they may not share. */
 static void log_untrusted_cluster(const struct membership *membership, time_ns now)
 {
     const struct member_config *config = membership->config;
@@ -791,7 +793,7 @@ void membership_log_bootstrap_status(struct membership *membership, time_ns now)
     buffer_free(&missing);
 }
 
-/* Appends the names of the members that a wiped member hasn't heard from yet. */
+/* Appends the names of the members that this recovering member still needs a message from. */
 static void append_awaited_members(const struct replog *replog, struct buffer *out)
 {
     struct raft_peer_status peers[MEMBERS_MAX];
@@ -818,7 +820,8 @@ void membership_log_recovery_status(struct membership *membership, const struct 
                     "this member lost its data and can't vote: waiting to hear from every other member once",
                     "missing=\"%s\"", (const char *)awaited.data);
     } else {
-        /* Leaders that need this member's confirmation may come and go in the meantime. */
+        /* A leader that depends on this member's acknowledgments doesn't last, so there may be several in the
+           meantime. */
         logger_warn(membership->ports->logger,
                     "this member lost data and can't vote: waiting for a leader that the others elect without it",
                     "from_index=%" PRIu64 " file=%s", (status.raft.durable_index + 1),
@@ -827,7 +830,8 @@ void membership_log_recovery_status(struct membership *membership, const struct 
     buffer_free(&awaited);
 }
 
-/* A member that was away while the others were replaced knows none of their keys. Or the others don't know this one's. */
+/* Warns if keys are unknown in either direction, as happens to a member that was down while all the others were
+   replaced. */
 static void advise_on_unknown_keys(struct membership *membership, const struct replog *replog,
                                    const struct peers *peers, time_ns now)
 {

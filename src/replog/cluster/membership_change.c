@@ -58,8 +58,8 @@ static bool url_is_taken(const struct configuration *members, const struct confi
     return false;
 }
 
-/* Returns an error if there are too many learners, or too many voters. A member that replaces a voter isn't counted,
-   since it takes that voter's place. */
+/* Returns an error if there are too many learners or voters. A successor isn't counted as a voter, since its
+   predecessor will be removed. */
 static enum error check_member_limits(const struct configuration *members, enum member_role role, uint32_t learners_max)
 {
     uint32_t voters = 0, learners = 0;
@@ -82,8 +82,9 @@ static enum error check_witnesses(const struct configuration *members)
     return count > 1 ? ERR_TOO_MANY_WITNESSES : ERR_OK;
 }
 
-/* Returns true if the newcomer is a member already, also under another id. A node may ask to be added, and then find that an
-   operator has added it. If its request were still carried out, an id that nobody has would replace the member. */
+/* Returns true if the candidate is already a member, possibly under another id. A node may request to join, and then
+   find that an operator has added it. Applying its request anyway would replace that member with an id that no node
+   uses. */
 static bool is_already_member(const struct configuration *members, const struct configured_member *candidate)
 {
     for (uint32_t i = 0; i < members->count && !public_key_is_none(&candidate->key); i++) {
@@ -104,8 +105,8 @@ static enum error apply_member_add(const struct configured_member *candidate, ui
     if (member.replaces != 0 && old == NULL) return ERR_NO_MEMBER;
     if (member.replaces != 0 && configuration_successor(members, member.replaces) != NULL) return ERR_SUCCESSOR_EXISTS;
     if (old != NULL && old->role != MEMBER_VOTER) {
-        /* The old member isn't needed any more, since it has no vote yet. The new one takes over the member that the
-           old one was to replace. */
+        /* The old member has no vote, so remove it right away. If it was itself a successor, the new member inherits
+           its predecessor. */
         member.replaces = old->replaces;
         configuration_remove(members, old->id);
     }
@@ -137,7 +138,8 @@ static enum error apply_policy_change(const struct member_change *change, struct
     bool needs_credentials = members->policy == ADMISSION_CREDENTIALS || !public_key_is_none(&change->secret_key);
     if (needs_credentials && change->policy != ADMISSION_CREDENTIALS) return ERR_BAD_REQUEST;
 
-    /* Release 0.4 can't read a policy. No member runs it any more, since it speaks another peer protocol. */
+    /* Release 0.4 can't decode a policy. But no member can still be running it, since its peer protocol is
+       incompatible. */
     bool is_from_0_4 = members->policy == ADMISSION_UNDECIDED && members->release == POLICY_RELEASE - 1;
     if (is_from_0_4) members->release = POLICY_RELEASE;
     members->policy = change->policy;
@@ -150,7 +152,7 @@ enum error member_change_apply(const struct member_change *change, uint32_t lear
     if (change->kind == MEMBERS_SET_POLICY) return apply_policy_change(change, members);
     if (change->kind == MEMBER_ADD) return apply_member_add(&change->member, learners_max, members);
     if (change->kind == MEMBERS_RAISE_RELEASE) {
-        /* An upgrade to an earlier release was finished before. */
+        /* The release never decreases. */
         if (change->release > members->release) members->release = change->release;
         return ERR_OK;
     }
@@ -163,15 +165,15 @@ enum error member_change_apply(const struct member_change *change, uint32_t lear
     }
     if (members->items[number].role == MEMBER_VOTER) return ERR_NOT_A_LEARNER;
     if (!configured_member_has_started(&members->items[number]))
-        return ERR_LEARNER_BEHIND; /* it has never taken part (recovering.c) */
+        return ERR_LEARNER_BEHIND; /* it has never started (see raft/recovering.c) */
     members->items[number].role = MEMBER_VOTER;
     return check_member_limits(members, MEMBER_VOTER, learners_max);
 }
 
-/* ---- what the leader accepts ---- */
+/* ---- the leader's checks ---- */
 
-/* Returns the members that can take part in a quorum: this one, and the ones that have been connected since `since` and
-   aren't recovering. */
+/* Returns the members that can contribute to a quorum: this one, and those that are active, aren't recovering, and have
+   been connected since `since`. */
 static member_set healthy_members(const struct replog *log, const struct configuration *members, time_ns since)
 {
     struct raft_peer_status peers[MEMBERS_MAX];
@@ -184,7 +186,7 @@ static member_set healthy_members(const struct replog *log, const struct configu
     return set;
 }
 
-/* Returns true if a voter with data stays, once all replacements are done. */
+/* Returns true if at least one voter with data remains after all replacements are complete. */
 static bool keeps_data_voter(const struct configuration *members)
 {
     for (uint32_t i = 0; i < members->count; i++) {
@@ -195,8 +197,8 @@ static bool keeps_data_voter(const struct configuration *members)
     return false;
 }
 
-/* Returns true if the member has enough of the log to get a vote. A witness may have dropped all entries before the member
-   was added (witness.c), so then it needs at least these. */
+/* Returns true if the member has enough of the log to be promoted. A witness may have discarded all entries from before
+   the member was added (witness.c), so in a cluster with a witness the member must have at least those. */
 static bool may_be_promoted(const struct replog *log, member_id id)
 {
     const struct configuration *members = raft_members(log->raft);
@@ -207,10 +209,13 @@ static bool may_be_promoted(const struct replog *log, member_id id)
     return peer.caught_up;
 }
 
-/* Returns ERR_OK if the cluster can go on with the next configuration. A node that asks by itself to be added (it has a
-   name) has no vote yet, so it never waits here. But a member that an operator adds (without a name) counts as a voter
-   that is down, as in etcd; otherwise the cluster might depend on it as soon as it votes. So of three voters, all must
-   run before a fourth member is added. Only a cluster with a single voter has to take that risk. */
+/*
+ * Returns ERR_OK if the next configuration has a healthy quorum (etcd's strict reconfiguration check).
+ *
+ * A node that requests to join (it has a name) is running and has no vote yet, so it always passes. A member added by
+ * an operator (it has no name) is counted as a voter that is down, as in etcd. So all three voters must be healthy
+ * before a fourth is added. A cluster with a single voter is exempt, since it couldn't grow otherwise.
+ */
 static enum error check_quorum_after_change(const struct replog *log, const struct member_change *change,
                                             const struct configuration *next)
 {
@@ -222,8 +227,8 @@ static enum error check_quorum_after_change(const struct replog *log, const stru
     if (change->kind == MEMBER_REMOVE && !configuration_is_voter(now, change->member.id)) return ERR_OK;
     if (configuration_count_voters(next, UINT32_MAX) == 0) return ERR_LAST_VOTER;
     if (change->forced || log->config.lenient) return ERR_OK;
-    /* A member that has just caught up may have connected a moment ago, and mustn't wait for its vote, nor for its
-       predecessor to leave. */
+    /* A member that has just caught up may have connected only recently. Don't delay its promotion, or its
+       predecessor's removal, for that reason. */
     const struct configured_member *successor = configuration_successor(now, change->member.id);
     bool is_settled = change->kind == MEMBER_PROMOTE || (successor != NULL && successor->role == MEMBER_VOTER);
     time_ns steady_time = is_settled ? 0 : log->config.steady_time;
@@ -236,8 +241,8 @@ static enum error check_quorum_after_change(const struct replog *log, const stru
     return ERR_UNHEALTHY;
 }
 
-/* If a newcomer has the name of a member that doesn't run, the newcomer replaces that member. If that member already
-   has a successor that doesn't run either, the newcomer replaces the successor. */
+/* If the candidate has the name of a member that is down, it replaces that member. If that member already has a
+   successor that is down too, it replaces the successor. */
 static enum error resolve_name_conflict(const struct replog *log, struct configured_member *candidate)
 {
     const struct configuration *members = raft_members(log->raft);
@@ -272,7 +277,7 @@ bool release_may_rise(struct replog *log, uint32_t release)
     return release_is_read_by_all(log, release);
 }
 
-/* Judges the requester by the newest state. Returns ERR_NO_LEADER if that isn't applied yet. */
+/* Authorizes the requester against the latest committed state. Returns CHANGE_RETRY_LATER if that isn't applied yet. */
 static enum error authorize_member_change(const struct replog *log, uint64_t requester)
 {
     struct raft_status status = raft_status(log->raft);
@@ -289,8 +294,8 @@ static bool member_urls_are_valid(const struct member_urls *urls)
     return true;
 }
 
-/* Checks what a node says about itself. A member that admitted a joiner by its address proposes it as REPLOG_ANONYMOUS, and
-   may have missed a change of the policy. */
+/* Validates the name and URLs in a change. Also rechecks the policy for a node that was admitted by its address (the
+   requester is REPLOG_ANONYMOUS), because the admitting member may have missed a policy change. */
 static enum error validate_member_change(const struct configuration *members, const struct member_change *change,
                                          uint64_t requester)
 {

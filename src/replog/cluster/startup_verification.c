@@ -27,7 +27,8 @@ static bool would_reject_peer(const struct configuration *reported, const struct
            admission_decide(&rules, peer->evidence, &claim).error != ERR_OK;
 }
 
-/* One report is enough. If reports were weighed by their number, two revoked keys would outvote an informed member. */
+/* Returns true if another peer's configuration would reject this peer. One is enough: with a majority vote, two revoked
+   keys could outvote an up-to-date member. */
 static bool is_disputed(const struct peer_survey *survey, const struct peer_identity *peer,
                         const struct admission_rules *rules)
 {
@@ -39,7 +40,8 @@ static bool is_disputed(const struct peer_survey *survey, const struct peer_iden
     return false;
 }
 
-/* Returns true if the peer has reported from an address that this node has dialed, and no earlier one shares that. */
+/* Returns true if the peer has reported from an address that this node dialed, and no earlier peer in the survey was
+   found at that address. */
 static bool reports_from_new_address(const struct peer_survey *survey, uint32_t position)
 {
     const struct peer_identity *peer = survey->items[position].identity;
@@ -70,7 +72,7 @@ bool startup_verification_blocks(const struct startup_verification *verification
            (!rules->has_log && is_mostly_rejected(survey));
 }
 
-/* Returns true if the peer is connected, and has sent its configuration or has none. */
+/* Returns true if the peer is connected, and has either sent its configuration or isn't in a cluster yet. */
 static bool has_reported(const struct surveyed_peer *peer)
 {
     return peer->identity != NULL &&

@@ -1,26 +1,28 @@
 /*
- * startup_verification.h - keeps a node that has just started from believing the first peer that it meets. Pure.
+ * startup_verification.h - keeps a node that has just started from trusting the first peer that it connects to. Pure.
  *
- * Raft doesn't tolerate a member that lies: whoever fools one member can take over the cluster. A node that was down
- * can be fooled, since admission.h can only go by the configuration in its files. That may still have a revoked key,
- * an old secret, or the Addresses policy. An empty node without credentials has nothing but addresses. So such a node first
- * asks everybody, and compares:
+ * Raft isn't Byzantine fault tolerant: an attacker who deceives one member can take over the cluster. A restarted node
+ * is vulnerable, because admission.h can only use the configuration on its disk, which may still contain a revoked key,
+ * an old cluster secret, or the ADDRESSES policy. An empty node without credentials can rely only on addresses. So such
+ * a node first queries all peers, and cross-checks their responses:
  *
- *     IDLE ──a peer says something────▶ COLLECTING ──all have reported, or a timeout──▶ CHECKING ──no dispute──▶ DONE
+ *      IDLE ──first peer──▶ COLLECTING ──all have reported, or timeout──▶ CHECKING ──no dispute──▶ DONE
  *
- *   - COLLECTING: no configuration, removal notice, request to join or Raft message is used yet. The node waits for the
- *     configuration of each member that it can reach. That takes a few round trips, and at most the timeout.
- *   - CHECKING: a peer is used only if admission_decide would also admit it under each newer configuration that another
- *     peer has reported. That covers whatever was revoked meanwhile: a key, a secret, a token or an address. If peers
- *     disown each other in this way, the node can't tell which of them lie, and uses none while they are connected.
+ * - COLLECTING: the node acts on no configuration, removal notice, join request or Raft message. It waits for the
+ *   configuration of each reachable member. That takes a few round trips, and at most the timeout.
+ * - CHECKING: a peer is trusted only if admission_decide would also admit it under every newer configuration that
+ *   another peer has reported. This catches any key, cluster secret, join token or address that was revoked in the
+ *   meantime. If peers dispute each other, the node can't know which one is lying, and trusts none of them while they
+ *   are connected.
  *
- * An impostor must not be able to speak for the members that would contradict it. So until DONE, a node with a log admits
- * only pinned keys, each of which has one identity; other peers are rejected, and connect again. A node without a log has
- * no pinned keys, and counts the addresses that it has dialed: more of them must accept it than reject it.
+ * An impostor must not be able to impersonate the members that would contradict it. So until DONE, a node with a log
+ * admits only pinned keys, each of which maps to one identity. Other peers are rejected, and reconnect later. A node
+ * without a log has no pinned keys, so it counts the addresses that it has dialed: more of them must accept it than
+ * reject it.
  *
- * Independently, a restarted member is `stale` (admission_rules) until it knows a leader, or until every voter has either
- * reported or turned out to have an unknown key. In the second case nobody is left who could know a newer policy. There is
- * no timeout for this, since an attacker could wait for it.
+ * Independently of these phases, a restarted member is `stale` (admission_rules) until it knows a leader, or until
+ * every voter has either reported its configuration or presented an unknown key. In the latter case, no member is left
+ * that could know a newer policy. This state has no timeout, since an attacker could simply wait for it.
  */
 #ifndef CORACLE_REPLOG_CLUSTER_STARTUP_VERIFICATION_H
 #define CORACLE_REPLOG_CLUSTER_STARTUP_VERIFICATION_H
@@ -29,27 +31,28 @@
 
 enum verification_phase { VERIFICATION_IDLE, VERIFICATION_COLLECTING, VERIFICATION_CHECKING, VERIFICATION_DONE };
 
-/* All 0 at a start. */
+/* Zero-initialize at startup. */
 struct startup_verification {
     enum verification_phase phase;
     time_ns deadline;        /* of COLLECTING */
-    bool has_logged_dispute; /* for the owner */
+    bool has_logged_dispute; /* for use by the owner */
 };
 
-/* Returns true if this peer is subject to vetting. A node without a log needn't vet peers that have none either, nor
-   those that have its secret. */
+/* Returns true if this peer must be verified. A node without a log needn't verify peers that have no log either, nor
+   peers that have proven its cluster secret. */
 bool startup_verification_applies(const struct startup_verification *verification, const struct peer_identity *peer,
                                   bool has_log);
 /* Enters COLLECTING if the phase is IDLE. */
 void startup_verification_begin(struct startup_verification *verification, time_ns deadline);
-/* Returns true if nothing may be used yet that this peer says, to which vetting applies. `rules` are this node's. */
+/* Returns true if this node must still ignore the peer's messages. Call it only if startup_verification_applies.
+   `rules` are this node's own. */
 bool startup_verification_blocks(const struct startup_verification *verification, const struct peer_survey *survey,
                                  const struct peer_identity *peer, const struct admission_rules *rules);
-/* Returns true if it has entered the next phase. Then the peers have to be judged again. A node without a log never
-   gets beyond CHECKING. */
+/* Returns true if it entered the next phase, in which case the caller must reevaluate all peers. A node without a log
+   never gets past CHECKING. */
 bool startup_verification_advance(struct startup_verification *verification, const struct peer_survey *survey,
                                   const struct admission_rules *rules, time_ns now);
-/* Returns true if no voter but `self` is left that could tell this member of a newer configuration. */
+/* Returns true if no voter other than `self` is left that could report a newer configuration. */
 bool startup_verification_has_queried_all(const struct startup_verification *verification,
                                           const struct peer_survey *survey, const struct configuration *members,
                                           member_id self);

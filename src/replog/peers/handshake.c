@@ -1,5 +1,5 @@
 /*
- * handshake.c - the state machine of handshake.h.
+ * handshake.c - the handshake state machine. handshake.h has the overview.
  */
 #include "replog/peers/handshake.h"
 
@@ -9,7 +9,7 @@
 
 #include <stdio.h>
 
-/* How long a key counts as being at the address where it was found, in multiples of rpc_timeout. */
+/* How long a key found at an address remains valid evidence, in multiples of rpc_timeout. */
 #define FOUND_KEY_LIFETIME 10
 
 static bool handshake_is_closed(const struct peer_connection *connection)
@@ -17,7 +17,7 @@ static bool handshake_is_closed(const struct peer_connection *connection)
     return connection->state == HANDSHAKE_CLOSED;
 }
 
-/* Tells the peer why, and closes the connection. */
+/* Sends the peer a Reject, and closes the connection. */
 static void reject_peer(struct peer_connection *connection, const struct peer_reject *rejection,
                         const char *logged_detail)
 {
@@ -26,14 +26,14 @@ static void reject_peer(struct peer_connection *connection, const struct peer_re
     peer_connection_linger(connection);
 }
 
-/* ---- keys at addresses ---- */
+/* ---- keys found at dialed addresses ---- */
 
 static bool is_same_address(const struct member_url *a, const struct member_url *b)
 {
     return a->port == b->port && strcmp(a->host, b->host) == 0;
 }
 
-/* Replaces the key of this address, or else the oldest one. */
+/* Overwrites the record for this address, or else the oldest record. */
 static void record_found_key(struct peers *peers, const struct member_url *url, const struct public_key *key)
 {
     struct found_key *slot = &peers->found[0];
@@ -55,7 +55,8 @@ static struct member_urls addresses_of_key(const struct peers *peers, const stru
     return urls;
 }
 
-/* Plans to look for an unknown key at all listed addresses that this node has no connection with. */
+/* Schedules a dial to every listed address that this node has no connection with, in case the unknown key is found
+   there. */
 static void schedule_dial_backs(struct peers *peers)
 {
     time_ns soon = peers_now(peers) + PEERS_BACKOFF_MIN;
@@ -70,7 +71,7 @@ static void schedule_dial_backs(struct peers *peers)
     peers->probe_at = allowed > soon ? allowed : soon;
 }
 
-/* ---- what this node says ---- */
+/* ---- sending updates ---- */
 
 static void send_hello(struct peer_connection *connection, const struct peer_hello *hello)
 {
@@ -80,7 +81,7 @@ static void send_hello(struct peer_connection *connection, const struct peer_hel
     connection->sent.member = hello->member;
     connection->sent.incarnation = hello->incarnation;
     connection->sent.cluster_state = hello->cluster_state;
-    connection->sent.has_history = false; /* the receiver discards the last one */
+    connection->sent.has_history = false; /* a Hello makes the receiver discard the last History */
 }
 
 static void send_members_if_new(struct peer_connection *connection)
@@ -92,7 +93,7 @@ static void send_members_if_new(struct peer_connection *connection)
     connection->sent.members_index = members->index;
 }
 
-/* Terms and logs change all the time, and aren't news. */
+/* A changed term or log alone doesn't trigger a new History, since these change constantly. */
 static void send_history_if_new(struct peer_connection *connection)
 {
     struct peers *peers = connection->peers;
@@ -106,8 +107,8 @@ static void send_history_if_new(struct peer_connection *connection)
     *sent = history;
 }
 
-/* Sends whatever has changed, as far as the state allows. A connection belongs to one pair of ids, so it is closed when
-   a joiner has found out which member it is. */
+/* Sends whatever has changed, as far as the state allows. A connection is tied to one pair of member ids, so it is
+   closed when a joining node adopts its final id. */
 static void send_handshake_updates(struct peer_connection *connection)
 {
     struct peers *peers = connection->peers;
@@ -125,7 +126,8 @@ static void send_handshake_updates(struct peer_connection *connection)
     send_history_if_new(connection);
 }
 
-/* Passes on the addresses that members have announced: perhaps only this member has met them since they moved. */
+/* Gossips the addresses that members have announced. This may be the only member that has seen them since they
+   moved. */
 static void send_addresses(struct peer_connection *connection)
 {
     const struct peers *peers = connection->peers;
@@ -185,7 +187,7 @@ void handshake_begin(struct peer_connection *connection)
     if (connection->outgoing) send_authenticate(connection, true);
 }
 
-/* Returns false, and drops the connection, unless the member key is proven and no other proof is wrong. */
+/* Returns false, and drops the connection, unless the member key's proof and all other proofs present are valid. */
 static bool verify_proofs(struct peer_connection *connection, const struct peer_authenticate *message)
 {
     struct proof_binding binding;
@@ -216,7 +218,7 @@ static void collect_evidence(struct peer_connection *connection, const struct pe
     evidence->found_at = addresses_of_key(peers, &evidence->key);
 }
 
-/* Says, for this node's log only, what the peer lacks. */
+/* Explains why the peer wasn't admitted. The text is only logged locally, and never sent to the peer. */
 static const char *explain_denial(const struct peer_connection *connection, enum error reason)
 {
     const struct admission_evidence *evidence = &connection->evidence;
@@ -233,7 +235,7 @@ static const char *explain_denial(const struct peer_connection *connection, enum
     return "its key isn't a member's, and it has no join token or cluster secret";
 }
 
-/* Asks whether the peer is admitted, as the sender of `hello` unless that is NULL. */
+/* Decides whether to admit the peer under the identity in `hello`, or under any identity if `hello` is NULL. */
 static struct admission_decision decide_admission(const struct peer_connection *connection,
                                                   const struct peer_hello *hello)
 {
@@ -287,7 +289,7 @@ static void receive_authenticate(struct peer_connection *connection, const struc
 
 /* ---- announced addresses ---- */
 
-/* Returns true if a member has moved. */
+/* Returns true if the member's address has changed. */
 static bool record_announced_address(struct peers *peers, const struct peer_address *address)
 {
     struct peer *peer = peers_find(peers, address->member);
@@ -331,7 +333,7 @@ static void mark_peer_reachable(struct peer_connection *connection)
     record_announced_addresses(peers, &own, 1);
 }
 
-/* Returns the state that the handler wants. If that is CLOSED, the peer has been rejected. */
+/* Returns the state that the handler chose. If that is CLOSED, the peer has already been rejected. */
 static enum handshake_state evaluate_peer(struct peer_connection *connection)
 {
     struct peers *peers = connection->peers;
@@ -345,13 +347,13 @@ static enum handshake_state evaluate_peer(struct peer_connection *connection)
     return state;
 }
 
-/* `has_update` is true if the peer has just said something that the handler may need to know. */
+/* `has_update` is true if the peer has just sent something that the handler needs to see. */
 static void handshake_enter_state(struct peer_connection *connection, enum handshake_state state, bool has_update)
 {
     struct peers *peers = connection->peers;
     bool has_changed = state != connection->state;
     connection->state = state;
-    send_handshake_updates(connection); /* the peer must get this before any Raft message */
+    send_handshake_updates(connection); /* must reach the peer before any Raft message */
     if (!peer_connection_is_up(connection) || !(has_changed || has_update)) return;
 
     mark_peer_reachable(connection);
@@ -378,9 +380,9 @@ void handshake_refresh(struct peer_connection *connection)
 
 /* ---- the first Hello ---- */
 
-/* Returns true if the peer has a certificate for a host at which this node expects it. For a member, and for a joiner whose
-   only credential is a member's name in its certificate, these are the member's known hosts. For another node, it is the
-   host that the node names. If the result is false, ports->net->error_text says for which hosts the certificate is. */
+/* Returns true if the peer's certificate is valid for a host at which this node expects it. For a member, and for a
+   joining node admitted only by its certificate's common name, these are the member's configured hosts. For any other
+   node, it is the host in its Hello. On false, ports->net->error_text lists the certificate's hosts. */
 static bool has_certificate_for_address(const struct peer_connection *connection, const struct peer *peer)
 {
     struct net *net = connection->peers->ports->net;
@@ -398,7 +400,7 @@ static bool has_certificate_for_address(const struct peer_connection *connection
     return false;
 }
 
-/* The peer is told why, since only an operator there can correct it. */
+/* Sends the details to the peer, since the certificate has to be fixed on that side. */
 static void reject_certificate(struct peer_connection *connection)
 {
     struct peer_reject rejection = {.reason = ERR_UNTRUSTED};
@@ -415,8 +417,9 @@ static bool is_same_process(const struct peer_identity *first, const struct peer
     return public_key_equal(&first->key, &second->key) && first->hello.incarnation == second->hello.incarnation;
 }
 
-/* If a process is killed, its connection ends; if its machine is lost, the connection soon times out. So while there is
-   one, another key or incarnation means a second process: one on a copy of the member's files, or with the same name. */
+/* Returns true if `second` is a duplicate process that must be rejected: one that runs on a copy of the member's files,
+   or with the same name. The first process is assumed to be alive while it is connected, since its connection would
+   close if it were killed, and would soon time out if its host failed. */
 static bool is_second_process(const struct peer_identity *first, const struct peer_identity *second)
 {
     if (is_same_process(first, second)) return false;
@@ -440,8 +443,8 @@ static void reject_second_process(struct peer_connection *connection, struct pee
     peer_connection_close(connection);
 }
 
-/* Returns true if the member's current connection stays, although the same process has made a second one. If both have
-   dialed at once, both keep the connection that the smaller id made. */
+/* Returns true if the member's current connection is kept, although the same process has a second one. If both sides
+   dial simultaneously, both keep the connection dialed by the smaller id. */
 static bool keeps_current_connection(const struct peer_connection *connection, const struct peer *peer)
 {
     const struct peers *peers = connection->peers;
@@ -450,7 +453,7 @@ static bool keeps_current_connection(const struct peer_connection *connection, c
     return connection->outgoing || (current->outgoing && is_recent && peers->self < peer->id);
 }
 
-/* Adds a node that isn't in the list of members. Returns NULL if there are too many. */
+/* Adds an authenticated node that isn't in the configuration. Returns NULL if there are too many guests. */
 static struct peer *add_guest(struct peers *peers, const struct peer_hello *hello)
 {
     uint32_t guest_count = 0;
@@ -467,7 +470,7 @@ static struct peer *add_guest(struct peers *peers, const struct peer_hello *hell
     return peer;
 }
 
-/* Returns false, and closes the connection, if it can't become the one of `peer`, which may be NULL. */
+/* Returns false, and closes the connection, if it can't become the active connection of `peer`, which may be NULL. */
 static bool may_adopt_connection(struct peer_connection *connection, struct peer *peer)
 {
     const struct peer_hello *hello = &connection->identity.hello;
@@ -496,7 +499,8 @@ static void receive_first_hello(struct peer_connection *connection, const struct
     if (connection->identity.admitted.credential == ADMITTED_BY_SECRET) PROBE(PEER_ADMITTED_BY_SECRET);
     if (connection->identity.admitted.credential == ADMITTED_BY_ADDRESS) PROBE(PEER_ADMITTED_BY_ADDRESS);
 
-    /* Another node than the dialed member is at its address. It may know newer members, so the handshake goes on. */
+    /* A different node responded at the dialed member's address. Continue the handshake, since it may have a newer
+       configuration. */
     struct peer *dialed = connection->peer;
     if (dialed != NULL && dialed->id != hello->member) {
         connection->peer = NULL;
@@ -514,7 +518,7 @@ static void receive_first_hello(struct peer_connection *connection, const struct
     if (state == HANDSHAKE_CLOSED) return;
     if (peer == NULL) peer = add_guest(peers, hello);
     if (peer == NULL) {
-        if (dialed != NULL) dialed->last_dial = DIAL_WAS_REJECTED; /* an impostor may have taken all slots */
+        if (dialed != NULL) dialed->last_dial = DIAL_WAS_REJECTED; /* an impostor may be occupying all guest slots */
         reject_peer(connection, &(struct peer_reject){.reason = ERR_OVERLOADED}, hello->node_id);
         return;
     }
@@ -543,11 +547,12 @@ static void receive_later_hello(struct peer_connection *connection, const struct
     }
     identity->hello = *hello;
     identity->has_history = false;
-    connection->sent.has_history = false; /* the last one was about the previous incarnation */
+    connection->sent.has_history = false; /* the last History described the peer's previous incarnation */
     reevaluate_peer(connection, true);
 }
 
-/* Either this process is the second one, or the peer hasn't noticed yet that the first one has exited. */
+/* Either this process is a duplicate, or the peer hasn't noticed yet that the previous process has exited. Log an error
+   only if the rejection persists. */
 static void record_rejected_as_duplicate(struct peers *peers, struct peer *peer)
 {
     time_ns now = peers_now(peers);
@@ -570,11 +575,11 @@ static void receive_reject(struct peer_connection *connection, const struct peer
     } else if (peer != NULL) {
         record_rejected_as_duplicate(peers, peer);
     }
-    /* The configuration may have changed in this very loop iteration. */
+    /* Recheck admission, since the configuration may have changed in this loop iteration. */
     const struct peer_hello *hello = peer_connection_is_identified(connection) ? &connection->identity.hello : NULL;
     if (decide_admission(connection, hello).error == ERR_OK)
         peers->handler->rejected(peers->user, &connection->identity, rejection);
-    bool had_succeeded = connection->reported; /* which has reset the backoff */
+    bool had_succeeded = connection->reported; /* if so, the backoff was reset */
     peer_connection_reset(connection, false);
     if (peer != NULL && rejection->reason == ERR_PEER_UNAUTHENTICATED) peer->last_dial = DIAL_WAS_REJECTED;
 
@@ -582,7 +587,7 @@ static void receive_reject(struct peer_connection *connection, const struct peer
     if (peer != NULL && had_succeeded && peer->retry_at < earliest) peer->retry_at = earliest;
 }
 
-/* Handles a message of an identified peer. Returns false if the peer may not send it now. */
+/* Handles a message from an identified peer. Returns false if the message isn't allowed in the current state. */
 static bool receive_handshake_update(struct peer_connection *connection, const struct handshake_message *message)
 {
     struct peers *peers = connection->peers;

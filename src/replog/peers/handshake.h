@@ -1,67 +1,94 @@
 /*
- * handshake.h - what happens on a connection between two nodes before Raft's messages may pass.
+ * handshake.h - how two nodes authenticate each other and agree on their state, before any Raft message is exchanged.
  *
- * Every connection is TLS 1.3, which the network port provides (port/net.h). TLS alone says little about the other end,
- * since its certificate may be self-signed. So each end first proves its keys by signing the TLS exporter
- * (handshake_codec.h), and cluster/admission.h decides who that is. handshake_codec.h has the messages.
+ * TERMS
  *
- *     client (dials)                                       server (accepts)
- *        │ ── Authenticate: member key, secret, token ─────▶ │  admitted?
- *        │ ◀─ Authenticate: member key; secret, token if so ─│
- *        │ ◀─ Hello, or Reject ───────────────────────────── │
- *        │ ── Hello, or Reject ────────────────────────────▶ │
- *        │ ◀────────── Members, History, as they change ───▶ │  only from nodes that are in a cluster
- *        │ ◀────────── Addresses, Status, Raft ────────────▶ │
+ *      member key     a node's Ed25519 key pair, which is its identity
+ *      pinned key     a member key that is recorded in the replicated configuration
+ *      credential     what admits a node whose key isn't pinned, such as a join token or the cluster secret
+ *      proof          a signature over the connection's TLS exporter, which proves possession of a private key
+ *      incarnation    one run of a member's process (cluster/incarnation.h)
  *
- * Each end has a state for the connection:
+ * Every connection uses TLS 1.3, which the network port provides (port/net.h). TLS alone doesn't identify the peer,
+ * whose certificate may be self-signed. So each side first sends proofs of its keys, and cluster/admission.h decides
+ * which member that makes it.
  *
- *     CONNECTING ──TLS──▶ AUTHENTICATING ──Authenticate──▶ AWAITING_HELLO
- *                                                               │ Hello
- *                          ┌────────────────────────────────────┼──────────────────────────┐
- *                          ▼                                    ▼                          ▼
- *                       WAITING ──Members, History; added──▶ BOOTSTRAPPING ──both have──▶ COMPARING
- *                                                                             a log        │     ▲ Hello with a
- *     any state ──Reject, invalid or unexpected message, timeout──▶ CLOSED         History ▼     │ new incarnation
- *                                                                                        ESTABLISHED
+ * MESSAGES (handshake_codec.h)
  *
- * An end that sends a Reject stays in CLOSING for a moment, so that the peer can read it.
+ *      client (dials)                                             server (accepts)
+ *         │ ── Authenticate: member key and credentials ──────────▶ │  decides admission
+ *         │ ◀─ Authenticate: member key; credentials if admitted ── │
+ *         │ ◀─ Hello, or Reject ─────────────────────────────────── │
+ *         │ ── Hello, or Reject ──────────────────────────────────▶ │
+ *         │ ◀──────────── Members, History, on every change ──────▶ │  only from nodes that are in a cluster
+ *         │ ◀──────────── Addresses, Status, Raft messages ───────▶ │
  *
- * From the first Hello on, the state is a function of what both ends have said (peers_handler.judge). It is computed
- * again, and admission is decided again, with each handshake message and each change of this node's configuration.
+ * Hello claims an identity: member id, name, incarnation, and whether the sender is bootstrapping, joining or in a
+ * cluster. Members carries the sender's committed configuration. History carries the sender's durable record of the
+ * receiver, from which the receiver detects that its own disk was rolled back.
  *
- * Why this is safe:
+ * STATES (peer_identity.h)
  *
- *   - The only message that is read from an unauthenticated peer is one Authenticate, which has no field but proofs and
- *     the protocol version. Such a peer is told this node's public key, as a certificate would, and that it is rejected.
- *     A peer at an address that this node dials also gets the proofs of secret and token, which are of no use elsewhere.
- *   - A Hello counts only if the peer's credential supports the identity in it. Nothing else is read before that, except
- *     a Reject.
- *   - A node that has just started compares what its peers say before it uses any of it (cluster/startup_verification.h).
- *   - Raft's messages pass only when both ends have durably recorded each other's incarnation, and have compared their
- *     files with what the other end remembers (replog/recovery/stale_disk.h).
+ * Each side keeps its own state for the connection:
  *
- * A node that rejects an unknown key dials the listed addresses that it has no connection with, since it may find that
- * key at one of them. The peer can't choose these addresses, and the attempts are rate limited.
+ *      CONNECTING ──TLS──▶ AUTHENTICATING ──Authenticate──▶ AWAITING_HELLO
+ *                                                                │ Hello
+ *                           ┌────────────────────────────────────┼──────────────────────────┐
+ *                           ▼                                    ▼                          ▼
+ *                        WAITING ──Members, History; added──▶ BOOTSTRAPPING ──both have──▶ COMPARING
+ *                                                                              a log        │     ▲ Hello with a
+ *      any state ──Reject, invalid or unexpected message, timeout──▶ CLOSED         History ▼     │ new incarnation
+ *                                                                                         ESTABLISHED
  *
- * If two processes claim to be the same member, the first one stays as long as it is connected, unless only the second
- * one has the pinned key, or only the second one is in a cluster.
+ * A side that sends a Reject lingers in CLOSING, so that the peer can read the reason.
+ *
+ * From the first Hello on, the state is a function of what both sides have sent (peers_handler.evaluate). Both the
+ * state and the admission decision are recomputed after each Hello, Members or History, and whenever this node's
+ * configuration changes. Revoking a key or a credential therefore also closes the connections that relied on it.
+ *
+ * WHY THIS IS SAFE
+ *
+ * - A proof is bound to one TLS connection and one direction, so it can't be replayed, relayed or reflected
+ *   (handshake_codec.h).
+ * - The only message read from an unauthenticated peer is a single Authenticate, which holds nothing but proofs and
+ *   protocol versions. Such a peer learns only this node's public key, as it would from a certificate, and that it was
+ *   rejected. A peer at an address that this node dials also receives the credential proofs, which are useless on any
+ *   other connection.
+ * - A Hello is accepted only if the peer's credential supports the identity that it claims. Until then, no message but
+ *   Reject is processed.
+ * - A node that has just started cross-checks its peers before it acts on their messages
+ *   (cluster/startup_verification.h).
+ * - Raft messages pass only after both sides have persisted each other's incarnation, and have checked their disks
+ *   against the other side's History. So no vote or acknowledgment is counted from a member whose disk is known to be
+ *   stale.
+ *
+ * SPECIAL CASES
+ *
+ * A node that rejects an unknown key dials back: it connects to the listed addresses that it has no connection with,
+ * since finding the key at one of them may admit the peer. The peer can't choose these addresses, and the attempts are
+ * rate limited.
+ *
+ * If two processes claim to be the same member, the first one is kept for as long as it is connected. The second one
+ * wins only if it alone has the pinned key, or it alone is in a cluster.
+ *
+ * Sources: RFC 8446 (TLS 1.3), RFC 9266 (channel binding), RFC 9261 (exported authenticators).
  */
 #ifndef CORACLE_REPLOG_PEERS_HANDSHAKE_H
 #define CORACLE_REPLOG_PEERS_HANDSHAKE_H
 
 #include "replog/peers/peer_identity.h"
 
-/* The size limit of a frame from an unauthenticated peer, with headroom for later releases. */
+/* The maximum frame size for an unauthenticated peer, with headroom for later releases. */
 #define HANDSHAKE_UNAUTHENTICATED_FRAME_BYTES_MAX 1024u
 
 struct peer_connection;
 
-/* Call it when the TLS handshake is done. */
+/* Call this when the TLS handshake is complete. */
 void handshake_begin(struct peer_connection *connection);
 void handshake_receive(struct peer_connection *connection, const struct peer_frame *frame);
-/* Judges an authenticated peer again, and tells it what is new. */
+/* Reevaluates an authenticated peer, and sends it whatever has changed on this side. */
 void handshake_refresh(struct peer_connection *connection);
-/* For an identified connection. */
+/* The peer's Hello must have been accepted. */
 void handshake_send_status(struct peer_connection *connection);
 
 #endif

@@ -39,7 +39,7 @@ static void append_handshake_frame(Coracle__Peer__Handshake *handshake, struct b
     mem_free(packed);
 }
 
-/* Appends a Handshake whose alternative `field`, with the case KIND, is `message`. */
+/* Appends a Handshake frame whose oneof is set to `message`. KIND and `field` name the alternative. */
 #define APPEND_HANDSHAKE(KIND, field, message, out)                                                                    \
     do {                                                                                                               \
         Coracle__Peer__Handshake handshake = CORACLE__PEER__HANDSHAKE__INIT;                                           \
@@ -190,7 +190,7 @@ void handshake_encode(const struct handshake_message *message, struct buffer *ou
 
 /* ---- decoding ---- */
 
-/* Copies printable ASCII without spaces, and terminates it. */
+/* Copies printable ASCII without spaces, and NUL-terminates it. Returns false for anything else. */
 static bool decode_word(ProtobufCBinaryData from, char *out, size_t capacity)
 {
     if (from.len >= capacity) return false;

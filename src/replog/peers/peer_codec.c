@@ -8,8 +8,8 @@
 #include "base/protobuf_wire.h"
 #include "replog/peers/peer_message.h"
 
-/* A frame has room for the largest batch that raft sends, even if that is one entry above the batch limit, and for a
-   snapshot chunk. */
+/* A frame must hold the largest batch that Raft sends, which may be a single entry above the batch limit, or a snapshot
+   chunk. */
 _Static_assert(PEER_FRAME_BYTES_MAX >= PEER_PROTOBUF_BYTES_MAX + ENTRY_HEADER_BYTES + ENTRY_PAYLOAD_BYTES_MAX,
                "the largest entry fits into a frame");
 
@@ -19,7 +19,7 @@ _Static_assert(PEER_FRAME_BYTES_MAX >= PEER_PROTOBUF_BYTES_MAX + ENTRY_HEADER_BY
 #define KIND_OFFSET 12
 #define CHECKED_OFFSET 8
 
-/* The largest size of all fields of one message: tags of two bytes, and numbers of ten bytes. */
+/* The maximum encoded size of a message's fields: two bytes per tag, and ten per varint. */
 #define FIELDS_BYTES_MAX (32u * 12)
 _Static_assert(FIELDS_BYTES_MAX <= PEER_PROTOBUF_BYTES_MAX, "a message's fields fit into a frame");
 
@@ -30,7 +30,7 @@ static uint32_t frame_crc(const uint8_t *frame, size_t frame_bytes)
     return crc32c(0, frame + CHECKED_OFFSET, frame_bytes - CHECKED_OFFSET);
 }
 
-/* Makes room for a whole frame. Returns the place for its protobuf message. The trailer follows that message. */
+/* Reserves space for a complete frame. Returns where to write its protobuf message, which the trailer follows. */
 static uint8_t *begin_peer_frame(struct buffer *out, size_t trailer_bytes)
 {
     CHECK(trailer_bytes <= PEER_FRAME_BYTES_MAX - PEER_PROTOBUF_BYTES_MAX);
@@ -38,7 +38,7 @@ static uint8_t *begin_peer_frame(struct buffer *out, size_t trailer_bytes)
     return out->data + out->size + PEER_FRAME_HEADER_BYTES;
 }
 
-/* Writes the header of the frame whose content is complete. */
+/* Fills in the frame's header, once its content has been written. */
 static void finish_peer_frame(struct buffer *out, enum peer_frame_kind kind, const uint8_t *protobuf_end,
                               const uint8_t *end)
 {
@@ -55,7 +55,8 @@ static void finish_peer_frame(struct buffer *out, enum peer_frame_kind kind, con
 enum error peer_frame_next(struct bytes bytes, struct peer_frame *out, size_t *frame_bytes)
 {
     *frame_bytes = 0;
-    /* Check each field as soon as it has arrived, so that another protocol is recognized by its first bytes. */
+    /* Validate each header field as soon as it arrives, so that a foreign protocol is rejected after its first
+       bytes. */
     if (bytes.size < CRC_OFFSET) return ERR_NOT_READY;
     uint32_t content_bytes = get_u32(bytes.data + SIZE_OFFSET);
     if (content_bytes > PEER_FRAME_BYTES_MAX) return ERR_BAD_FRAME;
@@ -84,7 +85,7 @@ enum error peer_frame_next(struct bytes bytes, struct peer_frame *out, size_t *f
 
 /* ---- fields ---- */
 
-/* Writes a number unless it is zero. The tag gives the encoding. */
+/* Writes a numeric field unless it is zero. The tag's wire type selects the encoding. */
 static inline uint8_t *put_message_field(uint8_t *at, uint32_t tag, uint64_t value)
 {
     if (value == 0) return at;
@@ -95,8 +96,8 @@ static inline uint8_t *put_message_field(uint8_t *at, uint32_t tag, uint64_t val
 }
 
 /*
- * The fields of Message in proto/peer.proto: field number, encoding, member of the struct. The same list serves
- * for reading and writing, so that the two can't differ.
+ * The fields of Message in proto/peer.proto: field number, wire type, struct member. Encoder and decoder are both
+ * generated from this list, so they can't diverge.
  */
 #define MESSAGE_NUMBERS(FIELD)                                                                                         \
     FIELD(1, VARINT, type)                                                                                             \
@@ -226,7 +227,7 @@ enum error peer_message_decode(const struct peer_frame *frame, struct peer_messa
     while (protobuf_next(&reader, &field)) {
         switch (field.tag) {
             MESSAGE_NUMBERS(READ)
-        default: /* from a later version */
+        default: /* a field from a later release */
             break;
         }
     }

@@ -1,17 +1,17 @@
 /*
- * peer_codec.h - encodes peer messages as frames: a protobuf message followed by opaque entries. This is the format of
- * RaftProtobufServer and RaftProtobufClient.
+ * peer_codec.h - the framing of the peer protocol, and the encoding of Raft messages.
  *
- * A frame:
+ * A frame is a protobuf message, followed by opaque data:
  *
- *          0  4   frame bytes after this header, at most PEER_FRAME_BYTES_MAX
- *          4  4   crc32c of bytes 8 to the end of the frame
- *          8  4   bytes of the protobuf message
- *         12  4   kind: 1 handshake, 2 message
- *         16  …   the protobuf message (proto/peer.proto: Handshake or Message), then
- *                 the entries' records (replog/log/entry.h) or the snapshot chunk, unchanged
+ *      offset  size
+ *           0     4  size of the frame after this header, at most PEER_FRAME_BYTES_MAX
+ *           4     4  CRC-32C of the frame from offset 8 on
+ *           8     4  size of the protobuf message
+ *          12     4  kind: 1 handshake, 2 message
+ *          16     …  the protobuf message (Handshake or Message in proto/peer.proto), followed by the
+ *                    raw entry records (replog/log/entry.h) or the snapshot chunk
  *
- * Messages are the hot path, and are encoded here by hand. handshake_codec.h has the content of handshake frames.
+ * Messages are on the hot path, so they are encoded by hand. handshake_codec.h encodes the content of handshake frames.
  */
 #ifndef CORACLE_REPLOG_PEERS_PEER_CODEC_H
 #define CORACLE_REPLOG_PEERS_PEER_CODEC_H
@@ -30,14 +30,16 @@ void peer_message_encode(const struct peer_message *from, struct buffer *out);
 enum peer_frame_kind { PEER_FRAME_HANDSHAKE = 1, PEER_FRAME_MESSAGE = 2 };
 
 /*
- * Looks at the beginning of `bytes`. Returns ERR_OK, the size of the frame and its parts if the frame is complete.
- * Returns ERR_NOT_READY if more bytes are needed; then *frame_bytes is the size of the frame, or 0 if that is unknown.
- * Returns ERR_BAD_FRAME if the frame is invalid.
+ * peer_frame_next parses the frame at the start of `bytes`, and verifies its checksum. It returns
+ *
+ * - ERR_OK if the frame is complete. *frame_bytes is its size, and `out` points into `bytes`.
+ * - ERR_NOT_READY if more bytes are needed. *frame_bytes is the frame's size, or 0 if that isn't known yet.
+ * - ERR_BAD_FRAME if the frame is invalid.
  */
 struct peer_frame {
     enum peer_frame_kind kind;
     struct bytes message; /* protobuf */
-    struct bytes trailer; /* entries or chunk */
+    struct bytes trailer; /* entries or a snapshot chunk */
 };
 enum error peer_frame_next(struct bytes bytes, struct peer_frame *out, size_t *frame_bytes);
 

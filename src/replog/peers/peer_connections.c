@@ -1,5 +1,6 @@
 /*
- * peer_connections.c - a connection from its first to its last byte, and when the next one is made.
+ * peer_connections.c - the lifecycle of a peer connection: creating, flushing, closing and reconnecting it, logging
+ * rejections, and measuring the round-trip time.
  */
 #include <stdio.h>
 
@@ -68,7 +69,7 @@ void peer_record_failure(struct peers *peers, struct peer *peer, bool responded)
 {
     peer->failures++;
     peer_schedule_retry(peers, peer);
-    /* A member that should dial this one has been missing for some time already. */
+    /* If that member should be dialing this one, it has already been missing for a while. */
     bool missed = peer->failures >= peers->config->connect_attempts_max || peer_should_dial_us(peers, peer);
     if (responded || !missed || peer->unreachable_logged || peer->guest) return;
     peer->unreachable_logged = true;
@@ -147,7 +148,7 @@ void peer_connection_log_rejection(const struct peer_connection *connection, con
     struct peers *peers = connection->peers;
     if (reason == ERR_REMOVED) return; /* the removal itself was logged */
 
-    /* Both ends dial, so a member may be rejected on either connection. Log that only once. */
+    /* Both sides dial, so a member may be rejected on either connection. Log that only once. */
     member_id member = connection->peer != NULL ? connection->peer->id : connection->identity.admitted.member;
     struct deferred_rejection *deferred = &peers->deferred;
     if (reason != ERR_PEER_UNAUTHENTICATED) {
@@ -197,8 +198,8 @@ void round_trip_sent(struct round_trip *trip, const struct peer_message *heartbe
 {
     bool is_waited_for = trip->expects_reply && trip->sent != 0;
     if (is_waited_for && heartbeat->term == trip->term) return;
-    /* A heartbeat that only announces a commit has no round. The next heartbeat repeats the last round, which the peer
-       has already confirmed. */
+    /* A heartbeat that only announces a new commit index carries no read round. The next heartbeat repeats the last
+       round, which the peer has already confirmed. */
     if (heartbeat->term != trip->term) trip->read_round = 0;
     trip->expects_reply = heartbeat->context > trip->read_round;
     if (trip->expects_reply) trip->read_round = heartbeat->context;

@@ -1,6 +1,6 @@
 /*
- * peer_connections_internal.h - the state of the connections, shared by peers.c, handshake.c and peer_connections.c. Each of
- * them calls only those after it.
+ * peer_connections_internal.h - the connection state shared by peers.c, handshake.c and peer_connections.c. Each of
+ * these calls only the files listed after it.
  */
 #ifndef CORACLE_REPLOG_PEERS_PEER_CONNECTIONS_INTERNAL_H
 #define CORACLE_REPLOG_PEERS_PEER_CONNECTIONS_INTERNAL_H
@@ -12,23 +12,24 @@
 #include "replog/peers/peer_connections.h"
 #include "replog/peers/peer_message.h"
 
-/* A member that should dial this one is dialled if it has been missing for two to four times rpc_timeout. */
+/* In multiples of rpc_timeout. If a member that should dial this one doesn't, this one dials it after one to two times
+   this delay. */
 #define PEER_MISSING_TIMEOUTS 2
 
 /*
- * peer_connections_internal.h - how long a peer takes to answer, measured by the leader's heartbeats and their replies.
+ * The round-trip time to a peer, measured by the leader's heartbeats and their replies.
  *
- * An idle follower doesn't answer every heartbeat, so the time is measured from the newest one. But a heartbeat that
- * begins a round of reads is answered at once, and its time is kept until the reply arrives. Otherwise no measured
- * round trip could be longer than the time between two heartbeats.
+ * An idle follower doesn't reply to every heartbeat, so the time is normally measured from the latest one. But a
+ * heartbeat that starts a read round always gets an immediate reply, so its send time is kept until that reply arrives.
+ * Otherwise no measurement could exceed the heartbeat interval.
  */
 
-/* Set all fields to zero at first. */
+/* Zero-initialize before use. */
 struct round_trip {
     time_ns last; /* 0 if not measured yet */
     struct duration_histogram all;
 
-    time_ns sent; /* when the heartbeat was sent; 0 if it was answered */
+    time_ns sent; /* when the heartbeat was sent; 0 once its reply has arrived */
     raft_term term;
     uint64_t read_round;
     bool expects_reply;
@@ -38,28 +39,28 @@ struct round_trip {
 void round_trip_sent(struct round_trip *trip, const struct peer_message *heartbeat, time_ns now);
 /* Call this when a PEER_APPEND_REPLY has arrived. */
 void round_trip_received(struct round_trip *trip, const struct peer_message *reply, time_ns now);
-/* Call this when the connection, and so the reply, is lost. */
+/* Call this when the connection is lost. */
 void round_trip_lost(struct round_trip *trip);
 
 struct peer;
 
-/* A stream, whether it is known or not yet known which member it belongs to. */
+/* A connection to another node, which may not be identified yet. */
 struct peer_connection {
     struct peers *peers;
     LIST_ENTRY(peer_connection) in_peers;
     struct net_stream *stream;
-    /* The member whose connection this is: the one that was dialed, or else the sender of the Hello. May be NULL. */
+    /* The member that was dialed, or else the sender of the Hello. May be NULL. */
     struct peer *peer;
     enum handshake_state state; /* once it is CLOSED, the struct is freed as soon as no callback uses it */
     bool outgoing;
     bool reported;         /* peers_handler.connected was called, so `lost` must follow */
-    bool goodbye;          /* the other end closes on purpose */
-    struct member_url url; /* that was dialed; if accepted, `host` is the other end's address as text */
-    uint64_t origin;       /* of an accepted connection (address_origin) */
+    bool goodbye;          /* the peer has announced a graceful shutdown */
+    struct member_url url; /* the dialed address; for an accepted connection, `host` is the remote address */
+    uint64_t origin;       /* the remote host of an accepted connection (address_origin) */
     struct admission_evidence evidence;
     struct peer_identity identity;
-    struct configuration *members; /* owned; for identity.members */
-    /* What this end has sent, so that it only sends what is new. The incarnation is 0 before the first Hello. */
+    struct configuration *members; /* owns the storage of identity.members */
+    /* What this side has sent last, so that it sends only changes. The incarnation is 0 before the first Hello. */
     struct {
         member_id member;
         uint64_t incarnation;
@@ -68,7 +69,7 @@ struct peer_connection {
         raft_index members_index;
         struct peer_history history;
     } sent;
-    time_ns since; /* the end of the TLS handshake */
+    time_ns since; /* when the TLS handshake completed */
     time_ns last_received;
     time_ns status_sent_at;
     struct buffer in;
@@ -81,8 +82,8 @@ struct logged_rejection {
     time_ns next_at; /* when the next one may be logged */
 };
 
-/* A rejection of an unknown key is the normal first step of admission by address. So it is only logged if no connection
-   with this key comes up soon. */
+/* Rejecting an unknown key is the normal first step of admission by address. So such a rejection is logged only if no
+   connection with this key succeeds soon afterward. */
 struct deferred_rejection {
     time_ns log_at; /* TIME_NS_NEVER if there is none */
     struct public_key key;
@@ -102,26 +103,26 @@ struct found_key {
 
 struct peer {
     struct configured_member member;
-    struct member_urls hints; /* further addresses, which are only in this node's settings */
+    struct member_urls hints; /* additional addresses that are only in this node's settings */
     member_id id;
     bool guest;
-    struct peer_connection *connection; /* the one in use, or being made */
-    struct peer_address announced;      /* the incarnation is 0 if there is none */
+    struct peer_connection *connection; /* the active connection, or the attempt in progress */
+    struct peer_address announced;      /* its incarnation is 0 if the member has announced no address */
     char version[PEER_VERSION_BYTES];   /* of the member's binary; "" if not known yet */
     struct member_urls client_urls;     /* as the member announced them */
-    struct peer_status status;          /* the last one that came on a connection of this member */
-    uint32_t failures;                  /* since it was reachable last */
+    struct peer_status status;          /* the last status received from this member */
+    uint32_t failures;                  /* consecutive failed attempts */
     time_ns retry_at;                   /* TIME_NS_NEVER while there is a connection */
     time_ns dialed_at;
     enum dial_result last_dial;
-    time_ns duplicate_since; /* since when the member rejects this node as a second process; 0 if it doesn't */
+    time_ns duplicate_since; /* when the member first rejected this node as a duplicate process; 0 if it hasn't */
     struct round_trip round_trip;
     uint64_t bytes_sent, bytes_received;
-    time_ns lost_at;           /* when the member was reachable last, or when this member started */
+    time_ns lost_at;           /* when the member was last reachable, or else when this member started */
     time_ns disconnected_time; /* total time without a connection before `lost_at` */
     struct logged_rejection rejection;
     bool unreachable_logged;
-    bool second_process_logged; /* for the present connection */
+    bool second_process_logged; /* during the current connection */
     bool duplicate_logged;
 };
 
@@ -135,18 +136,18 @@ struct peers {
     struct net_listener *listeners[MEMBER_URLS_MAX];
     struct peer *peers[MEMBERS_MAX + PEERS_GUESTS_MAX];
     uint32_t count;
-    bool assumed;              /* the ids are guesses */
-    bool unnamed;              /* the members don't know this node's name yet */
-    struct member_url own_url; /* this node's address for the others: from its settings, or else from its files */
+    bool assumed;              /* the member ids are provisional */
+    bool unnamed;              /* this node's name isn't in the configuration yet */
+    struct member_url own_url; /* this node's advertised address: from its settings, or else from the configuration */
     bool started;
-    LIST_HEAD(, peer_connection) connections;  /* the newest first */
-    struct logged_rejection unknown_rejection; /* of peers that aren't members */
+    LIST_HEAD(, peer_connection) connections;  /* newest first */
+    struct logged_rejection unknown_rejection; /* for peers that aren't members */
     struct deferred_rejection deferred;
     struct found_key found[FOUND_KEYS_MAX];
     time_ns unknown_key_seen_at;
-    time_ns probe_at; /* when to look for expected nodes (member_config); TIME_NS_NEVER if there is no reason to */
+    time_ns probe_at; /* when to dial the expected nodes (member_config); TIME_NS_NEVER if not scheduled */
     time_ns probed_at;
-    const struct net_stream_handler *stream_handler; /* of all connections */
+    const struct net_stream_handler *stream_handler; /* shared by all connections */
     struct random random;
     bool stopped;
 };
@@ -156,7 +157,8 @@ time_ns peers_now(const struct peers *peers);
 struct peer *peers_find(struct peers *peers, member_id id);
 /* Adds a connection without a stream. */
 struct peer_connection *peer_connection_new(struct peers *peers, enum handshake_state state);
-/* Marks the connection for peer_connections_free_closed, since its callbacks may still be on the stack. */
+/* Marks the connection as closed. peer_connections_free_closed frees it later, because its callbacks may still be on
+   the stack. */
 void peer_connection_mark_closed(struct peer_connection *connection);
 void peer_connections_free_closed(struct peers *peers);
 /* Returns true if the peer's Hello was accepted. */
@@ -170,25 +172,28 @@ static inline bool peer_connection_is_up(const struct peer_connection *connectio
     return connection != NULL &&
            (connection->state == HANDSHAKE_BOOTSTRAPPING || connection->state == HANDSHAKE_ESTABLISHED);
 }
-/* Returns true if the other member should make the connection. The member with the smaller id does that. A node that
-   joins has to connect itself: first no member knows its address, and then the others wait until they know its name. */
+/* Returns true if the other member is responsible for dialing. Normally that is the member with the smaller id. But a
+   joining node always dials: at first no member knows its address, and then the members wait until it has a name. */
 bool peer_should_dial_us(const struct peers *peers, const struct peer *peer);
-/* Sets the time of the next attempt for a member without a connection. */
+/* Schedules the next attempt to connect to a member, with backoff and jitter. */
 void peer_schedule_retry(struct peers *peers, struct peer *peer);
-/* Counts a failed attempt, and plans the next one. `responded` is true if a node was at the member's address. */
+/* Counts a failed attempt, and schedules the next one. `responded` is true if an admitted node was at the member's
+   address. */
 void peer_record_failure(struct peers *peers, struct peer *peer, bool responded);
-/* Resets a connection. `crashed` says whether the other end is assumed to have crashed. */
+/* Aborts a connection. `crashed` is true if the peer is assumed to have crashed. */
 void peer_connection_reset(struct peer_connection *connection, bool crashed);
-/* Like peer_connection_reset, but sends the output first. */
+/* Sends the buffered output, then closes the connection gracefully. */
 void peer_connection_close(struct peer_connection *connection);
-/* Like peer_connection_close, for a peer that may never close its end. Such a stream would hold a socket and a TLS session for
-   long after net_close. So it moves to a new connection in HANDSHAKE_CLOSING, which is limited in time and number. */
+/* Like peer_connection_close, for a peer that may never close its side. Such a stream would hold a socket and a TLS
+   session long after net_close. So the stream is moved to a new connection in HANDSHAKE_CLOSING, whose lifetime and
+   number are limited. */
 void peer_connection_linger(struct peer_connection *connection);
-/* Logs a rejection, within the rate limit. `event` is static. `detail` distinguishes it from others for the same reason. */
+/* Logs a rejection, subject to the rate limit. `event` must be a static string. `detail` explains this particular
+   case. */
 void peer_connection_log_rejection(const struct peer_connection *connection, const char *event, enum error reason,
                                    const char *detail);
 void peers_log_deferred_rejection(struct peers *peers);
-/* Logs a violation of the protocol, and resets the connection. */
+/* Logs a protocol violation, and resets the connection. */
 void peer_connection_drop(struct peer_connection *connection, enum error reason, const char *detail);
 void peer_connection_flush(struct peer_connection *connection);
 

@@ -1,5 +1,5 @@
 /*
- * peers.c - connects to the other members, and passes messages.
+ * peers.c - dials and accepts peer connections, and sends and receives their messages. Implements peer_connections.h.
  */
 #include "base/mem.h"
 #include "base/probe.h"
@@ -57,7 +57,7 @@ static void peers_receive_message(struct peer_connection *connection, const stru
         peer_connection_drop(connection, ERR_BAD_PROTOCOL, "a message before the handshake");
         return;
     }
-    if (connection->state != HANDSHAKE_ESTABLISHED) return; /* such as after a new incarnation */
+    if (connection->state != HANDSHAKE_ESTABLISHED) return; /* for example, just after a new incarnation */
     struct peer_message message;
     if (peer_message_decode(frame, &message) != ERR_OK) {
         peer_connection_drop(connection, ERR_BAD_FRAME, "a message that can't be read");
@@ -75,7 +75,7 @@ static void peers_receive_message(struct peer_connection *connection, const stru
     peer_message_release(&message);
 }
 
-/* Returns the size limit of the next frame. Only a member sends entries. */
+/* Returns the maximum size of the next frame. Only a member may send entries. */
 static size_t frame_bytes_max(const struct peer_connection *connection)
 {
     if (connection->state <= HANDSHAKE_AUTHENTICATING) return HANDSHAKE_UNAUTHENTICATED_FRAME_BYTES_MAX;
@@ -89,7 +89,7 @@ static void peers_on_received(void *user, struct bytes bytes)
     if (connection->state == HANDSHAKE_CLOSING) return;
     connection->last_received = peers_now(peers);
     if (connection->peer != NULL) connection->peer->bytes_received += bytes.size;
-    /* Whole frames are read in place. Only an incomplete frame is kept. */
+    /* Complete frames are parsed in place. Only a partial frame is buffered. */
     bool buffered = connection->in.size > 0;
     if (buffered) buffer_append(&connection->in, bytes.data, bytes.size);
     struct bytes left = buffered ? buffer_bytes(&connection->in) : bytes;
@@ -134,8 +134,8 @@ static void peers_on_closed(void *user, enum net_close_reason reason)
 {
     struct peer_connection *connection = user;
     connection->stream = NULL;
-    /* The streams of a killed process end with or without a reset. Only a goodbye shows that a process stopped on
-       purpose. */
+    /* A killed process's connections may close with or without a reset. Only PEER_GOODBYE distinguishes a graceful
+       shutdown from a crash. */
     peer_connection_reset(connection, net_was_connected(reason));
 }
 
@@ -144,7 +144,7 @@ static const struct net_stream_handler stream_handler = {.connected = peers_on_c
                                                          .drained = peers_on_drained,
                                                          .closed = peers_on_closed};
 
-/* Closes an unauthenticated connection if there are too many, preferably one from `origin`. */
+/* Evicts the oldest unauthenticated connection if there are too many, preferably one from `origin`. */
 static void limit_unauthenticated_peers(struct peers *peers, uint64_t origin)
 {
     struct peer_connection *connection, *oldest = NULL, *oldest_from_host = NULL;
@@ -153,7 +153,7 @@ static void limit_unauthenticated_peers(struct peers *peers, uint64_t origin)
         bool is_accepted = connection->state == HANDSHAKE_AUTHENTICATING && !connection->outgoing;
         if (!is_accepted && connection->state != HANDSHAKE_CLOSING) continue;
         count++;
-        oldest = connection; /* new connections are added in front */
+        oldest = connection; /* the list is ordered newest first */
         if (connection->origin == origin) oldest_from_host = connection;
     }
     if (count >= PEERS_UNAUTHENTICATED_MAX)
@@ -184,8 +184,8 @@ static struct peer_connection *dial_peer_url(struct peers *peers, const struct m
     return connection;
 }
 
-/* Tries the member's addresses in turn: first those of the configuration, then those of this node's settings, and then
-   the one that the member announced. */
+/* Each attempt dials the next of the member's addresses: those in the configuration, then those in this node's
+   settings, then the one that the member announced. */
 static void dial_peer(struct peers *peers, struct peer *peer)
 {
     const struct member_urls *urls = &peer->member.peer_urls, *hints = &peer->hints;
@@ -216,7 +216,7 @@ static bool is_address_dialed(const struct peers *peers, const struct configured
     return false;
 }
 
-/* Dials the nodes that count as listed but aren't members, to find out which keys they have. */
+/* Dials the expected nodes that aren't members yet, to learn their keys. */
 static void probe_expected_nodes(struct peers *peers)
 {
     const struct configuration *expected = peers->config->expected_nodes;
@@ -230,8 +230,8 @@ static void probe_expected_nodes(struct peers *peers)
 
 /* ---- the list of members ---- */
 
-/* Connects to a member, or waits for its connection. All members that this one has met before are dialled at once: they
-   should learn of its new life soon, and may be slow to try again themselves. */
+/* Dials a member, or waits for it to dial. A member that was connected before is always dialed immediately: it should
+   learn of this node's new incarnation quickly, and may be in a long backoff. */
 static void dial_or_await_peer(struct peers *peers, struct peer *peer)
 {
     bool was_met = peer->announced.incarnation != 0;
@@ -256,7 +256,7 @@ static void remove_peer(struct peers *peers, uint32_t number)
     peers->peers[number] = peers->peers[--peers->count];
 }
 
-/* Returns further addresses of this member that are only in the settings. */
+/* Returns the member's addresses from this node's settings, if they differ from those in the configuration. */
 static struct member_urls configured_hints_of(const struct peers *peers, const struct configured_member *member)
 {
     const struct configured_member *listed = configuration_find_name(&peers->config->members, member->node_id);
@@ -297,7 +297,7 @@ void peers_set_members(struct peers *peers, member_id self, const struct configu
     }
 }
 
-/* ---- functions of the interface ---- */
+/* ---- public functions ---- */
 
 const struct member_url *peers_address(const struct peers *peers, member_id member)
 {
@@ -399,8 +399,8 @@ void peers_free(struct peers *peers)
     mem_free(peers);
 }
 
-/* Returns the time at which the connection is reset. Until its Hello is accepted, a peer can't extend that by sending
-   bytes slowly. */
+/* Returns the time at which the connection times out. Until its Hello is accepted, a peer can't extend the deadline by
+   trickling bytes. */
 static time_ns peer_connection_deadline(const struct peer_connection *connection)
 {
     if (connection->state == HANDSHAKE_CLOSED || connection->state == HANDSHAKE_CONNECTING) return TIME_NS_NEVER;
@@ -422,7 +422,7 @@ void peers_tick(struct peers *peers, time_ns now)
         if (now >= peer_connection_deadline(connection)) {
             peer_connection_reset(connection, false);
         } else if (now >= next_status_time(connection)) {
-            /* Tokens expire, and a joiner's request may have to be proposed again. */
+            /* Reevaluate periodically: join tokens expire, and a join request may have to be proposed again. */
             if (connection->identity.admitted.credential != ADMITTED_BY_KEY || !peer_connection_is_up(connection))
                 handshake_refresh(connection);
             if (peer_connection_is_identified(connection)) handshake_send_status(connection);

@@ -4,7 +4,8 @@
  * The server may be buggy, another product, or hostile. Every response of a session passes through here, so commands
  * can rely on these rules without checking them again:
  *
- *     headers    Responses to Range, Txn, HashKV and Watch (unless canceled) have one. call_try_request covers the others.
+ *     headers    Responses to Range, Txn, HashKV and Watch (unless canceled) have one.
+ *                call_try_request covers the others.
  *     revisions  Adding 1 to a revision doesn't overflow.
  *     keys       A returned key is nonempty, and within the requested range. Keys are ascending if that order was
  *                requested, and a page with `more` set is nonempty, so pagination makes progress.

@@ -1,6 +1,6 @@
 /*
- * snapshot_file.h - reads and fully verifies a saved state: a node's snapshot, a backup (replog/snapshot/snapshot_format.h),
- * an etcd backup, or an etcd data directory.
+ * snapshot_file.h - reads and fully verifies a saved state: a node's snapshot, a backup
+ * (replog/snapshot/snapshot_format.h), an etcd backup, or an etcd data directory.
  */
 #ifndef CORACLE_BACKUP_RESTORE_SNAPSHOT_FILE_H
 #define CORACLE_BACKUP_RESTORE_SNAPSHOT_FILE_H

@@ -1,2 +1,8 @@
-client_tests = ['answer_error', 'answer_text', 'client', 'endpoints', 'methods']
+client_tests = [
+    'client',
+    'endpoints',
+    'methods',
+    'response_error',
+    'response_text',
+]
 test_support += files('script_net.c')

@@ -73,7 +73,7 @@ static void config_set_defaults(struct config *config)
     set_default_number(config, SETTING_SCRUB_RATE, server.member.scrub_bytes_per_second);
     set_default_number(config, SETTING_MAX_CONNECTIONS, server.connections_max);
     set_default_number(config, SETTING_QUOTA, server.quota_bytes);
-    set_default_number(config, SETTING_HISTORY, server.member.offer);
+    set_default_number(config, SETTING_HISTORY, server.member.memory_budget);
     set_default_number(config, SETTING_CONNECTION_MEMORY, server.connection_memory_max);
     set_default_number(config, SETTING_IDLE_TIMEOUT, (uint64_t)(server.idle_timeout / TIME_NS_PER_MS));
     set_default_number(config, SETTING_SLOW_CALL, (uint64_t)(server.slow_call / TIME_NS_PER_MS));

@@ -107,7 +107,7 @@ void context_server_config(const struct config *config, const struct configurati
     out->member.scrub_bytes_per_second = config_number(config, SETTING_SCRUB_RATE);
     out->connections_max = (uint32_t)config_number(config, SETTING_MAX_CONNECTIONS);
     out->quota_bytes = config_number(config, SETTING_QUOTA);
-    out->member.offer = config_number(config, SETTING_HISTORY);
+    out->member.memory_budget = config_number(config, SETTING_HISTORY);
     uint64_t retention = config_number(config, SETTING_COMPACTION_RETENTION);
     if (config_number(config, SETTING_COMPACTION_MODE) == COMPACTION_MODE_REVISION) {
         out->history_revisions = (store_revision)retention;

@@ -59,7 +59,8 @@ void memory_budget_apply(const struct config *config, uint64_t limit_bytes, stru
                     "lower quota_bytes\"",
                     quota_bytes, server->quota_bytes, limit_bytes);
     }
-    if (!is_setting_given(config, SETTING_HISTORY)) clamp_budget(&server->member.offer, limit_bytes / HISTORY_SHARE);
+    if (!is_setting_given(config, SETTING_HISTORY))
+        clamp_budget(&server->member.memory_budget, limit_bytes / HISTORY_SHARE);
     if (!is_setting_given(config, SETTING_CONNECTION_MEMORY)) {
         clamp_budget(&server->connection_memory_max, limit_bytes / CLIENTS_SHARE);
         /* Leave space for the largest request, which may arrive base64-encoded in a buffer that grows by doubling. */

@@ -94,7 +94,7 @@ void leadership_annotate_messages(const struct replog *replog, struct replog_eff
         struct peer_message *message = &effects->raft.messages[i];
         if (message->type != PEER_APPEND_REPLY) continue;
         message->disk_full = replog->current.disk_full;
-        message->budget = replog->config.offer;
+        message->budget = replog->config.memory_budget;
         message->priority = claimed_priority(replog);
     }
 }
@@ -104,7 +104,7 @@ void leadership_receive(struct replog *replog, const struct peer_message *messag
     struct peer_view *peer_view = replog_peer_view(replog, message->from);
     if (peer_view == NULL) return;
     peer_view->has_space = !message->disk_full;
-    peer_view->offer = message->budget;
+    peer_view->memory_budget = message->budget;
     peer_view->priority = message->priority;
 }
 
@@ -112,7 +112,7 @@ void leadership_reset(struct replog *replog)
 {
     for (uint32_t i = 0; i < replog->peer_view_count; i++) {
         replog->peer_views[i].has_space = false;
-        replog->peer_views[i].offer = 0;
+        replog->peer_views[i].memory_budget = 0;
         replog->peer_views[i].demand = (struct snapshot_demand){.index = 0};
         replog->peer_views[i].priority = 0;
         replog->peer_views[i].eligible_since = 0;
@@ -125,10 +125,10 @@ void leadership_reset(struct replog *replog)
 
 uint64_t replog_min_memory_budget(const struct replog *replog)
 {
-    uint64_t smallest = replog->config.offer;
+    uint64_t smallest = replog->config.memory_budget;
     for (uint32_t i = 0; i < replog->peer_view_count; i++) {
         if (configuration_is_witness(raft_members(replog->raft), replog->peer_views[i].id)) continue;
-        if (replog->peer_views[i].offer < smallest) smallest = replog->peer_views[i].offer;
+        if (replog->peer_views[i].memory_budget < smallest) smallest = replog->peer_views[i].memory_budget;
     }
     return smallest;
 }

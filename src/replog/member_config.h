@@ -44,7 +44,7 @@ struct member_config {
     uint64_t append_bytes_max, inflight_bytes_max; /* limits for log records sent to a peer, see raft.h */
     uint64_t unapplied_bytes_max;                  /* see raft.h */
     uint64_t apply_work_max;                       /* see replog.h, also for the next field */
-    uint64_t offer;
+    uint64_t memory_budget;
     uint32_t priority; /* see replog.h, also for the next field */
     time_ns priority_pause;
     time_ns scrub_interval; /* between two passes over all files; 0 disables them (corruption.h) */

@@ -207,7 +207,7 @@ struct replog_config {
     uint32_t snapshot_state_percent; /* and also exceeds this percentage of the state's size */
     /* The approximate work that is applied between two ticks, in the units of commands.cost; at least 1. */
     uint64_t apply_work_max;
-    uint64_t offer; /* see replog_min_memory_budget */
+    uint64_t memory_budget; /* see replog_min_memory_budget */
     /* Leadership moves to the voter with the highest priority that has been healthy and caught up for steady_time, at
        most once per priority_pause. */
     uint32_t priority;
@@ -376,7 +376,7 @@ enum error replog_propose_own(struct replog *replog, struct entry *entry, struct
 /* Checks with a quorum that this member is the leader, and reports the result to requests.leadership_checked. No result
    is reported after the deadline. */
 void replog_check_leadership(struct replog *replog, uint64_t request, time_ns deadline);
-/* Each member reports its memory budget (replog_config.offer) to the leader in its acknowledgments. Returns the
+/* Each member reports its memory budget (replog_config.memory_budget) to the leader in its acknowledgments. Returns the
    smallest budget of any data member, or 0 if one of them hasn't reported to this leader yet. */
 uint64_t replog_min_memory_budget(const struct replog *replog);
 /* Works like raft_status. */

@@ -110,7 +110,7 @@ struct peer_view {
     uint64_t replied;
     /* The next three fields are the peer's latest report, and are reset when the leader changes. */
     bool has_space;                /* on the member's disk */
-    uint64_t offer;                /* the memory budget; 0 if not reported yet */
+    uint64_t memory_budget;        /* the memory budget; 0 if not reported yet */
     struct snapshot_demand demand; /* the snapshot that a witness requests */
     uint32_t release;              /* of the peer's binary, from its last handshake; 0 if unknown */
     /* For leadership priorities. The first two fields are reset when the leader changes. */

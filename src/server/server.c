@@ -654,7 +654,7 @@ void server_config_defaults(struct server_config *config)
     };
     member_config_defaults(&config->member);
     config->member.apply_work_max = KV_APPLY_VISITS_MAX;
-    config->member.offer = 4ull * 1024 * 1024 * 1024;
+    config->member.memory_budget = 4ull * 1024 * 1024 * 1024;
 }
 
 bool server_config_is_shared(const struct member_urls *urls, const struct member_url *url)

@@ -84,7 +84,7 @@ static void draw_config(struct random *random, uint32_t load, struct server_conf
     config->member.cache_bytes_max = PICK(random, 1, 16, 256, 8192) * 1024;
     config->member.unapplied_bytes_max = config->member.cache_bytes_max * 64;
     config->member.log_tail_bytes = operations_of(load, PICK(random, 0, 1, 2, 5, 10, 1000)) * OPERATION_LOG_BYTES;
-    config->member.offer = operations_of(load, PICK(random, 1, 2, 5, 10, 20, 1000)) * OPERATION_LOG_BYTES;
+    config->member.memory_budget = operations_of(load, PICK(random, 1, 2, 5, 10, 20, 1000)) * OPERATION_LOG_BYTES;
     config->member.scrub_interval = (time_ns)PICK(random, 0, 1, 2, 5) * TIME_NS_PER_S;
     config->member.scrub_bytes_per_second = PICK(random, 1, 4, 64) * 1024 * 1024;
     /* With one entry or a few in each message, the entries of one message are durable while the next one is on its

@@ -15,7 +15,7 @@ void offline_log_open(struct offline_log *log, const struct snapshot_header *hea
                                         .heartbeat_interval = TIME_NS_PER_S / 10,
                                         .seed = 1};
     config->cluster_id = header->cluster_id;
-    config->offer = KV_HISTORY_BYTES_BUDGET;
+    config->memory_budget = KV_HISTORY_BYTES_BUDGET;
     config->apply_work_max = KV_APPLY_VISITS_MAX;
     config->requests_max = REPLOG_REQUESTS_LIMIT;
     struct kv_config kv = {.content_scrub = CONTENT_SCRUB_LIMITS_DEFAULT};

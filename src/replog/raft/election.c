@@ -15,7 +15,7 @@ static bool election_in_startup_wait(const struct raft *raft)
 {
     if (raft->now >= raft->listen_until) return false;
     for (uint32_t i = 0; i < raft->peer_count; i++) {
-        if (!raft->peers[i].heard && progress_is_member(&raft->peers[i])) return true;
+        if (!raft->peers[i].term_known && progress_is_member(&raft->peers[i])) return true;
     }
     return false;
 }
@@ -304,8 +304,9 @@ void election_on_resume(struct raft *raft)
 {
     /* Extend the timer only if the leader has been in contact since the last pause. Otherwise let the pre-vote find out
        whether there is still a leader. */
-    if (raft->role != RAFT_FOLLOWER || raft->leader == 0 || raft->leader_crashed || !raft->leader_heard_lately) return;
-    raft->leader_heard_lately = false;
-    raft->leader_heard = raft->now;
+    if (raft->role != RAFT_FOLLOWER || raft->leader == 0 || raft->leader_crashed || !raft->leader_contact_since_resume)
+        return;
+    raft->leader_contact_since_resume = false;
+    raft->leader_contact = raft->now;
     election_reset_timer(raft);
 }

@@ -34,7 +34,7 @@ void progress_begin(const struct raft *raft, struct progress *peer)
     peer->log_read_pending = false;
     peer->caught_up = false;
     peer->removal_index = 0;
-    peer->last_heard = raft->role == RAFT_LEADER ? raft->now : 0;
+    peer->last_contact = raft->role == RAFT_LEADER ? raft->now : 0;
     peer->read_round = 0;
 }
 

@@ -209,20 +209,20 @@ void leader_transfer(struct raft *raft, member_id target, struct raft_effects *e
 /* ---- time ---- */
 
 /* Returns the set of this member and all peers that have responded after `time` and aren't recovering. */
-static member_set heard_after(const struct raft *raft, time_ns time)
+static member_set active_since(const struct raft *raft, time_ns time)
 {
-    member_set heard = 1u << raft->number;
+    member_set active = 1u << raft->number;
     for (uint32_t i = 0; i < raft->peer_count; i++) {
         const struct progress *peer = &raft->peers[i];
-        heard |= (member_set)(!peer->recovering && peer->last_heard > time) << peer->number;
+        active |= (member_set)(!peer->recovering && peer->last_contact > time) << peer->number;
     }
-    return heard;
+    return active;
 }
 
 static void leader_check_quorum(struct raft *raft, struct raft_effects *effects)
 {
     const struct configuration *members = raft_members(raft);
-    member_set active = heard_after(raft, raft->now - raft->config.election_timeout);
+    member_set active = active_since(raft, raft->now - raft->config.election_timeout);
     raft->quorum_deadline = raft->now + raft->config.election_timeout;
     if (configuration_is_quorum(members, active)) return;
     PROBE(LEADER_LOST_QUORUM);
@@ -235,7 +235,7 @@ static void leader_check_quorum(struct raft *raft, struct raft_effects *effects)
 void leader_on_resume(struct raft *raft)
 {
     if (raft->role != RAFT_LEADER) return;
-    if (!configuration_is_quorum(raft_members(raft), heard_after(raft, raft->quorum_postponed_at))) return;
+    if (!configuration_is_quorum(raft_members(raft), active_since(raft, raft->quorum_postponed_at))) return;
     raft->quorum_postponed_at = raft->now;
     raft->quorum_deadline = raft->now + raft->config.election_timeout;
 }
@@ -333,7 +333,7 @@ void leader_on_append_reply(struct raft *raft, const struct peer_message *messag
 {
     struct progress *peer = raft_peer(raft, message->from);
     if (raft->role != RAFT_LEADER || peer == NULL) return;
-    peer->last_heard = raft->now;
+    peer->last_contact = raft->now;
     bool was_recovering = peer->recovering;
     if (message->recovering && !message->rejected) PROBE(ACK_OF_RECOVERING);
     peer->recovering = message->recovering;

@@ -72,7 +72,7 @@ static uint64_t digest_progress(const struct raft *raft, const struct progress *
     bool probes = peer->state != PROGRESS_REPLICATE;
     uint64_t digest = DIGEST(peer->state, peer->match, peer->next, peer->sent_commit, peer->removal_index,
                              probes && peer->probe_sent, probes && peer->probe_has_entries, peer->log_read_pending,
-                             peer->read_round, peer->last_heard + timeout > raft->now);
+                             peer->read_round, peer->last_contact + timeout > raft->now);
     for (uint32_t i = 0; i < peer->inflight_count; i++) {
         raft_index last_index = peer->inflight[(peer->inflight_head + i) % PROGRESS_INFLIGHT_MAX].last_index;
         digest = DIGEST(digest, last_index, peer->last_advanced + 2 * timeout > raft->now);
@@ -84,7 +84,7 @@ static uint64_t digest_peer(const struct raft *raft, const struct progress *peer
 {
     uint64_t digest = DIGEST(names[peer->id], peer->connected, peer->recovering);
     bool wiped = raft->recovering && raft->no_vote_before_term > 0;
-    if (wiped || raft->now < raft->listen_until) digest = DIGEST(digest, peer->heard, peer->heard_term);
+    if (wiped || raft->now < raft->listen_until) digest = DIGEST(digest, peer->term_known, peer->first_term);
     if (raft->role == RAFT_LEADER) return DIGEST(digest, digest_progress(raft, peer));
     return raft->role == RAFT_FOLLOWER ? digest : DIGEST(digest, peer->granted, peer->rejected);
 }
@@ -104,7 +104,7 @@ static uint64_t digest_follower(const struct raft *raft)
 {
     bool owes_response = raft->now >= raft->last_ack_at + raft->config.election_timeout / 3;
     uint64_t digest = DIGEST(raft->verified, raft->ack_context, raft->last_acked_context,
-                             owes_response ? UINT64_MAX : raft->last_acked, raft->leader_heard_lately);
+                             owes_response ? UINT64_MAX : raft->last_acked, raft->leader_contact_since_resume);
     for (uint32_t i = 0; i < raft->forwarded_count; i++) digest = DIGEST(digest, raft->forwarded[i].context);
     return digest;
 }

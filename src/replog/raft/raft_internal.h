@@ -58,10 +58,10 @@ struct progress {
     bool log_read_pending;  /* the host is reading entries for the peer */
     bool recovering;        /* its acknowledgments count toward no quorum */
     bool granted, rejected; /* the peer's vote in the current campaign */
-    bool heard;             /* the peer's term was received since startup; heard_term is the first value */
-    raft_term heard_term;
+    bool term_known;        /* the peer's term was received since startup; first_term is the first value */
+    raft_term first_term;
     struct incarnation_record incarnation_record; /* what the peer has reported in its current incarnation */
-    time_ns last_heard;
+    time_ns last_contact;
     time_ns last_advanced; /* when `match` last advanced, or the window was last empty */
     uint64_t read_round;   /* the last read barrier round that the peer confirmed */
     struct inflight inflight[PROGRESS_INFLIGHT_MAX];
@@ -138,9 +138,9 @@ struct raft {
 
     /* Elections. */
     time_ns election_deadline;
-    time_ns leader_heard;     /* time of the last message from a leader; 0 if there was none */
-    bool leader_heard_lately; /* a leader's message has arrived since the last RAFT_RESUMED */
-    bool leader_crashed;      /* the leader's connection was reset, or there is no leader yet: campaign soon */
+    time_ns leader_contact;           /* time of the last message from a leader; 0 if there was none */
+    bool leader_contact_since_resume; /* a leader's message has arrived since the last RAFT_RESUMED */
+    bool leader_crashed;              /* the leader's connection was reset, or there is no leader yet: campaign soon */
     uint32_t quick_tries;
     uint32_t idle_timeouts; /* consecutive election timeouts in which this member couldn't campaign */
     bool transfer_campaign;

@@ -403,7 +403,7 @@ static struct raft_peer_status raft_progress_status(const struct raft *raft, con
         .id = peer->id,
         .match = peer->match,
         .next = peer->next,
-        .recently_active = peer->last_heard != 0 && peer->last_heard + raft->config.election_timeout > raft->now,
+        .recently_active = peer->last_contact != 0 && peer->last_contact + raft->config.election_timeout > raft->now,
         .caught_up = peer->caught_up,
         .connected_since = peer->connected_since,
         .needs_snapshot = peer->state == PROGRESS_SNAPSHOT,

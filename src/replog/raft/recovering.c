@@ -23,7 +23,7 @@ void recovering_on_stale_disk(struct raft *raft, struct raft_effects *effects)
     if (raft->no_vote_before_term == 0) raft->no_vote_before_term = 1;
     raft->recovery_read_requested = false;
     raft->recovery_read_index = 0;
-    for (uint32_t i = 0; i < raft->peer_count; i++) raft->peers[i].heard = false;
+    for (uint32_t i = 0; i < raft->peer_count; i++) raft->peers[i].term_known = false;
     raft->state_dirty = true;
 }
 
@@ -34,14 +34,14 @@ static bool is_wiped(const struct raft *raft)
 
 /* Returns true if a wiped member still needs this peer's term, because it may have voted for the peer. A member without
    a name has never started, and can't have been a candidate (membership_change.c). */
-static bool must_be_heard(const struct raft *raft, const struct progress *peer)
+static bool recovering_needs_term(const struct raft *raft, const struct progress *peer)
 {
-    return !peer->heard && progress_is_member(peer) && raft_members(raft)->items[peer->number].node_id[0] != 0;
+    return !peer->term_known && progress_is_member(peer) && raft_members(raft)->items[peer->number].node_id[0] != 0;
 }
 
 bool recovering_awaits(const struct raft *raft, const struct progress *peer)
 {
-    return raft->recovering && is_wiped(raft) && must_be_heard(raft, peer);
+    return raft->recovering && is_wiped(raft) && recovering_needs_term(raft, peer);
 }
 
 /*
@@ -54,8 +54,8 @@ static bool find_term_before_wipe(const struct raft *raft, raft_term *out)
     *out = 0;
     for (uint32_t i = 0; i < raft->peer_count; i++) {
         const struct progress *peer = &raft->peers[i];
-        if (must_be_heard(raft, peer)) return false;
-        if (peer->heard_term > *out) *out = peer->heard_term;
+        if (recovering_needs_term(raft, peer)) return false;
+        if (peer->first_term > *out) *out = peer->first_term;
     }
     return true;
 }

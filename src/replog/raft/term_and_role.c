@@ -16,7 +16,8 @@ void election_reset_timer(struct raft *raft)
 bool election_is_sticky(const struct raft *raft)
 {
     if (raft->role == RAFT_LEADER) return true;
-    return raft->leader != 0 && !raft->leader_crashed && raft->now < raft->leader_heard + raft->config.election_timeout;
+    return raft->leader != 0 && !raft->leader_crashed &&
+           raft->now < raft->leader_contact + raft->config.election_timeout;
 }
 
 void raft_become_follower(struct raft *raft, raft_term term, member_id leader, struct raft_effects *effects)
@@ -95,9 +96,9 @@ void raft_record_peer_term(struct raft *raft, member_id id, raft_term term)
     if (term > peer->incarnation_record.term)
         peer->incarnation_record =
             (struct incarnation_record){.incarnation = peer->incarnation_record.incarnation, .term = term};
-    if (peer->heard) return;
-    peer->heard = true;
-    peer->heard_term = term;
+    if (peer->term_known) return;
+    peer->term_known = true;
+    peer->first_term = term;
 }
 
 static bool is_from_leader(enum peer_message_type type)
@@ -168,8 +169,8 @@ bool raft_accept_leader(struct raft *raft, const struct peer_message *message, s
     if (raft->role != RAFT_FOLLOWER || raft->leader != message->from) {
         raft_become_follower(raft, message->term, message->from, effects);
     }
-    raft->leader_heard = raft->now;
-    raft->leader_heard_lately = true;
+    raft->leader_contact = raft->now;
+    raft->leader_contact_since_resume = true;
     raft->leader_crashed = false;
     raft->quick_tries = 0;
     raft->idle_timeouts = 0;

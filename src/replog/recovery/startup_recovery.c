@@ -354,7 +354,7 @@ static struct replog *create_replog(const struct startup *startup, const struct 
     settings->snapshot_log_bytes_min = config->snapshot_log_bytes_min;
     settings->snapshot_state_percent = config->snapshot_state_percent;
     settings->apply_work_max = config->apply_work_max;
-    settings->offer = config->offer;
+    settings->memory_budget = config->memory_budget;
     settings->priority = config->priority;
     settings->priority_pause = config->priority_pause;
     settings->learners_max = config->learners_max;

@@ -52,7 +52,7 @@ static void open_log(struct fixture *fixture)
         .incarnation = 1,
         .snapshot_log_bytes_min = UINT64_MAX / 2,
         .apply_work_max = UINT64_MAX,
-        .offer = KV_HISTORY_BYTES_BUDGET,
+        .memory_budget = KV_HISTORY_BYTES_BUDGET,
         .requests_max = REPLOG_REQUESTS_LIMIT,
         .request_timeout = ELECTION_TIMEOUT,
         .learners_max = 1,

@@ -55,7 +55,7 @@ static void configure(struct harness *harness, struct harness_member *member)
         .snapshot_log_bytes_min = options->snapshot_log_bytes_min,
         .snapshot_state_percent = options->snapshot_state_percent,
         .apply_work_max = options->apply_looks_max,
-        .offer = options->history_bytes_budget,
+        .memory_budget = options->history_bytes_budget,
         .requests_max = options->requests_max,
         .request_timeout = options->request_timeout,
         .forward_timeout = options->forward_timeout,

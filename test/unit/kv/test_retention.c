@@ -170,13 +170,14 @@ static void test_the_smallest_offer_is_the_budget(void **state)
     (void)state;
     struct harness_options options = {.count = 3, .seed = 45};
     struct harness *harness = harness_new(&options);
-    for (member_id id = 1; id <= 3; id++) harness->members[id].config.offer = 10000 * id;
-    harness->members[2].config.offer = 0; /* an older version offers none, and wouldn't understand the command */
+    for (member_id id = 1; id <= 3; id++) harness->members[id].config.memory_budget = 10000 * id;
+    harness->members[2].config.memory_budget =
+        0; /* an older version offers none, and wouldn't understand the command */
     harness_elect(harness);
     assert_budget(harness, KV_HISTORY_BYTES_BUDGET);
 
     harness_crash(harness, 2, true);
-    harness->members[2].config.offer = 20000;
+    harness->members[2].config.memory_budget = 20000;
     assert_budget(harness, KV_HISTORY_BYTES_BUDGET); /* the member may still come back with its old version */
     harness_start(harness, 2);
     assert_budget(harness, 10000);
@@ -186,7 +187,7 @@ static void test_the_smallest_offer_is_the_budget(void **state)
     harness_crash(harness, 1, true);
     harness_run(harness, 5 * HARNESS_ELECTION_TIMEOUT);
     assert_budget(harness, 10000);
-    harness->members[1].config.offer = 50000;
+    harness->members[1].config.memory_budget = 50000;
     harness_start(harness, 1);
     assert_budget(harness, 20000);
     /* The command isn't proposed repeatedly. */

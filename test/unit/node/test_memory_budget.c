@@ -48,7 +48,7 @@ static void a_small_machine_gets_a_small_quota(void **state)
     (void)state;
     struct server_config server = share(NULL, 4 * GIB);
     assert_int_equal(server.quota_bytes, 4 * GIB / 3);
-    assert_int_equal(server.member.offer, GIB);
+    assert_int_equal(server.member.memory_budget, GIB);
     assert_int_equal(server.connection_memory_max, 512 * MIB);
     assert_false(server.quota_is_lowered); /* the quota wasn't set explicitly */
     assert_int_equal(warnings, 0);
@@ -62,7 +62,7 @@ static void a_large_machine_has_the_defaults(void **state)
     struct server_config defaults, server = share(NULL, 256 * GIB);
     server_config_defaults(&defaults);
     assert_int_equal(server.quota_bytes, defaults.quota_bytes);
-    assert_int_equal(server.member.offer, defaults.member.offer);
+    assert_int_equal(server.member.memory_budget, defaults.member.memory_budget);
     assert_int_equal(server.connection_memory_max, defaults.connection_memory_max);
 }
 
@@ -85,7 +85,7 @@ static void what_is_set_for_others_stays(void **state)
 {
     (void)state;
     char history[] = "--history-bytes=3GiB", connections[] = "--connection-memory-bytes=1GiB";
-    assert_int_equal(share(history, 4 * GIB).member.offer, 3 * GIB);
+    assert_int_equal(share(history, 4 * GIB).member.memory_budget, 3 * GIB);
     assert_int_equal(share(connections, 4 * GIB).connection_memory_max, GIB);
 }
 

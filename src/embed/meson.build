@@ -34,7 +34,7 @@ custom_target(
     'libreplog.a',
     input: replog_parts,
     output: 'libreplog.a',
-    command: [files('link_static.sh'), '@INPUT@', '@OUTPUT@', compiler.cmd_array()],
+    command: [files('../../tools/link_static.sh'), '@INPUT@', '@OUTPUT@', compiler.cmd_array()],
     build_by_default: true,
     install: true,
     install_dir: get_option('libdir'),

@@ -31,7 +31,7 @@ void divergence_annotate_messages(struct replog *replog, struct replog_effects *
     }
 }
 
-static void divergence_stop_serving(struct replog *replog, raft_index index, struct replog_effects *effects)
+void divergence_stop_serving(struct replog *replog, raft_index index, struct replog_effects *effects)
 {
     if (replog->current.diverged) return;
     logger_error(
@@ -179,11 +179,6 @@ void divergence_forget_all(struct replog *replog)
 {
     for (uint32_t i = 0; i < replog->peer_view_count; i++) replog->peer_views[i].state = (struct peer_hash){0};
     replog->undecided_since = 0;
-}
-
-void divergence_contradicted(struct replog *replog, raft_index index, struct replog_effects *effects)
-{
-    divergence_stop_serving(replog, index, effects);
 }
 
 void divergence_on_diverged(struct replog *replog, const struct peer_message *message, struct replog_effects *effects)

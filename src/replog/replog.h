@@ -205,7 +205,7 @@ struct replog_config {
     uint64_t incarnation;            /* identifies this member's commands; see replog_incarnation */
     uint64_t snapshot_log_bytes_min; /* a snapshot is due once the log since the last one exceeds this size */
     uint32_t snapshot_state_percent; /* and also exceeds this percentage of the state's size */
-    /* The approximate work that is applied between two ticks, in the units of commands.cost; at least 1. */
+    /* The approximate budget for applying entries between two ticks, in the units of commands.cost; at least 1. */
     uint64_t apply_work_max;
     uint64_t memory_budget; /* see replog_min_memory_budget */
     /* Leadership moves to the voter with the highest priority that has been healthy and caught up for steady_time, at
@@ -379,7 +379,7 @@ void replog_check_leadership(struct replog *replog, uint64_t request, time_ns de
 /* Each member reports its memory budget (replog_config.memory_budget) to the leader in its acknowledgments. Returns the
    smallest budget of any data member, or 0 if one of them hasn't reported to this leader yet. */
 uint64_t replog_min_memory_budget(const struct replog *replog);
-/* Works like raft_status. */
+/* See raft_status. */
 void replog_consensus(const struct replog *replog, struct raft_status *out);
 /* A replicated value that the state machine owns and the log stores with the sessions. It is 0 in a new cluster. After
    hooks.attach, only `apply` may change it. */

@@ -285,7 +285,7 @@ void proposals_reject_waiting(struct replog *replog, enum error error);
 time_ns proposals_deadline(const struct replog *replog);
 void proposals_free(struct replog *replog);
 
-/* ---- snapshot_requests.c ---- */
+/* ---- replog_snapshot.c ---- */
 /* Sets effects->snapshot_due if a snapshot is due. Called at the end of a loop iteration. */
 void snapshot_check_due(struct replog *replog, struct replog_effects *effects);
 /* Responds to the request once a durable snapshot covers the current applied index. */
@@ -317,8 +317,8 @@ void divergence_compare(struct replog *replog, const struct peer_message *messag
 void divergence_forget(struct replog *replog, member_id peer);
 /* Forgets the hashes of all members, since leadership changed. */
 void divergence_forget_all(struct replog *replog);
-/* Called when the leader's entry at `index` conflicts with one that this member must not remove. Stops serving. */
-void divergence_contradicted(struct replog *replog, raft_index index, struct replog_effects *effects);
+/* Marks this member as diverged at `index`: fails all requests, and steps down. */
+void divergence_stop_serving(struct replog *replog, raft_index index, struct replog_effects *effects);
 void divergence_on_diverged(struct replog *replog, const struct peer_message *message, struct replog_effects *effects);
 
 /* ---- apply_committed.c ---- */

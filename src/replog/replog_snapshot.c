@@ -4,6 +4,65 @@
 
 #include "base/probe.h"
 
+/* ---- scheduling, and requests that wait for a snapshot ---- */
+
+void snapshot_check_due(struct replog *replog, struct replog_effects *effects)
+{
+    if (replog->config.raft.witness) return;
+    uint64_t due =
+        replog->functions->snapshot.state_bytes(replog->machine) / 100 * replog->config.snapshot_state_percent;
+    if (due < replog->config.snapshot_log_bytes_min) due = replog->config.snapshot_log_bytes_min;
+    bool wanted = replog->log_bytes_since_snapshot >= due || replog->snapshot_waiter_count > 0 || replog->witness_waits;
+    bool is_making = replog->snapshot_active || replog->log_bytes_at_begin > 0; /* being written, or being saved */
+    replog->snapshot_waits = wanted && !is_making && !replog->loading;
+    if (!replog->snapshot_waits) return;
+    struct raft_status status = raft_status(replog->raft);
+    effects->snapshot_due = replog->current.applied <= status.durable_index;
+}
+
+static void snapshot_waiter_respond(struct replog *replog, uint64_t request)
+{
+    struct replog_response response = {
+        .request = request, .index = replog->snapshot_index, .position = replog->snapshot_position};
+    replog->functions->respond(replog->machine, &response);
+}
+
+void snapshot_waiter_add(struct replog *replog, uint64_t request)
+{
+    if (replog->current.applied <= replog->snapshot_index) {
+        snapshot_waiter_respond(replog, request);
+        return;
+    }
+    struct raft_status status = raft_status(replog->raft);
+    if (status.recovering) { /* a recovering member creates no snapshots */
+        replog_respond(replog, request, ERR_NOT_READY);
+        return;
+    }
+    MEM_GROW(replog->snapshot_waiters, replog->snapshot_waiter_count, replog->snapshot_waiter_capacity);
+    replog->snapshot_waiters[replog->snapshot_waiter_count++] =
+        (struct snapshot_waiter){.request = request, .index = replog->current.applied};
+}
+
+void snapshot_waiters_notify(struct replog *replog)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < replog->snapshot_waiter_count; i++) {
+        if (replog->snapshot_waiters[i].index <= replog->snapshot_index) {
+            snapshot_waiter_respond(replog, replog->snapshot_waiters[i].request);
+        } else {
+            replog->snapshot_waiters[kept++] = replog->snapshot_waiters[i];
+        }
+    }
+    replog->snapshot_waiter_count = kept;
+}
+
+void snapshot_waiters_fail(struct replog *replog, enum error error)
+{
+    for (uint32_t i = 0; i < replog->snapshot_waiter_count; i++)
+        replog_respond(replog, replog->snapshot_waiters[i].request, error);
+    replog->snapshot_waiter_count = 0;
+}
+
 /* ---- creating ---- */
 
 enum error replog_snapshot_begin(struct replog *replog, uint64_t snapshot_id, struct snapshot_header *header)
@@ -90,12 +149,6 @@ enum error replog_load_chunk(struct replog *replog, uint8_t type, struct bytes p
     return sessions_decode(&replog->load_sessions, payload);
 }
 
-static enum error replog_validate_load(struct replog *replog)
-{
-    CHECK(replog->loading);
-    return replog->load_sessions_seen ? replog->functions->restore.finish(replog->machine) : ERR_CORRUPT_FILE;
-}
-
 /* Replaces the old state by the loaded one. */
 static void replog_commit_load(struct replog *replog)
 {
@@ -120,7 +173,9 @@ static void replog_commit_load(struct replog *replog)
 
 enum error replog_load_finish(struct replog *replog)
 {
-    enum error error = replog_validate_load(replog);
+    CHECK(replog->loading);
+    enum error error =
+        replog->load_sessions_seen ? replog->functions->restore.finish(replog->machine) : ERR_CORRUPT_FILE;
     if (error == ERR_OK) {
         replog_commit_load(replog);
     } else {
@@ -151,28 +206,4 @@ bool replog_install_prepare(struct replog *replog)
     replog_step_raft(replog, &(struct raft_event){.type = RAFT_INSTALL_BEGIN}, &none);
     replog_effects_free(&none);
     return true;
-}
-
-enum error replog_install_finish(struct replog *replog, time_ns now, struct replog_effects *effects)
-{
-    CHECK(replog->installing);
-    if (now > replog->current.now) replog->current.now = now;
-    enum error error = replog_validate_load(replog);
-    if (error != ERR_OK) {
-        replog_load_abort(replog);
-        return error;
-    }
-    replog_commit_load(replog);
-    replog_step_raft(replog,
-                     &(struct raft_event){RAFT_SNAPSHOT_INSTALLED, .installed = {.index = replog->current.applied,
-                                                                                 .term = replog->current.applied_term,
-                                                                                 .chain = replog->applied_chain,
-                                                                                 .members = &replog->members}},
-                     effects);
-    proposals_after_install(replog);
-    proposals_new_term(replog, replog->current.applied_term);
-    snapshot_waiters_notify(replog);
-    reads_applied(replog, effects);
-    replog_call_hook(replog, replog->functions->hooks.after_step, effects);
-    return ERR_OK;
 }

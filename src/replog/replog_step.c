@@ -352,7 +352,7 @@ void replog_step(struct replog *replog, const struct replog_event *event, struct
     replog_call_hook(replog, replog->functions->hooks.after_step, effects);
     struct raft_status status = raft_status(replog->raft);
     replog_check_incarnation(replog, &status, effects);
-    if (status.contradicted_index != 0) divergence_contradicted(replog, status.contradicted_index, effects);
+    if (status.contradicted_index != 0) divergence_stop_serving(replog, status.contradicted_index, effects);
     if (status.members_version != replog->members_version) {
         replog_sync_peer_views(replog);
         promotion_continue(replog, effects);
@@ -376,4 +376,25 @@ time_ns replog_deadline(const struct replog *replog)
         if (deadlines[i] < earliest) earliest = deadlines[i];
     }
     return earliest;
+}
+
+enum error replog_install_finish(struct replog *replog, time_ns now, struct replog_effects *effects)
+{
+    CHECK(replog->installing);
+    if (now > replog->current.now) replog->current.now = now;
+    enum error error = replog_load_finish(replog);
+    if (error != ERR_OK) return error;
+
+    replog_step_raft(replog,
+                     &(struct raft_event){RAFT_SNAPSHOT_INSTALLED, .installed = {.index = replog->current.applied,
+                                                                                 .term = replog->current.applied_term,
+                                                                                 .chain = replog->applied_chain,
+                                                                                 .members = &replog->members}},
+                     effects);
+    proposals_after_install(replog);
+    proposals_new_term(replog, replog->current.applied_term);
+    snapshot_waiters_notify(replog);
+    reads_applied(replog, effects);
+    replog_call_hook(replog, replog->functions->hooks.after_step, effects);
+    return ERR_OK;
 }

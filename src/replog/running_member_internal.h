@@ -10,10 +10,36 @@
 
 #include "replog/cluster/membership.h"
 #include "replog/cluster/startup_verification.h"
+#include "replog/files/raft_state_file.h"
+#include "replog/log/wal.h"
 #include "replog/recovery/corruption.h"
 #include "replog/recovery/recovery.h"
 #include "replog/running_member.h"
-#include "replog/witness_files.h"
+#include "replog/snapshot/snapshot_store.h"
+
+/*
+ * Log compaction on a witness (witness.c). A witness removes entire segments, up to the later of two entries:
+ *
+ *    base       A committed entry that is durable on all data members. It is saved in the Raft state file before any
+ *               segment is removed, and replay at startup begins after it.
+ *    snapshot   A snapshot from the leader that is durable and verified (contract rule 5). Once the log no longer
+ *               reaches back to it, it is useless, and is kept only until it is replaced.
+ *
+ * A witness requests a snapshot once its log exceeds both log_bytes_max and the size of its last snapshot, and the
+ * leader sends the next one that it creates. If a file is corrupt or the disk is full, the request is urgent, and the
+ * leader creates one immediately.
+ */
+
+/* The caller sets the first group of fields, whose pointers are borrowed, and zeroes the rest. */
+struct witness_files {
+    struct wal *wal;
+    struct snapshot_store *snapshots;
+    struct state_file *state_file;
+    struct raft_state *state; /* compaction updates state->base */
+    uint64_t log_bytes_max;
+
+    struct log_position next; /* becomes the base once all data members have it */
+};
 
 struct member {
     struct member_config *config;
@@ -79,11 +105,6 @@ void member_warn_if_slow(struct member *member, const char *event, const char *w
 /* Like member_step, but doesn't schedule a flush. */
 void member_step_replog(struct member *member, struct replog_event *event);
 
-/* ---- member_peers.c ---- */
-/* Applies force_start and force_new_cluster. Call it after replay, before the log's first step. Fails the member if the
-   state can't be saved. */
-void member_forced_start_begin(struct member *member);
-void member_forced_start_check_peer(struct member *member, uint64_t known_incarnation);
 /* Applies or cancels a pending force_new_cluster once the probe for a leader has a result. Call it before each
    flush. */
 void member_forced_start_step(struct member *member);

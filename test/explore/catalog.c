@@ -4,8 +4,8 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "raft_digest.h"
 #include "replog/peers/peer_codec.h"
-#include "replog/raft/raft_digest.h"
 
 const member_id namings[NAMINGS][EXPLORE_NODES_MAX + 1] = {{0, 1, 2, 3, 4}, {0, 1, 3, 2, 4}, {0, 2, 1, 3, 4},
                                                            {0, 2, 3, 1, 4}, {0, 3, 1, 2, 4}, {0, 3, 2, 1, 4}};

@@ -7,7 +7,7 @@
 #include "../unit/harness/log_disk.h"
 #include "base/check.h"
 #include "base/mem.h"
-#include "replog/raft/raft_digest.h"
+#include "raft_digest.h"
 
 /* No history has enough heartbeats to add up to an election timeout, as raft_digest.h demands. */
 #define HEARTBEAT_INTERVAL (100 * TIME_NS_PER_MS)

@@ -3,6 +3,7 @@ explore_library = static_library(
     'explore',
     'catalog.c',
     'member.c',
+    'raft_digest.c',
     'search.c',
     'way.c',
     'world.c',

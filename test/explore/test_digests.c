@@ -11,7 +11,7 @@
 
 #include "../unit/quick.h"
 #include "base/mem.h"
-#include "replog/raft/raft_digest.h"
+#include "raft_digest.h"
 #include "search.h"
 
 static const struct bounds wide[] = {

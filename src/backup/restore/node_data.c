@@ -744,7 +744,7 @@ static void replay_salvaged_log(struct node_data_reader *reading)
     }
 }
 
-/* Returns true if a witness has dropped entries that no snapshot covers (replog/witness_files.h), and then records the
+/* Returns true if a witness has dropped entries that no snapshot covers (replog/running_member_internal.h), and then records the
    end of its log in the report. Replaying the remaining entries would produce a state that never existed. */
 static bool lacks_state(const struct node_data_reader *reading)
 {

@@ -1,4 +1,4 @@
-#include "replog/raft/raft_log.h"
+#include "replog/raft/raft_internal.h"
 
 #include "base/check.h"
 #include "base/mem.h"

@@ -1,4 +1,4 @@
-#include "replog/raft/raft_digest.h"
+#include "raft_digest.h"
 
 #include "replog/raft/raft_internal.h"
 

@@ -1,4 +1,6 @@
 /* apply_committed.c - applies committed entries to the state machine, in order and identically on every member. */
+#include <inttypes.h>
+
 #include "base/probe.h"
 #include "replog/replog_internal.h"
 
@@ -35,8 +37,8 @@ static void apply_skip_invalid(struct replog *replog, const struct entry *entry)
 {
     replog->entries_skipped++;
     logger_error(replog->logger, "an entry of the log can't be read: it changes nothing, on any member",
-                 "index=%llu term=%llu advice=\"see 'An entry can't be read' in docs/OPERATIONS.md\"",
-                 (unsigned long long)entry_index(entry), (unsigned long long)entry_term(entry));
+                 "index=%" PRIu64 " term=%" PRIu64 " advice=\"see 'An entry can't be read' in docs/OPERATIONS.md\"",
+                 entry_index(entry), entry_term(entry));
 }
 
 /* Applies a membership change; for the state machine, the entry is a no-op. Only members propose commands, so the

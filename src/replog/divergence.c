@@ -13,6 +13,8 @@
  * A witness has no state, so it doesn't take part. In a cluster of two data members and a witness, a divergence stops
  * both data members.
  */
+#include <inttypes.h>
+
 #include "replog/replog_internal.h"
 
 /* Long enough for running members to apply and report the same indexes many times. */
@@ -34,10 +36,10 @@ void divergence_annotate_messages(struct replog *replog, struct replog_effects *
 void divergence_stop_serving(struct replog *replog, raft_index index, struct replog_effects *effects)
 {
     if (replog->current.diverged) return;
-    logger_error(
-        replog->logger, "this member's state differs from the others'; it no longer serves",
-        "index=%llu advice=\"back its data up, set them aside, and start it again: it catches up from the others\"",
-        (unsigned long long)index);
+    logger_error(replog->logger, "this member's state differs from the others'; it no longer serves",
+                 "index=%" PRIu64
+                 " advice=\"back its data up, set them aside, and start it again: it catches up from the others\"",
+                 index);
     replog->current.diverged = true;
     proposals_abandon_all(replog, ERR_DIVERGED);
     proposals_reject_waiting(replog, ERR_DIVERGED);
@@ -99,8 +101,8 @@ static void divergence_notify_minority(struct replog *replog, struct replog_effe
         struct peer_view *peer_view = &replog->peer_views[i];
         raft_index since = peer_view->state.differs_since;
         if (since == 0 || peer_view->state.notified || !quorum_agrees(replog, since)) continue;
-        logger_error(replog->logger, "a member's state differs from the majority's", "member=%016llx index=%llu",
-                     (unsigned long long)peer_view->id, (unsigned long long)since);
+        logger_error(replog->logger, "a member's state differs from the majority's",
+                     "member=%016" PRIx64 " index=%" PRIu64, peer_view->id, since);
         divergence_notify(replog, peer_view, since, effects);
     }
 }
@@ -121,7 +123,7 @@ static void divergence_notify_all(struct replog *replog, raft_index index, struc
 {
     logger_error(replog->logger,
                  "the members' states differ, and no majority has the same state: no member serves requests",
-                 "index=%llu", (unsigned long long)index);
+                 "index=%" PRIu64, index);
     for (uint32_t i = 0; i < replog->peer_view_count; i++) {
         if (!configuration_is_witness(raft_members(replog->raft), replog->peer_views[i].id))
             divergence_notify(replog, &replog->peer_views[i], index, effects);

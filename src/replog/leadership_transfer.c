@@ -16,6 +16,8 @@
  * - A member that gave up leadership, on request or because of its disk, temporarily reports priority 0.
  * - Transfers to a member that doesn't keep leadership back off exponentially.
  */
+#include <inttypes.h>
+
 #include "base/probe.h"
 #include "replog/replog_internal.h"
 
@@ -168,13 +170,13 @@ void leadership_check_disk(struct replog *replog, struct replog_effects *effects
     if (target == 0) return;
     if (replog->current.disk_full) {
         PROBE(FULL_DISK_TRANSFER);
-        logger_info(replog->logger, "the disk is full: handing leadership to a member that has room", "member=%016llx",
-                    (unsigned long long)target);
+        logger_info(replog->logger, "the disk is full: handing leadership to a member that has room",
+                    "member=%016" PRIx64, target);
     } else {
         PROBE(SLOW_DISK_TRANSFER);
         logger_warn(replog->logger,
                     "the disk is much slower than those of the others: handing leadership to another member",
-                    "member=%016llx", (unsigned long long)target);
+                    "member=%016" PRIx64, target);
     }
     replog->transfer_after = replog->current.now + TRANSFER_INTERVAL(replog);
     replog->priority_suspended_until =
@@ -227,8 +229,8 @@ void leadership_check_priorities(struct replog *replog, struct replog_effects *e
         return;
     PROBE(PRIORITY_FOLLOWED);
     logger_info(replog->logger, "handing leadership to a member with a higher priority",
-                "member=%016llx priority=%u own_priority=%u earlier_tries=%u", (unsigned long long)best->id,
-                best->priority, replog->config.priority, best->transfer_count);
+                "member=%016" PRIx64 " priority=%u own_priority=%u earlier_tries=%u", best->id, best->priority,
+                replog->config.priority, best->transfer_count);
     replog->priority_move_after = now + replog->config.priority_pause;
     best->transfer_after = leadership_back_off(replog, 2, &best->transfer_count);
     replog_step_raft(replog, &(struct raft_event){RAFT_TRANSFER, .target = best->id}, effects);

@@ -12,6 +12,7 @@
 #include "base/probe.h"
 #include "replog/running_member_internal.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 /* The extra WAL that is retained while a peer receives and loads a snapshot, as a multiple of the snapshot's size. */
@@ -214,8 +215,8 @@ static void member_on_snapshot_made(void *user, raft_index index, uint64_t size_
     member->stats.snapshots_made++;
     member_step(member, &(struct replog_event){.type = REPLOG_SNAPSHOT_SAVED, .snapshot_index = index});
     raft_index first = member_compact_log(member);
-    logger_info(member->ports.logger, "made a snapshot", "index=%llu bytes=%llu log_begins_at=%llu",
-                (unsigned long long)index, (unsigned long long)size_bytes, (unsigned long long)first);
+    logger_info(member->ports.logger, "made a snapshot", "index=%" PRIu64 " bytes=%" PRIu64 " log_begins_at=%" PRIu64,
+                index, size_bytes, first);
 }
 
 static void member_on_snapshot_aborted(void *user, const char *text)
@@ -267,8 +268,7 @@ static void member_on_log_reset(void *user)
     snapshot_store_installed(member->snapshots, member_current_term(member));
     struct replog_status status;
     replog_status(member->replog, &status);
-    logger_info(member->ports.logger, "installed a leader's snapshot", "index=%llu",
-                (unsigned long long)status.snapshot_index);
+    logger_info(member->ports.logger, "installed a leader's snapshot", "index=%" PRIu64, status.snapshot_index);
 }
 
 /* Resets the WAL, unless a write is in flight. Raft issues no new writes while a snapshot is being installed. */

@@ -2,6 +2,8 @@
  * member_peers.c - how a running member deals with its peers: handshakes, messages, bootstrap, joining, forced starts
  * and membership changes. cluster/membership.h makes the decisions, and this file executes them.
  */
+#include <inttypes.h>
+
 #include "base/check.h"
 #include "base/probe.h"
 #include "base/release.h"
@@ -50,7 +52,7 @@ static void remove_other_members(struct member *member)
     if (alone.index <= status.raft.last_index) alone.index = status.raft.last_index + 1;
 
     logger_warn(member->ports.logger, "continuing alone, as the operator forced: all other members are removed",
-                "last_index=%llu", (unsigned long long)status.raft.last_index);
+                "last_index=%" PRIu64, status.raft.last_index);
     member->config->force_new_cluster = false;
     member->state.spent_settings |= SPENT_FORCE_NEW_CLUSTER;
     member->state.members = alone;
@@ -202,8 +204,8 @@ static void member_add_joining_node(struct member *member, const struct peer_ide
     if (!membership_build_join_request(peer, member->replog, &change, &requester)) return;
     member->added_at = now;
     if (peer->hello.member != member->joining_member) {
-        logger_info(member->ports.logger, "a new node asks to join the cluster", "node=%s member=%016llx",
-                    peer->hello.node_id, (unsigned long long)peer->hello.member);
+        logger_info(member->ports.logger, "a new node asks to join the cluster", "node=%s member=%016" PRIx64,
+                    peer->hello.node_id, peer->hello.member);
     }
     member->joining_member = peer->hello.member;
     member_propose_change(member, &change, requester);

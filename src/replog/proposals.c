@@ -11,6 +11,8 @@
  * - The first entry of a later term has been applied, and the command wasn't applied before it. Terms in a log never
  *   decrease, and a forwarded command may only be appended in the term that it names, so it can't follow that entry.
  */
+#include <inttypes.h>
+
 #include "base/probe.h"
 #include "replog/replog_internal.h"
 
@@ -330,8 +332,7 @@ void proposals_on_forward(struct replog *replog, const struct peer_message *mess
     }
     if (identity.origin == 0 || identity.origin != message->from || identity.sequence != message->context ||
         identity.incarnation != message->incarnation) {
-        logger_error(replog->logger, "refused an invalid forwarded command", "from=%016llx",
-                     (unsigned long long)message->from);
+        logger_error(replog->logger, "refused an invalid forwarded command", "from=%016" PRIx64, message->from);
         proposal_reject_forward(replog, message, ERR_BAD_REQUEST, effects);
         return;
     }

@@ -1,6 +1,8 @@
 /* replog_step.c - starts the replicated log, dispatches its events, and installs snapshots from the leader. */
 #include "replog/replog_internal.h"
 
+#include <inttypes.h>
+
 #include "base/probe.h"
 
 /* ---- startup ---- */
@@ -187,8 +189,7 @@ static void replog_begin_incarnation(struct replog *replog, uint64_t incarnation
 {
     incarnation = incarnation_set_forced(incarnation, incarnation_is_forced(replog_incarnation(replog)));
     logger_info(replog->logger, "this member's files lack its latest start; it continues with a new incarnation",
-                "incarnation=%016llx next=%016llx", (unsigned long long)replog_incarnation(replog),
-                (unsigned long long)incarnation);
+                "incarnation=%016" PRIx64 " next=%016" PRIx64, replog_incarnation(replog), incarnation);
     replog->wanted_incarnation = incarnation;
     replog_step_raft(replog, &(struct raft_event){.type = RAFT_SAVE_STATE}, effects);
 }

@@ -12,6 +12,8 @@
  * Entries are appended, truncated and committed here (raft_append, raft_truncate, raft_commit_up_to), because each of
  * these can change a configuration.
  */
+#include <inttypes.h>
+
 #include "base/probe.h"
 #include "replog/raft/raft_internal.h"
 
@@ -120,7 +122,7 @@ static void raft_adopt_configuration(struct raft *raft, const struct entry *entr
         raft_activate_configuration(raft);
     } else {
         logger_error(raft->logger, "a configuration in the log can't be read: it changes nothing, on any member",
-                     "index=%llu", (unsigned long long)entry_index(entry));
+                     "index=%" PRIu64, entry_index(entry));
     }
     mem_free(members);
 }

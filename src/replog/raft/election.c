@@ -1,6 +1,8 @@
 /* election.c - leader election: when to campaign, how to count votes, and whether to grant a vote or pre-vote. */
 #include "replog/raft/raft_internal.h"
 
+#include <inttypes.h>
+
 #include "base/probe.h"
 
 /* After the leader's process has crashed, a member waits at most this long before it campaigns. */
@@ -168,8 +170,7 @@ void election_campaign(struct raft *raft, bool transfer, struct raft_effects *ef
     clear_campaign(raft);
     reset_retry_timer(raft);
     effects->role_changed = true;
-    logger_debug(raft->logger, "campaigning", "term=%llu last_index=%llu", (unsigned long long)raft->term,
-                 (unsigned long long)raft->log.last_index);
+    logger_debug(raft->logger, "campaigning", "term=%" PRIu64 " last_index=%" PRIu64, raft->term, raft->log.last_index);
     election_request_votes(raft, PEER_VOTE, raft->term, effects);
 }
 

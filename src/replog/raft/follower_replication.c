@@ -5,6 +5,8 @@
  * An acknowledgment is cumulative: it carries the lower of the last index known to match the leader's log and the last
  * durable index. So one acknowledgment per write is enough, and a late or duplicated one is harmless.
  */
+#include <inttypes.h>
+
 #include "base/probe.h"
 #include "replog/raft/raft_internal.h"
 
@@ -15,9 +17,8 @@ static void follower_record_contradiction(struct raft *raft, raft_index index)
     if (raft->contradicted_index != 0) return;
     raft->contradicted_index = index;
     logger_error(raft->logger, "the leader's log contradicts this member's",
-                 "index=%llu term_here=%llu leader=%016llx leader_term=%llu", (unsigned long long)index,
-                 (unsigned long long)raft_log_term(&raft->log, index), (unsigned long long)raft->leader,
-                 (unsigned long long)raft->term);
+                 "index=%" PRIu64 " term_here=%" PRIu64 " leader=%016" PRIx64 " leader_term=%" PRIu64, index,
+                 raft_log_term(&raft->log, index), raft->leader, raft->term);
 }
 
 static void follower_reject_append(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
@@ -53,8 +54,8 @@ static bool follower_append_entries(struct raft *raft, raft_index previous, cons
                 follower_record_contradiction(raft, index);
                 return false;
             }
-            logger_info(raft->logger, "cut a conflicting end of the log", "from_index=%llu last_index=%llu",
-                        (unsigned long long)index, (unsigned long long)log->last_index);
+            logger_info(raft->logger, "cut a conflicting end of the log", "from_index=%" PRIu64 " last_index=%" PRIu64,
+                        index, log->last_index);
             PROBE(FOLLOWER_TRUNCATED_CONFLICT);
             raft_truncate(raft, index);
         }
@@ -105,8 +106,8 @@ void follower_on_append(struct raft *raft, const struct peer_message *message, s
     if (!follower_append_entries(raft, previous, message)) {
         if (raft->contradicted_index != 0) return;
         logger_error(raft->logger, "an append doesn't continue this log, ignored",
-                     "from=%016llx term=%llu index=%llu entries=%u", (unsigned long long)message->from,
-                     (unsigned long long)message->term, (unsigned long long)previous, message->entry_count);
+                     "from=%016" PRIx64 " term=%" PRIu64 " index=%" PRIu64 " entries=%u", message->from, message->term,
+                     previous, message->entry_count);
         return;
     }
     raft_index verified = previous + message->entry_count;
@@ -224,6 +225,5 @@ void recovering_continue(struct raft *raft, struct raft_effects *effects)
     if (is_wiped(raft)) raft->no_vote_before_term = before_wipe + 1;
     raft->state_dirty = true;
     raft->ack_due = true;
-    logger_info(raft->logger, "log is complete again", "index=%llu term=%llu", (unsigned long long)held,
-                (unsigned long long)raft->term);
+    logger_info(raft->logger, "log is complete again", "index=%" PRIu64 " term=%" PRIu64, held, raft->term);
 }

@@ -2,6 +2,8 @@
  * leader_replication.c - the leader replicates its entries with pipelined appends, advances the commit index, sends
  * heartbeats, runs CheckQuorum, and transfers leadership.
  */
+#include <inttypes.h>
+
 #include "base/probe.h"
 #include "replog/raft/raft_internal.h"
 
@@ -32,8 +34,7 @@ void leader_begin(struct raft *raft, struct raft_effects *effects)
     for (uint32_t i = 0; i < raft->peer_count; i++) progress_begin(raft, &raft->peers[i]);
     leader_append_entry(raft, entry_new(ENTRY_EMPTY, 0));
     effects->role_changed = true;
-    logger_info(raft->logger, "became leader", "term=%llu index=%llu", (unsigned long long)raft->term,
-                (unsigned long long)raft->term_first_index);
+    logger_info(raft->logger, "became leader", "term=%" PRIu64 " index=%" PRIu64, raft->term, raft->term_first_index);
 }
 
 void leader_propose(struct raft *raft, struct entry *entry, struct raft_effects *effects)
@@ -226,8 +227,8 @@ static void leader_check_quorum(struct raft *raft, struct raft_effects *effects)
     raft->quorum_deadline = raft->now + raft->config.election_timeout;
     if (configuration_is_quorum(members, active)) return;
     PROBE(LEADER_LOST_QUORUM);
-    logger_warn(raft->logger, "lost touch with the quorum, stepping down", "term=%llu active=%u of=%u",
-                (unsigned long long)raft->term, configuration_count_voters(members, active),
+    logger_warn(raft->logger, "lost touch with the quorum, stepping down", "term=%" PRIu64 " active=%u of=%u",
+                raft->term, configuration_count_voters(members, active),
                 configuration_count_voters(members, UINT32_MAX));
     raft_become_follower(raft, raft->term, 0, effects);
 }
@@ -342,8 +343,8 @@ void leader_on_append_reply(struct raft *raft, const struct peer_message *messag
         return;
     }
     if (message->index > raft->log.last_index) {
-        logger_error(raft->logger, "acknowledgement beyond the log ignored", "index=%llu last_index=%llu",
-                     (unsigned long long)message->index, (unsigned long long)raft->log.last_index);
+        logger_error(raft->logger, "acknowledgement beyond the log ignored", "index=%" PRIu64 " last_index=%" PRIu64,
+                     message->index, raft->log.last_index);
         return;
     }
     /* A recovering member can't confirm a read barrier. Once it has recovered, it sends the same context again. */

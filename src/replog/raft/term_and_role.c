@@ -33,10 +33,9 @@ void raft_become_follower(struct raft *raft, raft_term term, member_id leader, s
         if (raft->role == RAFT_LEADER) {
             if (new_term) PROBE(HIGHER_TERM_DEPOSED_LEADER);
             if (leader != 0) {
-                logger_info(raft->logger, "stepped down", "term=%llu leader=%016llx", (unsigned long long)term,
-                            (unsigned long long)leader);
+                logger_info(raft->logger, "stepped down", "term=%" PRIu64 " leader=%016" PRIx64, term, leader);
             } else {
-                logger_info(raft->logger, "stepped down", "term=%llu leader=none", (unsigned long long)term);
+                logger_info(raft->logger, "stepped down", "term=%" PRIu64 " leader=none", term);
             }
         }
         /* A candidate that lost keeps its short timer, so that it retries soon. */
@@ -133,8 +132,7 @@ bool raft_term_is_implausible(const struct raft *raft, member_id from, raft_term
 {
     if (term <= raft->term || term - raft->term <= TERM_LEAP_MAX) return false;
     logger_error(raft->logger, "a member names a term that no election reached, ignored",
-                 "from=%016llx term=%llu own=%llu", (unsigned long long)from, (unsigned long long)term,
-                 (unsigned long long)raft->term);
+                 "from=%016" PRIx64 " term=%" PRIu64 " own=%" PRIu64, from, term, raft->term);
     return true;
 }
 
@@ -162,8 +160,8 @@ bool raft_handle_term(struct raft *raft, const struct peer_message *message, str
 bool raft_accept_leader(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
     if (raft->role == RAFT_LEADER) {
-        logger_error(raft->logger, "another leader in the same term, ignored", "term=%llu from=%016llx",
-                     (unsigned long long)raft->term, (unsigned long long)message->from);
+        logger_error(raft->logger, "another leader in the same term, ignored", "term=%" PRIu64 " from=%016" PRIx64,
+                     raft->term, message->from);
         return false;
     }
     if (raft->role != RAFT_FOLLOWER || raft->leader != message->from) {

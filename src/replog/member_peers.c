@@ -7,11 +7,11 @@
 #include "base/check.h"
 #include "base/probe.h"
 #include "base/release.h"
-#include "replog/recovery/forced_start.h"
+#include "replog/recovery/recovery.h"
 #include "replog/recovery/stale_disk.h"
 #include "replog/running_member_internal.h"
 
-/* ---- force_start and force_new_cluster (recovery/forced_start.h) ---- */
+/* ---- force_start and force_new_cluster (recovery/recovery.h) ---- */
 
 /* Saves the state synchronously. No other save may be in flight, so the log must not have been stepped yet. */
 /* member_forced_start_check_peer( Cancels the forced start if a peer shows that it was already used.

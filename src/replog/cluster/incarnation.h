@@ -29,7 +29,7 @@ static inline uint64_t incarnation_next(uint64_t previous, uint64_t wall_clock_s
     return order << INCARNATION_RANDOM_BITS | random >> (64 - INCARNATION_RANDOM_BITS);
 }
 
-/* All of these bits are set if the process was started with a --force flag (recovery/forced_start.h). One bit wouldn't
+/* All of these bits are set if the process was started with a --force flag (recovery/recovery.h). One bit wouldn't
    be enough, because release 0.4 chose these bits at random. */
 #define INCARNATION_FORCED_BITS UINT64_C(0xff)
 

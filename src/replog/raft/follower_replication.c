@@ -150,7 +150,7 @@ void raft_set_recovering(struct raft *raft, const struct raft_uncertainty *uncer
    must receive every peer's term again. */
 void recovering_on_stale_disk(struct raft *raft, struct raft_effects *effects)
 {
-    PROBE(OLD_DISK);
+    PROBE(STALE_DISK_DETECTED);
     raft_become_follower(raft, raft->term, 0, effects);
     raft->recovering = true;
     raft->extent_known = false;
@@ -219,7 +219,7 @@ void recovering_continue(struct raft *raft, struct raft_effects *effects)
     raft_index held = raft_acknowledged(raft);
     if (held < raft->recovery_read_index) return;
     raft->recovering = false;
-    if (is_wiped(raft)) PROBE(WIPED_MEMBER_CERTAIN);
+    if (is_wiped(raft)) PROBE(WIPED_MEMBER_RECOVERED);
     if (!is_wiped(raft)) PROBE(MEMBER_RECOVERED);
     /* A wiped member has also lost its votes. So it votes only in terms in which it can't have voted before. */
     if (is_wiped(raft)) raft->no_vote_before_term = before_wipe + 1;

@@ -15,7 +15,7 @@ const char *const call_format_names[] = {"simple", "fields", "json", "table", "p
 void call_reject(struct call_run *run, enum ctl_exit code, const char *format, ...)
 {
     va_list arguments;
-    if (run->problem.size > 0) return; /* one problem is enough */
+    if (run->problem.size > 0) return; /* only the first problem is reported */
     va_start(arguments, format);
     buffer_append_vformat(&run->problem, format, arguments);
     va_end(arguments);
@@ -52,7 +52,7 @@ int call_fail(struct call_run *run)
     cli_fail(CTL_FAILED, "%s", call_ctl_error(run));
     if (session_error(session) == ERR_NETWORK && !session_is_untrusted(session))
         fprintf(stderr, "%s\n", session_error_text(session));
-    /* etcdctl logs in before it does anything else, and that failure has a code of its own. */
+    /* etcdctl authenticates before any other request, and has a separate exit code for a failure to do so. */
     int code = run->call->ctl_failure != 0 ? run->call->ctl_failure : CTL_FAILED;
     return run->exit_code = session_error(session) == ERR_BAD_PASSWORD ? CTL_UNREACHABLE : code;
 }
@@ -60,7 +60,8 @@ int call_fail(struct call_run *run)
 void *call_try_request(struct call_run *run, enum client_method method, const ProtobufCMessage *request)
 {
     void *response = session_call(run->session, method, request, 0);
-    /* All types of answers begin with the header. Some of etcd's answers have none, which only their JSON shows. */
+    /* Every response type has the header as its first field. etcd omits some headers. JSON output shows that; the text
+       formats get an empty header. */
     static Etcdserverpb__ResponseHeader none = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__PutResponse *any = response;
     bool is_text = call_prints_text(run) || run->format == CALL_TABLE;
@@ -76,9 +77,9 @@ void *call_request(struct call_run *run, enum client_method method, const Protob
     return response;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-/* Returns true if etcdctl doesn't have this format for the answer. */
+/* Returns true if etcdctl doesn't support this output format for the method. */
 static bool ctl_lacks_format(enum client_method method, enum call_format format)
 {
     switch (method) {
@@ -141,9 +142,9 @@ void *call_request_text(struct call_run *run, enum client_method method, const P
     return response == NULL || call_print_response(run, method, response) ? NULL : response;
 }
 
-/* ---- the run ---- */
+/* ---- execution ---- */
 
-/* Returns the call's request, with what the arguments say. */
+/* Builds the call's request from the arguments, in run->arena. */
 static ProtobufCMessage *call_build_request(struct call_run *run)
 {
     const struct call *call = run->call;
@@ -182,4 +183,90 @@ int call_finish(struct call_run *run)
     arena_free(&run->arena);
     buffer_free(&run->problem);
     return run->exit_code;
+}
+
+/* ==== parsing the command line ==== */
+
+const char *call_usage(const struct call *call, bool as_etcdctl)
+{
+    return as_etcdctl && call->ctl_usage != NULL ? call->ctl_usage : call->usage;
+}
+
+size_t call_name_bytes(const char *usage)
+{
+    size_t size = strcspn(usage, "ABCDEFGHIJKLMNOPQRSTUVWXYZ[|");
+    while (usage[size] != '\0' && usage[size] != ' ') size--; /* back up to the space before the first argument */
+    return size;
+}
+
+/* Derives the minimum and maximum number of positional arguments from the usage text. */
+static void count_arguments(const struct call *call, const char *usage, size_t *least, size_t *most)
+{
+    *least = *most = 0;
+    for (const char *at = usage + call_name_bytes(usage); *at != '\0'; at += strcspn(at, " ")) {
+        at++;
+        if (*at == '-') continue; /* a flag */
+        ++*most;
+        *least += *at != '[';
+    }
+    if (call->most > *most) *most = call->most;
+}
+
+static size_t add_flags(struct option_row *rows, size_t count, struct call_flags flags)
+{
+    if (flags.count > 0) memcpy(rows + count, flags.rows, flags.count * sizeof *rows);
+    return count + flags.count;
+}
+
+/* Checks the argument count for etcdctl, which uses a different exit code for it than for a bad flag. */
+static bool check_argument_count(struct call_run *run, const char *usage, size_t least, size_t most)
+{
+    if (run->call->ignores_more && run->argument_count > most) run->argument_count = most;
+    if (run->argument_count >= least && run->argument_count <= most) return true;
+    const char *which = run->argument_count < least ? "few" : "many";
+    run->exit_code = cli_fail(CTL_BAD_ARGUMENTS, "too %s arguments; usage: %s", which, usage);
+    return false;
+}
+
+bool call_read_arguments(struct call_run *run, const struct call *call, struct call_flags common, int count,
+                         char **words)
+{
+    struct buffer full_usage = {0}, summary = {0};
+    const char *usage = call_usage(call, run->as_etcdctl), *child = call->child != NULL ? call->child : "";
+    buffer_append_format(&full_usage, "%s %s [flags] %s", run->as_etcdctl ? "etcdctl" : "coracle", usage, child);
+    full_usage.data[full_usage.size - (child[0] == '\0')] = '\0';
+    buffer_append_format(&summary, "%c%s.\n", call->summary[0] - 'a' + 'A', call->summary + 1);
+    buffer_append_byte(&summary, '\0');
+
+    size_t least, most;
+    count_arguments(call, usage, &least, &most);
+    struct call_flags own = run->as_etcdctl ? call->ctl_flags : call->own_flags;
+    struct option_row *rows = arena_alloc(&run->arena, (call->flags.count + own.count + common.count) * sizeof *rows);
+    struct option_table table = {
+        .usage = (const char *)full_usage.data,
+        .description = (const char *)summary.data,
+        .rows = rows,
+        .row_count = add_flags(rows, add_flags(rows, add_flags(rows, 0, call->flags), own), common),
+        .command = call->child != NULL ? &run->child : NULL,
+    };
+    if (run->as_etcdctl) {
+        table.environment = "Flags of all commands: etcdctl --help\n";
+        /* check_argument_count enforces the limit */
+        table.positional_max = call->child == NULL ? (size_t)count : most;
+    } else {
+        if (call->description != NULL) table.description = call->description;
+        table.examples = call->examples;
+        table.environment = REMOTE_ENVIRONMENT_TEXT;
+        table.positional_min = least;
+        table.positional_max = most;
+    }
+    run->call = call;
+    run->remote.own_json = call->own_json;
+    run->arguments = arena_alloc(&run->arena, ((size_t)count + 1) * sizeof *run->arguments);
+    enum options_outcome outcome = cli_read_options(&table, count, words, run->arguments, &run->argument_count);
+    run->exit_code = run->as_etcdctl && outcome == OPTIONS_BAD ? CTL_FAILED : cli_exit_of_options(outcome);
+    bool good = outcome == OPTIONS_OK && (!run->as_etcdctl || check_argument_count(run, table.usage, least, most));
+    buffer_free(&full_usage);
+    buffer_free(&summary);
+    return good;
 }

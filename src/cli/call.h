@@ -1,13 +1,16 @@
 /*
- * call.h - a row of the table of calls (call_table.h), and one run of it. `coracle put` and `etcdctl put` are the same
- * row. The name under which the program runs decides how the answer is printed.
+ * call.h - client commands ("calls"): their declarations, argument parsing, requests and output.
  *
- * Most calls send one request: their rows say how the arguments fill it, and what is printed. Calls that need several
- * requests, or a stream, have a function `run`, which uses the steps below:
+ * A struct call declares one command, and a struct call_run is one invocation of it. `coracle put` and `etcdctl put`
+ * share a declaration; the name under which the binary runs selects the output format and the exit codes. call_table.c
+ * and etcd/etcdctl.c find the call for a command line.
  *
- *     answer = call_request(run, ETCD_RANGE, &request.base);
- *     if (answer != NULL && !call_print_response(run, ETCD_RANGE, answer)) … print it as text …
- *     return run->exit_code;
+ * Most calls send one request, and only declare how to fill it and how to print the response. A call that needs several
+ * requests or a stream supplies `run`, which follows this pattern:
+ *
+ *      response = call_request(run, ETCD_RANGE, &request.base);
+ *      if (response != NULL && !call_print_response(run, ETCD_RANGE, response)) … print it as text …
+ *      return run->exit_code;
  */
 #ifndef CORACLE_CLI_CALL_H
 #define CORACLE_CLI_CALL_H
@@ -20,14 +23,14 @@
 enum ctl_exit {
     CTL_OK = 0,
     CTL_FAILED = 1,
-    CTL_UNREACHABLE = 2, /* also the failure of some commands about leases */
+    CTL_UNREACHABLE = 2, /* etcdctl also uses it when some lease commands fail */
     CTL_BAD_INPUT = 3,
-    CTL_BAD_FORMAT = 4, /* -w or another flag has a value that doesn't exist */
+    CTL_BAD_FORMAT = 4, /* -w or another flag has an unknown value */
     CTL_INTERRUPTED = 5,
     CTL_BAD_ARGUMENTS = 128,
 };
 
-/* The formats of etcdctl's -w. `coracle` has the first one, and those of remote_format. */
+/* The values of etcdctl's -w. `coracle` uses CALL_SIMPLE, and selects JSON by enum remote_format. */
 enum call_format { CALL_SIMPLE, CALL_FIELDS, CALL_JSON, CALL_TABLE, CALL_PROTOBUF, CALL_FORMAT_COUNT };
 extern const char *const call_format_names[CALL_FORMAT_COUNT];
 
@@ -43,97 +46,111 @@ struct call_flags {
 
 struct call;
 
-/* One run of the program. */
+/* The state of one invocation of a call. */
 struct call_run {
     const struct call *call;
     bool as_etcdctl;
-    const char **arguments; /* without flags */
+    const char **arguments; /* positional arguments */
     size_t argument_count;
-    char **program; /* the words of the program that lock, elect or watch runs; NULL if there is none */
+    char **child; /* argv of the child process of lock, elect or watch; or NULL */
 
     struct remote_options remote;
-    enum call_format format; /* as the next one, only for etcdctl */
+    enum call_format format; /* only used by etcdctl */
     bool hex;                /* keys, values and ids are printed in hexadecimal */
 
     struct session *session; /* NULL before the first request */
     struct arena arena;      /* for requests */
-    const void *request;     /* what was sent, if the row has only one request */
-    struct buffer problem;   /* what is wrong with the arguments, found while the request was made */
+    const void *request;     /* the request that was sent, for single-request calls */
+    struct buffer problem;   /* the first usage error found while building the request */
     int problem_code;        /* etcdctl's exit code for the problem; 0 means CTL_BAD_ARGUMENTS */
     int exit_code;
 };
 
 struct call {
-    /* The name, with its group, and the arguments: "lease ttl ID". The number of arguments follows from it. */
+    /* The command's name, including its group, and its arguments: "lease ttl ID". The allowed number of arguments is
+       derived from this text. */
     const char *usage;
-    const char *ctl_usage; /* the same for etcdctl, if it differs; `coracle` knows that name, too */
-    size_t most;           /* more arguments than the usage has, which `run` refuses with a better message; or 0 */
-    bool ignores_more;     /* etcdctl ignores further arguments */
-    const char *program;   /* for the usage, if the call runs a program: "[COMMAND [ARGUMENT]...]"; otherwise NULL */
-    const char *summary;   /* a few words for lists of commands */
-    /* As in struct option_table, only for `coracle`. Without a description, its help has the summary. */
+    const char *ctl_usage; /* etcdctl's usage, if different; `coracle` accepts it as an alias */
+    /* If not 0, parse this many arguments, so that `run` can reject the extra ones with a better message. */
+    size_t most;
+    bool ignores_more;   /* etcdctl ignores extra arguments */
+    const char *child;   /* usage of the child command: "[COMMAND [ARGUMENT]...]"; or NULL */
+    const char *summary; /* one line for command lists; starts in lowercase */
+    /* Help texts for `coracle` (see struct option_table). The description defaults to the summary. */
     const char *description, *examples;
-    struct call_flags flags;                /* of both programs */
-    struct call_flags own_flags, ctl_flags; /* only of `coracle`, or only of etcdctl */
-    bool own_json;                          /* --json prints a format of its own, which `print` writes */
+    struct call_flags flags;                /* common to `coracle` and etcdctl */
+    struct call_flags own_flags, ctl_flags; /* only for `coracle`; only for etcdctl */
+    bool own_json;                          /* --json prints the call's own format instead of etcd's JSON */
 
-    /* If the call speaks REST, and so has no -w: the default of --timeout. Otherwise 0. */
+    /* The default of --timeout for a call that uses the REST API; such a call has no -w. 0 for gRPC calls. */
     uint64_t rest_timeout_ms;
 
-    /* For a call with one request. */
+    /* The following fields are for single-request calls. */
     enum client_method method;
     const ProtobufCMessageDescriptor *request;
-    size_t fields[2]; /* where the arguments belong in the request, if these are texts: the offsets of char * */
-    void (*fill)(struct call_run *run, void *request); /* fills the rest, or notes a problem; NULL if there is none */
-    /* Appends the answer as text. If this is NULL, prints `done`. */
+    size_t fields[2]; /* offsets of the request's string fields that receive the first two arguments */
+    void (*fill)(struct call_run *run, void *request); /* optional; fills the other fields, or calls call_reject */
+    /* Appends the response as text. If NULL, `done` or `ctl_done` is printed instead. */
     void (*print)(struct call_run *run, const void *response, struct buffer *out);
     const char *done;
-    const char *ctl_done; /* a format for the arguments */
+    const char *ctl_done; /* like `done`, a printf format that gets the first two arguments */
 
-    int ctl_failure; /* etcdctl's exit code if there is no answer; 0 means CTL_FAILED */
+    int ctl_failure; /* etcdctl's exit code if the request fails; 0 means CTL_FAILED */
 
-    /* For all other calls. Returns the program's exit code. */
+    /* Implements a call that isn't a single request. Returns the exit code. */
     int (*run)(struct call_run *run);
 };
 
-/* The table: each list ends with an empty row. */
-extern const struct call key_calls[], txn_calls[], watch_calls[], lease_calls[], lock_calls[], user_calls[],
-    role_calls[], alarm_calls[];
+/* Calls that `coracle` and etcdctl share. Each array ends with a zeroed entry. */
+extern const struct call get_calls[], put_calls[], del_calls[], compact_calls[], txn_calls[], watch_calls[];
+extern const struct call lease_calls[], lock_calls[], user_calls[], role_calls[], auth_calls[], alarm_calls[];
 /* Calls that only `coracle` has. */
-extern const struct call node_calls[], member_calls[], status_calls[], doctor_calls[], compare_calls[], backup_calls[];
-extern const struct call history_calls[], undo_calls[], usage_calls[], recover_calls[], mirror_calls[];
+extern const struct call hashkv_calls[], move_leader_calls[], member_calls[], status_calls[], doctor_calls[];
+extern const struct call compare_calls[], backup_calls[], history_calls[], undo_calls[], usage_calls[];
+extern const struct call recover_calls[], mirror_calls[];
 /* Calls that only etcdctl has. */
 extern const struct call ctl_node_calls[], ctl_member_calls[], ctl_mirror_calls[];
 
-/* Does what the arguments say. Returns the program's exit code. */
+/* Executes a call whose arguments have been parsed. Returns the exit code. */
 int call_execute(struct call_run *run);
-/* Frees everything, and returns the program's exit code. */
+/* Frees the run's session and memory. Returns run->exit_code. */
 int call_finish(struct call_run *run);
 
-/* Notes what is wrong with the arguments. `code` is etcdctl's exit code for it. */
+/* Records a usage error, which call_connect prints. Only the first one is kept. `code` is etcdctl's exit code for
+   it. */
 void call_reject(struct call_run *run, enum ctl_exit code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* Opens the session; call_request does it by itself. `signals` is passed to remote_connect. Returns false after printing what is
-   wrong with the arguments. */
+/* Creates the session unless it exists. `signals` is passed to remote_connect. If a usage error was recorded or the
+   connection flags are invalid, prints the error, sets run->exit_code and returns false. */
 bool call_connect(struct call_run *run, bool signals);
-/* Returns the answer, which is valid until the next one, or NULL if there is none; session_error says why. The session
-   must be open. */
+/* Sends a request on the open session, and prints nothing. Returns the response, which is valid until the next request,
+   or NULL on failure (see session_error). */
 void *call_try_request(struct call_run *run, enum client_method method, const ProtobufCMessage *request);
-/* Opens the session if necessary, and returns the answer, or NULL after printing why there is none. `request` may be NULL
-   if there is a problem. */
+/* Calls call_connect and call_try_request, and sets run->exit_code. On failure, prints the error and returns NULL.
+   `request` may be NULL if call_reject was called. */
 void *call_request(struct call_run *run, enum client_method method, const ProtobufCMessage *request);
 /* Prints why the last request failed, and returns the exit code. */
 int call_fail(struct call_run *run);
-/* Returns etcdctl's text for that reason. */
+/* Returns the text that etcdctl would print for the session's last error. */
 const char *call_ctl_error(const struct call_run *run);
-/* Returns true if answers are printed as text, or in a form that the call has itself. */
+/* Returns true if the call formats responses itself: as text, or as its own JSON. */
 bool call_prints_text(const struct call_run *run);
-/* Prints the last answer if a format for programs was asked for, and notes the exit code. Returns false if the answer is
-   to be printed as text. `answer` is what etcdctl prints: it may be a summary of several answers. */
+/* If a machine-readable format was selected, prints `response` in it and returns true; a formatting failure sets
+   run->exit_code. Returns false if the caller must print text. `response` may be a summary of several responses. */
 bool call_print_response(struct call_run *run, enum client_method method, const ProtobufCMessage *response);
-/* Returns how the program prints keys and values. */
+/* Returns the output style for keys and values that the flags select. */
 struct key_style call_key_style(const struct call_run *run);
-/* Asks and prints: returns NULL if there is no text left to print. */
+/* Calls call_request and call_print_response. Returns the response only if the caller still has to print it. */
 void *call_request_text(struct call_run *run, enum client_method method, const ProtobufCMessage *request);
+
+/* Returns the call's usage, which begins with its name. */
+const char *call_usage(const struct call *call, bool as_etcdctl);
+/* Returns the length of the command name at the start of `usage`. */
+size_t call_name_bytes(const char *usage);
+
+/* Parses the words after the call's name into `run`. `common` has the global flags. Returns false after printing the
+   help or an error; the caller then exits with run->exit_code. */
+bool call_read_arguments(struct call_run *run, const struct call *call, struct call_flags common, int count,
+                         char **words);
 
 #endif

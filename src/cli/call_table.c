@@ -1,14 +1,15 @@
-#include "cli/call_table.h"
+#include "cli/commands.h"
 
 #include <stdio.h>
 
 #include "base/check.h"
-#include "cli/call_arguments.h"
+#include "cli/call.h"
 #include "cli/cli.h"
 
-static const struct call *const tables[] = {key_calls,    txn_calls,    watch_calls,   lease_calls,  lock_calls,
-                                            user_calls,   role_calls,   alarm_calls,   node_calls,   member_calls,
-                                            status_calls, doctor_calls, compare_calls, backup_calls, history_calls,
+static const struct call *const tables[] = {get_calls,    put_calls,    del_calls,     compact_calls,     txn_calls,
+                                            watch_calls,  lease_calls,  lock_calls,    user_calls,        role_calls,
+                                            auth_calls,   alarm_calls,  hashkv_calls,  move_leader_calls, member_calls,
+                                            status_calls, doctor_calls, compare_calls, backup_calls,      history_calls,
                                             undo_calls,   usage_calls,  recover_calls, mirror_calls};
 
 #define GROUP_CALLS_MAX 16u
@@ -42,8 +43,7 @@ static bool usage_has_name(const char *usage, const char *name)
     return strlen(name) == size && memcmp(usage, name, size) == 0;
 }
 
-/* Finds a call by its name, or by the one that it has in etcdctl. Returns NULL if there is none, which can only be so for
-   the parts of a group. */
+/* Finds a call by its `coracle` name or its etcdctl name. Returns NULL only for an unknown subcommand of a group. */
 static const struct call *find_call(const char *name)
 {
     for (size_t i = 0; i < ARRAY_COUNT(tables); i++) {
@@ -54,7 +54,7 @@ static const struct call *find_call(const char *name)
     return NULL;
 }
 
-/* Copies the flags' values, which are static, to `kept` or back. */
+/* Saves the static variables behind the flags in `kept`, or restores them if `back` is set. */
 static void copy_flag_values(struct call_flags flags, uint64_t *kept, bool back)
 {
     for (size_t i = 0; i < flags.count; i++) {
@@ -77,7 +77,7 @@ static int run_call(const struct call *call, int argument_count, char **argument
         run.remote.timeout_ms = call->rest_timeout_ms;
         flags.count--;
     }
-    /* Flags get their defaults back, so that one process can run several commands, as tests do. */
+    /* The flags' defaults are restored afterwards, so that tests can run several commands in one process. */
     uint64_t kept[2][FLAGS_MAX];
     CHECK(call->flags.count <= FLAGS_MAX && call->own_flags.count <= FLAGS_MAX);
     copy_flag_values(call->flags, kept[0], false);
@@ -88,7 +88,7 @@ static int run_call(const struct call *call, int argument_count, char **argument
     return call_finish(&run);
 }
 
-/* Runs the call that the first argument names, or prints those that there are. */
+/* Runs the subcommand that the first argument names, or lists the group's subcommands. */
 static int run_group(const struct call_group *group, int argument_count, char **arguments)
 {
     struct cli_subcommand rows[GROUP_CALLS_MAX];

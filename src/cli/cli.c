@@ -162,7 +162,7 @@ bool cli_read_file(const char *path, size_t bytes_max, struct buffer *out)
         cli_fail(CLI_FAILED, "%s: %s", path, strerror(errno));
         return false;
     }
-    /* After the end, a terminal would be read again. */
+    /* Check for EOF first: reading a terminal again after EOF would block. */
     while (out->size <= bytes_max && !feof(stream) && !ferror(stream)) {
         buffer_append(out, chunk, fread(chunk, 1, sizeof chunk, stream));
     }

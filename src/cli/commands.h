@@ -1,8 +1,14 @@
 /*
- * commands.h - the program's commands. Each is a row of the table in main.c and a function in a file of its own.
+ * commands.h - the entry points of the commands. main.c has the table that maps names to them.
+ *
+ * The directories run/, keys/, cluster/, users/, backup/ and bench/ follow the groups of `coracle help`; etcd/ has the
+ * replacements for etcd, etcdctl and etcdutl. Files are named after their commands.
  */
 #ifndef CORACLE_CLI_COMMANDS_H
 #define CORACLE_CLI_COMMANDS_H
+
+#include "node/config.h"
+#include "node/join.h"
 
 /* `arguments` begins after the command's name. All return the exit code. */
 int serve_command(int argument_count, char **arguments);
@@ -14,10 +20,23 @@ int bench_command(int argument_count, char **arguments);
 int archive_command(int argument_count, char **arguments);
 int restore_command(int argument_count, char **arguments);
 int etcdutl_command(int argument_count, char **arguments);
-/* `coracle restore` with etcd's flags. */
+/* `etcdutl snapshot restore`: a restore with etcd's flags. */
 int etcd_restore_command(int argument_count, char **arguments);
 int debug_command(int argument_count, char **arguments);
 int completion_command(int argument_count, char **arguments);
 int connection_command(int argument_count, char **arguments);
+
+/* Runs `coracle COMMAND …`, where the command is a call (call.h) such as "put", or a group of calls such as "lease".
+   Returns the exit code. */
+int call_command(const char *command, int argument_count, char **arguments);
+/* Returns the one-line summary of a call or group, which must exist. */
+const char *call_summary(const char *command);
+
+/* Runs a node until a signal stops it or it fails. Shared by `serve` and `etcd`. Returns the exit code. */
+int serve_run(const struct config *config, const struct configuration *cluster, const struct join_listen *listen);
+
+/* Restores a node from a backup file, for `coracle restore` and `etcdutl snapshot restore`. `what` has flags of enum
+   restore_flags. Prints the result, and returns the exit code. */
+int restore_node(const char *file, unsigned what, const struct config *config, const struct configuration *cluster);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * completion.c - `coracle completion`: the scripts in completion/, by which shells complete commands and flags.
+ * completion.c - `coracle completion`: prints one of the shell completion scripts in completion/.
  */
 #include "cli/cli.h"
 #include "cli/commands.h"

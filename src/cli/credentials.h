@@ -1,8 +1,9 @@
 /*
- * credentials.h - the user that a command acts as: a name with a password, or a token.
+ * credentials.h - the credentials of a command: a user name and password, or an auth token. Also reads passwords from a
+ * terminal without echo, or from a file.
  *
- * Flags come first, then variables that begin with CORACLE_, then etcdctl's variables. An earlier source wins: a
- * variable doesn't replace a password after the colon of --user.
+ * Flags take precedence over CORACLE_ variables, which take precedence over ETCDCTL_ variables. For example, a variable
+ * doesn't override the password in --user=NAME:PASSWORD.
  */
 #ifndef CORACLE_CLI_CREDENTIALS_H
 #define CORACLE_CLI_CREDENTIALS_H
@@ -13,7 +14,7 @@
 
 enum credentials_source { CREDENTIALS_FLAGS, CREDENTIALS_CORACLE, CREDENTIALS_ETCDCTL, CREDENTIALS_SOURCE_COUNT };
 
-/* The values that were given, or NULL. If all are NULL, the command acts without a user. */
+/* The values from each source, or NULL. If all are NULL, the command runs unauthenticated. */
 struct credentials_options {
     struct {
         const char *user, *password, *password_file, *token;
@@ -35,24 +36,39 @@ struct credentials_options {
 /* Returns the options that the environment variables set. */
 struct credentials_options credentials_options_default(void);
 
-/* The result of all sources together. */
+/* The credentials that result from all sources. */
 struct credentials_choice {
     struct bytes user;         /* data is NULL if there is none */
-    const char *password;      /* of the user; NULL if it is in the file, or has to be asked for */
+    const char *password;      /* NULL if it comes from password_file or a prompt */
     const char *password_file; /* NULL if there is none */
     const char *token;         /* used instead of a user; NULL if there is none */
-    const char *exposed;       /* the flag that shows a secret to others; NULL if there is none */
+    const char *exposed;       /* the flag that exposes a secret in the process list, or NULL */
 };
-/* Chooses the credentials; `out` has views of the options. Returns false if the options are wrong or contradict each
-   other, with a sentence in `problem`. */
+/* Applies the precedence rules. `out` borrows from `options`. If the options are invalid or conflict, appends a message
+   to `problem` and returns false. */
 bool credentials_choose(const struct credentials_options *options, struct credentials_choice *out,
                         struct buffer *problem);
 
 /*
- * Chooses the credentials, and reads or asks for the password. The password is kept for the next call, since a command
- * may connect several times. `out` is valid until this function is called for another user. Returns false after
- * printing what is wrong: then the command exits with CLI_USAGE.
+ * Calls credentials_choose, and reads or prompts for the password. The password is cached, since a command may connect
+ * several times. `out` is valid until the next call for a different user. On failure, prints the error and returns
+ * false; the command then exits with CLI_USAGE.
  */
 bool credentials_find(const struct credentials_options *options, struct session_credentials *out);
+
+#define PASSWORD_BYTES_MAX 4096u
+
+/*
+ * password_prompt and password_read store a NUL-terminated password in `out`, or print an error and return false.
+ */
+
+/* Prompts on /dev/tty, even if stdin is redirected. A new password must be typed twice. `instead` names the
+   alternatives, for the error message if there is no terminal. */
+bool password_prompt(const char *user, bool is_new, const char *instead, struct buffer *out);
+/* Reads the first line of a file. The path "-" means stdin. */
+bool password_read(const char *path, struct buffer *out);
+
+/* Warns on stderr that the value of `flag` is visible in the process list, and suggests `instead`. */
+void password_warn(const char *flag, const char *instead);
 
 #endif

@@ -1,5 +1,6 @@
 /*
- * main.c - the program: the table of commands, and the choice of one by the program's name and its first argument.
+ * main.c - the table of commands. Dispatches on the executable's name (coracle, etcd, etcdctl, etcdutl) and on the
+ * first argument.
  */
 #define _GNU_SOURCE 1
 #include <fcntl.h>
@@ -9,7 +10,6 @@
 
 #include "base/options.h"
 #include "base/types.h"
-#include "cli/call_table.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/terminal.h"
@@ -20,8 +20,8 @@
 static int version_command(int argument_count, char **arguments);
 static int help_command(int argument_count, char **arguments);
 
-/* A row without a name is the heading of a group. `coracle help` leaves out the last group, and `coracle help --all` lists
-   it, too. Commands that have only a name here are in the table of calls (cli/call_table.c). */
+/* An entry with an empty name is a group heading. Only `coracle help --all` lists the last group. An entry with nothing
+   but a name is a client command, which cli/call_table.c resolves. */
 static const char rarely_needed[] = "Rarely needed";
 static const struct cli_subcommand commands[] = {
     {"", NULL, "Run"},
@@ -127,7 +127,7 @@ static int version_command(int argument_count, char **arguments)
     return CLI_OK;
 }
 
-/* Runs the command that the first word names, with the other words. */
+/* Runs the command words[0], with the remaining words as its arguments. */
 static int run_top_level_command(int word_count, char **words)
 {
     const struct cli_subcommand *command = find_top_level_command(words[0]);
@@ -165,8 +165,8 @@ static int help_command(int argument_count, char **arguments)
     return CLI_OK;
 }
 
-/* Returns the command's name if flags were written before it, as etcdctl allows. Otherwise returns NULL. A word after a
-   flag without "=" may be the flag's value. */
+/* Returns the command's name if it follows flags, as etcdctl allows; otherwise NULL. A word after a flag without "=" is
+   skipped, since it may be the flag's value. */
 static const char *find_late_command(int argument_count, char **arguments)
 {
     for (int i = 2; i < argument_count && strcmp(arguments[i], "--") != 0; i++) {
@@ -203,8 +203,7 @@ static int dispatch_arguments(int argument_count, char **arguments)
     return run_top_level_command(argument_count - 1, arguments + 1);
 }
 
-/* Opens /dev/null for each standard stream that is closed. Otherwise the next file or connection would take its
-   number. */
+/* Opens /dev/null for each closed standard stream. Otherwise the next file or socket would get its descriptor. */
 static void open_standard_files(void)
 {
     for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++) {

@@ -7,11 +7,11 @@
 #include "cli/terminal.h"
 #include "os/loop.h"
 
-/* The rate follows a change of speed within about this time. */
+/* The time constant of the rate's moving average. */
 #define RATE_WINDOW_S 5.0
 #define BAR_CELLS_MIN 8u
 #define BAR_CELLS_MAX 40u
-/* The numbers get at least this much, so that the bar keeps its length while they change. */
+/* The minimum width reserved for the numbers, so that the bar's length is stable while they change. */
 #define NUMBERS_COLUMNS 50u
 #define TIME_LEFT_S_MAX (100 * 3600)
 #define FIELD_BYTES 96u

@@ -1,10 +1,10 @@
 /*
- * progress.h - the one progress bar of the commands, and the warnings of the backup services. Both go to stderr.
+ * progress.h - the commands' progress bar, and the output of warnings from the backup services. Both go to stderr.
  *
- *     downloading [======>        ]  45%  120 MB/268 MB  31 MB/s  0:05 left
+ *      downloading [======>        ]  45%  120 MB/268 MB  31 MB/s  0:05 left
  *
- * The bar is the terminal's status line (terminal.h), so it disappears before any other output, and nothing of it gets
- * into a pipe or a file. Work that ends within PROGRESS_DELAY shows none.
+ * The bar is the terminal's status line (terminal.h): it is erased before any other output, and is never written to a
+ * pipe or a file. Work that finishes within PROGRESS_DELAY shows no bar.
  */
 #ifndef CORACLE_CLI_PROGRESS_H
 #define CORACLE_CLI_PROGRESS_H
@@ -16,7 +16,7 @@
 #define PROGRESS_DELAY (300 * TIME_NS_PER_MS)
 #define PROGRESS_REDRAW_INTERVAL (200 * TIME_NS_PER_MS)
 
-/* Returns the process's one observer, which is for the main thread. */
+/* Returns the process-wide observer. Use it only on the main thread. */
 const struct observer *cli_observer(void);
 
 /* ---- the deterministic parts ---- */
@@ -27,16 +27,16 @@ struct progress_meter {
     time_ns draw_at;
     time_ns sampled_at;
     uint64_t sampled_done;
-    double recent_amount, recent_s; /* sums in which older samples weigh less */
+    double recent_amount, recent_s; /* exponentially weighted sums */
 };
 
-/* Returns true if the bar is due at `now`, which is above 0. Then *rate is the recent amount per second in this phase,
-   or negative if that isn't known yet. */
+/* Returns true if the bar should be redrawn at `now`, which must be positive. Then *rate is the recent amount per
+   second in this phase, or negative if it isn't known yet. */
 bool progress_meter_update(struct progress_meter *meter, const struct observer_progress *progress, time_ns now,
                            double *rate);
 
-/* Appends a line of at most `columns` ASCII characters, without a line end. If they are too few, it leaves out the bar,
-   then the rate, then the amount. Without a total, there is only the amount and the rate. */
+/* Appends at most `columns` ASCII characters, without a newline. To fit, it drops the bar, then the rate, then the
+   amount. Without a total, it shows only the amount and the rate. */
 void progress_render(const struct observer_progress *progress, double rate, size_t columns, struct buffer *out);
 
 #endif

@@ -86,7 +86,8 @@ static struct os_tls_settings tls_settings(const struct remote_tls *given, const
 {
     return (struct os_tls_settings){
         .certificate_file = given->certificate,
-        .key_file = given->key != NULL ? given->key : given->certificate, /* one file may have both */
+        /* One file may hold both the certificate and the key. */ .key_file =
+            given->key != NULL ? given->key : given->certificate,
         .ca_file = given->ca_file,
         .skips_verification = given->skips_verification,
         .protocols = protocol,
@@ -150,7 +151,7 @@ int remote_fail(const struct session *session, const char *what)
     return remote_fail_with(session, session_error(session), session_explain_error(session, what, message));
 }
 
-/* ---- the page about the flags ---- */
+/* ---- `coracle connection` ---- */
 
 int connection_command(int argument_count, char **arguments)
 {

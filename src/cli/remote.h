@@ -1,5 +1,5 @@
 /*
- * remote.h - the flags of commands that talk to nodes: which nodes, as which user, and with which certificates.
+ * remote.h - the connection flags of client commands (endpoints, user, TLS), and the sessions created from them.
  */
 #ifndef CORACLE_CLI_REMOTE_H
 #define CORACLE_CLI_REMOTE_H
@@ -11,9 +11,9 @@
 
 struct os_tls;
 
-/* A file is NULL if it isn't given. */
+/* Paths are NULL if they weren't given. */
 struct remote_tls {
-    const char *ca_file; /* authorities that sign the nodes' certificates */
+    const char *ca_file; /* CA certificates for verifying the nodes */
     const char *certificate, *key;
     bool skips_verification;
 };
@@ -21,12 +21,12 @@ struct remote_tls {
 /* The flags of every command that talks to nodes. */
 struct remote_options {
     struct remote_tls tls;
-    bool secured; /* use TLS even if neither `endpoints` nor `tls` ask for it */
+    bool secured; /* use TLS even if neither `endpoints` nor `tls` requires it */
     const char *endpoints;
     struct credentials_options credentials;
     uint64_t timeout_ms;
     bool json;
-    /* For commands that speak the etcd interface. */
+    /* For commands that use the etcd v3 API. */
     const char *write_out; /* NULL, or a value of etcdctl's -w */
     bool own_json;         /* --json prints a format of its own, not that of -w json */
 };
@@ -65,44 +65,45 @@ struct remote_options {
 #define REMOTE_DEFAULT_ENDPOINTS "127.0.0.1:7777"
 #define REMOTE_TIMEOUT_MS 5000u
 
-/* Returns the defaults: CORACLE_ENDPOINTS, ETCDCTL_ENDPOINTS or 127.0.0.1:7777; 5 s; and the user that variables
-   name. */
+/* Returns the defaults: endpoints from CORACLE_ENDPOINTS, ETCDCTL_ENDPOINTS or 127.0.0.1:7777, a timeout of 5 s, and
+   the credentials and TLS files from the environment. */
 struct remote_options remote_options_default(void);
 
 enum remote_format { REMOTE_TEXT, REMOTE_JSON, REMOTE_ETCD_JSON };
 enum remote_format remote_format(const struct remote_options *options);
 
-/* Returns true if connections use TLS. This is so if an endpoint begins with https://, or if none begins with http://
-   or unix:// and there are flags for TLS. */
+/* Returns true if connections use TLS: an endpoint begins with https://, or a TLS flag is set and no endpoint begins
+   with http:// or unix://. */
 bool remote_is_secured(const struct remote_options *options);
 
-/* Reads the certificates and keys that the options name. `protocol` is the ALPN name of the protocol on the connections.
-   *out is NULL if the options don't ask for TLS. Returns false after printing what is wrong with certificates or
-   keys. */
+/* Loads the certificates and keys that the options name. `protocol` is the ALPN protocol name. Sets *out to NULL if TLS
+   isn't used; otherwise the caller frees it. On failure, prints the error and returns false. */
 bool remote_tls_new(const struct remote_options *options, const char *protocol, struct os_tls **out);
 
-/* Keeps this choice for the addresses that nodes report, which have no scheme. */
+/* Pins the current choice of TLS or plaintext, so that it also applies to addresses that nodes report without a
+   scheme. */
 void remote_keep_scheme(struct remote_options *options);
 
-/* Returns true if a command may also ask the node at `address`, which another node reported. A secret must not leave by
-   a way that the user didn't choose. So if the endpoints use TLS, the address must do so, too. After a Unix socket, it
-   must do so if there is a user or a token. */
+/* Returns true if the command may connect to `address`, which a node reported. Credentials must not be sent over a
+   weaker transport than the user chose: the address must use TLS if the endpoints do, or if they are Unix sockets and
+   the command has credentials. */
 bool remote_may_query(const struct remote_options *options, const char *address);
 
-/* Reads the endpoints into `out`, which has room for CLIENT_ENDPOINTS_MAX, and returns their number. Returns 0 after
-   printing what is wrong with them: then the command exits with CLI_USAGE. */
+/* Parses the endpoints into `out`, which must hold CLIENT_ENDPOINTS_MAX, and returns their count. On failure, prints
+   the error and returns 0; the command then exits with CLI_USAGE. */
 uint32_t remote_endpoints(const struct remote_options *options, struct client_endpoint *out);
 
 /* Resolves the flags, and reads or prompts for the password. `out` borrows from `options`. Returns false after printing
    what is wrong: then the command exits with CLI_USAGE. */
 bool remote_resolve(const struct remote_options *options, struct session_options *out);
-/* Does that, and calls session_new. `options` is borrowed. Returns NULL after printing what is wrong. */
+/* Calls remote_resolve and session_new. `options` must outlive the session. With `signals`, the session catches
+   termination signals (see session_signal). On failure, prints the error and returns NULL. */
 struct session *remote_connect(const struct remote_options *options, bool signals);
 
-/* Prints why the last call of a session from remote_connect failed. If `what` isn't NULL, it comes first, and names what
-   couldn't be done. Returns the command's exit code. */
+/* Prints the last error of a session from remote_connect, prefixed with `what` unless that is NULL. Returns the exit
+   code. If a signal interrupted the request, prints nothing and returns 128 plus the signal's number. */
 int remote_fail(const struct session *session, const char *what);
-/* Does the same for an unexpected response. If `text` is NULL, the error's own text is printed. */
+/* Like remote_fail, for an error that the caller found in a response. `text` defaults to error_text(error). */
 int remote_fail_with(const struct session *session, enum error error, const char *text);
 
 #endif

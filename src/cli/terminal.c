@@ -12,17 +12,17 @@
 #include "base/check.h"
 #include "base/types.h"
 
-/* A stream to a terminal. Between two writes, it may be within a character. */
+/* An output stream to a terminal. A UTF-8 sequence may be split across writes. */
 struct terminal {
     int fd;
-    unsigned missing; /* bytes that complete the character (RFC 3629) */
-    uint8_t lowest;   /* the next one of them is at least this */
+    unsigned missing; /* continuation bytes still expected (RFC 3629) */
+    uint8_t lowest;   /* the lowest valid value of the next continuation byte */
 };
 
 static struct terminal outputs[] = {{.fd = STDOUT_FILENO}, {.fd = STDERR_FILENO}};
 static bool shows_output; /* stdout is a terminal */
 
-/* Returns false if the terminal doesn't take all of it. Safe in a signal handler. */
+/* Returns false on a write error. Async-signal-safe. */
 static bool terminal_write_all(int fd, struct bytes bytes)
 {
     for (size_t written = 0; written < bytes.size;) {
@@ -37,7 +37,8 @@ static bool terminal_write_all(int fd, struct bytes bytes)
 
 #define ERASE_LINE "\r\033[K"
 #define COLUMNS_DEFAULT 80u
-/* A line that wraps can't be erased. The terminal echoes "^C" at its end, and some wrap in the last column. */
+/* A line that wraps can't be erased. Leave columns for an echoed "^C", and for terminals that wrap in the last
+   column. */
 #define COLUMNS_SPARE 3u
 
 static const int status_signals[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT};
@@ -69,7 +70,7 @@ static void status_catch_signals(void)
     }
 }
 
-/* The caller holds the lock. A handler that somebody has installed meanwhile stays. */
+/* The caller holds the lock. Signal handlers that were installed after ours are left in place. */
 static void status_erase(void)
 {
     if (!status.is_shown) return;
@@ -116,8 +117,8 @@ void terminal_clear_status(void)
 
 /* ---- text ---- */
 
-/* Returns true if the byte can be written as it is. The characters U+0080 to U+009F are control characters, too. They
-   and overlong forms begin with 0xc2, 0xe0 or 0xf0, and have a low second byte. */
+/* Returns true if the byte can be written unescaped. The C1 controls (U+0080 to U+009F) and overlong encodings are
+   escaped; they begin with 0xc2, 0xe0 or 0xf0, and have a low second byte. */
 static bool terminal_is_printable(struct terminal *terminal, uint8_t byte)
 {
     if (terminal->missing > 0 && byte >= terminal->lowest && byte < 0xc0) {
@@ -199,7 +200,7 @@ void terminal_append_shell_word(struct buffer *out, const char *text)
         return;
     }
 
-    /* In fish, a backslash is special within single quotes, so it stands outside of them. */
+    /* fish interprets backslashes inside single quotes, so they are escaped outside the quotes. */
     buffer_append_byte(out, '\'');
     for (; *text != '\0'; text++) {
         if (*text == '\'' || *text == '\\') {

@@ -1,17 +1,17 @@
 /*
- * terminal.h - keeps control characters away from terminals. Keys, values, names and error messages come from others,
- * and a terminal would obey what is in them: it would move the cursor, hide text, or send answers to the shell.
+ * terminal.h - escapes control characters in output to a terminal, and manages the status line.
  *
- * Data that doesn't go to a terminal isn't changed. Other text from a server is sanitized wherever it goes.
+ * Keys, values, names and error messages are untrusted. Escape sequences in them could move the cursor, hide text, or
+ * inject input into the shell. Keys and values that go to a pipe or a file aren't changed. Other text from a server is
+ * sanitized wherever it goes.
  */
 #ifndef CORACLE_CLI_TERMINAL_H
 #define CORACLE_CLI_TERMINAL_H
 
 #include "base/bytes.h"
 
-/* From now on, what is written to stdout and stderr appears as text on a terminal: control characters, and bytes that
-   aren't UTF-8, as \x1b. Line ends and tabs stay. A command that moves the cursor itself writes to the file
-   descriptor. */
+/* Replaces stdout and stderr, if they are terminals, with streams that escape control characters and invalid UTF-8 as
+   \x1b. Newlines and tabs pass through. Code that needs to move the cursor writes to the file descriptor directly. */
 void terminal_protect(void);
 
 /*
@@ -26,15 +26,15 @@ size_t terminal_status_columns(void);
 void terminal_show_status(struct bytes text);
 void terminal_clear_status(void);
 
-/* Appends a name of others, which stands on a line of its own on stdout. On a terminal, line ends in the name are
-   written as \x0a, too, so that one name can't look like two. */
+/* Appends an untrusted name that will be printed on its own line of stdout. If stdout is a terminal, newlines are
+   escaped as \x0a, so that one name can't look like two. */
 void terminal_append_name(struct buffer *out, struct bytes name);
-/* Prints such a line. */
+/* Prints the name as terminal_append_name formats it, followed by a newline. */
 void terminal_print_name(const char *name);
 
-/* Returns true if a POSIX shell takes all bytes of the text literally, apart from those in `others`. */
+/* Returns true if the text needs no quoting in a POSIX shell, ignoring the characters in `others`. */
 bool terminal_is_plain_for_shell(const char *text, const char *others);
-/* Appends the text as one word of a command that the operator may paste into a shell, in quotes if necessary. */
+/* Appends the text as one shell word, quoted if necessary, for a command that the operator may paste. */
 void terminal_append_shell_word(struct buffer *out, const char *text);
 
 #endif

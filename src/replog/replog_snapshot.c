@@ -1,5 +1,5 @@
 /* replog_snapshot.c - decides when a snapshot is due, writes the state as snapshot chunks, and loads it from them. The
-   format is in snapshot/snapshot.h. */
+   format is in snapshot/snapshot_format.h. */
 #include "replog/replog_internal.h"
 
 #include "base/probe.h"

@@ -11,7 +11,7 @@
 #include "base/check.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "cli/backup/debug_print.h"
+#include "cli/backup/debug.h"
 #include "replog/log/wal_scan.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

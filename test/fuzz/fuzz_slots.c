@@ -11,7 +11,7 @@
 
 #include "base/check.h"
 #include "base/crc32c.h"
-#include "cli/backup/debug_print.h"
+#include "cli/backup/debug.h"
 #include "replog/files/raft_state.h"
 #include "replog/log/wal_format.h"
 #include "replog/snapshot/snapshot_format.h"

@@ -7,7 +7,7 @@
  * size; the payload repeats the size.
  */
 #include "base/check.h"
-#include "cli/backup/debug_print.h"
+#include "cli/backup/debug.h"
 #include "kv/kv_snapshot.h"
 #include "replog/snapshot/snapshot_format.h"
 

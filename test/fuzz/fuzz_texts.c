@@ -12,7 +12,7 @@
 #include "backup/timestamp.h"
 #include "base/check.h"
 #include "cli/etcd/etcd_config_file.h"
-#include "cli/keys/txn_text.h"
+#include "cli/keys/txn.h"
 #include "client/endpoints.h"
 #include "node/config.h"
 #include "node/join.h"

@@ -1,10 +1,7 @@
 /*
- * backup.c - `coracle backup`: saves the data of a cluster, or of a node's files, to one file, and checks such files.
+ * backup.c - `coracle backup`: saves a running cluster, or a node's data directory, to one file, and checks backup
+ * files.
  */
-#include "base/digest.h"
-#include "cli/call.h"
-#include "cli/cli.h"
-
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -12,22 +9,70 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "api/backup_status.h"
 #include "backup/restore/node_data.h"
 #include "backup/restore/snapshot_file.h"
+#include "base/digest.h"
 #include "base/mem.h"
+#include "cli/backup/backup.h"
 #include "cli/backup/new_file.h"
-#include "cli/backup/snapshot_save.h"
+#include "cli/call.h"
+#include "cli/cli.h"
 #include "cli/progress.h"
+#include "cli/remote.h"
 #include "codec/json.h"
 #include "etcd_files/etcd_db.h"
 #include "kv/kv_snapshot.h"
 #include "node/config.h"
 #include "replog/files/disk_tools.h"
 
-/* A running node may replace its snapshot after its metadata were read, and before the file is opened. */
+struct snapshot_saver {
+    struct session *session;
+    struct snapshot_download download;
+};
+
+static bool append_piece(void *user, struct bytes piece)
+{
+    return new_file_append(user, piece);
+}
+
+static int download_into(void *user, struct new_file *file)
+{
+    struct snapshot_saver *save = user;
+    save->download.user = file;
+    enum error error = snapshot_download(save->session, &save->download);
+    if (error == ERR_OK) return CLI_OK;
+    if (save->download.text[0] != '\0') return remote_fail_with(save->session, error, save->download.text);
+    return session_signal(save->session) != 0 ? remote_fail(save->session, NULL) : CLI_FAILED;
+}
+
+/* Best effort: if the cluster doesn't record the backup, `coracle doctor` merely warns about its age too early. */
+static void report_backup(struct session *session)
+{
+    struct buffer fields = {0};
+    backup_report_encode(&(struct backup_report){.kind = BACKUP_REPORT_BACKUP_SAVED}, &fields);
+    Etcdserverpb__AuthStatusRequest request = ETCDSERVERPB__AUTH_STATUS_REQUEST__INIT;
+    session_call_extended(session, ETCD_AUTH_STATUS, &request.base, buffer_bytes(&fields), 0);
+    buffer_free(&fields);
+}
+
+int snapshot_save(struct session *session, bool json, const char *path, bool as_etcd,
+                  char version[static SNAPSHOT_VERSION_BYTES])
+{
+    struct snapshot_saver save = {
+        .session = session,
+        .download = {.as_etcd = as_etcd, .observer = cli_observer(), .write = append_piece},
+    };
+    int exit_code = new_file_create(path, json, download_into, &save);
+    if (exit_code == CLI_OK) report_backup(session);
+    memcpy(version, save.download.version, SNAPSHOT_VERSION_BYTES);
+    return exit_code;
+}
+
+/* A running node may replace its snapshot between our reading the metadata and opening the file. */
 #define ATTEMPTS 5
 
-/* The settings of a node that say where its files are. */
+/* The node settings that locate its files. */
 enum node_path { DATA_DIR, SETTINGS_FILE, LOG, LOG_METADATA, RAFT_STATE, SNAPSHOTS, NODE_PATH_COUNT };
 static const char *const path_flag_names[NODE_PATH_COUNT] = {"data-dir",          "config-file",     "log-entry-path",
                                                              "log-metadata-path", "raft-state-path", "snapshot-path"};
@@ -45,7 +90,7 @@ struct backup {
     struct buffer encoded;
 };
 
-/* ---- what is in a file ---- */
+/* ---- checking a backup ---- */
 
 static void print_backup_json(const struct backup *backup, const struct snapshot_summary *summary)
 {
@@ -88,7 +133,7 @@ static void print_losses(const struct node_data_report *report)
     }
 }
 
-/* Checks the whole file, and prints what is in it, or what is wrong. Returns the command's exit code. */
+/* Verifies the entire file, and prints a summary or the error. Returns the exit code. */
 static int check_backup_file(const struct backup *backup)
 {
     struct snapshot_summary summary;
@@ -147,7 +192,7 @@ static enum error read_newest_snapshot(struct backup *backup, char text[static E
     return error;
 }
 
-/* The usual exit code for a witness says that another try may succeed. With its files, it won't. */
+/* ERR_WITNESS normally maps to CLI_UNAVAILABLE, which invites a retry. A retry can't help with a witness's files. */
 static int reject_witness(bool json, const char *text)
 {
     cli_fail_with(json, ERR_WITNESS, "%s", text);
@@ -171,7 +216,7 @@ static int write_files(void *user, struct new_file *file)
                          (int)strcspn((const char *)missing->data, "\n"), (const char *)missing->data);
 }
 
-/* Makes an etcd's backup of the file that is there now. */
+/* Converts the backup just written at backup->path to etcd's snapshot format. */
 static int write_as_etcd(void *user, struct new_file *file)
 {
     const struct backup *backup = user;
@@ -200,7 +245,7 @@ static int write_as_etcd(void *user, struct new_file *file)
     return written && new_file_append(file, bytes_of(digest, sizeof digest)) ? CLI_OK : CLI_FAILED;
 }
 
-/* Finds the node's files by the rules of the settings. The node's other settings aren't needed. */
+/* Resolves the paths of the node's files as `coracle serve` would. Its other settings aren't needed. */
 static bool load_node_paths(struct backup *backup)
 {
     char *arguments[NODE_PATH_COUNT + 1], *no_environment[] = {NULL};
@@ -224,7 +269,7 @@ static bool load_node_paths(struct backup *backup)
 static int save_files(struct backup *backup, bool as_etcd)
 {
     bool json = backup->run->remote.json;
-    /* Keeps the node from starting meanwhile. If no node has run here, there is no such file. */
+    /* The shared lock keeps the node from starting meanwhile. The file doesn't exist if no node has run here. */
     int lock = open(backup->config.lock_file, O_RDONLY | O_CLOEXEC);
     bool runs = lock >= 0 && flock(lock, LOCK_SH | LOCK_NB) != 0;
     bool knows_log =

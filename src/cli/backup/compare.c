@@ -1,11 +1,11 @@
 /*
- * compare.c - `coracle compare`: checks whether two clusters have the same data. Either may be an etcd.
+ * compare.c - `coracle compare`: checks whether two clusters have the same data. Either may be etcd.
  *
- * Leases may end during the comparison, at different times in the two clusters, and their keys are deleted then. So
- * both clusters are compared at the last revision up to which their histories are the same. After that revision, only
- * such deletions may follow. Any other change was written to one cluster alone, and is a difference.
+ * Leases may expire during the comparison, at different times in the two clusters, which deletes their keys. So the
+ * clusters are compared at the last revision up to which their histories agree. After that revision, only deletions of
+ * leased keys are allowed. Any other change was written to one cluster alone, and is a difference.
  *
- * A mirror has other revisions than its source. Its position says which revision of the source it is compared with.
+ * A mirror's revisions differ from its source's. Its stored position gives the source revision to compare it with.
  */
 #include "cli/call.h"
 #include "cli/cli.h"
@@ -20,7 +20,7 @@
 #include "base/types.h"
 #include "cli/progress.h"
 
-/* The most differences that are printed. */
+/* At most this many differences are printed. */
 #define PRINTED_MAX 20u
 #define MIRROR_POLL_INTERVAL (50 * TIME_NS_PER_MS)
 
@@ -29,16 +29,16 @@ static bool values_only;
 struct compared_cluster {
     const char *name;
     struct session *session;
-    store_revision revision; /* its last one, or the one at which a mirror is compared */
+    store_revision revision; /* the latest revision or, for a mirror, the one compared */
 };
 
 struct comparison {
     struct call_run *run;
     struct compared_cluster sides[2];
-    store_revision revision; /* the last one in common */
+    store_revision revision; /* the last revision that both histories share */
     bool is_mirror;          /* the second is a mirror of the first */
     uint64_t keys, changes, leases, differences;
-    uint64_t expired_keys, expired_leases; /* on one side only */
+    uint64_t expired_keys, expired_leases; /* in only one of the clusters */
 };
 
 static void report_difference(struct comparison *comparison, const char *kind, struct bytes name, const char *what)
@@ -105,8 +105,8 @@ static bool compare_keys(struct comparison *comparison)
 
 /* ---- a mirror ---- */
 
-/* Finds out whether the second cluster is a mirror of the first. If so, waits until it has all changes that were made
-   before the comparison began, as long as it makes progress. */
+/* Detects whether the second cluster is a mirror of the first. If so, waits until it has all changes from before the
+   comparison began. Fails if the mirror makes no progress within the timeout. */
 static bool wait_for_mirror(struct comparison *comparison)
 {
     struct compared_cluster *sides = comparison->sides;
@@ -146,7 +146,7 @@ struct change_stream {
     struct session_stream *stream;
     const Etcdserverpb__WatchResponse *message;
     size_t next;
-    store_revision last, end; /* the revision of the last change that came, and of the last one that is wanted */
+    store_revision last, end; /* the revisions of the last change received, and of the last one wanted */
 };
 
 static struct change_stream open_change_stream(struct compared_cluster *side, store_revision after, store_revision end)
@@ -162,7 +162,7 @@ static struct change_stream open_change_stream(struct compared_cluster *side, st
         .stream = session_stream_open(side->session, ETCD_WATCH, &request.base), .last = after, .end = end};
 }
 
-/* Prints why the server ended a watch. Returns false. */
+/* Prints why the server canceled a watch. Returns false. */
 static bool compare_fail_watch(struct comparison *comparison, const struct compared_cluster *side,
                                const Etcdserverpb__WatchResponse *end)
 {
@@ -210,12 +210,11 @@ static store_revision earlier_revision(const Mvccpb__Event *a, const Mvccpb__Eve
     return b->kv->mod_revision;
 }
 
-/* Finds the last revision up to which both histories are the same. Both clusters were compacted at `floor` or
-   before. */
+/* Finds the last revision up to which both histories agree. Neither cluster is compacted past `floor`. */
 static bool find_common_revision(struct comparison *comparison, store_revision floor)
 {
     struct compared_cluster *sides = comparison->sides;
-    store_revision end = sides[0].revision < sides[1].revision ? sides[0].revision : sides[1].revision;
+    store_revision end = MIN(sides[0].revision, sides[1].revision);
     struct change_stream changes[2] = {open_change_stream(&sides[0], floor, end),
                                        open_change_stream(&sides[1], floor, end)};
     bool good;
@@ -310,8 +309,8 @@ static bool list_leases(struct comparison *comparison, struct compared_cluster *
     return true;
 }
 
-/* Counts the leases. A lease that exists on one side only has ended on the other, or was granted since, and is no
-   difference. The comparison of the keys tells more. */
+/* Counts the leases. A lease in only one cluster has expired in the other or was granted later, so it isn't a
+   difference. compare_keys checks which lease each key has. */
 static bool compare_leases(struct comparison *comparison)
 {
     struct lease_ids leases[2] = {{0}};
@@ -333,7 +332,7 @@ static bool compare_leases(struct comparison *comparison)
 
 /* ---- users and roles ---- */
 
-/* These two functions write the rights of a user or a role as text, for the comparison. */
+/* describe_user and describe_role serialize a user's roles or a role's permissions, for comparison. */
 static bool describe_user(struct compared_cluster *side, const char *name, struct buffer *out)
 {
     Etcdserverpb__AuthUserGetRequest request = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
@@ -401,7 +400,7 @@ static bool list_users_or_roles(struct comparison *comparison, struct compared_c
     return true;
 }
 
-/* Compares the rights of a user or a role that is in both clusters. */
+/* Compares the roles of a user, or the permissions of a role, that exists in both clusters. */
 static bool compare_permissions(struct comparison *comparison, bool users, const char *name)
 {
     struct buffer texts[2] = {{0}};

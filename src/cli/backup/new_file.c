@@ -25,7 +25,7 @@ static enum error new_file_fail(struct disk *disk, enum error error, const char 
     return error;
 }
 
-/* Finds the path of the new file, with links resolved. The caller frees it, also after an error. */
+/* Resolves symbolic links in the destination path. The caller frees *out, even after an error. */
 static enum error resolve_final_path(struct disk *disk, const char *path, char **out)
 {
     struct stat status;
@@ -51,10 +51,11 @@ static void new_file_interrupted(int signal_number)
 {
     unlink(unfinished);
     signal(signal_number, SIG_DFL);
-    raise(signal_number); /* ends the program as soon as this handler returns */
+    raise(signal_number); /* terminates the process when this handler returns */
 }
 
-/* Leaves signals alone that are ignored, or that a session handles: it lets the command end in order. */
+/* Replaces the handler only where it is `old`. This skips signals that are ignored, or that a session handles for a
+   graceful exit. */
 static void replace_handler(void (*old)(int signal_number), void (*new)(int signal_number))
 {
     static const int signals[] = {SIGINT, SIGTERM, SIGHUP};
@@ -64,7 +65,8 @@ static void replace_handler(void (*old)(int signal_number), void (*new)(int sign
     }
 }
 
-/* Opens a file beside `place`. Its name is unique, because another command may be writing the same file. */
+/* Opens a temporary file next to `final_path`. Its name is random, because another command may be writing the same
+   file. */
 static enum error open_temporary(struct new_file *file, const char *final_path)
 {
     uint32_t number = 0;

@@ -1,11 +1,9 @@
 /*
- * new_file.h - makes a file that is either complete and durable, or not there at all. The file is written under another
- * name, synced, and renamed. If SIGINT, SIGTERM or SIGHUP ends the program before, it is removed. A program makes one
- * such file at a time.
+ * new_file.h - creates a file atomically and durably: writes a temporary file, fsyncs it, and renames it. The temporary
+ * file is removed on SIGINT, SIGTERM or SIGHUP. A process can write only one such file at a time.
  *
- * An existing file is replaced at the end. If the path is a symbolic link, the file that it points to is replaced, not
- * the link. Anything else at the path (a device, a pipe, a directory) is left alone, and the call fails. The path "-"
- * means stdout, which gets the bytes as they come.
+ * An existing regular file is replaced. If the path is a symbolic link, its target is replaced. A device, pipe or
+ * directory at the path is an error. The path "-" means stdout, which is written directly.
  */
 #ifndef CORACLE_CLI_BACKUP_NEW_FILE_H
 #define CORACLE_CLI_BACKUP_NEW_FILE_H
@@ -16,16 +14,15 @@ struct new_file {
     struct disk *disk;
     struct disk_file *file; /* NULL for stdout */
     uint64_t size_bytes;
-    bool json; /* how failures are printed */
+    bool json; /* print errors as JSON */
 };
 
 bool new_file_is_stdout(const char *path);
 
-/* Appends the whole content. Returns an exit code, after printing the reason of a failure. */
+/* Writes the content with new_file_append. Prints any error, and returns an exit code. */
 typedef int new_file_writer(void *user, struct new_file *file);
 
-/* Makes the file with the content from `write`. Returns the command's exit code, after printing the reason of a
-   failure. */
+/* Creates the file with the content from `write`. Prints any error, and returns the exit code. */
 int new_file_create(const char *path, bool json, new_file_writer *write, void *user);
 /* Returns false after printing why the file can't be written. */
 bool new_file_append(struct new_file *file, struct bytes bytes);

@@ -1,8 +1,9 @@
 /*
- * recover.c - `coracle recover`: judges what is left of a cluster (recover_survey.h), and prints or runs the way back (recover_steps.h).
+ * recover.c - `coracle recover`: disaster recovery after quorum loss. Assesses what is left of a cluster
+ * (recover_survey.h), and prints or runs a recovery plan (recover_plan.h).
  */
 #define _GNU_SOURCE 1
-#include "cli/backup/archive_load.h"
+#include "cli/backup/archive.h"
 #include "cli/call.h"
 
 #include <errno.h>
@@ -14,7 +15,7 @@
 
 #include "backup/archive/archive.h"
 #include "base/mem.h"
-#include "cli/backup/recover_steps.h"
+#include "cli/backup/recover_plan.h"
 #include "codec/json.h"
 #include "node/config.h"
 #include "node/join.h"
@@ -35,20 +36,21 @@ struct recover_run {
     struct remote_options remote;
     bool is_local;
     struct local_cluster local;
-    struct configuration listed; /* the founders, as the settings have them */
-    char *data_dir;              /* of this machine's node; NULL if there is none */
+    struct configuration listed; /* the initial members, from the node's settings */
+    char *data_dir;              /* of the local node; NULL if there is none */
     struct survey survey;
     struct recovery_source source;
     enum verdict verdict;
-    struct buffer explanation; /* sentences, each on a line */
+    struct buffer explanation; /* the assessment, as lines of text */
     struct recovery_plan steps;
 };
 
 #define EXPLAIN(recovery, ...) buffer_append_format(&(recovery)->explanation, __VA_ARGS__)
 
-/* ---- looking ---- */
+/* ---- surveying ---- */
 
-/* Reads the files of the node with this setting. Returns false after printing what is wrong with it. */
+/* Surveys the files of the node that --FLAG=VALUE locates. If its settings are invalid, prints the errors and returns
+   false. */
 static bool inspect_node_files(struct recover_run *recovery, const char *flag, struct bytes value)
 {
     struct buffer argument = {0}, problems = {0};
@@ -71,7 +73,7 @@ static bool inspect_node_files(struct recover_run *recovery, const char *flag, s
     return good;
 }
 
-/* Returns the next item of a list with commas, and moves on. *list is NULL after the last one. */
+/* Returns the next item of a comma-separated list, and advances *list, to NULL after the last item. */
 static struct bytes next_comma_item(const char **list)
 {
     const char *begin = *list, *end = strchrnul(begin, ',');
@@ -90,7 +92,8 @@ static bool inspect_hosts(struct recover_run *recovery)
     return survey_query(&recovery->survey, &recovery->remote, &recovery->listed);
 }
 
-/* Only the files are read, since another cluster may answer at the same ports. A node without data is gone. */
+/* Reads only the files, since a different cluster may be listening on the same ports. A node without data counts as
+   gone. */
 static bool inspect_local_cluster(struct recover_run *recovery)
 {
     struct local_cluster *local = &recovery->local;
@@ -115,8 +118,8 @@ static bool is_named_gone(const char *name)
     return false;
 }
 
-/* Wiped nodes may have bootstrapped a cluster of their own. Returns the one cluster that is left without the nodes that
-   are empty or named in --gone, or 0 if there is none or more than one. */
+/* Wiped nodes may have bootstrapped a cluster of their own. Ignoring nodes that are empty or named in --gone, returns
+   the ID of the only remaining cluster, or 0 if there are none or several. */
 static uint64_t choose_cluster(const struct survey *survey)
 {
     uint64_t chosen = 0;
@@ -142,14 +145,14 @@ static bool survey_cluster(struct recover_run *recovery)
         memset(survey, 0, sizeof *survey);
         survey->cluster_id = chosen;
         if (!inspect(recovery)) return false;
-        survey->is_mixed = choose_cluster(survey) != chosen; /* asking its members may have found more */
+        survey->is_mixed = choose_cluster(survey) != chosen; /* querying its members may have found more nodes */
     }
     if (survey->members.count == 0 && given.gone != NULL) survey->members = recovery->listed;
     survey_mark_wiped(survey);
     return true;
 }
 
-/* Returns false after printing that a name isn't a member's. */
+/* Marks the members in --gone. If a name is unknown, prints an error and returns false. */
 static bool apply_gone_flag(struct recover_run *recovery)
 {
     struct survey *survey = &recovery->survey;
@@ -160,7 +163,7 @@ static bool apply_gone_flag(struct recover_run *recovery)
             if (!bytes_equal(name, bytes_of_string(survey->members.items[i].node_id))) continue;
             struct sighting *sighting = survey_member(survey, i);
             found = true;
-            sighting->is_gone = !sighting->responded; /* a node that answers isn't gone, whatever anybody says */
+            sighting->is_gone = !sighting->responded; /* a node that responds isn't gone, despite --gone */
         }
         if (found) continue;
         cli_fail(CLI_USAGE, "--gone: the cluster has no member \"%.*s\"", (int)name.size, (const char *)name.data);
@@ -169,7 +172,7 @@ static bool apply_gone_flag(struct recover_run *recovery)
     return true;
 }
 
-/* ---- judging ---- */
+/* ---- assessing ---- */
 
 static void explain_names(struct recover_run *recovery, member_set set, const char *separator)
 {
@@ -182,7 +185,8 @@ static void explain_names(struct recover_run *recovery, member_set set, const ch
     }
 }
 
-/* Returns the member whose data should go on, or MEMBERS_MAX. If logs are equal, one that can go on in place is best. */
+/* Returns the index of the member with the newest usable log, or MEMBERS_MAX. Among equal logs, prefers a member that
+   can restart in place, without a restore. */
 static uint32_t choose_source(struct survey *survey)
 {
     uint32_t best = MEMBERS_MAX;
@@ -201,7 +205,7 @@ static uint32_t choose_source(struct survey *survey)
     return best;
 }
 
-/* `intact` are the members that were seen, and have lost nothing. */
+/* Explains which writes may be lost. `intact` has the members that were found and have lost no data. */
 static void explain_losses(struct recover_run *recovery, uint32_t position, member_set intact)
 {
     struct survey *survey = &recovery->survey;
@@ -277,7 +281,7 @@ static enum verdict assess_recovery(struct recover_run *recovery)
     for (uint32_t i = 0; i < members->count; i++) {
         const struct sighting *one = survey_member(survey, i);
         bool is_seen = sighting_is_seen(one);
-        if (members->items[i].node_id[0] == '\0') continue; /* it has never run */
+        if (members->items[i].node_id[0] == '\0') continue; /* the member never started */
         if (is_seen && !one->recovering && !one->corrupt) intact |= 1u << i;
         if (one->is_gone) gone |= 1u << i;
         if (one->is_wiped) {
@@ -297,7 +301,7 @@ static enum verdict assess_recovery(struct recover_run *recovery)
         }
         EXPLAIN(recovery, "To fill it from a backup or an archive, add --from.\n");
     }
-    /* Recovering members may elect a leader, again and again, but it can't commit anything with them. */
+    /* Recovering members can keep electing a leader, but they don't count toward its commit quorum. */
     if (survey->has_quorum && configuration_is_quorum(members, ~recovering)) {
         EXPLAIN(recovery, "The cluster has a leader and a majority, so there is nothing to recover.\n"
                           "`coracle doctor` says what else it needs.\n");
@@ -344,7 +348,8 @@ static enum verdict assess_recovery(struct recover_run *recovery)
                 "or --from=s3://BUCKET/PREFIX.\n");
         return NEEDS_BACKUP;
     }
-    /* A running node reports its log only up to the first damage, and a node with a damaged log can't go on alone. */
+    /* A running node reports its log only up to the first corruption, and a node with a corrupt log can't be restarted
+       as a single-member cluster. */
     const struct sighting *newest = survey_member(survey, source);
     if (newest->responded && newest->recovering) {
         EXPLAIN(recovery,
@@ -381,8 +386,7 @@ static void print_survey_table(struct survey *survey)
 {
     int width = (int)strlen("NODE");
     for (uint32_t i = 0; i < survey->members.count; i++) {
-        int size = (int)strlen(survey->members.items[i].node_id);
-        if (size > width) width = size;
+        width = MAX(width, (int)strlen(survey->members.items[i].node_id));
     }
     printf("%-*s  %-7s  %-10s  %6s  %10s  %s\n", width, "NODE", "ROLE", "STATE", "TERM", "ENTRY", "SEEN");
     for (uint32_t i = 0; i < survey->members.count; i++) {
@@ -459,23 +463,24 @@ static void print_recovery_json(struct recover_run *recovery, bool has_run)
 
 /* ---- running ---- */
 
-/* Runs the very text that was printed, with this program as `coracle`. Returns false if a command fails. */
+/* Runs exactly the commands that were printed, with `coracle` resolving to this executable. Returns false if one
+   fails. */
 static bool run_step(const struct recovery_step *step, bool json)
 {
     struct buffer script = {0};
-    char *program = cli_executable_path();
+    char *executable = cli_executable_path();
     int status = -1;
     buffer_append_format(&script, "coracle() { command \"$0\" \"$@\"; }\n%s%c", (const char *)step->commands.data, 0);
     fflush(NULL);
     pid_t child = fork();
     if (child == 0) {
         if (json) dup2(STDERR_FILENO, STDOUT_FILENO);
-        execl("/bin/sh", "sh", "-ec", (const char *)script.data, program, (char *)NULL);
+        execl("/bin/sh", "sh", "-ec", (const char *)script.data, executable, (char *)NULL);
         perror("/bin/sh");
         _exit(CLI_FAILED);
     }
     while (child > 0 && waitpid(child, &status, 0) < 0 && errno == EINTR) continue;
-    mem_free(program);
+    mem_free(executable);
     buffer_free(&script);
     return status == 0;
 }
@@ -509,7 +514,7 @@ static int run_steps(const struct recovery_plan *steps, bool json)
 
 /* ---- the command ---- */
 
-/* Returns the directory of the local cluster that is meant, or NULL if the flags and variables name other nodes. */
+/* Returns the directory of the local cluster to recover, or NULL if the flags and variables select other nodes. */
 static const char *local_directory(const struct remote_options *remote)
 {
     if (given.cluster_dir != NULL) return given.cluster_dir;
@@ -522,7 +527,7 @@ static const char *local_directory(const struct remote_options *remote)
     return exists ? directory : NULL;
 }
 
-/* Returns false after printing what would make the plan fail. */
+/* Runs the preflight checks. If the plan would fail, prints why and returns false. */
 static bool check_inputs(struct recover_run *recovery)
 {
     struct recovery_source *source = &recovery->source;

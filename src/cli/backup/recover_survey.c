@@ -9,7 +9,6 @@
 #include "backup/restore/node_data.h"
 #include "base/mem.h"
 #include "base/types.h"
-#include "cli/cluster/ask_nodes.h"
 #include "cli/cluster/node_view.h"
 #include "cli/terminal.h"
 #include "codec/json.h"
@@ -18,7 +17,8 @@
 #define METRICS_PATH "/metrics"
 #define TOO_OLD "its version doesn't tell how new its log is; use --data-dir"
 
-/* Half of the room is kept for the members, whatever else was seen. Returns NULL if there is no room. */
+/* Finds or adds the member's sighting. Returns NULL if adding would exceed `count_max`. Callers other than
+   survey_member pass MEMBERS_MAX, which reserves half of the array for the final member list. */
 static struct sighting *sighting_of(struct survey *survey, member_id member, uint32_t count_max)
 {
     for (uint32_t i = 0; i < survey->sighting_count; i++) {
@@ -34,8 +34,8 @@ struct sighting *survey_member(struct survey *survey, uint32_t position)
     return sighting_of(survey, survey->members.items[position].id, ARRAY_COUNT(survey->sightings));
 }
 
-/* Names end up in commands that the operator pastes into root's shell. A member with an invalid name, which 0.4 let in,
-   goes by its id. */
+/* Names end up in commands that the operator pastes into a root shell. Release 0.4 accepted invalid names; these are
+   replaced with the member's ID. */
 static void survey_sanitize_members(struct configuration *members)
 {
     for (uint32_t i = 0; i < members->count; i++) {
@@ -54,7 +54,8 @@ static void survey_record_node(struct survey *survey, const char *name, uint64_t
     snprintf(node->name, sizeof node->name, "%s", name);
 }
 
-/* Notes a member's log, and its list of members if this log is the newest. Returns NULL if it isn't of use. */
+/* Records a member's log position, and adopts its member list if this log is the newest. Returns the member's sighting,
+   or NULL if it belongs to another cluster or the array is full. */
 static struct sighting *survey_record_log(struct survey *survey, uint64_t cluster_id, const struct sighting *found,
                                           const struct configuration *members)
 {
@@ -120,7 +121,7 @@ static void survey_parse_address(const json_t *row, const char *name, struct mem
     if (out->count == 0) out->items[0] = (struct member_url){0};
 }
 
-/* Returns the members that the node reaches. */
+/* Parses the member list. Returns the set of members that the node reports as reachable. */
 static member_set survey_parse_members(const json_t *root, struct configuration *out)
 {
     const json_t *rows = json_object_get(root, "members"), *row;
@@ -140,8 +141,8 @@ static member_set survey_parse_members(const json_t *root, struct configuration 
     return reached;
 }
 
-/* The files of a running node change while they are read, so its own word counts. But only the files tell exactly how far a
-   witness's log reaches back. */
+/* A running node's response overrides its files, which may change while they are read. The exception is `lacks_state`:
+   only the files show exactly where a witness's log begins. */
 static void survey_record_response(struct survey *survey, uint64_t cluster_id, struct sighting found,
                                    const struct configuration *members, bool has_quorum)
 {
@@ -150,14 +151,14 @@ static void survey_record_response(struct survey *survey, uint64_t cluster_id, s
     survey->has_quorum |= has_quorum;
     bool is_witness = configuration_is_witness(&survey->members, found.member);
     found.lacks_state &= is_witness;
-    if (is_witness) found.revision = 0; /* it applies nothing */
+    if (is_witness) found.revision = 0; /* a witness applies no entries */
     if (sighting->directory != NULL) found.lacks_state = sighting->lacks_state;
     found.revision = MAX(found.revision, sighting->revision);
     found.directory = sighting->directory;
     *sighting = found;
 }
 
-/* Returns NULL, or the reason why the answer tells nothing. */
+/* Records a response of GET /v1/cluster. Returns NULL, or the reason why the response is unusable. */
 static const char *survey_parse_status(struct survey *survey, const json_t *root)
 {
     struct configuration members = {.count = 0};
@@ -183,14 +184,15 @@ static const char *survey_parse_status(struct survey *survey, const json_t *root
     return NULL;
 }
 
-/* Returns the number after `name`, with which a line begins, or 0. */
+/* Returns the number that follows `name` in the metrics text, or 0 if `name` doesn't occur. */
 static uint64_t survey_parse_metric(const char *text, const char *name, int base)
 {
     const char *line = strstr(text, name);
     return line != NULL ? strtoull(line + strlen(name), NULL, base) : 0;
 }
 
-/* An address for clients may only be a guess (add_client_urls), which then fits all members on that host. */
+/* Returns true if no other member has the same client address. A guessed address (add_client_urls) is the same for all
+   members on a host. */
 static bool has_own_address(const struct configuration *members, const struct configured_member *member)
 {
     const struct member_url *own = &member->client_urls.items[0];
@@ -201,7 +203,7 @@ static bool has_own_address(const struct configuration *members, const struct co
     return true;
 }
 
-/* Does the same for the metrics of the node at this member's address. */
+/* Like survey_parse_status, for the metrics of the node at this member's address. */
 static const char *survey_parse_metrics(struct survey *survey, const char *text, member_id member)
 {
     const struct configured_member *listed = configuration_find(&survey->members, member);
@@ -212,7 +214,7 @@ static const char *survey_parse_metrics(struct survey *survey, const char *text,
     }
     if (survey_parse_metric(text, "\netcd_server_id{server_id=\"", 16) != member)
         return "the node there isn't this member";
-    /* Ids follow from names, so they don't tell clusters apart. */
+    /* Member IDs are derived from names, so the same ID can occur in different clusters. */
     for (size_t i = 0; listed != NULL && i < survey->node_count; i++) {
         const struct found_node *node = &survey->nodes[i];
         bool is_foreign = node->cluster_id != 0 && node->cluster_id != survey->cluster_id;
@@ -233,7 +235,8 @@ static const char *survey_parse_metrics(struct survey *survey, const char *text,
     return NULL;
 }
 
-/* Asks the endpoints. `members` has the member of each one, or is NULL if they aren't known. */
+/* Queries the endpoints, and records the results. `members` has each endpoint's member ID, or is NULL if they are
+   unknown. */
 static bool survey_query_endpoints(struct survey *survey, const struct remote_options *options, const char *path,
                                    const member_id *members)
 {
@@ -257,7 +260,8 @@ static bool survey_query_endpoints(struct survey *survey, const struct remote_op
     return count > 0;
 }
 
-/* A node's files have no addresses for clients, and a node may not know those of members that it hasn't met. */
+/* Fills in missing client addresses from `listed`, or guesses them. A node's files don't have them, and a node may not
+   know those of members that it has never connected to. */
 static void add_client_urls(struct configuration *members, const struct configuration *listed)
 {
     for (uint32_t i = 0; i < members->count; i++) {

@@ -1,15 +1,17 @@
 /*
- * recover_survey.h - finds out what is left of a cluster: asks its nodes, and reads data directories. Nothing is changed.
+ * recover_survey.h - finds what is left of a cluster, by querying its nodes and reading data directories. Nothing is
+ * modified.
  *
- * A log is newer than another one if its last entry has a higher term, or the same term and a higher index. The newest log
- * has every committed entry that any of the others has (Raft dissertation §3.6.1). The list of members is that of the newest
- * log.
+ * A log is newer than another if its last entry has a higher term, or the same term and a higher index. The newest log
+ * has every committed entry that any of the others has (Raft dissertation §3.6.1). The member list is taken from the
+ * newest log.
  *
- * A node without a leader may not know the newest password. So a node that doesn't tell its status is asked for its metrics, which
- * need no user. They say how new its log is, but not who the members are.
+ * A node without a leader may not know the latest password. So if a node's status can't be read, the survey falls back
+ * to its metrics, which need no credentials. They give the position of its log, but not the members.
  *
- * A member was wiped if its node has restarted without data. That node may wait for the others, have an identity but no log, or
- * have bootstrapped a cluster of its own. So the caller may have to choose among clusters, and survey again.
+ * A member is wiped if its node has restarted without data. That node may be waiting for the others, have an identity
+ * but no log, or have bootstrapped a cluster of its own. So the caller may have to choose among several clusters, and
+ * survey again.
  */
 #ifndef CORACLE_CLI_BACKUP_RECOVER_SURVEY_H
 #define CORACLE_CLI_BACKUP_RECOVER_SURVEY_H
@@ -20,35 +22,35 @@
 
 #define SURVEY_NOTE_BYTES 200u
 
-/* The survey's findings about one member. */
+/* What the survey found out about one member. */
 struct sighting {
     member_id member;
-    bool responded;  /* its node runs, and has told what it has */
+    bool responded;  /* its node is running, and reported its log position */
     char *directory; /* its --data-dir, if its files were read; owned */
-    bool recovering; /* it has lost something, and doesn't vote */
+    bool recovering; /* it has lost data, and doesn't vote */
     bool corrupt;    /* some of its files can't be read */
     bool diverged;
-    bool is_wiped;    /* its node has restarted without data; only for a member that wasn't seen */
+    bool is_wiped;    /* its node restarted without data; only if the member wasn't found */
     bool is_empty;    /* no key was ever written */
-    bool lacks_state; /* a witness that has dropped entries which its snapshot doesn't have */
+    bool lacks_state; /* a witness that has dropped entries not covered by its snapshot */
     raft_term last_term;
     raft_index last_index, commit_index;
     uint64_t revision;            /* 0 if it isn't known */
-    bool is_gone;                 /* for good; the caller sets this */
-    char note[SURVEY_NOTE_BYTES]; /* why it gave no answer; may be empty */
+    bool is_gone;                 /* permanently lost; set by the caller */
+    char note[SURVEY_NOTE_BYTES]; /* why it didn't respond; may be empty */
 };
 
-/* A node that was found, in whatever cluster. */
+/* A node that was found, in any cluster. */
 struct found_node {
     char name[NODE_ID_BYTES_MAX + 1];
     uint64_t cluster_id; /* 0 if it has no data */
     bool is_empty;
 };
 
-/* Begins with all zeros, except that the caller may set cluster_id. */
+/* Initialize to zero. Setting cluster_id beforehand restricts the survey to that cluster. */
 struct survey {
     uint64_t cluster_id;          /* of the first node with data; 0 if there is none */
-    bool is_mixed;                /* something belongs to another cluster */
+    bool is_mixed;                /* a node or directory of another cluster was found */
     struct configuration members; /* empty if nothing was found */
     struct sighting lister;       /* the position of the log that `members` comes from */
     struct sighting newest;       /* the position of the newest log */
@@ -57,17 +59,18 @@ struct survey {
     uint32_t sighting_count;
     struct found_node *nodes;
     size_t node_count, node_capacity;
-    struct buffer problems; /* a line for each directory or endpoint that told nothing */
+    struct buffer problems; /* one line for each unusable directory or endpoint */
 };
 
 /* Reads the files that `config` names. */
 void survey_read_files(struct survey *survey, const struct config *config);
-/* Asks the endpoints, and then the other members. `listed` has the addresses for clients of members whose own ones aren't
-   known, and may be empty. Returns false after printing what is wrong with the options. */
+/* Queries the endpoints, and then the other members. `listed`, which may be empty, supplies missing client addresses.
+   If the connection flags are invalid, prints the error and returns false. */
 bool survey_query(struct survey *survey, const struct remote_options *options, const struct configuration *listed);
-/* Call it last. Sets is_wiped for the members whose nodes were only found without data, or in another cluster. */
+/* Sets is_wiped for members whose nodes were found only without data or in another cluster. Call it after all reads and
+   queries. */
 void survey_mark_wiped(struct survey *survey);
-/* Returns what is known of the member at this position of `members`, which may be nothing. */
+/* Returns the sighting of the member at this index of `members`. It is blank if the member wasn't found. */
 struct sighting *survey_member(struct survey *survey, uint32_t position);
 void survey_free(struct survey *survey);
 

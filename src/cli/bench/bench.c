@@ -1,5 +1,5 @@
 /*
- * bench.c - `coracle bench`: the options, the search for the leader, and the report. The load itself: bench_load.h.
+ * bench.c - `coracle bench`: flags, leader discovery, the report and cleanup. The load generator is in bench_load.c.
  */
 #include "cli/cli.h"
 #include "cli/commands.h"
@@ -10,9 +10,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "cli/bench/bench_grpc.h"
-#include "cli/bench/bench_http1.h"
-#include "cli/cluster/ask_nodes.h"
+#include "cli/bench/bench_load.h"
 #include "cli/cluster/node_view.h"
 #include "cli/remote.h"
 #include "codec/json.h"
@@ -24,13 +22,13 @@ struct bench_options {
     const char *target;
     uint64_t connections, outstanding, keys, value_bytes, count, duration_s, rate, watchers, read_percent, seed;
     bool grpc, serializable, fill, verify, quiet, keep;
-    const char *token; /* the user's token; NULL if there is none */
+    const char *token; /* the auth token, or NULL */
 };
 
-/* Keys that are deleted at once: the most operations that an etcd takes in one transaction. */
+/* Keys deleted per transaction: etcd's default limit on operations. */
 #define CLEAN_KEYS_MAX 128u
 
-/* The resources that a node has used, from its metrics. A value below 0 is unknown. */
+/* A node's resource usage, from its metrics. A negative value means unknown. */
 struct process_usage {
     double cpu_s, resident_bytes;
 };
@@ -41,7 +39,7 @@ struct bench_nodes {
     char names[CLIENT_ENDPOINTS_MAX][NODE_ID_BYTES_MAX + 1];
     uint32_t count;
     struct process_usage before[CLIENT_ENDPOINTS_MAX], after[CLIENT_ENDPOINTS_MAX];
-    double watchers_bytes[CLIENT_ENDPOINTS_MAX]; /* memory that a node took for watchers */
+    double watchers_bytes[CLIENT_ENDPOINTS_MAX]; /* growth of each node's memory while watchers were created */
 };
 
 static const char *const operation_names[] = {
@@ -74,7 +72,7 @@ static void add_node(struct bench_nodes *nodes, const char *name, const char *ad
     buffer_free(&ignored);
 }
 
-/* Takes the endpoints as they were given. */
+/* Uses --endpoints as given, without discovering the leader. */
 static int use_given_endpoints(const struct bench_options *options, struct bench_nodes *out)
 {
     struct buffer problem = {0};
@@ -102,7 +100,7 @@ static int find_nodes(const struct bench_options *options, struct bench_nodes *o
     } else {
         for (uint32_t i = 0; i < view.member_count; i++) {
             const struct member_view *member = &view.members[i];
-            /* The address that just worked is better than the one that the cluster reports. */
+            /* Prefer the address that just worked to the one that the member advertises. */
             bool responded = strcmp(member->node_id, view.node_id) == 0;
             if (!member->leads || member->is_witness || !(responded || node_view_may_query(&options->remote, member)))
                 continue;
@@ -149,7 +147,7 @@ static void read_usage(const struct bench_options *options, const struct bench_n
 
 /* ---- the report ---- */
 
-/* Returns the microseconds of CPU time for each good answer. A value below 0 is unknown. */
+/* Returns node i's CPU time per successful request in microseconds, or -1 if it is unknown. */
 static double node_cpu_us(const struct bench_nodes *nodes, uint32_t i, const struct bench_load_result *result)
 {
     double before = nodes->before[i].cpu_s, after = nodes->after[i].cpu_s;
@@ -207,7 +205,7 @@ static void bench_print_text(const struct bench_options *options, enum bench_ope
     }
 }
 
-/* Appends the figures of all nodes as an object. A negative figure isn't known. */
+/* Appends a JSON object with one value per node. A negative value becomes null. */
 static void append_node_stats(const struct bench_nodes *nodes, const double stats[], struct buffer *out)
 {
     buffer_append_byte(out, '{');
@@ -261,8 +259,8 @@ struct preparation {
     struct bench_nodes *nodes;
 };
 
-/* Called when connections and watchers are ready. The memory used so far is theirs. From now on, the usage is that of
-   requests and events. */
+/* Called when all connections and watchers are ready. Attributes the memory growth so far to them, and resets the
+   baseline for the measurement. */
 static void bench_on_prepared(void *user)
 {
     const struct preparation *preparation = user;
@@ -324,7 +322,7 @@ static int run_operation(const struct bench_options *options, enum bench_operati
 
 /* ---- cleaning up ---- */
 
-/* Deletes the next keys that this run has put, from *number on. Returns false if that failed. */
+/* Deletes the next batch of keys that this run has written, starting at *number. Returns false on failure. */
 static bool delete_keys(struct session *session, const struct bench_content *content, uint64_t *number)
 {
     static char keys[CLEAN_KEYS_MAX][BENCH_KEY_BYTES];
@@ -367,7 +365,7 @@ static int bench_clean_up(const struct bench_options *options, const struct benc
     return exit_code;
 }
 
-/* All connections share one token, since each login costs the cluster a hash of the password. */
+/* All connections share one auth token, since each login costs the cluster a password hash. */
 static int fetch_auth_token(const struct bench_options *options, struct buffer *out)
 {
     struct session *session = remote_connect(&options->remote, false);
@@ -498,7 +496,7 @@ int bench_command(int argument_count, char **arguments)
     if (only_grpc && !options.grpc) {
         return cli_fail(CLI_USAGE, "--op=txn, --op=lease, --op=watch, --outstanding and --serializable need --grpc");
     }
-    /* With BENCH_WATCH, keys that nobody watches aren't put, and one key can have several puts under way. */
+    /* With BENCH_WATCH, only watched keys are written, and a key can have several puts in flight. */
     if (operation == BENCH_WATCH && options.keys > options.watchers) options.keys = options.watchers;
     if (operation != BENCH_WATCH && options.connections * options.outstanding > options.keys) {
         return cli_fail(CLI_USAGE, "--connections x --outstanding: must not be more than --keys, since each request "

@@ -38,14 +38,14 @@ void bench_key(uint64_t number, char *out)
     hex_encode_number(random_mix(number + 1), out);
 }
 
-/* Writes the text that follows from a key, a run and a generation. There are 64 letters, so each one takes six bits of
-   the generator. */
+/* Generates the value that is determined by a key, a run and a generation. The alphabet has 64 characters, so each
+   consumes six random bits. */
 static void generate_value(uint64_t number, uint32_t run, uint32_t generation, char *out, uint32_t size)
 {
     static const char letters[64] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     struct random random;
     hex_encode_number((uint64_t)run << 32 | generation, out);
-    /* The size is included, so that a truncated value isn't taken for a shorter one. */
+    /* The seed includes the size, so that a truncated value doesn't pass as a valid shorter one. */
     random_seed(&random, random_mix(number) ^ random_mix((uint64_t)run << 32 | generation) ^ size);
     uint64_t bits = 0;
     for (uint32_t at = 16; at < size; at++) {

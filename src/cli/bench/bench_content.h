@@ -1,13 +1,13 @@
 /*
- * bench_content.h - the values that the load generator writes, and the check that it reads the same ones.
+ * bench_content.h - generates the benchmark's keys and values, and verifies the values that are read back.
  *
- * Key i of n is 16 hexadecimal digits, the same in every run. A value begins with the run's number and a generation (8
- * hexadecimal digits each). The rest of the value follows from these two and the key. So a value of any run can be
- * checked, and a value of this run must also have the right generation.
+ * Key i is 16 hexadecimal digits, the same in every run. A value begins with the run's ID and a generation number (8
+ * hexadecimal digits each). The rest is derived from these and the key. So a value from any run can be verified, and a
+ * value from this run must also have the right generation.
  *
- * Each key belongs to one lane, which has one request under way (bench_load.c). So the order of a key's writes is
- * known, except after a write whose outcome is unknown: then any generation of this run may be there. The order isn't
- * known either if requests share keys.
+ * Each key belongs to one lane, which has one request in flight (bench_load.h). So the order of a key's writes is
+ * known, with two exceptions: after a write whose outcome is unknown, and when lanes share keys. Then any generation of
+ * this run is accepted.
  */
 #ifndef CORACLE_CLI_BENCH_BENCH_CONTENT_H
 #define CORACLE_CLI_BENCH_BENCH_CONTENT_H
@@ -26,7 +26,7 @@ struct bench_content {
     /* The newest generation of each key. 0 if this run didn't write the key. The top bit is set if a write's outcome is
        unknown. */
     uint32_t *generations;
-    uint64_t first_revision; /* gRPC: the revision of the first key that this run filled in; 0 if there is none */
+    uint64_t first_revision; /* gRPC: the revision of this run's first fill write, or 0 */
     struct buffer leases;    /* gRPC: ids of the leases that this run was granted, a uint64_t each */
 };
 
@@ -36,15 +36,15 @@ void bench_content_free(struct bench_content *content);
 
 void bench_key(uint64_t number, char *out);
 
-/* Writes a value of value_bytes bytes, with a new generation of the key, to `out`. Notes that this generation was
-   written. */
+/* Writes the key's next generation, value_bytes long, to `out`, and records that generation as written. */
 void bench_content_next_value(struct bench_content *content, uint64_t number, char *out);
-/* Does the same if several writes of the key are under way, in no known order. The caller chooses the generation, from
-   1 to BENCH_GENERATION_MAX. */
+/* Like bench_content_next_value, for a key with several unordered writes in flight. The caller chooses the generation,
+   from 1 to BENCH_GENERATION_MAX. */
 void bench_content_shared_value(struct bench_content *content, uint64_t number, uint32_t generation, char *out);
 /* Returns the generation that the value names, or 0 if this run didn't write the value. */
 uint32_t bench_content_generation(const struct bench_content *content, struct bytes value);
-/* Notes that the outcome of the key's last write is unknown: it may have happened, may happen later, or never. */
+/* Records that the outcome of the key's last write is unknown: it may have been applied, may be applied later, or
+   never. */
 void bench_content_unknown(struct bench_content *content, uint64_t number);
 
 enum bench_verdict {
@@ -57,8 +57,8 @@ enum bench_verdict {
 /* Returns true if this run has put the key, or tried to. */
 bool bench_content_is_written(const struct bench_content *content, uint64_t number);
 
-/* Judges the value that was read. `value.data` is NULL if the key wasn't there. The value may be from another run if
-   this run didn't write the key. */
+/* Verifies a value that was read. `value.data` is NULL if the key was missing. If this run didn't write the key, a
+   value from another run is accepted. */
 enum bench_verdict bench_content_verify(const struct bench_content *content, uint64_t number, struct bytes value);
 
 const char *bench_verdict_name(enum bench_verdict verdict);

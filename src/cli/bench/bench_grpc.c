@@ -1,6 +1,4 @@
-#include "cli/bench/bench_grpc.h"
-
-#include "cli/bench/bench_load_internal.h"
+#include "cli/bench/bench_load.h"
 
 #define LEASE_TTL_S 600u
 
@@ -9,7 +7,7 @@ static void bench_grpc_on_request(struct bench_load *load, struct lane *lane)
     const struct bench_load_options *options = load_options(load);
     struct bench_connection *connection = lane->connection;
     struct load_calls *calls = connection->calls;
-    if (load_calls_is_draining(calls)) return; /* the lane goes on when the connection is replaced */
+    if (load_calls_is_draining(calls)) return; /* the lane resumes after the reconnect */
     if (options->operation == BENCH_LEASE) {
         load_call_lease(calls, &lane->caller, LEASE_TTL_S);
         return;
@@ -63,7 +61,7 @@ static void bench_grpc_on_response(void *user, struct load_caller *caller, const
     if (load_options(load)->operation == BENCH_TXN) {
         lane->revision = response->revision;
         lane->last_key = lane->key;
-        if (!response->updated) { /* the key had another revision, with which the lane tries again */
+        if (!response->updated) { /* the compare failed; retry with the key's actual revision */
             lane->again = true;
             bench_content_unknown(load_options(load)->content, lane->key);
         }
@@ -72,7 +70,7 @@ static void bench_grpc_on_response(void *user, struct load_caller *caller, const
         uint64_t *first = &load_options(load)->content->first_revision;
         if (*first == 0 || response->revision < *first) *first = response->revision;
     }
-    /* An answer about a lease has no value, but doesn't count as a missing key. */
+    /* A lease response has no value, but must not count as a missing key. */
     bench_on_response(load, lane, caller->lease != 0 ? bytes_of("", 0) : response->value);
 }
 

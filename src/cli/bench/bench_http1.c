@@ -1,10 +1,8 @@
 #define _GNU_SOURCE 1
-#include "cli/bench/bench_http1.h"
+#include "cli/bench/bench_load.h"
 
 #include <string.h>
 #include <strings.h>
-
-#include "cli/bench/bench_load_internal.h"
 
 #define HEAD_BYTES_MAX 4096u
 
@@ -56,7 +54,7 @@ static void bench_http1_on_request(struct bench_load *load, struct lane *lane)
     buffer_append(&connection->out, request->data, request->size);
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 struct bench_http1_response {
     int status;
@@ -72,7 +70,7 @@ static uint64_t parse_decimal(const uint8_t *at, const uint8_t *end)
     return value;
 }
 
-/* Returns 1 if the answer is complete, 0 if more bytes are needed, and -1 if the bytes aren't an answer. */
+/* Returns 1 if the response is complete, 0 if more bytes are needed, and -1 if it is malformed. */
 static int bench_parse_response(struct bytes bytes, struct bench_http1_response *out)
 {
     const uint8_t *end = bytes.size > 0 ? memmem(bytes.data, bytes.size, "\r\n\r\n", 4) : NULL;

@@ -2,6 +2,7 @@
 #include "cli/bench/bench_load.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -18,14 +19,13 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/random.h"
-#include "cli/bench/bench_load_internal.h"
 #include "cli/cli.h"
 #include "os/loop.h"
 
 #define EVENTS_MAX 256
 #define RECEIVE_BYTES (256u * 1024)
 #define RECONNECT_PAUSE (50 * TIME_NS_PER_MS)
-/* The pause after a refusal, so that a cluster without a leader isn't flooded with requests. */
+/* The backoff after a rejected request, so that a cluster without a leader isn't flooded. */
 #define FAILURE_PAUSE (5 * TIME_NS_PER_MS)
 #define SILENCE_MAX (30 * TIME_NS_PER_S)
 #define PROGRESS_INTERVAL (1 * TIME_NS_PER_S)
@@ -44,13 +44,13 @@ struct bench_load {
     int epoll;
     uint8_t *received;
     struct random random;
-    uint64_t begun; /* number of requests */
+    uint64_t begun; /* the number of requests started */
     time_ns now;
     time_ns start, cpu_start;
     time_ns last_good;
-    bool ending;                     /* begin no new requests */
-    uint64_t watchers_due, past_due; /* watchers, and their past events, that must arrive before the first request */
-    bool preparing;                  /* until these have arrived, and all connections are ready */
+    bool ending;                     /* start no new requests */
+    uint64_t watchers_due, past_due; /* watchers still to be created, and historical events still to arrive */
+    bool preparing;                  /* true until both counts are 0 and all connections are ready */
     bool watcher_lost;
 };
 
@@ -82,7 +82,7 @@ static bool is_each_key_once(const struct bench_load *load)
     return load->options->operation == BENCH_FILL || load->options->operation == BENCH_VERIFY;
 }
 
-/* Returns a random key of the lane. Its keys are every lane_count-th one, from the lane's number on. */
+/* Returns a random key that the lane owns: one whose number modulo lane_count is the lane's number. */
 static uint64_t random_key(struct bench_load *load, const struct lane *lane)
 {
     uint64_t stride = load->lane_count;
@@ -91,7 +91,7 @@ static uint64_t random_key(struct bench_load *load, const struct lane *lane)
     return lane->number + random_below(&load->random, own) * stride;
 }
 
-/* Chooses any key. Other lanes may have a put of the same key under way. */
+/* Chooses any key. Other lanes may have puts of the same key in flight. */
 static void choose_watched(struct bench_load *load, struct lane *lane)
 {
     uint64_t watchers = load->options->watchers, keys = load->options->content->key_count;
@@ -102,7 +102,7 @@ static void choose_watched(struct bench_load *load, struct lane *lane)
     lane->put += load->lane_count;
 }
 
-/* Returns true if no new requests may begin. Repeated requests may. */
+/* Returns true if the duration or the request count is exhausted. Retries don't count as new requests. */
 static bool bench_is_finished(const struct bench_load *load)
 {
     return load->ending || (load->options->count > 0 && load->begun >= load->options->count);
@@ -135,7 +135,7 @@ static bool choose_request(struct bench_load *load, struct lane *lane)
     return true;
 }
 
-/* ---- what is due ---- */
+/* ---- pacing ---- */
 
 static void lane_back_off(struct bench_load *load, struct lane *lane, time_ns pause)
 {
@@ -150,7 +150,7 @@ static time_ns next_request_due(const struct bench_load *load)
     return load->start + (time_ns)((double)load->begun * (double)TIME_NS_PER_S / (double)load->options->rate);
 }
 
-/* Adds the lane to the list of lanes that get the next requests that are due, at the end of a turn. */
+/* Adds the lane to the free list. Free lanes start the requests that are due at the end of a loop iteration. */
 static void lane_set_free(struct bench_load *load, struct lane *lane)
 {
     lane->state = LANE_FREE;
@@ -197,13 +197,13 @@ void bench_watcher_created(struct bench_load *load)
     load->result->watchers_made = load->now - load->start;
 }
 
-/* Counts the answer of the lane's put, or one of the put's events. */
+/* Counts the response to the lane's put, or one of its watch events. */
 static void put_seen(struct bench_load *load, struct lane *lane)
 {
     load->last_good = load->now;
     if (--lane->unseen > 0) return;
     load->result->puts++;
-    lane_set_free(load, lane); /* the next request can't begin here, since another connection is being served */
+    lane_set_free(load, lane); /* deferred, since another connection may be in the middle of its processing */
 }
 
 void bench_event(struct bench_load *load, struct bytes value)
@@ -218,7 +218,7 @@ void bench_event(struct bench_load *load, struct bytes value)
         return;
     }
     struct lane *lane = &load->lanes[put % load->lane_count];
-    if (lane->state != LANE_WAITING || lane->put != put) return; /* from another client, or given up */
+    if (lane->state != LANE_WAITING || lane->put != put) return; /* another client's write, or an abandoned put */
     result->good++;
     histogram_add(&result->latency, (uint64_t)(load->now - lane->started));
     put_seen(load, lane);
@@ -229,7 +229,7 @@ void bench_watcher_lost(struct bench_load *load)
     load->watcher_lost = true;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 void bench_on_response(struct bench_load *load, struct lane *lane, struct bytes value)
 {
@@ -275,7 +275,8 @@ static void bench_disconnect(struct bench_load *load, struct bench_connection *c
     connection->sent = 0;
 }
 
-/* The connection failed, perhaps with requests under way. */
+/* Closes a failed connection, counts its requests in flight as broken, and schedules a reconnect to the next
+   endpoint. */
 static void connection_broke(struct bench_load *load, struct bench_connection *connection)
 {
     if (!connection->connecting && connection->end_watcher > connection->first_watcher) load->watcher_lost = true;
@@ -313,13 +314,13 @@ static void connect_endpoint(struct bench_load *load, struct bench_connection *c
     set_epoll_interest(load, connection, EPOLLOUT, EPOLL_CTL_ADD);
 }
 
-/* Sends everything that the connection's lanes requested in this turn, in one call. */
+/* Sends all requests that the connection's lanes queued in this iteration, usually in one system call. */
 static void send_requests(struct bench_load *load, struct bench_connection *connection)
 {
     if (connection->link.fd < 0 || connection->connecting) return;
     bool partial = false;
     for (;;) {
-        /* Only a part, if there is a lot to send. */
+        /* One call of `gather` may yield only part of the pending output. */
         if (load->options->protocol->gather != NULL) load->options->protocol->gather(connection);
         size_t left = connection->out.size - connection->sent;
         if (left == 0) break;
@@ -355,7 +356,7 @@ static void set_ready(struct bench_load *load, struct bench_connection *connecti
     connection->ready = true;
 }
 
-/* Continues the handshake. Returns true when it is over. */
+/* Continues the TLS handshake. Returns true when it is complete. */
 static bool continue_handshake(struct bench_load *load, struct bench_connection *connection)
 {
     if (!connection->secured) bench_start_tls(load, connection);
@@ -399,7 +400,7 @@ static void bench_receive(struct bench_load *load, struct bench_connection *conn
         connection_broke(load, connection);
         return;
     }
-    set_ready(load, connection); /* an HTTP/2 server speaks without being asked (RFC 9113 §3.4) */
+    set_ready(load, connection); /* an HTTP/2 server sends its preface unprompted (RFC 9113 §3.4) */
 }
 
 static bool is_open(const struct bench_connection *connection)
@@ -409,7 +410,7 @@ static bool is_open(const struct bench_connection *connection)
 
 static void handle_event(struct bench_load *load, struct bench_connection *connection, uint32_t events)
 {
-    if (connection->link.fd < 0) return; /* closed by an event before this one */
+    if (connection->link.fd < 0) return; /* closed by an earlier event of this iteration */
     if (connection->connecting) {
         bench_on_connected(load, connection);
         events = 0;
@@ -457,7 +458,7 @@ static void resume_after_backoff(struct bench_load *load)
     }
 }
 
-/* ---- the whole ---- */
+/* ---- the main loop ---- */
 
 static bool resolve_endpoints(struct bench_load *load)
 {
@@ -472,7 +473,7 @@ static bool resolve_endpoints(struct bench_load *load)
             cli_fail(CLI_FAILED, "%s: %s", endpoint->host, gai_strerror(failure));
             return false;
         }
-        /* "localhost" often resolves to ::1 first, where nobody listens. */
+        /* Prefer IPv4: "localhost" often resolves to ::1 first, where the node may not be listening. */
         const struct addrinfo *chosen = found;
         for (const struct addrinfo *at = found; at != NULL; at = at->ai_next) {
             if (at->ai_family != AF_INET) continue;
@@ -495,20 +496,20 @@ static void show_progress(const struct bench_load *load, struct bench_progress *
 {
     if (!load->options->progress || load->now < progress->next) return;
     if (load->preparing) {
-        dprintf(STDERR_FILENO, "\r%6.1f s  %u connections, %llu watchers and %llu past events still to come   ",
+        dprintf(STDERR_FILENO,
+                "\r%6.1f s  %u connections, %" PRIu64 " watchers and %" PRIu64 " past events still to come   ",
                 (double)(load->now - load->start) / (double)TIME_NS_PER_S,
-                load->options->connection_count - load->ready_count, (unsigned long long)load->watchers_due,
-                (unsigned long long)load->past_due);
+                load->options->connection_count - load->ready_count, load->watchers_due, load->past_due);
         progress->next = load->now + PROGRESS_INTERVAL;
         return;
     }
     double seconds = (double)(load->now - progress->next + PROGRESS_INTERVAL) / (double)TIME_NS_PER_S;
-    dprintf(STDERR_FILENO, "\r%6.1f s  %9.0f/s  p50 %.3f ms  p99 %.3f ms  failed %llu  broken %llu   ",
+    dprintf(STDERR_FILENO, "\r%6.1f s  %9.0f/s  p50 %.3f ms  p99 %.3f ms  failed %" PRIu64 "  broken %" PRIu64 "   ",
             (double)(load->now - load->start) / (double)TIME_NS_PER_S,
             (double)(load->result->good - progress->good) / seconds,
             (double)histogram_percentile(&load->result->latency, 500000) / 1e6,
-            (double)histogram_percentile(&load->result->latency, 990000) / 1e6,
-            (unsigned long long)load->result->failed, (unsigned long long)load->result->broken);
+            (double)histogram_percentile(&load->result->latency, 990000) / 1e6, load->result->failed,
+            load->result->broken);
     progress->good = load->result->good;
     progress->next = load->now + PROGRESS_INTERVAL;
 }
@@ -532,7 +533,7 @@ static int wait_for_events(const struct bench_load *load, struct epoll_event *ev
     return epoll_wait(load->epoll, events, EVENTS_MAX, 0);
 }
 
-/* Returns false if all lanes are done, or if the run has to end. */
+/* Runs one loop iteration. Returns false if all lanes are done or the run must abort. */
 static bool bench_iterate(struct bench_load *load)
 {
     const struct bench_load_options *options = load->options;
@@ -611,7 +612,7 @@ bool bench_load_run(const struct bench_load_options *options, struct bench_load_
     CHECK(load.epoll >= 0);
     load.received = mem_alloc(RECEIVE_BYTES);
     random_seed(&load.random, options->seed);
-    /* Otherwise the kernel adds up to 50 us to the time when the next request is due. */
+    /* The default timer slack would delay each paced request by up to 50 us. */
     if (options->rate > 0) prctl(PR_SET_TIMERSLACK, 1);
     interrupted = 0;
     struct sigaction action = {.sa_handler = bench_load_interrupt};

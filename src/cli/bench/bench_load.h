@@ -1,8 +1,9 @@
 /*
- * bench_load.h - many requests under way on many connections, on one epoll: the engine of `coracle bench`.
+ * bench_load.h - the load generator of `coracle bench`: many concurrent requests on many connections, in one epoll
+ * loop.
  *
- * The engine doesn't use the clients of src/client, since the measurement itself must cost next to nothing: two system
- * calls for each connection and turn, and a few microseconds for each request.
+ * It doesn't use src/client, because its own overhead must be negligible: two system calls per connection and loop
+ * iteration, and a few microseconds per request.
  */
 #ifndef CORACLE_CLI_BENCH_BENCH_LOAD_H
 #define CORACLE_CLI_BENCH_BENCH_LOAD_H
@@ -10,6 +11,8 @@
 #include "cli/bench/bench_content.h"
 #include "cli/bench/histogram.h"
 #include "client/client.h"
+#include "client/load_calls.h"
+#include "os/socket.h"
 
 enum bench_operation {
     BENCH_PUT,    /* random keys */
@@ -29,19 +32,19 @@ struct bench_load_options {
     bool spread; /* spread the connections over all endpoints; otherwise all use the first one, as long as it is
                           up */
     const struct bench_protocol *protocol; /* &bench_grpc or &bench_http1 */
-    bool serializable;                     /* gRPC: the node that is asked answers gets from its own state */
-    const char *token;                     /* the user's token; NULL if there is none */
+    bool serializable;                     /* gRPC: gets are served from the node's local state */
+    const char *token;                     /* the auth token, or NULL */
     struct connection_security *security;  /* NULL without TLS */
     uint32_t connection_count;
-    uint32_t lanes;   /* requests under way on each connection, 1 for REST. Only watch may have more lanes than keys */
-    uint64_t count;   /* number of requests; 0 means no limit. Ignored by fill and verify */
-    time_ns duration; /* 0 means no limit */
-    uint64_t rate;    /* requests per second, evenly spaced; 0 means as many as possible */
+    uint32_t lanes;        /* requests in flight per connection; 1 for REST. Only watch may have more lanes than keys */
+    uint64_t count;        /* number of requests; 0 means no limit. Ignored by fill and verify */
+    time_ns duration;      /* 0 means no limit */
+    uint64_t rate;         /* requests per second, evenly spaced; 0 means as many as possible */
     uint32_t read_percent; /* the share of gets, for BENCH_MIXED */
     /*
-     * For watch: the number of watchers. Each one watches one key, all keys in turn, and each connection has one stream
-     * for its watchers. If this run filled in the keys, the watchers begin with those events, and no key is put until
-     * all of them have arrived.
+     * For watch: the number of watchers. Each watches one key, assigned round-robin, and a connection's watchers share
+     * one stream. If this run filled the keys, the watchers start with those events, and puts begin after all of them
+     * have arrived.
      */
     uint64_t watchers;
     /* Called when all connections are open and all watchers exist. The measurement begins now. */
@@ -55,18 +58,18 @@ struct bench_load_options {
 #define BENCH_BAD_SHOWN 5u
 
 struct bench_load_result {
-    struct histogram latency; /* of good answers, from the start of the request or, with a rate, from when it was due */
+    struct histogram latency; /* of successful requests, from their start or, with a rate, from when they were due */
     uint64_t good;            /* 2xx, and 404 for a get; for watch, the events */
-    uint64_t missing;         /* answers with 404 */
-    uint64_t failed;          /* all other answers */
-    uint64_t broken;          /* connections that broke */
+    uint64_t missing;         /* gets that found no key */
+    uint64_t failed;          /* all other responses */
+    uint64_t broken;          /* requests in flight when their connection broke */
     int first_failed_status;
     time_ns elapsed;
     time_ns cpu; /* CPU time of this process */
     /* For watch. */
     uint64_t puts;
-    time_ns watchers_made, past_seen; /* time from the start of the run until all watchers existed, and until they had
-                                         the past events */
+    /* Time from the start until all watchers were created, and until they had caught up. */
+    time_ns watchers_made, past_seen;
     /* For verify. */
     uint64_t bad;
     struct {
@@ -75,8 +78,103 @@ struct bench_load_result {
     } bad_shown[BENCH_BAD_SHOWN];
 };
 
-/* Runs until all requests are done. Returns false if a host wasn't found, no good answer came for 30 s, a watcher was
-   lost, or SIGINT came. */
+/* Runs until all requests are done. Returns false if a host can't be resolved, no request succeeds for 30 s, a watcher
+   is lost, or SIGINT arrives. */
 bool bench_load_run(const struct bench_load_options *options, struct bench_load_result *out);
+
+/* ==== between the engine and the protocols ==== */
+
+/*
+ * bench_load.c schedules requests, owns the sockets and counts responses. A struct bench_protocol encodes requests and
+ * decodes responses.
+ *
+ * A lane is a sequential client: it has one request in flight at a time. Each key belongs to one lane, except in
+ * BENCH_WATCH, where lanes share keys.
+ */
+
+enum lane_state { LANE_WAITING, LANE_BACKING_OFF, LANE_FREE, LANE_DONE };
+
+struct lane {
+    struct bench_connection *connection;
+    uint32_t number;
+    enum lane_state state;
+    time_ns resume_at;      /* for LANE_BACKING_OFF */
+    struct lane *next_free; /* for LANE_FREE: the next lane waiting for a request to become due */
+    time_ns started;        /* when the request in flight started, or was due */
+    bool is_put;
+    bool again;        /* the next request is for the same key */
+    uint64_t key;      /* the key of the request in flight */
+    uint64_t next_key; /* the next key, for fill and verify */
+    /* gRPC */
+    struct load_caller caller;
+    uint64_t revision; /* for txn: the revision of last_key, as the lane last saw it */
+    uint64_t last_key;
+    /* For watch. `put` is the generation of the put in flight, which its value contains; modulo the lane count, it
+       equals the lane's number. `unseen` counts the response and the events that are still expected. */
+    uint32_t put;
+    uint64_t unseen;
+};
+
+struct bench_connection {
+    struct os_connection link;
+    bool connecting; /* the TCP or TLS handshake is in progress */
+    bool secured;    /* the TLS handshake has started */
+    bool ready;      /* open and, if server_sends_first, the server's preface has arrived */
+    uint32_t endpoint;
+    time_ns retry_at; /* when to connect again, if there is no socket */
+    struct lane *lanes;
+    struct buffer out; /* requests; the first `sent` bytes are sent */
+    size_t sent;
+    bool waits_to_send;
+    struct buffer put; /* HTTP/1.1: a request template, patched with each key and value; gRPC: a value */
+    /* HTTP/1.1 */
+    struct buffer get; /* the request template for gets */
+    struct buffer received;
+    /* gRPC */
+    struct bench_load *load;
+    struct load_calls *calls;
+    struct load_caller watching; /* receives the watchers' stream */
+    uint64_t first_watcher, end_watcher;
+};
+
+struct bench_load;
+
+struct bench_protocol {
+    bool server_sends_first; /* the server sends a preface, which shows that the connection is ready */
+    /* Called when the socket is open. */
+    void (*open)(struct bench_load *load, struct bench_connection *connection);
+    /* Called when the connection is closed. bench_load.c takes care of its lanes. */
+    void (*close)(struct bench_connection *connection);
+    /* Queues the lane's request, according to lane->is_put and lane->key. */
+    void (*request)(struct bench_load *load, struct lane *lane);
+    /* Consumes received bytes. Returns false if they are malformed, or if the connection must be closed. */
+    bool (*receive)(struct bench_load *load, struct bench_connection *connection, struct bytes bytes);
+    /* Moves pending output into connection->out. NULL if `request` writes there directly. */
+    void (*gather)(struct bench_connection *connection);
+};
+
+const struct bench_load_options *load_options(const struct bench_load *load);
+
+/* bench_on_response: the request succeeded, and the lane starts its next one. `value` is the result of a get; its data
+   is NULL if the key was missing. bench_on_rejection: the request failed with `status`, and the lane backs off. */
+void bench_on_response(struct bench_load *load, struct lane *lane, struct bytes value);
+void bench_on_rejection(struct bench_load *load, struct lane *lane, int status);
+
+/* For watch: a watcher was created; a watcher received an event; a watcher was lost, which aborts the run. */
+void bench_watcher_created(struct bench_load *load);
+void bench_event(struct bench_load *load, struct bytes value);
+void bench_watcher_lost(struct bench_load *load);
+
+/*
+ * The etcd v3 API, with many lanes per connection. It also works against etcd.
+ */
+
+extern const struct bench_protocol bench_grpc;
+
+/*
+ * The REST API over HTTP/1.1, with keep-alive and without pipelining: one lane per connection.
+ */
+
+extern const struct bench_protocol bench_http1;
 
 #endif

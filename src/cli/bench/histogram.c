@@ -1,5 +1,7 @@
 #include "cli/bench/histogram.h"
 
+#include <sys/param.h>
+
 #define SUB_COUNT (1u << HISTOGRAM_SUB_BITS)
 
 static unsigned histogram_bucket_of(uint64_t value)
@@ -37,7 +39,7 @@ uint64_t histogram_percentile(const struct histogram *histogram, uint32_t per_mi
         seen += histogram->buckets[i];
         if (seen < rank) continue;
         uint64_t top = bucket_top(i);
-        return top < histogram->max_ns ? top : histogram->max_ns;
+        return MIN(top, histogram->max_ns);
     }
     return histogram->max_ns;
 }

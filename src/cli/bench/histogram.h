@@ -22,8 +22,8 @@ struct histogram {
 
 void histogram_add(struct histogram *histogram, uint64_t duration_ns);
 
-/* Returns the duration that `per_million` of a million durations don't exceed. The result is too high by at most a
-   bucket's width, and 0 if the histogram is empty. */
+/* Returns the quantile per_million / 1,000,000, in nanoseconds. It overestimates by at most one bucket's width, and is
+   0 if the histogram is empty. */
 uint64_t histogram_percentile(const struct histogram *histogram, uint32_t per_million);
 
 #endif

@@ -1,25 +1,246 @@
 /*
- * doctor.c - `coracle doctor`: says how the cluster is and what to do. The rules are in api/diagnostics.h, and the nodes
- * apply them, so that this command and the console say the same.
+ * doctor.c - `coracle doctor`: prints the cluster's problems and how to fix them. The nodes evaluate the rules in
+ * api/diagnostics.h, so this command and the console always agree.
  */
-#include "cli/call.h"
-
+#define _GNU_SOURCE 1
+#include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <sys/utsname.h>
+#include <time.h>
 
+#include "api/usage_report.h"
+#include "cli/backup/new_file.h"
+#include "cli/call.h"
 #include "cli/cli.h"
-#include "cli/cluster/bug_report.h"
+#include "cli/cluster/doctor.h"
+#include "cli/cluster/node_view.h"
 #include "cli/terminal.h"
 #include "codec/json.h"
+#include "node/config.h"
+
+/* ==== the support bundle ==== */
+
+/* At most this much of the end of a log file is included. */
+#define LOG_BYTES (2l * 1024 * 1024)
+#define JOURNAL "journalctl --unit=coracle --lines=10000 --no-pager --output=cat 2>/dev/null"
+
+/* ---- the archive (POSIX.1-2017, pax, "ustar Interchange Format") ---- */
+
+#define TAR_BLOCK 512u
+#define TAR_CHECKSUM 148
+#define TAR_CHECKSUM_BYTES 8
+
+static bool tar_append_file(struct new_file *tar, const char *directory, const char *name, struct bytes content)
+{
+    static const uint8_t zeros[TAR_BLOCK];
+    char header[TAR_BLOCK] = {0};
+    snprintf(header, 100, "coracle-report/%s%s%s", directory, directory[0] != '\0' ? "/" : "", name);
+    /* Mode, user, group, size and time are NUL-terminated octal fields. */
+    snprintf(header + 100, TAR_BLOCK - 100, "%07o%c%07o%c%07o%c%011zo%c%011llo", 0644u, 0, 0u, 0, 0u, 0, content.size,
+             0, (unsigned long long)time(NULL));
+    memset(header + TAR_CHECKSUM, ' ', TAR_CHECKSUM_BYTES);
+    header[156] = '0'; /* a regular file */
+    memcpy(header + 257, "ustar\00000", 8);
+    unsigned sum = 0;
+    for (size_t i = 0; i < sizeof header; i++) sum += (unsigned char)header[i];
+    snprintf(header + TAR_CHECKSUM, TAR_CHECKSUM_BYTES - 1, "%06o", sum);
+    size_t rest = (TAR_BLOCK - content.size % TAR_BLOCK) % TAR_BLOCK;
+    return new_file_append(tar, bytes_of(header, sizeof header)) && new_file_append(tar, content) &&
+           new_file_append(tar, bytes_of(zeros, rest));
+}
+
+static bool tar_append_end(struct new_file *tar)
+{
+    static const uint8_t zeros[2 * TAR_BLOCK];
+    return new_file_append(tar, bytes_of(zeros, sizeof zeros));
+}
+
+/* ---- data from the nodes ---- */
+
+/* Appends the addresses of the other members that may be queried with `options`. */
+static void append_member_endpoints(const struct remote_options *options, struct buffer *endpoints)
+{
+    struct node_response responses[CLIENT_ENDPOINTS_MAX];
+    struct node_view view = {0};
+    uint32_t count = query_nodes(options, NODE_VIEW_PATH, responses);
+    for (uint32_t i = 0; i < count && view.member_count == 0; i++) {
+        if (responses[i].error == ERR_OK) node_view_read(responses[i].text, &view);
+    }
+    node_responses_free(responses, count);
+    for (uint32_t i = 0; i < view.member_count && count < CLIENT_ENDPOINTS_MAX; i++) {
+        const struct member_view *member = &view.members[i];
+        bool is_known =
+            strcmp(member->node_id, view.node_id) == 0 || strstr(options->endpoints, member->api_address) != NULL;
+        if (is_known || !node_view_may_query(options, member)) continue;
+        buffer_append_format(endpoints, ",%s", member->api_address);
+        count++;
+    }
+}
+
+/* Omits the per-prefix usage metrics, since their labels contain parts of keys. */
+static void append_without_prefix_metrics(const char *response, struct buffer *out)
+{
+    while (response[0] != '\0') {
+        size_t size = strcspn(response, "\n");
+        size += response[size] == '\n';
+        if (strncmp(response, USAGE_METRICS, strlen(USAGE_METRICS)) != 0) buffer_append(out, response, size);
+        response += size;
+    }
+}
+
+/* Adds a file for each node, with its response to GET `path` or the error. */
+static bool bundle_append_responses(struct new_file *tar, const struct remote_options *options, const char *path,
+                                    const char *name)
+{
+    struct node_response responses[CLIENT_ENDPOINTS_MAX];
+    uint32_t count = query_nodes(options, path, responses);
+    bool good = true;
+    for (uint32_t i = 0; i < count && good; i++) {
+        const char *slash = strrchr(responses[i].endpoint, '/');
+        struct buffer text = {0};
+        if (responses[i].error != ERR_OK) buffer_append_format(&text, "%s: ", error_text(responses[i].error));
+        append_without_prefix_metrics(responses[i].text, &text);
+        good = tar_append_file(tar, slash != NULL ? slash + 1 : responses[i].endpoint, name, buffer_bytes(&text));
+        buffer_free(&text);
+    }
+    node_responses_free(responses, count);
+    return good;
+}
+
+static bool bundle_append_nodes(struct new_file *tar, const struct remote_options *given)
+{
+    struct remote_options options = *given;
+    struct buffer endpoints = {0};
+    buffer_append_string(&endpoints, given->endpoints);
+    append_member_endpoints(given, &endpoints);
+    buffer_append_byte(&endpoints, '\0');
+    remote_keep_scheme(&options);
+    options.endpoints = (const char *)endpoints.data;
+    bool good = bundle_append_responses(tar, &options, NODE_VIEW_PATH, "cluster.json") &&
+                bundle_append_responses(tar, &options, "/v1/findings", "findings.json") &&
+                bundle_append_responses(tar, &options, "/readyz?verbose", "readyz.txt") &&
+                bundle_append_responses(tar, &options, "/metrics", "metrics.txt");
+    buffer_free(&endpoints);
+    return good;
+}
+
+/* ---- data from this host ---- */
+
+static bool bundle_append_versions(struct new_file *tar)
+{
+    struct utsname system;
+    struct buffer text = {0};
+    uname(&system);
+    buffer_append_format(&text, "coracle %s\n%s %s %s\n", cli_version(), system.sysname, system.release,
+                         system.machine);
+    bool good = tar_append_file(tar, "", "versions.txt", buffer_bytes(&text));
+    buffer_free(&text);
+    return good;
+}
+
+/* Adds the non-default settings; config.given contains no secrets. Validation errors are omitted, since they quote the
+   file. */
+static bool bundle_append_settings(struct new_file *tar, const char *path)
+{
+    struct config config;
+    struct buffer argument = {0}, problems = {0};
+    buffer_append_format(&argument, "--config-file=%s", path);
+    buffer_append_byte(&argument, '\0');
+    char *arguments[] = {(char *)argument.data}, *no_environment[] = {NULL};
+    bool valid = config_load(&config, 1, arguments, no_environment, &problems);
+    if (!valid) buffer_append_string(&config.given, "(`coracle serve --check` finds problems in this file)\n");
+    bool good = tar_append_file(tar, "", "settings.txt", buffer_bytes(&config.given));
+    config_free(&config);
+    buffer_free(&problems);
+    buffer_free(&argument);
+    return good;
+}
+
+void bug_report_append_log_line(const char *line, struct buffer *out)
+{
+    /* In every log format, the key and the fields after it come last on the line. */
+    const char *denied = strstr(line, "permission denied");
+    const char *key = denied != NULL ? strstr(denied, "key") : NULL;
+    if (key == NULL) {
+        buffer_append_string(out, line);
+    } else {
+        buffer_append(out, line, (size_t)(key - line));
+        buffer_append_string(out, "key=(removed)\n");
+    }
+}
+
+static bool bundle_append_log(struct new_file *tar, FILE *log)
+{
+    struct buffer text = {0};
+    char *line = NULL;
+    size_t capacity = 0;
+    while (getline(&line, &capacity, log) >= 0) bug_report_append_log_line(line, &text);
+    free(line);
+    /* Many hosts have no systemd journal. */
+    bool good = text.size == 0 || tar_append_file(tar, "", "server.log", buffer_bytes(&text));
+    buffer_free(&text);
+    return good;
+}
+
+static bool bundle_append_log_file(struct new_file *tar, const char *path)
+{
+    FILE *log = fopen(path, "re");
+    if (log == NULL) {
+        cli_fail(CLI_FAILED, "can't read %s: %s", path, strerror(errno));
+        return false;
+    }
+    /* Skip the partial first line, which could start in the middle of a key. */
+    if (fseek(log, -LOG_BYTES, SEEK_END) == 0) {
+        for (int byte = 0; byte != '\n' && byte != EOF;) byte = fgetc(log);
+    }
+    bool good = bundle_append_log(tar, log);
+    fclose(log);
+    return good;
+}
+
+static bool bundle_append_journal(struct new_file *tar)
+{
+    FILE *log = popen(JOURNAL, "re");
+    if (log == NULL) return true;
+    bool good = bundle_append_log(tar, log);
+    pclose(log);
+    return good;
+}
+
+/* ---- writing the bundle ---- */
+
+static int write_report(void *user, struct new_file *tar)
+{
+    const struct bug_report *report = user;
+    bool good =
+        bundle_append_versions(tar) && bundle_append_nodes(tar, report->remote) &&
+        (report->config_file == NULL || bundle_append_settings(tar, report->config_file)) &&
+        (report->log_file != NULL ? bundle_append_log_file(tar, report->log_file) : bundle_append_journal(tar)) &&
+        tar_append_end(tar);
+    return good ? CLI_OK : CLI_FAILED;
+}
+
+int bug_report_write(const struct bug_report *report, const char *path)
+{
+    int exit_code = new_file_create(path, report->remote->json, write_report, (void *)report);
+    if (exit_code == CLI_OK && !new_file_is_stdout(path)) {
+        printf("wrote %s; `tar tf %s` lists what it has. Keys, values and secrets were left out.\n", path, path);
+    }
+    return exit_code;
+}
+
+/* ==== the command ==== */
 
 #define DIAGNOSTICS_PATH "/v1/findings"
-/* The column where a finding's text begins, and the last one that it takes. */
+/* The first and last column of a diagnostic's text. */
 #define TEXT_INDENT 9
 #define TEXT_END 100
 
 static struct bug_report report;
 static const char *bundle;
 
-/* Prints the text in lines that fit. */
+/* Prints the text indented and word-wrapped. */
 static void print_wrapped(const char *text)
 {
     size_t width = TEXT_END - TEXT_INDENT;
@@ -36,8 +257,8 @@ static void print_wrapped(const char *text)
     }
 }
 
-/* The command comes from the node. If it has shell syntax other than simple quotes, all of it becomes one quoted word,
-   which can be read but runs nothing. */
+/* The suggested command comes from the node, and is untrusted. If it has shell syntax other than single quotes, it is
+   printed as one quoted word, which is readable but harmless to paste. */
 static void print_suggested_command(const char *command)
 {
     struct buffer text = {0};
@@ -69,8 +290,9 @@ static bool is_level_bad(const json_t *response)
     return strcmp(json_get_text(response, "level"), "bad") == 0;
 }
 
-/* Asks the first node that answers. A node that has lost the others sees a bad cluster, which may be well without it. So
-   the next nodes are asked as well, until one sees no such thing. Returns NULL if no node answers. */
+/* Fetches the diagnostics. A partitioned node reports level "bad" even if the rest of the cluster is healthy, so
+   further nodes are tried until one reports a better level. Otherwise returns the first response, or NULL if no node
+   responds. */
 static const json_t *query_diagnostics(struct session *session, const struct remote_options *options,
                                        struct arena *arena, char endpoint[CLIENT_ENDPOINT_TEXT_BYTES])
 {

@@ -1,5 +1,6 @@
 /*
- * node_view.h - reads a node's report about itself and the cluster: the answer of GET /v1/cluster.
+ * node_view.h - parses a node's view of itself and the cluster (GET /v1/cluster), and sends a REST request to several
+ * nodes in parallel.
  */
 #ifndef CORACLE_CLI_CLUSTER_NODE_VIEW_H
 #define CORACLE_CLI_CLUSTER_NODE_VIEW_H
@@ -11,7 +12,7 @@
 struct member_view {
     char node_id[NODE_ID_BYTES_MAX + 1];
     char api_address[ADDRESS_BYTES_MAX + 1];
-    bool api_tls; /* clients have to use TLS there */
+    bool api_tls; /* api_address requires TLS */
     bool reachable;
     bool leads, learns, is_witness;
     bool match_known;
@@ -24,37 +25,50 @@ struct member_view {
 
 struct node_view {
     char cluster_id[32];
-    char version[32]; /* of the program; "" if the answer has none */
+    char version[32]; /* of the node's binary; "" if not reported */
     char cluster_release[32];
     char node_id[NODE_ID_BYTES_MAX + 1];
-    char leader[NODE_ID_BYTES_MAX + 1]; /* "" if the node knows none */
+    char leader[NODE_ID_BYTES_MAX + 1]; /* "" if the node knows no leader */
     char role[32];
     uint64_t term, commit_index, applied_index, revision;
     char apply_hash[32];
-    bool is_witness; /* then it has no revision, hash or alarms */
+    bool is_witness; /* a witness has no revision, hash or alarms */
     bool recovering, catching_up, diverged, disk_full;
     bool over_quota, corrupt; /* the cluster's alarms */
-    bool is_exposed;          /* other machines can connect to it without TLS */
+    bool is_exposed;          /* the node accepts remote connections without TLS */
     struct member_view members[MEMBERS_MAX];
     uint32_t member_count;
 };
 
 #define NODE_VIEW_PATH "/v1/cluster"
 
-/* Asks for the answer, as session_call_rest does. A witness's answer is returned only if no other endpoint gives one. */
+/* Requests GET /v1/cluster with session_call_rest. If a witness responds, tries once more at the next endpoint. */
 const char *node_view_query(struct session *session);
 
-/* Returns false if the text isn't such an answer. */
+/* Parses a response of GET /v1/cluster. Returns false if it is malformed. */
 bool node_view_read(const char *text, struct node_view *out);
 
-/* Appends the answer as a JSON object, with the node that answered as "endpoint". Returns false if the text isn't such an
-   answer. */
+/* Appends the response as a JSON object, with an added field "endpoint". Returns false if it is malformed. */
 bool node_view_json(const char *text, const char *endpoint, struct buffer *out);
 
-/* Returns "ok", or a word for what is wrong with the node. The text is static. */
+/* Returns "ok", or a short static description of the node's most serious problem. */
 const char *node_view_health(const struct node_view *view);
 
-/* Returns true if a command may ask this member, too, with the credentials for its endpoints (see remote_may_query). */
+/* Returns true if the member has an address to which the command may send its credentials (see remote_may_query). */
 bool node_view_may_query(const struct remote_options *options, const struct member_view *member);
+
+struct node_response {
+    enum error error;
+    char *text; /* owned; the response body, or the error message */
+    char endpoint[CLIENT_ENDPOINT_TEXT_BYTES];
+};
+
+/* Sends GET `path` to all endpoints in parallel, and waits for every outcome. Stores them in endpoint order, and
+   returns their count. If the connection flags are invalid, prints the error and returns 0; the command then exits with
+   CLI_USAGE. */
+uint32_t query_nodes(const struct remote_options *options, const char *path,
+                     struct node_response out[CLIENT_ENDPOINTS_MAX]);
+/* Frees the texts. Zeroed entries are allowed. */
+void node_responses_free(struct node_response *responses, uint32_t count);
 
 #endif

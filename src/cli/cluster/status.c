@@ -9,16 +9,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/cluster/ask_nodes.h"
 #include "cli/cluster/node_view.h"
 #include "cli/remote.h"
 
-/* The timeout for members that this machine may not reach. */
+/* A short timeout, since the members' advertised addresses may be unreachable from this host. */
 #define MEMBERS_TIMEOUT_MS 1000u
 
 /*
- * Asks the members about themselves, all at once, at their addresses in `view`. `view` is the answer of one of them,
- * and `out` has the same order. A node_id of "" means that the member can't or mustn't be asked from here.
+ * Queries all members of `view` for their own views, in parallel. `out` is indexed like view->members. An entry has an
+ * empty node_id if the member didn't respond or may not be queried.
  */
 static void query_member_views(const struct remote_options *options, const struct node_view *view,
                                struct node_view out[MEMBERS_MAX])
@@ -52,12 +51,6 @@ static void query_member_views(const struct remote_options *options, const struc
     buffer_free(&endpoints);
 }
 
-static int widen_column(int width, const char *text)
-{
-    int size = (int)strlen(text);
-    return size > width ? size : width;
-}
-
 static const char *version_of(const struct node_view views[MEMBERS_MAX], const char *node_id)
 {
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
@@ -66,7 +59,8 @@ static const char *version_of(const struct node_view views[MEMBERS_MAX], const c
     return "-";
 }
 
-/* Prints the members. Only the leader knows how far behind the others are, so this isn't shown without its answer. */
+/* Prints the member table. Uses the leader's view if there is one, since only the leader knows how far the others
+   lag. */
 static void print_status_table(const struct node_view *view, const struct node_view views[MEMBERS_MAX])
 {
     int node = (int)strlen("NODE");
@@ -77,9 +71,9 @@ static void print_status_table(const struct node_view *view, const struct node_v
         if (strcmp(views[i].role, "leader") == 0) view = &views[i];
     }
     for (uint32_t i = 0; i < view->member_count; i++) {
-        node = widen_column(node, view->members[i].node_id);
-        api = widen_column(api, view->members[i].api_address);
-        version = widen_column(version, version_of(views, view->members[i].node_id));
+        node = MAX(node, (int)strlen(view->members[i].node_id));
+        api = MAX(api, (int)strlen(view->members[i].api_address));
+        version = MAX(version, (int)strlen(version_of(views, view->members[i].node_id)));
         has_priorities |= view->members[i].priority > 0;
     }
     printf("\n%-*s  %-*s  %-*s  %-8s  %-9s  %s%s\n", node, "NODE", api, "API", version, "VERSION", "ROLE", "REACHABLE",

@@ -1,5 +1,5 @@
 /*
- * usage.c - `coracle usage`: says what fills the store. A node counts (GET /v1/usage), and this file prints the table.
+ * usage.c - `coracle usage`: prints storage usage by prefix, as computed by a node (GET /v1/usage).
  */
 #include "cli/call.h"
 
@@ -10,7 +10,7 @@
 #include "codec/base64.h"
 #include "codec/json.h"
 
-/* A busy node counts only between the requests of others. */
+/* A busy node scans the keys only in between other requests, which can take a while. */
 #define USAGE_TIMEOUT_MS 60000u
 
 static const char *separator = "/";
@@ -26,7 +26,7 @@ static void append_usage_columns(const int64_t stats[static COLUMN_COUNT], struc
                          cli_size(stats[BYTES_WITH_HISTORY], with_history), stats[CHANGES]);
 }
 
-/* Names with anything unusual are quoted, so that none can pass for another line of the table. */
+/* Quotes names with spaces or special characters, so that a name can't imitate another row. */
 static void append_usage_name(const json_t *item, struct buffer *out)
 {
     const json_t *key = json_object_get(item, "k");

@@ -1,30 +1,506 @@
 /*
- * etcd.c - runs one node with etcd's flags: `coracle etcd`, or the program under the name `etcd`.
+ * etcd.c - `coracle etcd`, or the binary invoked as `etcd`: runs one node with etcd's flags. Also implements `etcdutl
+ * snapshot restore`, which takes the same flags.
  *
- * The table in etcd_flags.c says what happens to each flag. If `coracle serve` has the same setting, the flag is passed
- * on to it. etcd_cluster.c reads the flags about the members and the addresses to listen on.
+ * The table in etcd_flags.c defines how each flag is handled. A flag with an equivalent in `coracle serve` is forwarded
+ * to it. The flags for members and listen addresses are interpreted here.
  */
 #define _GNU_SOURCE 1
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
+#include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/socket.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include "backup/restore/etcd_data.h"
+#include "backup/restore/restore.h"
 #include "backup/restore/snapshot_file.h"
+#include "base/bytes.h"
 #include "base/mem.h"
 #include "base/options.h"
-#include "cli/backup/restore_command.h"
+#include "base/types.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
-#include "cli/etcd/etcd_cluster.h"
-#include "cli/etcd/etcd_given.h"
-#include "cli/run/serve.h"
+#include "cli/etcd/etcd_config_file.h"
+#include "cli/etcd/etcd_flags.h"
 #include "node/config.h"
 #include "node/context.h"
+#include "node/join.h"
 #include "node/tls_config.h"
+#include "os/dns_srv.h"
 #include "os/log_output.h"
+#include "replog/files/disk_tools.h"
+
+/* ==== flag values ==== */
+
+/*
+ * A flag's value comes from the command line, an ETCD_ variable or --config-file. Errors name that origin.
+ */
+
+struct etcd_given {
+    const char *values[ETCD_FLAG_COUNT]; /* NULL if nothing was given */
+    char *bare[ETCD_FLAG_COUNT];         /* owned copies of the values, without surrounding quotes */
+    struct etcd_file_value file[ETCD_FLAG_COUNT];
+    struct buffer problems, warnings; /* one message per line */
+};
+
+#define CONFIG_FILE_BYTES_MAX (1024u * 1024)
+
+/* Appends the origin of the flag's value: "--name", or a location in the config file. */
+static void etcd_append_origin(const struct etcd_given *given, unsigned flag, struct buffer *out)
+{
+    const char *from = given->file[flag].from;
+    buffer_append_format(out, "%s%s", from != NULL ? "" : "--", from != NULL ? from : etcd_flags[flag].name);
+}
+
+/* Adds the problem "--name: what ("value"); remedy". */
+static void etcd_add_problem(struct etcd_given *given, unsigned flag, const char *what, const char *remedy)
+{
+    etcd_append_origin(given, flag, &given->problems);
+    buffer_append_format(&given->problems, ": %s (\"%.200s\"); %s\n", what, given->values[flag], remedy);
+}
+
+static void etcd_warn_of_no_effect(struct etcd_given *given, unsigned flag, const char *why)
+{
+    etcd_append_origin(given, flag, &given->warnings);
+    buffer_append_format(&given->warnings, " has no effect: %s\n", why);
+}
+
+static const char *etcd_value_or(const struct etcd_given *given, enum etcd_flag_number flag, const char *otherwise)
+{
+    return given->values[flag] != NULL ? given->values[flag] : otherwise;
+}
+
+/* Stores the next comma-separated item of *text in `part`, trimmed of spaces, and advances *text. Returns false at the
+   end. */
+static bool etcd_next_part(const char **text, struct bytes *part)
+{
+    if (**text == '\0') return false;
+    const char *end = strchrnul(*text, ',');
+    *part = bytes_of(*text, (size_t)(end - *text));
+    *text = *end == ',' ? end + 1 : end;
+    while (part->size > 0 && part->data[0] == ' ') *part = bytes_of(part->data + 1, part->size - 1);
+    while (part->size > 0 && part->data[part->size - 1] == ' ') part->size--;
+    return true;
+}
+
+/* Returns the value of a flag's environment variable, such as ETCD_DATA_DIR for data-dir, or NULL if it is unset. */
+static const char *value_of_variable(const char *flag)
+{
+    char name[64];
+    if (flag == NULL) return NULL;
+    snprintf(name, sizeof name, "ETCD_%s", flag);
+    for (char *at = name; *at != '\0'; at++) *at = *at == '-' ? '_' : (char)toupper(*at);
+    return getenv(name);
+}
+
+/* Without this warning, a misspelled variable would go unnoticed. */
+static void warn_of_unknown_variables(struct etcd_given *given)
+{
+    for (char **variable = environ; *variable != NULL; variable++) {
+        if (strncmp(*variable, "ETCD_", 5) != 0) continue;
+        size_t size = strcspn(*variable, "=");
+        struct buffer flag = {0};
+        for (size_t i = 5; i < size; i++) {
+            buffer_append_byte(&flag, (*variable)[i] == '_' ? '-' : (uint8_t)tolower((*variable)[i]));
+        }
+        if (etcd_flag_find(buffer_bytes(&flag)) == ETCD_FLAG_COUNT)
+            buffer_append_format(&given->warnings, "%.*s has no effect: no flag has that name\n", (int)size, *variable);
+        buffer_free(&flag);
+    }
+}
+
+/* As in etcd, the config file overrides all flags and variables: a setting that it omits gets its default. */
+static void read_config_file(struct etcd_given *given)
+{
+    struct buffer text = {0};
+    const char *path = given->values[FLAG_CONFIG_FILE];
+    for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
+        if (given->values[i] == NULL || i == FLAG_CONFIG_FILE) continue;
+        etcd_warn_of_no_effect(given, i, "with --config-file, only that file counts");
+        given->values[i] = NULL;
+    }
+    if (!cli_read_file(path, CONFIG_FILE_BYTES_MAX, &text)) {
+        etcd_add_problem(given, FLAG_CONFIG_FILE, "can't be read", "give the path of a YAML file");
+    } else {
+        etcd_config_file_parse(buffer_bytes(&text), path, given->file, &given->problems, &given->warnings);
+    }
+    for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
+        if (given->file[i].text != NULL && given->file[i].text[0] != '\0') given->values[i] = given->file[i].text;
+    }
+    buffer_free(&text);
+}
+
+/* Gives every switch the value "true" or "false". */
+static void read_switches(struct etcd_given *given)
+{
+    for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
+        if (!etcd_flags[i].is_switch || given->values[i] == NULL) continue;
+        const char *value = etcd_switch(given->values[i]);
+        if (value == NULL) etcd_add_problem(given, i, "is neither true nor false", "give one of them");
+        given->values[i] = value;
+    }
+}
+
+/* Reads the ETCD_ variables. Flags are parsed afterwards, and override them. */
+static void etcd_given_begin(struct etcd_given *given)
+{
+    *given = (struct etcd_given){0};
+    for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
+        given->values[i] = value_of_variable(etcd_flags[i].name);
+        if (given->values[i] == NULL) given->values[i] = value_of_variable(etcd_flags[i].older);
+    }
+}
+
+/* Reads --config-file, if given, which then replaces all other values, as in etcd. Normalizes booleans to "true" and
+   "false". */
+static void etcd_given_complete(struct etcd_given *given)
+{
+    for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
+        if (given->values[i] != NULL && !etcd_flags[i].is_secret)
+            given->values[i] = given->bare[i] = settings_unquote(given->values[i]);
+        /* An empty value means unset, as is common in Compose files. */
+        if (given->values[i] != NULL && given->values[i][0] == '\0') given->values[i] = NULL;
+    }
+    if (given->values[FLAG_CONFIG_FILE] != NULL) {
+        read_config_file(given);
+    } else {
+        warn_of_unknown_variables(given);
+    }
+    read_switches(given);
+}
+
+static void etcd_given_free(struct etcd_given *given)
+{
+    buffer_free(&given->problems);
+    buffer_free(&given->warnings);
+    etcd_config_file_free(given->file);
+    for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) mem_free(given->bare[i]);
+}
+
+/* ==== members and addresses ==== */
+
+/*
+ * Derives the initial members and the listen addresses from etcd's flags.
+ *
+ * Port 0 means a free port, chosen at startup: one for clients, one for peers and one for metrics. All flags with port
+ * 0 for the same purpose get the same port, so that the advertised address matches the listener.
+ */
+
+_Static_assert(MEMBER_SOCKET_BYTES_MAX + sizeof "./" == sizeof((struct sockaddr_un){0}).sun_path, "all paths fit");
+_Static_assert(VOTERS_MAX == 7 && MEMBER_URLS_MAX == 4, "the texts below say so");
+
+static bool etcd_has_https(const struct member_urls *urls)
+{
+    for (uint32_t i = 0; i < urls->count; i++) {
+        if (urls->items[i].https) return true;
+    }
+    return false;
+}
+
+/* Returns the value of --data-dir, or its default; owned by the caller. */
+static char *etcd_data_directory(const struct etcd_given *given)
+{
+    struct buffer path = {0};
+    buffer_append_string(&path, etcd_value_or(given, FLAG_DATA_DIR, etcd_value_or(given, FLAG_NAME, "default")));
+    if (given->values[FLAG_DATA_DIR] == NULL) buffer_append_string(&path, ".etcd");
+    buffer_append_byte(&path, '\0');
+    return (char *)path.data;
+}
+
+/* ---- URLs ---- */
+
+/* Returns a port that nothing listens on, or 0 if there is none. */
+static uint16_t find_port(void)
+{
+    struct sockaddr_in any = {.sin_family = AF_INET};
+    socklen_t size = sizeof any;
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    bool found =
+        fd >= 0 && bind(fd, (struct sockaddr *)&any, size) == 0 && getsockname(fd, (struct sockaddr *)&any, &size) == 0;
+    if (fd >= 0) close(fd);
+    return found ? ntohs(any.sin_port) : 0;
+}
+
+/* Like member_url_parse, but replaces port 0 with a free port: one for clients, one for peers and one for metrics. */
+static bool parse_url(enum etcd_flag_number flag, struct bytes text, struct member_url *out)
+{
+    static uint16_t of_clients, of_peers, of_checks;
+    bool any = text.size > 2 && memcmp(text.data + text.size - 2, ":0", 2) == 0;
+    if (!any) return member_url_parse(text, out);
+    uint16_t *port = flag == FLAG_LISTEN_CLIENT || flag == FLAG_LISTEN_CLIENT_HTTP || flag == FLAG_ADVERTISE_CLIENT
+                         ? &of_clients
+                     : flag == FLAG_LISTEN_METRICS ? &of_checks
+                                                   : &of_peers;
+    if (*port == 0) *port = find_port();
+    struct buffer with_port = {0};
+    buffer_append_format(&with_port, "%.*s%u", (int)text.size - 1, (const char *)text.data, *port);
+    bool good = member_url_parse(buffer_bytes(&with_port), out);
+    buffer_free(&with_port);
+    return good;
+}
+
+static void add_flag_url(struct etcd_given *given, enum etcd_flag_number flag, struct bytes text,
+                         struct member_urls *out)
+{
+    struct member_url url;
+    bool socket = member_socket_parse(text, &url);
+    if (socket && flag == FLAG_ADVERTISE_CLIENT) {
+        etcd_warn_of_no_effect(given, flag, "other machines can't connect to a Unix socket");
+    } else if (!socket && !parse_url(flag, text, &url)) {
+        etcd_append_origin(given, flag, &given->problems);
+        buffer_append_format(&given->problems,
+                             ": isn't a valid URL (\"%.*s\"); write http://HOST:PORT, without a path, or unix://PATH\n",
+                             (int)text.size, (const char *)text.data);
+    } else if (out->count == MEMBER_URLS_MAX) {
+        etcd_add_problem(given, flag, "has too many URLs", "give up to four");
+    } else {
+        out->items[out->count++] = url;
+    }
+}
+
+static void add_flag_urls(struct etcd_given *given, enum etcd_flag_number flag, const char *otherwise,
+                          struct member_urls *out)
+{
+    const char *text = etcd_value_or(given, flag, otherwise);
+    struct bytes part;
+    while (etcd_next_part(&text, &part)) add_flag_url(given, flag, part, out);
+}
+
+/* ---- members ---- */
+
+/* Returns the member with this name, after adding it if it is new. Returns NULL if there are too many members. */
+static struct configured_member *find_or_add_initial_member(struct etcd_given *given, enum etcd_flag_number flag,
+                                                            struct bytes name, struct configuration *out)
+{
+    char node_id[NODE_ID_BYTES_MAX + 1] = "";
+    memcpy(node_id, name.data, name.size);
+    const struct configured_member *known = configuration_find_name(out, node_id);
+    if (known != NULL) return &out->items[known - out->items];
+    if (out->count == VOTERS_MAX) {
+        etcd_add_problem(given, flag, "names more than seven members", "three or five are usual");
+        return NULL;
+    }
+    struct configured_member *member = &out->items[out->count++];
+    configured_member_set_name(member, node_id);
+    return member;
+}
+
+/* Parses "NAME=URL,NAME=URL". A member with several URLs is repeated. */
+static void parse_initial_cluster(struct etcd_given *given, struct configuration *out)
+{
+    const char *text = given->values[FLAG_INITIAL_CLUSTER];
+    struct bytes part;
+    while (etcd_next_part(&text, &part)) {
+        const uint8_t *equals = memchr(part.data, '=', part.size);
+        struct bytes name = bytes_of(part.data, equals == NULL ? 0 : (size_t)(equals - part.data));
+        if (equals == NULL || !node_id_is_valid(name)) {
+            etcd_add_problem(given, FLAG_INITIAL_CLUSTER, "isn't a list of NAME=URL",
+                             "a name has letters, digits, '-', '_' and '.'");
+            return;
+        }
+        struct configured_member *member = find_or_add_initial_member(given, FLAG_INITIAL_CLUSTER, name, out);
+        if (member == NULL) return;
+        add_flag_url(given, FLAG_INITIAL_CLUSTER, bytes_of(equals + 1, part.size - name.size - 1), &member->peer_urls);
+    }
+}
+
+/* Adds the members from the SRV records of _etcd-server._tcp or _etcd-server-ssl._tcp. In etcd, each member knows only
+   its own name at this point. Coracle needs all names, and uses the first label of each target. */
+static void read_srv_records(struct etcd_given *given, bool https, struct configuration *out, struct buffer *why)
+{
+    struct os_srv found[MEMBERS_MAX];
+    char text[ERROR_TEXT_BYTES], name[512];
+    const char *suffix = etcd_value_or(given, FLAG_SRV_NAME, "");
+    snprintf(name, sizeof name, "_etcd-server%s%s%s._tcp.%s", https ? "-ssl" : "", suffix[0] != '\0' ? "-" : "", suffix,
+             given->values[FLAG_SRV]);
+    size_t count = os_srv_lookup(name, found, ARRAY_COUNT(found), text);
+    if (count == 0) buffer_append_format(why, "%s%s", why->size > 0 ? "; " : "", text);
+    for (size_t i = 0; i < count && i < ARRAY_COUNT(found); i++) {
+        struct bytes first = bytes_of(found[i].host, strcspn(found[i].host, "."));
+        struct configured_member *member =
+            node_id_is_valid(first) ? find_or_add_initial_member(given, FLAG_SRV, first, out) : NULL;
+        if (member == NULL || member->peer_urls.count == MEMBER_URLS_MAX) continue;
+        struct member_urls url = member_urls_of(found[i].host, found[i].port);
+        url.items[0].https = https;
+        member->peer_urls.items[member->peer_urls.count++] = url.items[0];
+    }
+}
+
+static void discover_members(struct etcd_given *given, struct configuration *out)
+{
+    struct buffer why = {0};
+    read_srv_records(given, true, out, &why);
+    read_srv_records(given, false, out, &why);
+    buffer_append_byte(&why, '\0');
+    if (out->count == 0) {
+        etcd_add_problem(
+            given, FLAG_SRV, (const char *)why.data,
+            "make SRV records of _etcd-server._tcp or _etcd-server-ssl._tcp there, or give --initial-cluster");
+    }
+    buffer_free(&why);
+}
+
+/* Returns true if the node has a state file, which supplies the members. */
+static bool etcd_cluster_is_known(const struct etcd_given *given)
+{
+    char *directory = etcd_data_directory(given), *data = config_data_directory(directory),
+         *state = path_join(data, "state");
+    bool there = access(state, F_OK) == 0;
+    mem_free(state);
+    mem_free(data);
+    mem_free(directory);
+    return there;
+}
+
+static void check_members(struct etcd_given *given, const struct configuration *members)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        for (uint32_t j = 0; j < i; j++) {
+            if (member_urls_find_common(&members->items[i].peer_urls, &members->items[j].peer_urls) == NULL) continue;
+            etcd_add_problem(given, FLAG_INITIAL_CLUSTER, "has one URL for two members", "give each its own");
+            return;
+        }
+    }
+}
+
+/* Checks that --initial-cluster has each URL that this node advertises. */
+static void check_advertised(struct etcd_given *given, const struct configured_member *self)
+{
+    struct member_urls advertised = {0};
+    add_flag_urls(given, FLAG_ADVERTISE_PEER, "", &advertised);
+    for (uint32_t i = 0; i < advertised.count; i++) {
+        struct member_urls one = {.count = 1, .items = {advertised.items[i]}};
+        if (member_urls_find_common(&self->peer_urls, &one) != NULL) continue;
+        etcd_add_problem(given, FLAG_ADVERTISE_PEER, "differs from this node's URLs in --initial-cluster",
+                         "make them the same");
+        return;
+    }
+}
+
+/* Returns true for --initial-cluster-state=existing. The node then asks the other members to add it, unless an operator
+   already has. */
+static bool parse_initial_state(struct etcd_given *given)
+{
+    const char *state = etcd_value_or(given, FLAG_INITIAL_STATE, "new");
+    bool existing = strcmp(state, "existing") == 0;
+    if (!existing && strcmp(state, "new") != 0)
+        etcd_add_problem(given, FLAG_INITIAL_STATE, "is neither new nor existing", "give one of them");
+    return existing;
+}
+
+static struct member_urls without_sockets(const struct member_urls *urls)
+{
+    struct member_urls rest = {0};
+    for (uint32_t i = 0; i < urls->count; i++) {
+        if (urls->items[i].port != 0) rest.items[rest.count++] = urls->items[i];
+    }
+    return rest;
+}
+
+/* Returns the flag that names the members. */
+static enum etcd_flag_number members_flag(const struct etcd_given *given)
+{
+    return given->values[FLAG_INITIAL_CLUSTER] != NULL ? FLAG_INITIAL_CLUSTER
+           : given->values[FLAG_SRV] != NULL           ? FLAG_SRV
+                                                       : FLAG_ADVERTISE_PEER;
+}
+
+static void assume_single_member(struct etcd_given *given, const char *name, struct configuration *out)
+{
+    *out = (struct configuration){.count = 1, .assumed = true};
+    configured_member_set_name(&out->items[0], name);
+    add_flag_urls(given, FLAG_ADVERTISE_PEER, "http://localhost:2380", &out->items[0].peer_urls);
+}
+
+static void etcd_cluster_read(struct etcd_given *given, struct configuration *members, struct join_listen *listen)
+{
+    const char *name = etcd_value_or(given, FLAG_NAME, "default");
+    bool name_is_valid = node_id_is_valid(bytes_of_string(name)), known = etcd_cluster_is_known(given);
+    add_flag_urls(given, FLAG_LISTEN_PEER, "http://localhost:2380", &listen->peers);
+    add_flag_urls(given, FLAG_LISTEN_CLIENT, "http://localhost:2379", &listen->clients);
+    add_flag_urls(given, FLAG_LISTEN_CLIENT_HTTP, "", &listen->clients);
+    add_flag_urls(given, FLAG_LISTEN_METRICS, "", &listen->metrics);
+    if (given->values[FLAG_INITIAL_CLUSTER] != NULL) {
+        parse_initial_cluster(given, members);
+        check_members(given, members);
+        if (given->values[FLAG_SRV] != NULL)
+            etcd_add_problem(given, FLAG_SRV, "can't be used with --initial-cluster", "give only one of them");
+        /* As in etcd, --initial-cluster has no effect on a node that has data. The node may have been renamed. */
+        if (known && name_is_valid && configuration_find_name(members, name) == NULL)
+            assume_single_member(given, name, members);
+    } else if (given->values[FLAG_SRV] != NULL && !known) {
+        discover_members(given, members);
+    } else if (name_is_valid) {
+        assume_single_member(given, name, members);
+    }
+    members->assumed |= known; /* with existing data, bootstrap flags don't change the peer URLs either */
+    members->joins = parse_initial_state(given) && members->count > 1;
+    const struct configured_member *found = configuration_find_name(members, name);
+    if (found != NULL) {
+        struct configured_member *self = &members->items[found - members->items];
+        if (given->values[FLAG_INITIAL_CLUSTER] != NULL) check_advertised(given, self);
+        if (given->values[FLAG_ADVERTISE_CLIENT] == NULL) self->client_urls = without_sockets(&listen->clients);
+        add_flag_urls(given, FLAG_ADVERTISE_CLIENT, "", &self->client_urls);
+    } else if (members->count > 0) {
+        etcd_append_origin(given, FLAG_NAME, &given->problems);
+        buffer_append_format(&given->problems, ": \"%.200s\" is not in --%s; add it there\n", name,
+                             etcd_flags[members_flag(given)].name);
+    }
+}
+
+/* With state "existing", a node without data needs other members in --initial-cluster. Otherwise it would bootstrap a
+   new cluster. */
+static void check_initial_state(struct etcd_given *given, const struct config *config,
+                                const struct configuration *members)
+{
+    bool existing = strcmp(etcd_value_or(given, FLAG_INITIAL_STATE, "new"), "existing") == 0;
+    bool has_data = access(config->raft_state_file, F_OK) == 0 || access(config->log_metadata_file, F_OK) == 0;
+    if (!existing || members->joins || has_data) return;
+    etcd_add_problem(given, FLAG_INITIAL_STATE, "needs a node that has data",
+                     "or name the members in --initial-cluster");
+}
+
+/* Checks that each https listener has a certificate. A node's own settings determine whether it uses TLS to peers, so
+   https peer URLs also need an https peer listener. */
+static void check_https_flags(struct etcd_given *given, const struct config *config,
+                              const struct configuration *members, const struct join_listen *listen)
+{
+    bool clients = tls_config_is_enabled(config, TLS_CLIENT_PORT), peers = tls_config_is_enabled(config, TLS_PEER_PORT);
+    if (etcd_has_https(&listen->clients) && !clients) {
+        etcd_add_problem(given, FLAG_LISTEN_CLIENT, "asks for encryption",
+                         "give --cert-file and --key-file, or --auto-tls");
+    }
+    if (etcd_has_https(&listen->metrics) && !clients) {
+        etcd_add_problem(given, FLAG_LISTEN_METRICS, "asks for encryption",
+                         "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url");
+    }
+    if (etcd_has_https(&listen->peers) && !peers) {
+        etcd_add_problem(given, FLAG_LISTEN_PEER, "asks for a certificate",
+                         "give --peer-cert-file and --peer-key-file, or --peer-auto-tls");
+    }
+    for (uint32_t i = 0; i < members->count && !etcd_has_https(&listen->peers); i++) {
+        if (!etcd_has_https(&members->items[i].peer_urls)) continue;
+        etcd_add_problem(given, members_flag(given), "asks for a certificate",
+                         "give --listen-peer-urls an https:// address, too");
+        return;
+    }
+}
+
+/* Checks that the flags are consistent with the node's data and certificates. Appends any errors to given->problems. */
+static void etcd_cluster_check(struct etcd_given *given, const struct config *config,
+                               const struct configuration *members, const struct join_listen *listen)
+{
+    check_initial_state(given, config, members);
+    check_https_flags(given, config, members, listen);
+}
+
+/* ==== running the node ==== */
 
 /* ---- settings ---- */
 
@@ -48,18 +524,18 @@ static void forward_flag(struct serve_arguments *arguments, const char *flag, co
     arguments->items[arguments->count++] = (char *)text.data;
 }
 
-/* Translates the few values that etcd writes differently, or that mean something else there. Returns NULL for the
-   default. */
+/* Translates the few values whose syntax or meaning differs between etcd and Coracle. The result may point to
+   `scratch`. Returns NULL to use the default. */
 static const char *translate_flag_value(struct etcd_given *given, enum etcd_flag_number flag, const char *value,
                                         char scratch[static 24])
 {
     uint64_t number;
     if (flag == FLAG_QUOTA && strcmp(value, "0") == 0) return NULL;
     if (flag == FLAG_QUOTA && value[0] == '-') return "0"; /* no quota */
-    unsigned long long learners = settings_table[SETTING_MAX_LEARNERS].high;
+    uint64_t learners = settings_table[SETTING_MAX_LEARNERS].high;
     if (flag == FLAG_LEARNERS && options_parse_number(value, &number) && number > learners) {
-        buffer_append_format(&given->warnings, "--max-learners: there can be at most %llu\n", learners);
-        snprintf(scratch, 24, "%llu", learners);
+        buffer_append_format(&given->warnings, "--max-learners: there can be at most %" PRIu64 "\n", learners);
+        snprintf(scratch, 24, "%" PRIu64, learners);
         return scratch;
     }
     if (flag == FLAG_STREAMS && options_parse_number(value, &number) && number > 1000000) return "1000000";
@@ -72,21 +548,21 @@ static const char *translate_flag_value(struct etcd_given *given, enum etcd_flag
         etcd_add_problem(given, flag, "isn't a valid duration", "give one with its unit, as 10m or 5s");
         return NULL;
     }
-    if (flag == FLAG_SLOW_CALL && number == 0) number = 1; /* in etcd, 0 means all calls; here it means none */
-    snprintf(scratch, 24, "%llu", (unsigned long long)number);
+    if (flag == FLAG_SLOW_CALL && number == 0) number = 1; /* 0 logs every request in etcd, but none in Coracle */
+    snprintf(scratch, 24, "%" PRIu64, number);
     return scratch;
 }
 
 static void build_serve_arguments(struct etcd_given *given, const struct join_listen *listen,
                                   struct serve_arguments *out)
 {
-    struct buffer needless = {0}; /* names */
+    struct buffer needless = {0}; /* the names of ignored flags */
     char *directory = etcd_data_directory(given);
     forward_flag(out, "id", etcd_value_or(given, FLAG_NAME, "default"));
     forward_flag(out, "data-dir", directory);
     mem_free(directory);
     if (given->values[FLAG_LOG_FORMAT] == NULL) forward_flag(out, "log-format", "etcd");
-    forward_flag(out, "join-mode", "static"); /* so that settings for other commands in the environment don't count */
+    forward_flag(out, "join-mode", "static"); /* overrides a CORACLE_JOIN_MODE in the environment */
     for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
         const char *value = given->values[i];
         bool is_off = value != NULL && etcd_flags[i].is_switch && strcmp(value, "false") == 0;
@@ -117,7 +593,7 @@ static void build_serve_arguments(struct etcd_given *given, const struct join_li
     buffer_free(&needless);
 }
 
-/* Makes the log name the settings as the operator gave them. */
+/* Makes the startup log list the settings under the etcd names that the operator used. */
 static void list_given(const struct etcd_given *given, struct config *config)
 {
     buffer_free(&config->given);
@@ -189,7 +665,7 @@ static void check_features(struct etcd_given *given)
     }
 }
 
-/* Returns the flag whose value is passed on to this flag of `coracle serve`, or ETCD_FLAG_COUNT if there is none. */
+/* Returns the etcd flag that is forwarded to this flag of `coracle serve`, or ETCD_FLAG_COUNT if there is none. */
 static unsigned find_forwarded_flag(struct bytes serve_flag)
 {
     unsigned flag = 0;
@@ -203,8 +679,8 @@ static unsigned find_forwarded_flag(struct bytes serve_flag)
     return flag;
 }
 
-/* Problems of settings end in "(VALUE, from --FLAG)", with a flag of `coracle serve`. This function replaces it by the
-   flag that the operator has given. */
+/* Configuration errors end in "(VALUE, from --FLAG)", naming a flag of `coracle serve`. Appends `lines` with each such
+   flag replaced by the etcd flag or config file key that the operator used. */
 static void append_with_origins(const struct etcd_given *given, const char *lines, struct buffer *out)
 {
     static const char before[] = "from --";
@@ -220,8 +696,7 @@ static void append_with_origins(const struct etcd_given *given, const char *line
     buffer_append_string(out, lines);
 }
 
-/* Sends everything that is written to stderr to the first place that the flag names, not only the log. An etcd writes
-   to all places. */
+/* Redirects all of stderr to the first destination in --log-outputs. etcd would write to every destination. */
 static bool redirect_log(struct etcd_given *given)
 {
     const char *outputs = etcd_value_or(given, FLAG_LOG_OUTPUTS, "default");
@@ -243,7 +718,7 @@ static bool redirect_log(struct etcd_given *given)
     return good;
 }
 
-/* Runs the node. With a backup, only makes the node's data from it. */
+/* Runs the node or, if `backup` isn't NULL, only restores its data directory from that file. */
 static int etcd_run_or_restore(struct etcd_given *given, const char *backup, bool keeps_history)
 {
     etcd_given_complete(given);
@@ -286,7 +761,7 @@ static int etcd_run_or_restore(struct etcd_given *given, const char *backup, boo
     return exit_code;
 }
 
-/* Changes -name to --name, since Go's programs accept both. */
+/* Returns a copy of the arguments with -name changed to --name, since Go's flag package accepts both. */
 static char **with_two_dashes(int argument_count, char **arguments)
 {
     char **changed = mem_alloc_zero(((size_t)argument_count + 1) * sizeof *changed);
@@ -371,7 +846,7 @@ int etcd_restore_command(int argument_count, char **arguments)
         bool wanted = false;
         for (size_t j = 0; j < ARRAY_COUNT(taken); j++) wanted |= taken[j] == i;
         for (size_t j = 0; j < ARRAY_COUNT(also); j++) wanted |= strcmp(also[j], etcd_flags[i].name) == 0;
-        given.values[i] = NULL; /* etcdutl doesn't look at ETCD_ variables */
+        given.values[i] = NULL; /* etcdutl ignores ETCD_ variables */
         if (!wanted) continue;
         rows[row_count++] = (struct option_row){.name = etcd_flags[i].name,
                                                 .value = &given.values[i],

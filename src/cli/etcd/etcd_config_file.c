@@ -25,7 +25,7 @@ static const struct yaml_section {
     {"socket-options", "socket-", "socket-"},
 };
 
-/* A place in the file, with which a problem or a warning begins. */
+/* A location in the file, used as the prefix of errors and warnings. */
 struct yaml_location {
     size_t line;
     const char *section; /* NULL if there is none */
@@ -62,7 +62,7 @@ static bool is_null(const yaml_node_t *node)
            (text[0] == '\0' || strcmp(text, "~") == 0 || strcmp(text, "null") == 0);
 }
 
-/* Appends the value, or the items of a list. Returns false if the value is something else. */
+/* Appends a scalar, or a list of scalars joined with commas. Returns false for any other node. */
 static bool append_yaml_value(struct yaml_reader *reader, const yaml_node_t *value, struct buffer *out)
 {
     const char *text = scalar_text(value);

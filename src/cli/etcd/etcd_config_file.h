@@ -12,12 +12,12 @@
 
 /* The value that the file has for one flag. */
 struct etcd_file_value {
-    char *text; /* a list has commas between its items; NULL if there is no value */
+    char *text; /* lists are joined with commas; NULL if there is no value */
     char *from; /* "etcd.yaml:12: peer-transport-security.cert-file" */
 };
 
-/* Fills `out`, which must be empty. The caller frees it with etcd_config_file_free, also after a failure. Returns false
-   if it added lines to `problems`, one for each. A key that etcd doesn't know has no effect, and adds a line to
+/* Fills `out`, which must be zeroed. The caller frees it with etcd_config_file_free, even after a failure. Appends one
+   line per error to `problems`, and returns false if there is any. An unknown key is ignored, with a line in
    `warnings`. */
 bool etcd_config_file_parse(struct bytes text, const char *path, struct etcd_file_value out[static ETCD_FLAG_COUNT],
                             struct buffer *problems, struct buffer *warnings);

@@ -141,7 +141,7 @@ const struct etcd_flag etcd_flags[] = {
     {"distributed-tracing-sampling-rate", IGNORED, .older = "experimental-distributed-tracing-sampling-rate",
      .text = NO_TRACING},
 
-    /* Flags that etcd has removed, and that still stand in manifests. */
+    /* Flags that etcd has removed, but that still appear in manifests. */
     {"experimental-initial-corrupt-check", IGNORED, .text = COMPARED, .is_switch = true},
     {"experimental-compact-hash-check-enabled", IGNORED, .text = COMPARED, .is_switch = true},
     {"experimental-enable-lease-checkpoint", IGNORED, .text = CHECKPOINTS, .is_switch = true},

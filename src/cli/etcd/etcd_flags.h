@@ -7,13 +7,13 @@
 #include "base/bytes.h"
 
 enum etcd_flag_effect {
-    FORWARDED, /* passed on to the flag of `coracle serve` that `text` names */
+    FORWARDED, /* forwarded to the flag of `coracle serve` that `text` names */
     READ_HERE, /* read by `coracle etcd` itself */
     IGNORED,   /* accepted without effect; `text` says why */
-    REJECTED,  /* refused for a new node; `text` says why */
+    REJECTED,  /* an error for a new node; `text` says why */
 };
 
-/* The flags that the code names. The others have no number of their own. */
+/* Indexes of the flags that the code refers to. The other flags follow them in the table. */
 enum etcd_flag_number {
     FLAG_NAME,
     FLAG_DATA_DIR,
@@ -40,7 +40,7 @@ enum etcd_flag_number {
 };
 #define ETCD_FLAG_COUNT 130u
 
-/* A port is encrypted if its address begins with https. Without such an address, some flags do nothing. */
+/* Some TLS flags take effect only if the client or peer listener has an https address. */
 enum etcd_flag_condition { ALWAYS, CLIENTS_HTTPS, PEERS_HTTPS };
 
 struct etcd_flag {
@@ -51,15 +51,15 @@ struct etcd_flag {
     bool is_switch;
     bool is_secret; /* not logged */
     enum etcd_flag_condition condition;
-    const char *notice; /* what the log says if the flag is given, in etcd's words; NULL if nothing */
+    const char *notice; /* etcd's log message for this flag, or NULL */
 };
 extern const struct etcd_flag etcd_flags[ETCD_FLAG_COUNT];
 
 /* Returns the flag with this name or older name, or ETCD_FLAG_COUNT if there is none. */
 unsigned etcd_flag_find(struct bytes name);
 
-/* Returns "true" or "false" for a switch's value, which Go and YAML write in several forms. Returns NULL if it is
-   neither. The text is static. */
+/* Normalizes the Go and YAML spellings of a boolean to the static string "true" or "false". Returns NULL if the text is
+   neither. */
 const char *etcd_switch(const char *text);
 
 #endif

@@ -1,26 +1,28 @@
 /*
- * etcdctl.c - the commands of etcdctl 3.7, for the scripts that were written for it: `coracle etcdctl`, or the program
- * under the name `etcdctl`. This file finds the row for the arguments, in the table of calls (cli/call.h) and among
- * the commands that only etcdctl has.
+ * etcdctl.c - `coracle etcdctl`, or the binary invoked as `etcdctl`: a drop-in replacement for etcdctl 3.7. This file
+ * dispatches to the calls shared with `coracle` (cli/call.h) and to those that only etcdctl has.
  *
- * Flags, ETCDCTL_ variables, exit codes and stdout are the same as etcdctl's, to the byte; test/compat/etcd/test_etcdctl.py
- * compares the two. The messages on stderr are our own, except for texts from servers.
+ * Flags, ETCDCTL_ variables, exit codes and stdout match etcdctl's byte for byte; test/compat/etcd/test_etcdctl.py
+ * compares the two. Messages on stderr are Coracle's own, except for those from servers.
  */
 #include <stdio.h>
 
-#include "cli/call_arguments.h"
+#include "cli/call.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/completion.h" /* made of the scripts in completion/ */
-#include "cli/etcd/etcdctl_flags.h"
+#include "cli/etcd/etcdctl_common.h"
 
 static const struct call own_commands[];
 
 static const struct {
-    const char *title; /* NULL if the commands belong to the group before */
+    const char *title; /* NULL continues the previous group */
     const struct call *commands;
 } groups[] = {
-    {"Keys", key_calls},
+    {"Keys", get_calls},
+    {NULL, put_calls},
+    {NULL, del_calls},
+    {NULL, compact_calls},
     {NULL, txn_calls},
     {NULL, watch_calls},
     {"Cluster", ctl_node_calls},
@@ -30,6 +32,7 @@ static const struct {
     {NULL, lock_calls},
     {"Users", user_calls},
     {NULL, role_calls},
+    {NULL, auth_calls},
     {"Others", ctl_mirror_calls},
     {NULL, own_commands},
 };
@@ -41,8 +44,8 @@ static bool ctl_has_prefix(const char *text, const char *prefix)
 
 /* ---- finding the command ---- */
 
-/* Finds the command whose name has `word` after `path`. Unless `whole` is set, `word` may be the beginning of a word.
-   Returns NULL if there is none, or if several words begin with it. */
+/* Finds the command whose name continues with `word` after `path`. Unless `whole` is set, `word` may be an
+   abbreviation. Returns NULL if there is no match, or if it is ambiguous. */
 static const struct call *ctl_find_command(const char *path, const char *word, bool whole)
 {
     const struct call *found = NULL;
@@ -102,7 +105,7 @@ static int ctl_print_help(const char *path)
     return CTL_OK;
 }
 
-/* ---- commands about the commands ---- */
+/* ---- version and completion ---- */
 
 static int ctl_version(struct call_run *run)
 {
@@ -111,7 +114,7 @@ static int ctl_version(struct call_run *run)
     return CTL_OK;
 }
 
-/* Prints a shell's script, which calls this program to get the words that can follow. */
+/* Prints a shell completion script, which calls `etcdctl __complete` for its candidates. */
 static int ctl_completion(struct call_run *run)
 {
     static const char *const scripts[][2] = {
@@ -132,12 +135,12 @@ static void print_flags(struct call_flags flags)
     }
 }
 
-/* Prints the words that can follow the given ones. */
+/* Prints the completion candidates that can follow the given words. */
 static int ctl_complete(struct call_run *run)
 {
     char path[32] = "";
     const struct call *command = NULL;
-    for (char **word = run->program; word != NULL && *word != NULL && command == NULL; word++) {
+    for (char **word = run->child; word != NULL && *word != NULL && command == NULL; word++) {
         const struct call *found = (*word)[0] != '-' ? ctl_find_command(path, *word, true) : NULL;
         if (found == NULL) continue;
         size_t size = strlen(path) + strlen(*word);
@@ -166,7 +169,7 @@ static const struct call own_commands[] = {
     {.usage = "completion bash|zsh|fish",
      .summary = "print a script with which the shell completes commands and flags",
      .run = ctl_completion},
-    {.usage = "__complete", .program = "[WORD]...", .summary = "print the words that can follow", .run = ctl_complete},
+    {.usage = "__complete", .child = "[WORD]...", .summary = "print the words that can follow", .run = ctl_complete},
     {.usage = "version",
      .summary = "print the version of etcdctl that this program replaces",
      .run = ctl_version,
@@ -183,8 +186,8 @@ static int ctl_run_command(struct call_run *run, const struct call *command, int
     return exit_code == CTL_OK ? call_execute(run) : exit_code;
 }
 
-/* Returns true if the flag's value is in the next argument. The command isn't known yet, so every flag counts as one
-   with a value, except for the switches of all commands, and --cluster, the only switch of a group (`endpoint`). */
+/* Returns true if the flag's value is the next argument. The command isn't known yet, so every flag is assumed to take
+   a value, except the global boolean flags and --cluster, which may precede a subcommand of `endpoint`. */
 static bool flag_consumes_next(const char *flag)
 {
     if (strchr(flag, '=') != NULL || strcmp(flag, "--help") == 0 || strcmp(flag, "-h") == 0) return false;
@@ -200,7 +203,7 @@ static bool flag_consumes_next(const char *flag)
     return true;
 }
 
-/* Removes the first argument that is neither a flag nor a flag's value from the list. Returns NULL if there is none. */
+/* Removes and returns the first argument that is neither a flag nor a flag's value. Returns NULL if there is none. */
 static const char *ctl_extract_word(int *count, char **words)
 {
     for (int i = 0; i < *count && strcmp(words[i], "--") != 0; i++) {
@@ -216,7 +219,7 @@ static const char *ctl_extract_word(int *count, char **words)
     return NULL;
 }
 
-/* Flags may stand before a command's name, and between its words. */
+/* Flags may appear before a command's name, and between its words. */
 static int find_and_run(struct call_run *run, int count, char **words)
 {
     char path[32] = "", help_flag[] = "--help", *only_help[] = {help_flag, NULL};

@@ -1,6 +1,6 @@
 /*
- * etcdutl.c - the commands of etcdutl 3.7, for the scripts that were written for it: `coracle etcdutl`, or the program
- * under the name `etcdutl`. Commands that repair an etcd's own files have nothing to do here, and say so.
+ * etcdutl.c - `coracle etcdutl`, or the binary invoked as `etcdutl`: a drop-in replacement for etcdutl 3.7. Commands
+ * that maintain etcd's own files are no-ops or absent.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -14,7 +14,7 @@
 #include "cli/call.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
-#include "cli/etcd/etcdctl_cells.h"
+#include "cli/etcd/etcdctl_common.h"
 
 /* --write-out may also come before a command's name. */
 static const char *write_out;
@@ -101,7 +101,7 @@ static int etcdutl_version(int argument_count, char **arguments)
     return CLI_OK;
 }
 
-/* Scripts run this command before they start a member. So it must succeed, and some scripts wait for its text. */
+/* A no-op. Scripts run it before starting a member, so it must succeed, and some wait for its message. */
 static int etcdutl_defrag(int argument_count, char **arguments)
 {
     const char *directory = NULL;

@@ -1,13 +1,570 @@
 /*
- * history.c - `coracle history`: the versions of a key, or the changes below a prefix, newest first.
+ * history.c - `coracle history`: the versions of a key, or the changes under a prefix, newest first.
  */
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <time.h>
 
-#include "cli/keys/archived_changes.h"
-#include "cli/keys/past.h"
-#include "cli/keys/writers.h"
+#include "base/calendar.h"
+#include "base/mem.h"
+#include "cli/backup/archive.h"
+#include "cli/call.h"
+#include "cli/cluster/node_view.h"
+#include "cli/keys/history.h"
+#include "cli/remote.h"
+#include "cli/terminal.h"
+#include "codec/json.h"
+#include "kv/retention.h"
+
+/* ==== queries that get and undo share ==== */
+
+/* The path is sent as an HTTP/2 header, and a node accepts 64 KiB of headers. The rest is left for parameters and other
+   headers. */
+#define PATH_BYTES_MAX (60u * 1024)
+/* A key of this size fits into a path even if every byte is percent-encoded. */
+#define KEY_BYTES_THAT_FIT (16u * 1024)
+
+void history_append_path(struct call_run *run, struct bytes key, bool is_prefix, const char *at, struct buffer *path)
+{
+    char text[CALENDAR_TEXT_BYTES];
+    int64_t second;
+    buffer_append_string(path, is_prefix ? "/v1/history?prefix=" : "/v1/history?key=");
+    buffer_append_for_url(path, key);
+    if (path->size > PATH_BYTES_MAX) {
+        call_reject(run, CTL_BAD_ARGUMENTS, "KEY is too long for this command; give its beginning, and add --prefix");
+    }
+    if (at == NULL || run->problem.size > 0 || !timestamp_parse(at, time(NULL), &second, &run->problem)) return;
+    /* A relative time such as -10m is resolved by the cluster, whose clock may differ from the local one. */
+    buffer_append_format(path, "&at=%s", at[0] == '-' ? at : calendar_format(second, text));
+}
+
+const json_t *history_query(struct call_run *run, struct bytes path, struct arena *arena)
+{
+    if (!call_connect(run, false)) return NULL;
+    char *terminated = memcpy(arena_alloc(arena, path.size + 1), path.data, path.size);
+    terminated[path.size] = '\0';
+    const json_t *page = session_call_json(run->session, "GET", terminated, "", "changes", arena);
+    if (page == NULL) {
+        call_fail(run);
+        if (session_error(run->session) == ERR_COMPACTED && !run->remote.json) {
+            fputs("If there is an archive, add --archive=TARGET.\n", stderr);
+        }
+        return NULL;
+    }
+
+    /* Reject a page whose "next" link points to itself, which would loop forever. */
+    if (json_get_integer(page, "revision") > 0 && strcmp(json_get_text(page, "next"), terminated) != 0) return page;
+    run->exit_code = cli_fail(CLI_FAILED, "the answer of %s can't be read", session_endpoint(run->session));
+    return NULL;
+}
+
+const json_t *history_query_at(struct call_run *run, struct bytes key, const char *at)
+{
+    struct buffer path = {0};
+    /* The key is only used for the permission check. */
+    if (key.size > KEY_BYTES_THAT_FIT) key.size = KEY_BYTES_THAT_FIT;
+    history_append_path(run, key, false, at, &path);
+    buffer_append_string(&path, "&limit=1");
+    const json_t *page = history_query(run, buffer_bytes(&path), &run->arena);
+    buffer_free(&path);
+    return page;
+}
+
+struct archive_state *history_load_archive(struct call_run *run, const struct history_archive *archive, const char *at,
+                                           store_revision revision)
+{
+    struct recovery_target point = {.revision = revision, .timeline = archive->timeline};
+    if (at != NULL && run->problem.size == 0 && timestamp_parse(at, time(NULL), &point.time_s, &run->problem)) {
+        point.has_time = true;
+    }
+    if (!call_connect(run, false)) return NULL;
+    struct archive_state *state = cli_archive_load(archive->location, archive->key_file, point);
+    if (state == NULL) run->exit_code = CLI_FAILED;
+    return state;
+}
+
+const char *history_time_text(const json_t *object, const char *name, char out[static CALENDAR_TEXT_BYTES])
+{
+    int64_t second;
+    return calendar_parse(bytes_of_string(json_get_text(object, name)), 0, &second) ? timestamp_format(second, out)
+                                                                                    : NULL;
+}
+
+void history_append_extent(const json_t *page, struct buffer *out)
+{
+    char text[CALENDAR_TEXT_BYTES];
+    int64_t oldest = json_get_integer(page, "oldest_revision");
+    const char *since = history_time_text(page, "oldest_time", text);
+    if (json_object_get(page, "archive") != NULL) {
+        buffer_append_string(out, "`coracle archive check ");
+        terminal_append_shell_word(out, json_get_text(page, "archive"));
+        buffer_append_string(out, "` says how far back the archive reaches.\n");
+    } else if (oldest > 1) {
+        buffer_append_format(out, "The history reaches back to revision %" PRId64 "%s%s. " RETENTION_ADVICE ".\n",
+                             oldest, since != NULL ? ", and by time to " : "", since != NULL ? since : "");
+    } else {
+        buffer_append_format(out, "The history reaches back to the first change%s%s.\n",
+                             since != NULL ? ", and by time to " : "", since != NULL ? since : "");
+    }
+}
+
+/* ==== changes from an archive ==== */
+
+/*
+ * With --archive, changes come from the archive's change files, converted to the page format of GET /v1/history.
+ */
+
+/* An iterator over an archive's changes. The caller sets the first four fields, and zeroes the rest. */
+struct archived_changes {
+    const struct history_archive *from;
+    struct bytes key;
+    bool is_prefix;
+    const char *at; /* only changes before this time; or NULL */
+
+    struct archive *archive; /* the caller closes it */
+    uint64_t before_ms;
+    uint64_t number; /* of the next file; 0 at the end */
+    uint32_t corrupt_count;
+    bool has_reached_time; /* a file from before `at` was read */
+};
+
+static void append_archived_change(const struct archive_change *change, struct buffer *out)
+{
+    char after[CALENDAR_TEXT_BYTES], seen[CALENDAR_TEXT_BYTES];
+    calendar_format((int64_t)(change->after_ms / 1000), after);
+    calendar_format((int64_t)(change->seen_ms / 1000), seen);
+    json_append_format(out, ",{");
+    key_print_field("k", change->key, out);
+    json_append_format(out, ",'revision':%lu", change->revision);
+    if (change->seen_ms - change->after_ms <= ARCHIVE_EXACT_MS) {
+        json_append_format(out, ",'time':%s", seen);
+    } else {
+        json_append_format(out, ",'made_after':%s,'made_before':%s", after, seen);
+    }
+    json_append_format(out, ",'op':%s", change->is_deletion ? "delete" : change->version == 1 ? "create" : "change");
+    if (!change->is_deletion) json_append_format(out, ",'size':%zu", change->value.size);
+    if (change->lease != 0) json_append_format(out, ",'lease':'%ld'", (int64_t)change->lease);
+    buffer_append_byte(out, '}');
+}
+
+/* Appends the matching changes of the current change file, newest first. Returns false if there are none. */
+static bool append_changes_of_file(const struct archived_changes *query, struct buffer *out)
+{
+    struct reader reader = reader_of(query->archive->file.records);
+    struct archive_change change = {0}, *found = NULL;
+    size_t count = 0, capacity = 0;
+    while (change_next(&reader, &change) && change.seen_ms < query->before_ms) {
+        struct bytes compared = change.key;
+        if (query->is_prefix && compared.size > query->key.size) compared.size = query->key.size;
+        if (!bytes_equal(compared, query->key)) continue;
+        MEM_GROW(found, count, capacity);
+        found[count++] = change;
+    }
+    for (size_t i = count; i > 0; i--) append_archived_change(&found[i - 1], out);
+    mem_free(found);
+    return count > 0;
+}
+
+static bool archived_changes_open(struct call_run *run, struct archived_changes *query)
+{
+    int64_t second = CALENDAR_SECONDS_MAX;
+    if (query->at != NULL && run->problem.size == 0) timestamp_parse(query->at, time(NULL), &second, &run->problem);
+    if (!call_connect(run, false)) return false;
+    query->before_ms = (uint64_t)second * 1000;
+    query->archive = cli_archive_open(query->from->location, query->from->key_file);
+    if (query->archive == NULL) run->exit_code = CLI_FAILED;
+    if (query->archive == NULL) return false;
+
+    /* A timeline's change files end where the first chain of the next timeline begins. */
+    const struct catalog *catalog = &query->archive->catalog;
+    uint64_t timeline = query->from->timeline;
+    if (timeline > query->archive->newest.timeline) {
+        run->exit_code = cli_fail(CLI_FAILED, "%s has no timeline %" PRIu64 "; `coracle archive check` lists them",
+                                  query->from->location, timeline);
+        return false;
+    }
+    query->number = query->archive->last_number;
+    for (size_t i = catalog->count; timeline != 0 && i > 0 && catalog->backups[i - 1].timeline > timeline; i--) {
+        query->number = catalog_previous_kept(catalog, catalog->backups[i - 1].chain - 1);
+    }
+    return true;
+}
+
+/* Returns the next page of changes, newest first, allocated in `arena`. On failure, prints the error and returns NULL.
+   A change that was archived late has "made_after" and "made_before" instead of "time". A corrupt file is reported and
+   skipped, and sets the exit code to 1. */
+static const json_t *archived_changes_next(struct call_run *run, struct archived_changes *query, struct arena *arena)
+{
+    if (query->archive == NULL && !archived_changes_open(run, query)) return NULL;
+    struct archive *archive = query->archive;
+    struct buffer out = {0};
+    json_append_format(&out, "{'changes':[");
+    for (bool found = false; !found && query->number != 0;) {
+        enum error error = archive_read(archive, query->number, NULL);
+        query->number = catalog_previous_kept(&archive->catalog, query->number - 1);
+        if (error == ERR_CORRUPT_FILE && query->corrupt_count == 0 && archive_has_expired(archive)) {
+            query->number = 0;
+            break;
+        }
+        if (error != ERR_OK) run->exit_code = cli_fail(CLI_FAILED, "%s", archive->text);
+        if (error != ERR_OK && (error != ERR_CORRUPT_FILE || ++query->corrupt_count > ARCHIVE_CORRUPT_FILES_MAX)) {
+            buffer_free(&out);
+            return NULL;
+        }
+        if (error != ERR_OK) continue;
+
+        /* Revisions of different timelines would be mixed up, so only one is listed. */
+        const struct change_header *head = &archive->file.head;
+        if (query->from->timeline != 0 && head->timeline > query->from->timeline) continue;
+        found = append_changes_of_file(query, &out);
+        query->has_reached_time |= found || head->position.cutoff_ms < query->before_ms;
+        if (head->chain != head->number || !query->has_reached_time || query->number == 0) continue;
+        if (head->cause == CHAIN_OTHER_CLUSTER) query->number = 0;
+        if (!change_header_continues_revisions(head)) {
+            observer_warn(archive->observer, "changes up to revision %" PRIu64 " %s: %s", head->revision_before,
+                          query->number == 0 ? "are listed only with --timeline" : "may be missing",
+                          chain_cause_text((enum chain_cause)head->cause));
+        }
+    }
+    json_append_format(&out, "],'archive':%s,'next':%s}", archive->location, query->number != 0 ? "more" : "");
+    const json_t *page = json_parse(buffer_bytes(&out), arena, NULL);
+    buffer_free(&out);
+    return page;
+}
+
+/* ==== who made a change ==== */
+
+/*
+ * Attributes changes to users. Each member knows only the requests that it received, so all members are queried (GET
+ * /v1/audit). Audit log files cover the changes that the members no longer have in memory.
+ */
+
+struct writer {
+    store_revision revision;
+    int64_t second; /* Unix time of the change; 0 if unknown */
+    char *text;     /* for display: "alice@10.0.0.7"; NULL if unknown */
+    char *json;     /* a JSON object with the audit fields that identify the writer */
+};
+
+/* An unresponsive member delays the command by this long, once. */
+#define MEMBERS_TIMEOUT_MS 2000u
+/* Longer than any line of an audit log. */
+#define LINE_BYTES_MAX 65536
+/* An audit record whose time differs from its revision's by more than this is from another cluster, or predates a
+   restore. */
+#define TIME_DIFFERENCE_MAX_S 600
+
+#define REVISION_FIELD ",\"revision\":"
+
+struct writers {
+    struct call_run *run;
+    bool queries_members;
+    FILE **files;
+    uint32_t file_count, file_capacity;
+    struct writer *items; /* of the page, newest first */
+    uint32_t count, capacity;
+
+    bool has_view;
+    struct node_view view;
+    bool skipped[MEMBERS_MAX];              /* indexed like view.members */
+    bool is_denied, has_log;                /* the user lacks permission; some member has an audit log */
+    struct buffer without_log, unreachable; /* comma-separated member names */
+    bool lacks_some;
+};
+
+static void writers_clear_page(struct writers *writers)
+{
+    for (uint32_t i = 0; i < writers->count; i++) {
+        mem_free(writers->items[i].text);
+        mem_free(writers->items[i].json);
+    }
+    writers->count = 0;
+}
+
+static void writers_free(struct writers *writers)
+{
+    writers_clear_page(writers);
+    for (uint32_t i = 0; i < writers->file_count; i++) fclose(writers->files[i]);
+    mem_free(writers->files);
+    mem_free(writers->items);
+    buffer_free(&writers->without_log);
+    buffer_free(&writers->unreachable);
+    mem_free(writers);
+}
+
+/* `files` is a comma-separated list of paths, or NULL. If a file can't be read, prints the error and returns NULL. */
+static struct writers *writers_new(struct call_run *run, const char *files, bool queries_members)
+{
+    struct writers *writers = mem_alloc_zero(sizeof *writers);
+    writers->run = run;
+    writers->queries_members = queries_members;
+    char *paths = mem_copy_string(files != NULL ? files : ""), *rest = NULL;
+    for (char *path = strtok_r(paths, ",", &rest); path != NULL; path = strtok_r(NULL, ",", &rest)) {
+        FILE *file = fopen(path, "re");
+        int first = file != NULL ? getc(file) : EOF;
+        if (file == NULL || ferror(file)) {
+            run->exit_code = cli_fail(CLI_USAGE, "--audit-log: %s can't be read: %s", path, strerror(errno));
+            if (file != NULL) fclose(file);
+            writers_free(writers);
+            writers = NULL;
+            break;
+        }
+        ungetc(first, file);
+        MEM_GROW(writers->files, writers->file_count, writers->file_capacity);
+        writers->files[writers->file_count++] = file;
+    }
+    mem_free(paths);
+    return writers;
+}
+
+/* ---- the page ---- */
+
+static int compare_with_revision(const void *wanted, const void *item)
+{
+    store_revision a = *(const store_revision *)wanted, b = ((const struct writer *)item)->revision;
+    return (a < b) - (a > b);
+}
+
+static struct writer *writers_search_page(const struct writers *writers, store_revision revision)
+{
+    if (writers->count == 0) return NULL;
+    return bsearch(&revision, writers->items, writers->count, sizeof writers->items[0], compare_with_revision);
+}
+
+/* Returns the oldest revision at or after `from` whose writer is unknown, or 0. */
+static store_revision oldest_unknown(const struct writers *writers, store_revision from)
+{
+    for (uint32_t i = writers->count; i-- > 0;) {
+        if (writers->items[i].revision >= from && writers->items[i].text == NULL) return writers->items[i].revision;
+    }
+    return 0;
+}
+
+static int64_t record_time_s(const json_t *object)
+{
+    int64_t second;
+    return calendar_parse(bytes_of_string(json_get_text(object, "time")), 0, &second) ? second : 0;
+}
+
+/* Appends a JSON string in escaped form, so that it can't control the terminal. */
+static void append_escaped(struct buffer *out, const json_t *value)
+{
+    if (json_text(value) == NULL) return;
+    struct buffer quoted = {0};
+    json_append_value(&quoted, value, "");
+    buffer_append(out, quoted.data + 1, quoted.size - 2);
+    buffer_free(&quoted);
+}
+
+static char *describe_writer(const json_t *line)
+{
+    struct buffer text = {0};
+    const json_t *name = json_object_get(line, "user"), *address = json_object_get(line, "address");
+    if (name == NULL) name = json_object_get(line, "user_base64");
+    if (name == NULL) name = json_object_get(line, "certificate");
+    if (address == NULL) {
+        bool expired = strcmp(json_get_text(line, "action"), "lease_expire") == 0;
+        buffer_append_string(&text, expired ? "(lease expired)" : "(lease ended)");
+    }
+    append_escaped(&text, name);
+    if (name != NULL) buffer_append_byte(&text, '@');
+    size_t begin = text.size;
+    append_escaped(&text, address);
+    size_t end = text.size;
+    while (end > begin && text.data[end - 1] != ':') end--;
+    if (end > begin) text.size = end - 1; /* drops the ephemeral port */
+    buffer_append_byte(&text, 0);
+    return (char *)text.data;
+}
+
+/* Sets the writer, unless it is NULL or already known, from an audit log record or an item of GET /v1/audit. */
+static void writer_set_from_record(struct writer *writer, const json_t *line)
+{
+    static const char *const names[] = {"user", "user_base64", "certificate", "address", "method", "action"};
+    if (writer == NULL || writer->text != NULL) return;
+    struct buffer json = {0};
+    buffer_append_byte(&json, '{');
+    for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
+        const json_t *value = json_object_get(line, names[i]);
+        if (value == NULL || (strcmp(names[i], "action") == 0 && json.size > 1)) continue;
+        buffer_append_format(&json, "%s\"%s\":", json.size > 1 ? "," : "", names[i]);
+        json_append_value(&json, value, "");
+    }
+    buffer_append(&json, "}", 2);
+    writer->json = (char *)json.data;
+    writer->text = describe_writer(line);
+}
+
+/* ---- members ---- */
+
+static void writers_skip_member(struct writers *writers, uint32_t member, struct buffer *names)
+{
+    writers->skipped[member] = true;
+    buffer_append_format(names, "%s%s", names->size > 0 ? ", " : "", writers->view.members[member].node_id);
+}
+
+/* Processes a member's response; `text` is NULL if there was none. If the member has more records, lowers *next to the
+   first such revision. */
+static void writers_handle_response(struct writers *writers, uint32_t member, const char *text, store_revision *next)
+{
+    struct arena arena = {0};
+    const json_t *response = text != NULL ? json_parse(bytes_of_string(text), &arena, NULL) : NULL;
+    const json_t *changes = json_object_get(response, "changes");
+    /* Behind a tunnel, the member's address may belong to another cluster. */
+    if (changes == NULL || strcmp(json_get_text(response, "cluster_id"), writers->view.cluster_id) != 0) {
+        writers_skip_member(writers, member, &writers->unreachable);
+    } else if (!json_get_flag(response, "enabled")) {
+        writers_skip_member(writers, member, &writers->without_log);
+    } else {
+        writers->has_log = true;
+        size_t index;
+        const json_t *change;
+        json_array_foreach (changes, index, change) {
+            writer_set_from_record(writers_search_page(writers, json_get_integer(change, "revision")), change);
+        }
+        store_revision more = json_get_integer(response, "next_revision");
+        if (more > 0 && more < *next) *next = more;
+    }
+    arena_free(&arena);
+}
+
+/* Queries each member once. Returns the revision at which the next round must start, or INT64_MAX if none is needed. */
+static store_revision writers_query_members_once(struct writers *writers, const char *path)
+{
+    struct session *session = writers->run->session;
+    const struct node_view *view = &writers->view;
+    store_revision next = INT64_MAX;
+    struct buffer endpoints = {0};
+    uint32_t members[MEMBERS_MAX], count = 0;
+    for (uint32_t i = 0; i < view->member_count; i++) {
+        const struct member_view *member = &view->members[i];
+        if (writers->skipped[i] || member->is_witness || member->node_id[0] == '\0') continue;
+        if (strcmp(member->node_id, view->node_id) == 0) {
+            const char *text = session_call_rest(session, "GET", path, "");
+            writers->is_denied = text == NULL && session_error(session) == ERR_DENIED;
+            writers_handle_response(writers, i, text, &next);
+        } else if (member->reachable && node_view_may_query(&writers->run->remote, member)) {
+            buffer_append_format(&endpoints, "%s%s", count > 0 ? "," : "", member->api_address);
+            members[count++] = i;
+        } else {
+            writers_skip_member(writers, i, &writers->unreachable);
+        }
+    }
+    buffer_append_byte(&endpoints, '\0');
+    struct remote_options options = writers->run->remote;
+    remote_keep_scheme(&options);
+    options.endpoints = (const char *)endpoints.data;
+    if (options.timeout_ms > MEMBERS_TIMEOUT_MS) options.timeout_ms = MEMBERS_TIMEOUT_MS;
+    struct node_response responses[CLIENT_ENDPOINTS_MAX];
+    count = count > 0 && !writers->is_denied ? query_nodes(&options, path, responses) : 0;
+    for (uint32_t i = 0; i < count; i++) {
+        writers_handle_response(writers, members[i], responses[i].error == ERR_OK ? responses[i].text : NULL, &next);
+    }
+    node_responses_free(responses, count);
+    buffer_free(&endpoints);
+    return next;
+}
+
+static void writers_search_members(struct writers *writers)
+{
+    if (!writers->has_view) {
+        const char *text = node_view_query(writers->run->session);
+        writers->has_view = text != NULL && node_view_read(text, &writers->view);
+    }
+    store_revision from = oldest_unknown(writers, 0);
+    while (from != 0 && writers->has_view && !writers->is_denied) {
+        char path[96];
+        snprintf(path, sizeof path, "/v1/audit?from_revision=%" PRId64 "&to_revision=%" PRId64, from,
+                 writers->items[0].revision);
+        store_revision next = writers_query_members_once(writers, path);
+        from = next > from && next < INT64_MAX ? oldest_unknown(writers, next) : 0;
+    }
+}
+
+/* ---- files ---- */
+
+static void writers_search_file(struct writers *writers, FILE *file)
+{
+    char *text = mem_alloc(LINE_BYTES_MAX);
+    struct arena arena = {0};
+    while (fgets(text, LINE_BYTES_MAX, file) != NULL) {
+        /* Only lines with a wanted revision are parsed. REVISION_FIELD can't match inside a key, where quotes are
+           escaped. */
+        const char *field = strstr(text, REVISION_FIELD), *begin = strchr(text, '{'); /* skips a syslog prefix */
+        struct writer *writer =
+            field != NULL ? writers_search_page(writers, strtoll(field + strlen(REVISION_FIELD), NULL, 10)) : NULL;
+        if (writer == NULL || begin == NULL) continue;
+        arena_reset(&arena);
+        const json_t *line = json_parse(bytes_of_string(begin), &arena, NULL);
+        bool fits = writer->second == 0 || llabs(record_time_s(line) - writer->second) <= TIME_DIFFERENCE_MAX_S;
+        if (fits && json_get_integer(line, "revision") == writer->revision) writer_set_from_record(writer, line);
+    }
+    rewind(file); /* for the next page */
+    arena_free(&arena);
+    mem_free(text);
+}
+
+/* ---- all sources ---- */
+
+/* Looks up the writers of a page of changes (newest first), and discards the previous page. The session must be open.
+   Returns false if there is no audit log to consult. */
+static bool writers_look_up(struct writers *writers, const json_t *changes)
+{
+    /* Keep the previous page's last writer, since one revision can span several pages. */
+    struct writer last = writers->count > 0 ? writers->items[--writers->count] : (struct writer){0};
+    writers_clear_page(writers);
+    MEM_GROW(writers->items, writers->count, writers->capacity);
+    writers->items[writers->count++] = last;
+    if (json_array_size(changes) == 0 || json_get_integer(json_array_get(changes, 0), "revision") != last.revision)
+        writers_clear_page(writers);
+    size_t index;
+    const json_t *change;
+    json_array_foreach (changes, index, change) {
+        store_revision revision = json_get_integer(change, "revision");
+        if (writers->count > 0 && writers->items[writers->count - 1].revision <= revision) continue;
+        MEM_GROW(writers->items, writers->count, writers->capacity);
+        writers->items[writers->count++] = (struct writer){.revision = revision, .second = record_time_s(change)};
+    }
+    if (writers->queries_members) writers_search_members(writers);
+    for (uint32_t i = 0; i < writers->file_count && oldest_unknown(writers, 0) != 0; i++) {
+        writers_search_file(writers, writers->files[i]);
+    }
+    return writers->has_log || writers->file_count > 0;
+}
+
+/* Returns NULL if the revision's writer is unknown. The result is valid until the next look-up. */
+static const struct writer *writers_find(struct writers *writers, store_revision revision)
+{
+    const struct writer *writer = writers_search_page(writers, revision);
+    if (writer != NULL && writer->text != NULL) return writer;
+    writers->lacks_some = true;
+    return NULL;
+}
+
+/* If writers_find has returned NULL, appends an explanation of why writers are unknown. */
+static void writers_append_note(const struct writers *writers, struct buffer *out)
+{
+    if (!writers->lacks_some) return;
+    const struct buffer *without = &writers->without_log, *unreachable = &writers->unreachable;
+    if (!writers->queries_members) {
+        buffer_append_string(out, "To see who made a change, give the files of all nodes as --audit-log=FILE,FILE.\n");
+    } else if (writers->is_denied) {
+        buffer_append_string(out, "Only root may ask the nodes who made a change.\n");
+    } else if (!writers->has_log && without->size > 0 && unreachable->size == 0) {
+        buffer_append_string(out, "The nodes don't know who made a change, because they run without --audit-log.\n");
+    } else {
+        if (without->size > 0) buffer_append_format(out, "No audit log: %.*s. ", (int)without->size, without->data);
+        if (unreachable->size > 0)
+            buffer_append_format(out, "No answer: %.*s. ", (int)unreachable->size, unreachable->data);
+        buffer_append_string(out, "Nodes remember only who made their newest changes since their start; for others, "
+                                  "give the files of all nodes as --audit-log=FILE,FILE.\n");
+    }
+    if (writers->file_count > 0) buffer_append_string(out, "The files that were given lack some of these changes.\n");
+}
+
+/* ==== the command ==== */
 
 #define PAGE_CHANGES 1000u
 
@@ -17,7 +574,7 @@ static uint64_t limit = 50;
 static const char *at;
 static const char *audit_files;
 
-/* A key with escapes stays a JSON string, so that each change takes one line. */
+/* A key that needs escapes is printed as a JSON string, so that each change takes one line. */
 static void append_history_key(const json_t *change, struct buffer *out)
 {
     const json_t *key = json_object_get(change, "k");
@@ -37,7 +594,7 @@ static void append_history_key(const json_t *change, struct buffer *out)
 
 #define WHO_COLUMN "%-24s  "
 
-/* `who` is NULL if there is no such column. */
+/* `who` is NULL if the table has no WHO column. */
 static void append_history_row(const json_t *change, const char *who, struct buffer *out)
 {
     char revision[24], time[CALENDAR_TEXT_BYTES], size[24] = "", lease[24] = "";
@@ -54,7 +611,7 @@ static void append_history_row(const json_t *change, const char *who, struct buf
     append_history_key(change, out);
 }
 
-/* Prints the changes of a page, as far as the limit allows. Returns true if some are left. */
+/* Prints a page of changes, up to --limit. Returns true if the limit truncated the page. */
 static bool print_history_page(const json_t *page, bool json, struct writers *writers, uint64_t *printed)
 {
     struct buffer out = {0};
@@ -65,7 +622,7 @@ static bool print_history_page(const json_t *page, bool json, struct writers *wr
         const struct writer *writer = writers_find(writers, json_get_integer(change, "revision"));
         if (json) {
             json_append_value(&out, change, "");
-            out.size--; /* the brace */
+            out.size--; /* reopens the object by dropping its closing brace */
             if (writer != NULL) buffer_append_format(&out, ",\"who\":%s", writer->json);
             buffer_append_byte(&out, '}');
         } else {
@@ -85,8 +642,8 @@ static bool print_history_page(const json_t *page, bool json, struct writers *wr
 static int run_history(struct call_run *run)
 {
     struct bytes key = bytes_of_string(run->arguments[0]);
-    /* The cluster may be gone, or have other changes with the revisions of an archive. */
-    struct writers *writers = writers_new(run, audit_files, archive.place == NULL);
+    /* Don't query the members about archived changes: the cluster may be gone, or have reused those revisions. */
+    struct writers *writers = writers_new(run, audit_files, archive.location == NULL);
     if (writers == NULL) return run->exit_code;
     struct buffer path = {0}, note = {0};
     struct arena arena = {0};
@@ -99,8 +656,8 @@ static int run_history(struct call_run *run)
     const json_t *page;
     do {
         arena_reset(&arena);
-        page = archive.place != NULL ? archived_changes_next(run, &archived, &arena)
-                                     : history_query(run, buffer_bytes(&path), &arena);
+        page = archive.location != NULL ? archived_changes_next(run, &archived, &arena)
+                                        : history_query(run, buffer_bytes(&path), &arena);
         if (page != NULL) is_cut = print_history_page(page, run->remote.json, writers, &printed);
         buffer_clear(&path);
         buffer_append_string(&path, json_get_text(page, "next"));

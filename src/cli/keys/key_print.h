@@ -1,5 +1,5 @@
 /*
- * key_print.h - keys and values as commands print them.
+ * key_print.h - formats keys and values for output.
  */
 #ifndef CORACLE_CLI_KEYS_KEY_PRINT_H
 #define CORACLE_CLI_KEYS_KEY_PRINT_H
@@ -10,8 +10,8 @@ enum key_parts { KEY_AND_VALUE, KEY_ONLY, VALUE_ONLY };
 
 struct key_style {
     enum key_parts parts;
-    bool json; /* {"k":…,"v":…}, as REST answers; the names end with _base64 if the text isn't UTF-8 */
-    bool raw;  /* no line ends */
+    bool json; /* {"k":…,"v":…}, as in the REST API; names get the suffix _base64 for data that isn't UTF-8 */
+    bool raw;  /* no trailing newlines */
     bool hex;  /* each byte as \x61 */
     bool ctl;  /* as etcdctl prints it */
 };
@@ -20,7 +20,7 @@ struct key_style {
 void key_print(const struct key_style *style, const Mvccpb__KeyValue *kv, struct buffer *out);
 /* Appends "NAME":"…", or "NAME_base64":"…" if the text isn't UTF-8. */
 void key_print_field(const char *name, struct bytes text, struct buffer *out);
-/* Appends that a key was put, and its previous version if the answer has it. */
+/* Appends the confirmation of a put, and the previous version if the response includes it. */
 void key_print_put(const struct key_style *style, const Etcdserverpb__PutResponse *response, struct buffer *out);
 void key_print_all(const struct key_style *style, Mvccpb__KeyValue *const *kvs, size_t count, struct buffer *out);
 

@@ -6,7 +6,7 @@
 #include "base/types.h"
 #include "store/store_request.h"
 
-/* An id has 63 bits. */
+/* A lease ID has 63 bits. */
 #define HEXADECIMAL_DIGITS_MAX 16u
 #define DECIMAL_DIGITS_MAX 19u
 
@@ -18,6 +18,12 @@ bool lease_id_read(const char *text, int64_t *out)
     if (strspn(text, decimal ? "0123456789" : "0123456789abcdefABCDEF") != digits) return false;
     *out = (int64_t)strtoull(text, NULL, decimal ? 10 : 16);
     return *out > 0;
+}
+
+void range_check_ctl_key(struct call_run *run, const struct range_options *range)
+{
+    if (!run->as_etcdctl || run->arguments[0][0] != '\0' || range->prefix || range->from_key) return;
+    call_reject(run, CTL_FAILED, "etcdserver: key is not provided; for all keys, get and del take --prefix");
 }
 
 bool range_read(const struct range_options *options, const char *const *keys, size_t key_count, struct arena *arena,
@@ -50,8 +56,8 @@ bool range_read(const struct range_options *options, const char *const *keys, si
     return true;
 }
 
-/* Returns the index of the name that equals `word`, whatever its case. Returns -1 after adding a list of the names to
-   `problem`. */
+/* Returns the index of `word` in `names`, ignoring case. If it isn't there, appends an error that lists the names to
+   `problem`, and returns -1. */
 static int parse_flag_choice(const char *flag, const char *word, const char *const *names, int count,
                              struct buffer *problem)
 {
@@ -67,7 +73,7 @@ static int parse_flag_choice(const char *flag, const char *word, const char *con
 Etcdserverpb__RangeRequest *get_request(const struct get_options *options, const char *const *keys, size_t key_count,
                                         struct arena *arena, struct buffer *problem)
 {
-    /* In the order of etcd's numbers. */
+    /* Indexed by the values of etcd's protobuf enum. */
     static const char *const orders[] = {"NONE", "ASCEND", "DESCEND"};
     static const char *const fields[] = {"KEY", "VERSION", "CREATE", "MODIFY", "VALUE"};
     static const char *const consistencies[] = {"l", "s"};

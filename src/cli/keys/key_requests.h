@@ -1,14 +1,16 @@
 /*
- * key_requests.h - makes requests of the etcd interface from the arguments of get, put and del. The commands use it,
- * and so do the lines of a transaction.
+ * key_requests.h - builds etcd v3 requests from the arguments of get, put, del and watch, for these commands and for
+ * the lines of a transaction.
  *
- * Keys are KEY, or KEY END, or KEY with --prefix, --range or --from-key. Requests live in the caller's arena and borrow
- * the arguments. The functions return NULL if the arguments are wrong, with a sentence in `problem`.
+ * A range is given as KEY, as KEY END, or as KEY with --prefix, --range or --from-key. Requests are allocated in the
+ * caller's arena, and borrow the arguments. On invalid arguments, the functions append a message to `problem` and
+ * return NULL.
  */
 #ifndef CORACLE_CLI_KEYS_KEY_REQUESTS_H
 #define CORACLE_CLI_KEYS_KEY_REQUESTS_H
 
 #include "base/options.h"
+#include "cli/call.h"
 #include "client/methods.h"
 
 struct range_options {
@@ -90,16 +92,19 @@ struct watch_flag_values {
         REVISION_ROW("rev", &(options)->revision, "Start at this revision, which may be in the past. 0 means now."),   \
         OPT_SWITCH("prev-kv", &(options)->previous, "Print the previous version.")
 
-/* Fills a request that is initialised already. Without keys, those in etcdctl's variables count. */
+/* Fills an initialized request. Without keys, uses ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END. */
 void watch_request(const struct watch_flag_values *options, const char *const *keys, size_t key_count,
                    struct arena *arena, Etcdserverpb__WatchCreateRequest *request, struct buffer *problem);
 
-/* Reads only the range, for other commands. */
+/* For etcdctl: rejects an empty key locally, with the error that the server would return. */
+void range_check_ctl_key(struct call_run *run, const struct range_options *range);
+
+/* Parses only the key range. On failure, appends a message to `problem` and returns false. */
 bool range_read(const struct range_options *options, const char *const *keys, size_t key_count, struct arena *arena,
                 ProtobufCBinaryData *key, ProtobufCBinaryData *end, struct buffer *problem);
 
-/* Reads a lease id. Up to 16 digits are hexadecimal ("694d…"), as leases are printed. More digits are decimal, as in
-   JSON. Returns false if the text isn't a lease id. */
+/* Parses a lease ID: up to 16 digits are hexadecimal, as the commands print them, and more are decimal, as in JSON.
+   Returns false if the text is invalid. */
 bool lease_id_read(const char *text, int64_t *out);
 
 #endif

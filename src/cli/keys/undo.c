@@ -1,20 +1,310 @@
 /*
- * undo.c - `coracle undo`: shows the plan that makes a prefix as it was (undo_plan.h), asks, and carries it out.
+ * undo.c - `coracle undo`: computes the changes that revert a prefix to an earlier revision, prints them, asks for
+ * confirmation, and applies them.
  */
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <strings.h>
 #include <time.h>
 #include <unistd.h>
 
-#include "cli/keys/past.h"
-#include "cli/keys/undo_plan.h"
+#include "backup/archive/point_in_time.h"
+#include "backup/key_pages.h"
+#include "base/mem.h"
+#include "cli/keys/history.h"
 #include "cli/progress.h"
+#include "cli/remote.h"
 #include "cli/terminal.h"
 #include "codec/json.h"
 #include "kv/retention.h"
 
-/* Keys that are only put back are listed up to this number. All others are listed, since they lose something. */
+/* ==== the plan ==== */
+
+/*
+ * A plan lists the changes that revert the keys under a prefix to an earlier revision. It uses only the etcd v3 API.
+ *
+ * Each step is conditional on its key's mod revision at planning time. So a concurrent write is never overwritten, and
+ * a transaction whose response was lost can be retried.
+ *
+ * A key with a lease is a claim by a running process: a lock, a candidacy or a registration. Re-creating it could
+ * return a released lock to a process that is unaware of it and keeps the lease alive forever. Deleting or overwriting
+ * it could admit a second holder. Any key can serve as a lock, so leased keys are skipped unless --include-leased is
+ * given.
+ */
+
+enum undo_action {
+    UNDO_PUT_BACK,       /* the key was deleted since */
+    UNDO_OVERWRITE,      /* the key has another value or lease now */
+    UNDO_DELETE,         /* the key was created since */
+    UNDO_LEASE_EXPIRED,  /* skipped: the old version's lease has expired */
+    UNDO_LEASE_HELD,     /* skipped: the current version has a lease */
+    UNDO_LEASE_RELEASED, /* skipped: the old version may be a released lock */
+    UNDO_CONFLICT,       /* skipped: the key was modified after planning */
+    UNDO_TOO_LARGE,      /* the cluster rejects the old value together with the step's condition */
+    UNDO_ACTION_COUNT
+};
+
+struct undo_step {
+    enum undo_action action;
+    struct bytes key, value;
+    int64_t lease;           /* of the old version; for UNDO_DELETE and UNDO_LEASE_HELD, of the present one */
+    store_revision revision; /* of the key's present version; 0 if there is none */
+};
+
+struct undo_plan {
+    /* Set by the caller, who zeroes the other fields. */
+    struct bytes prefix;
+    store_revision then;
+    struct archive_state *archived; /* borrowed; the source of the keys at `then`, or NULL to use the cluster */
+    bool only_deleted;              /* keys that exist now stay as they are */
+    bool includes_leased;           /* keys with a lease are changed like others */
+    bool drops_leases;              /* re-create keys whose lease has expired, without a lease */
+
+    store_revision now;      /* the revision at planning time */
+    struct undo_step *steps; /* in the order of their keys */
+    size_t count, capacity;
+    uint64_t unchanged_count;
+    size_t done;        /* the number of steps applied or skipped so far */
+    struct arena arena; /* keys and values */
+};
+
+/* Within the default limits of Coracle and etcd. A transaction that is rejected as too large is split in half. */
+#define TXN_STEPS_MAX 128u
+#define TXN_BYTES_MAX (512u * 1024)
+/* The maximum number of attempts for a transaction whose outcome is unknown. */
+#define TXN_TRIES 5
+
+/* ---- the plan ---- */
+
+static struct bytes undo_copy_bytes(struct undo_plan *plan, ProtobufCBinaryData bytes)
+{
+    if (bytes.len == 0) return bytes_of(NULL, 0);
+    return bytes_of(memcpy(arena_alloc(&plan->arena, bytes.len), bytes.data, bytes.len), bytes.len);
+}
+
+/* One of the two versions may be NULL. */
+static void undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now)
+{
+    bool is_same = then != NULL && now != NULL && then->lease == now->lease &&
+                   bytes_equal(proto_bytes(then->value), proto_bytes(now->value));
+    if (is_same || (now != NULL && plan->only_deleted)) {
+        plan->unchanged_count++;
+        return;
+    }
+    bool is_held = now != NULL && now->lease != 0 && !plan->includes_leased;
+    const Mvccpb__KeyValue *version = then != NULL && !is_held ? then : now;
+    MEM_GROW(plan->steps, plan->count, plan->capacity);
+    plan->steps[plan->count++] = (struct undo_step){
+        .action = is_held        ? UNDO_LEASE_HELD
+                  : now == NULL  ? UNDO_PUT_BACK
+                  : then == NULL ? UNDO_DELETE
+                                 : UNDO_OVERWRITE,
+        .key = undo_copy_bytes(plan, version->key),
+        .value = then != NULL ? undo_copy_bytes(plan, then->value) : bytes_of(NULL, 0),
+        .lease = version->lease,
+        .revision = now != NULL ? now->mod_revision : 0,
+    };
+}
+
+static int compare_steps_by_lease(const void *a, const void *b)
+{
+    int64_t left = (*(struct undo_step *const *)a)->lease, right = (*(struct undo_step *const *)b)->lease;
+    return left < right ? -1 : left > right;
+}
+
+/* The locks and elections of etcd and Coracle name their keys NAME/LEASE, with the lease in hexadecimal. */
+static bool is_lock_key(const struct undo_step *step)
+{
+    char suffix[24];
+    uint64_t magnitude = step->lease < 0 ? 0 - (uint64_t)step->lease : (uint64_t)step->lease;
+    size_t size = (size_t)snprintf(suffix, sizeof suffix, "/%s%" PRIx64, step->lease < 0 ? "-" : "", magnitude);
+    return step->key.size >= size && memcmp(step->key.data + step->key.size - size, suffix, size) == 0;
+}
+
+static bool undo_step_writes(const struct undo_step *step)
+{
+    return step->action == UNDO_PUT_BACK || step->action == UNDO_OVERWRITE || step->action == UNDO_DELETE;
+}
+
+static void undo_handle_expired_lease(const struct undo_plan *plan, struct undo_step *step)
+{
+    if (plan->drops_leases && !plan->includes_leased && is_lock_key(step)) {
+        step->action = UNDO_LEASE_RELEASED; /* without a lease, the key would hold the lock forever */
+    } else if (plan->drops_leases) {
+        step->lease = 0;
+    } else {
+        step->action = UNDO_LEASE_EXPIRED;
+    }
+}
+
+/* Queries each lease that a reverted key would be attached to, once, and adjusts the steps. Returns false if a request
+   fails. */
+static bool check_leases(struct undo_plan *plan, struct session *session)
+{
+    struct undo_step **leased = mem_alloc((plan->count + 1) * sizeof *leased);
+    size_t count = 0;
+    for (size_t i = 0; i < plan->count; i++) {
+        struct undo_step *step = &plan->steps[i];
+        if (step->lease != 0 && undo_step_writes(step) && step->action != UNDO_DELETE) leased[count++] = step;
+    }
+    qsort(leased, count, sizeof *leased, compare_steps_by_lease);
+    Etcdserverpb__LeaseTimeToLiveRequest request = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
+    const Etcdserverpb__LeaseTimeToLiveResponse *response = NULL;
+    size_t i = 0;
+    for (; i < count; i++) {
+        if (request.id != leased[i]->lease) {
+            request.id = leased[i]->lease;
+            response = session_call(session, ETCD_LEASE_TIME_TO_LIVE, &request.base, 0);
+        }
+        if (response == NULL) break;
+        if (response->ttl < 0) {
+            undo_handle_expired_lease(plan, leased[i]);
+        } else if (!plan->includes_leased) {
+            leased[i]->action = UNDO_LEASE_RELEASED;
+        }
+    }
+    mem_free(leased);
+    return i == count;
+}
+
+/* Computes the steps. Returns false if a request fails; see session_error. */
+static bool undo_plan_build(struct undo_plan *plan, struct session *session)
+{
+    struct key_pages then = key_pages_of(session, plan->prefix, plan->then),
+                     now = key_pages_of(session, plan->prefix, 0);
+    then.archived = plan->archived;
+    const Mvccpb__KeyValue *old, *present;
+    while (key_pages_next_pair(&then, &now, &old, &present)) {
+        key_pages_report(&then, &now, cli_observer(), "planning");
+        undo_plan_key(plan, old, present);
+    }
+    observer_progress_end(cli_observer());
+    plan->now = now.revision;
+    bool good = !then.failed && !now.failed;
+    key_pages_free(&then);
+    key_pages_free(&now);
+    return good && check_leases(plan, session);
+}
+
+/* ---- transactions ---- */
+
+/* The parts of a transaction for one step. */
+struct step_messages {
+    Etcdserverpb__Compare compare;
+    Etcdserverpb__RequestOp op;
+    Etcdserverpb__PutRequest put;
+    Etcdserverpb__DeleteRangeRequest delete;
+};
+
+static void fill_messages(const struct undo_step *step, struct step_messages *out)
+{
+    *out = (struct step_messages){ETCDSERVERPB__COMPARE__INIT, ETCDSERVERPB__REQUEST_OP__INIT,
+                                  ETCDSERVERPB__PUT_REQUEST__INIT, ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT};
+    out->compare.key = out->put.key = out->delete.key = proto_binary(step->key);
+    out->compare.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
+    out->compare.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
+    out->compare.mod_revision = step->revision;
+    out->put.value = proto_binary(step->value);
+    out->put.lease = step->lease;
+    if (step->action == UNDO_DELETE) {
+        out->op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
+        out->op.request_delete_range = &out->delete;
+    } else {
+        out->op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+        out->op.request_put = &out->put;
+    }
+}
+
+/* Returns ERR_PRECONDITION if one of the keys has changed. */
+static enum error undo_send_txn(struct session *session, struct undo_step *const *steps, size_t count)
+{
+    struct step_messages messages[TXN_STEPS_MAX];
+    Etcdserverpb__Compare *compares[TXN_STEPS_MAX];
+    Etcdserverpb__RequestOp *ops[TXN_STEPS_MAX];
+    for (size_t i = 0; i < count; i++) {
+        fill_messages(steps[i], &messages[i]);
+        compares[i] = &messages[i].compare;
+        ops[i] = &messages[i].op;
+    }
+    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
+    request.n_compare = request.n_success = count;
+    request.compare = compares;
+    request.success = ops;
+    for (int tries = 1;; tries++) {
+        const Etcdserverpb__TxnResponse *response = session_call(session, ETCD_TXN, &request.base, 0);
+        if (response != NULL) return response->succeeded ? ERR_OK : ERR_PRECONDITION;
+        enum error error = session_error(session);
+        if ((error != ERR_TIMEOUT && error != ERR_LEADER_CHANGED) || tries == TXN_TRIES) return error;
+    }
+}
+
+/* Reads a key whose condition failed, and marks the step as a conflict unless the key already has the desired state. It
+   has that state if an earlier attempt succeeded, or if another client made the same change. */
+static bool check_conflict(struct session *session, struct undo_step *step)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = proto_binary(step->key);
+    const Etcdserverpb__RangeResponse *response = session_call(session, ETCD_RANGE, &request.base, 0);
+    if (response == NULL) return false;
+    const Mvccpb__KeyValue *now = response->n_kvs > 0 ? response->kvs[0] : NULL;
+    bool has_version = now != NULL && now->lease == step->lease && bytes_equal(proto_bytes(now->value), step->value);
+    if (step->action == UNDO_DELETE ? now != NULL : !has_version) step->action = UNDO_CONFLICT;
+    return true;
+}
+
+/* Applies the steps in one transaction. If that is rejected, bisects them until the offending key is isolated. */
+static bool undo_apply_steps(struct undo_plan *plan, struct session *session, struct undo_step *const *steps,
+                             size_t count)
+{
+    enum error error = undo_send_txn(session, steps, count);
+    if (error == ERR_OK) {
+        plan->done = (size_t)(steps[count - 1] - plan->steps) + 1;
+        return true;
+    }
+    bool may_halve =
+        error == ERR_PRECONDITION || error == ERR_LEASE_NOT_FOUND || error == ERR_TOO_LARGE || error == ERR_BAD_REQUEST;
+    if (count > 1 && may_halve) {
+        return undo_apply_steps(plan, session, steps, count / 2) &&
+               undo_apply_steps(plan, session, steps + count / 2, count - count / 2);
+    }
+    if (error == ERR_TOO_LARGE) { /* without its condition it might fit, but could overwrite a newer value */
+        steps[0]->action = UNDO_TOO_LARGE;
+        return true;
+    }
+    if (error != ERR_LEASE_NOT_FOUND) return error == ERR_PRECONDITION && check_conflict(session, steps[0]);
+    undo_handle_expired_lease(plan, steps[0]);
+    return !undo_step_writes(steps[0]) || undo_apply_steps(plan, session, steps, 1);
+}
+
+/* Applies the next batch of steps, normally in one transaction, and advances plan->done. Returns false if a request
+   fails. */
+static bool undo_plan_step(struct undo_plan *plan, struct session *session)
+{
+    struct undo_step *steps[TXN_STEPS_MAX];
+    size_t count = 0, bytes = 0, end = plan->done;
+    for (; end < plan->count && count < TXN_STEPS_MAX; end++) {
+        struct undo_step *step = &plan->steps[end];
+        if (!undo_step_writes(step)) continue;
+        bytes += 2 * step->key.size + step->value.size;
+        if (count > 0 && bytes > TXN_BYTES_MAX) break;
+        steps[count++] = step;
+    }
+    if (count > 0 && !undo_apply_steps(plan, session, steps, count)) return false;
+    plan->done = end;
+    return true;
+}
+
+static void undo_plan_free(struct undo_plan *plan)
+{
+    mem_free(plan->steps);
+    arena_free(&plan->arena);
+}
+
+/* ==== the command ==== */
+
+/* At most this many re-created keys are listed. All other steps are always listed, since they discard data or skip a
+   key. */
 #define PUT_BACK_LINES_MAX 20u
 
 static const char *to;
@@ -174,7 +464,7 @@ static int undo_confirm(const struct call_run *run)
     return cli_fail(CLI_FAILED, "nothing was changed");
 }
 
-/* Returns the exit code. Names the keys that are left out against the plan. */
+/* Applies the plan, and lists the keys that had to be skipped after all. Returns the exit code. */
 static int undo_execute(struct call_run *run, struct undo_plan *plan)
 {
     struct buffer planned = {0}, out = {0};
@@ -210,7 +500,8 @@ static void undo_check_arguments(struct call_run *run)
     }
 }
 
-/* Keys of another cluster are put into this one only on request. */
+/* Rejects an archive of another cluster or of an earlier timeline, unless --timeline was given. Returns an exit
+   code. */
 static int undo_check_archive_cluster(struct call_run *run, const struct archive_state *state)
 {
     if (archive.timeline != 0) return CLI_OK;
@@ -227,8 +518,8 @@ static int undo_check_archive_cluster(struct call_run *run, const struct archive
                          ", and the endpoints are cluster %016" PRIx64
                          ". Check --archive and --endpoints. If you do want that cluster's keys, as after a restore, "
                          "add --timeline=%" PRIu64,
-                         archive.place, archived_id == live_id ? "an earlier history of" : "the keys of", archived_id,
-                         live_id, timeline);
+                         archive.location, archived_id == live_id ? "an earlier history of" : "the keys of",
+                         archived_id, live_id, timeline);
 }
 
 static int run_undo(struct call_run *run)
@@ -240,7 +531,7 @@ static int run_undo(struct call_run *run)
                              .includes_leased = include_leased,
                              .drops_leases = drop_leases};
     const json_t *page = NULL;
-    if (archive.place != NULL) {
+    if (archive.location != NULL) {
         plan.archived = history_load_archive(run, &archive, to, plan.then);
         if (plan.archived == NULL) return run->exit_code;
         plan.then = archive_state_revision(plan.archived);

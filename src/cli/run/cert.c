@@ -1,26 +1,323 @@
 /*
- * cert.c - `coracle cert init`, `node`, `client`: makes certificates for the nodes and clients of a cluster.
+ * cert.c - `coracle cert init`, `node`, `client` and `show`: creates and inspects a cluster's TLS certificates.
+ * cert_files.c manages the files.
  */
-#include "cli/cli.h"
-#include "cli/commands.h"
+#define _GNU_SOURCE 1
+#include <inttypes.h>
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/mem.h"
+#include "base/types.h"
+#include "cli/cli.h"
+#include "cli/commands.h"
 #include "cli/run/cert_files.h"
-#include "cli/run/cert_print.h"
-#include "cli/run/cert_show.h"
 #include "codec/json.h"
 #include "node/join.h"
+#include "os/certificate.h"
+
+/* ==== formatting certificates ==== */
+
+#define DAY_S 86400
+#define DATE_BYTES 64
+
+/* Returns the certificate's effective uses: without hosts, a server can't use it. */
+static unsigned real_uses(const struct certificate *certificate)
+{
+    return certificate->host_count > 0 ? certificate->uses : certificate->uses & ~(unsigned)CERTIFICATE_SERVER;
+}
+
+/* Returns a static description of the effective uses, such as "node (server and client)" or "client". */
+static const char *cert_print_uses(const struct certificate *certificate)
+{
+    unsigned uses = real_uses(certificate);
+    if ((uses & CERTIFICATE_CA) != 0) return "authority, which signs others";
+    if (uses == (CERTIFICATE_SERVER | CERTIFICATE_CLIENT)) return "node (server and client)";
+    return uses == CERTIFICATE_SERVER ? "server" : uses == CERTIFICATE_CLIENT ? "client" : "nothing";
+}
+
+/* Appends the hosts, such as "node-1, 10.0.0.1". */
+static void cert_print_hosts(const struct certificate *certificate, struct buffer *out)
+{
+    for (size_t i = 0; i < certificate->host_count; i++) {
+        buffer_append_format(out, "%s%s", i > 0 ? ", " : "", certificate->hosts[i]);
+    }
+}
+
+/* Returns the number of full days until the certificate expires; negative if it has expired. */
+static int64_t cert_print_days_left(const struct certificate *certificate, int64_t now_s)
+{
+    int64_t left_s = certificate->end_s - now_s;
+    return left_s >= 0 ? left_s / DAY_S : -((-left_s + DAY_S - 1) / DAY_S);
+}
+
+/* Writes the date in the format of RFC 3339, as everywhere in JSON. */
+static void format_date(int64_t unix_s, char out[static DATE_BYTES])
+{
+    struct tm date;
+    time_t time = unix_s;
+    out[0] = '\0';
+    if (gmtime_r(&time, &date) != NULL) strftime(out, DATE_BYTES, "%Y-%m-%dT%H:%M:%SZ", &date);
+}
+
+/* Appends the JSON fields "subject", "issuer", "common_name", "hosts": […], "uses": ["server", …], "not_before",
+   "not_after" and "days_left", without braces. */
+static void cert_print_json(const struct certificate *certificate, int64_t now_s, struct buffer *out)
+{
+    static const struct {
+        unsigned use;
+        const char *name;
+    } names[] = {{CERTIFICATE_CA, "authority"}, {CERTIFICATE_SERVER, "server"}, {CERTIFICATE_CLIENT, "client"}};
+    char begin[DATE_BYTES], end[DATE_BYTES];
+    format_date(certificate->begin_s, begin);
+    format_date(certificate->end_s, end);
+    json_append_format(out, "'subject': %s, 'issuer': %s, 'common_name': %s, 'hosts': [", certificate->subject,
+                       certificate->issuer, certificate->common_name);
+    for (size_t i = 0; i < certificate->host_count; i++) {
+        json_append_format(out, ", %s", certificate->hosts[i]);
+    }
+    buffer_append_string(out, "], \"uses\": [");
+    for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
+        if ((real_uses(certificate) & names[i].use) != 0) json_append_format(out, ", %s", names[i].name);
+    }
+    json_append_format(out, "], 'not_before': %s, 'not_after': %s, 'days_left': %ld", begin, end,
+                       (long)cert_print_days_left(certificate, now_s));
+}
+
+/* ==== cert show ==== */
+
+#define FILES_MAX 1000
+#define DEFAULT_WARN_DAYS 30
+
+struct cert_show {
+    uint64_t warn_days;
+    int64_t now_s;
+    bool json;
+    int exit_code;
+    struct buffer out; /* for --json: the array's items so far */
+    /* The current file. */
+    const char *path;
+    struct buffer warnings; /* lines of text, or with `json`, array items */
+};
+
+static void cert_show_warn(struct cert_show *show, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+static void cert_show_warn(struct cert_show *show, const char *format, ...)
+{
+    va_list arguments;
+    char text[ERROR_TEXT_BYTES];
+    va_start(arguments, format);
+    vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    if (show->json) {
+        json_append_format(&show->warnings, ", %s", text);
+    } else {
+        buffer_append_format(&show->warnings, "%s: %s\n", show->path, text);
+    }
+}
+
+/* ---- pairs of files ---- */
+
+/* Replaces the path's suffix `from` with `to`. Returns the new path, which the caller frees, or NULL if no such file is
+   readable. */
+static char *find_sibling_file(const char *path, const char *from, const char *to)
+{
+    size_t size = strlen(path), from_size = strlen(from);
+    if (size <= from_size || strcmp(path + size - from_size, from) != 0) return NULL;
+    struct buffer other = {0};
+    buffer_append(&other, path, size - from_size);
+    buffer_append_string(&other, to);
+    buffer_append_byte(&other, '\0');
+    if (access((const char *)other.data, R_OK) == 0) return (char *)other.data;
+    buffer_free(&other);
+    return NULL;
+}
+
+/* Finds a certificate's key file, or a key's certificate file, by the naming conventions of `coracle cert` and
+   cfssl. */
+static char *find_paired_file(const char *path, bool of_key)
+{
+    char *found = of_key ? find_sibling_file(path, ".key", ".crt") : find_sibling_file(path, ".crt", ".key");
+    if (found != NULL) return found;
+    return of_key ? find_sibling_file(path, "-key.pem", ".pem") : find_sibling_file(path, ".pem", "-key.pem");
+}
+
+static void check_key_matches(struct cert_show *show, const char *other, const struct certificate *certificate,
+                              const struct evp_pkey_st *key)
+{
+    if (certificate == NULL || key == NULL || certificate_has_key(certificate, key)) return;
+    cert_show_warn(show, "it doesn't belong to %s; copy or make both files together", other);
+}
+
+/* ---- one file ---- */
+
+static void warn_about_certificate(struct cert_show *show, const struct certificate *certificate)
+{
+    char date[CERTIFICATE_DATE_BYTES];
+    int64_t days_left = cert_print_days_left(certificate, show->now_s);
+    certificate_format_date(certificate->end_s, date);
+    if (days_left < 0) {
+        cert_show_warn(show, "%s ended on %s; renew it now", certificate->subject, date);
+    } else if (days_left < (int64_t)show->warn_days) {
+        cert_show_warn(show, "%s ends in %" PRId64 " day%s, on %s; renew it", certificate->subject, days_left,
+                       cli_plural((uint64_t)days_left), date);
+    }
+    if (certificate->begin_s > show->now_s) {
+        certificate_format_date(certificate->begin_s, date);
+        cert_show_warn(show, "%s isn't valid before %s; check this machine's clock", certificate->subject, date);
+    }
+    if (certificate->is_weak) {
+        cert_show_warn(
+            show,
+            "%s has a key or a signature that is too weak, and OpenSSL may refuse it; make it anew with a key on P-256 "
+            "or of 2048 bits, signed with SHA-256",
+            certificate->subject);
+    }
+    if (certificate->uses == CERTIFICATE_SERVER && certificate->host_count == 0) {
+        cert_show_warn(show,
+                       "%s covers no host, so every client refuses it; make it anew with its hosts (subjectAltName)",
+                       certificate->subject);
+    }
+}
+
+static void print_certificate(const struct cert_show *show, const struct certificate *certificate)
+{
+    char begin[CERTIFICATE_DATE_BYTES], end[CERTIFICATE_DATE_BYTES];
+    struct buffer hosts = {0};
+    certificate_format_date(certificate->begin_s, begin);
+    certificate_format_date(certificate->end_s, end);
+    cert_print_hosts(certificate, &hosts);
+    printf("  subject    %s\n  good for   %s\n", certificate->subject, cert_print_uses(certificate));
+    if (hosts.size > 0) printf("  covers     %.*s\n", (int)hosts.size, (const char *)hosts.data);
+    int64_t days_left = cert_print_days_left(certificate, show->now_s);
+    printf("  valid      from %s to %s, %" PRId64 " day%s left\n", begin, end, days_left,
+           cli_plural((uint64_t)days_left));
+    printf("  signed by  %s\n", certificate->is_self_signed ? "itself" : certificate->issuer);
+    buffer_free(&hosts);
+}
+
+static void print_pem_file(const struct cert_show *show, const struct certificate_file *file)
+{
+    for (size_t i = 0; i < file->certificate_count; i++) {
+        printf("%s: certificate", show->path);
+        if (file->certificate_count > 1) printf(" %zu of %zu", i + 1, file->certificate_count);
+        putchar('\n');
+        print_certificate(show, file->certificates[i]);
+    }
+    if (file->key != NULL) printf("%s: private key\n", show->path);
+    if (file->revocation_list_count > 0) printf("%s: revocation list\n", show->path);
+    fflush(stdout);
+    cli_print_error(buffer_bytes(&show->warnings));
+}
+
+static void append_pem_file_json(struct cert_show *show, const struct certificate_file *file)
+{
+    struct buffer *out = &show->out;
+    json_append_format(out, ", {'file': %s, 'certificates': [", show->path);
+    for (size_t i = 0; i < file->certificate_count; i++) {
+        json_append_format(out, ", {");
+        cert_print_json(file->certificates[i], show->now_s, out);
+        buffer_append_byte(out, '}');
+    }
+    json_append_format(out, "], 'key': %hhd, 'revocation_lists': %zu, 'warnings': [", (bool)file->key,
+                       file->revocation_list_count);
+    buffer_append(out, show->warnings.data, show->warnings.size);
+    buffer_append_string(out, "]}");
+}
+
+/* Warns if the file doesn't match its paired key or certificate file. */
+static void check_paired_file(struct cert_show *show, const struct certificate_file *file)
+{
+    struct certificate_file other;
+    char text[ERROR_TEXT_BYTES];
+    char *path = find_paired_file(show->path, file->key != NULL);
+    if (path != NULL && certificate_file_read(path, &other, text) == ERR_OK) {
+        if (file->key != NULL && other.certificate_count > 0) {
+            check_key_matches(show, path, other.certificates[0], file->key);
+        } else if (file->certificate_count > 0) {
+            check_key_matches(show, path, file->certificates[0], other.key);
+        }
+        certificate_file_free(&other);
+    }
+    mem_free(path);
+}
+
+/* Prints what is in a file, or with `json` adds it to show->out. */
+static void show_file(struct cert_show *show, const char *path)
+{
+    struct certificate_file file;
+    char text[ERROR_TEXT_BYTES];
+    enum error error = certificate_file_read(path, &file, text);
+    show->path = path;
+    buffer_clear(&show->warnings);
+    if (error != ERR_OK) {
+        show->exit_code = CLI_FAILED;
+        if (show->json) {
+            cert_show_warn(show, "%s", text);
+            append_pem_file_json(show, &(struct certificate_file){0});
+        } else {
+            cli_fail(CLI_FAILED, "%s", text);
+        }
+        return;
+    }
+    for (size_t i = 0; i < file.certificate_count; i++) warn_about_certificate(show, file.certificates[i]);
+    check_paired_file(show, &file);
+    if (show->warnings.size > 0) show->exit_code = CLI_FAILED;
+    /* Mounted secret volumes often have this mode, so it is a warning and doesn't affect the exit code. */
+    if (file.key != NULL && file.is_public)
+        cert_show_warn(show, "every user of this machine can read the key; chmod 600 %s", path);
+    if (show->json) {
+        append_pem_file_json(show, &file);
+    } else {
+        print_pem_file(show, &file);
+    }
+    certificate_file_free(&file);
+}
+
+static int cert_show_command(int argument_count, char **arguments)
+{
+    struct cert_show show = {.warn_days = DEFAULT_WARN_DAYS, .now_s = time(NULL), .exit_code = CLI_OK};
+    const char *paths[FILES_MAX];
+    size_t path_count;
+    const struct option_row rows[] = {
+        OPT_NUMBER("warn-days", &show.warn_days, "N", "Warn about certificates that end within N days.",
+                   .high = CERTIFICATE_DAYS_MAX),
+        OPT_SWITCH("json", &show.json, "Print JSON, for programs."),
+    };
+    const struct option_table table = {
+        .usage = "coracle cert show FILE… [flags]",
+        .description =
+            "Prints what PEM files contain, whichever program made them: what a certificate can be used for,\n"
+            "which hosts it covers, when it ends, and whether it belongs to the key next to it.\n"
+            "Exit code 0: all files are good; 1: a certificate has ended or ends soon, or a file has another\n"
+            "problem.\n",
+        .examples = "  coracle cert show certs/*\n"
+                    "  coracle cert show /etc/coracle/node-1.crt --warn-days=14 || mail -s 'renew it' ops\n",
+        .rows = rows,
+        .row_count = ARRAY_COUNT(rows),
+        .positional_min = 1,
+        .positional_max = FILES_MAX,
+    };
+    enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, paths, &path_count);
+    if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
+    for (size_t i = 0; i < path_count; i++) show_file(&show, paths[i]);
+    if (show.json) printf("[%.*s]\n", (int)show.out.size, (const char *)show.out.data);
+    buffer_free(&show.out);
+    buffer_free(&show.warnings);
+    return show.exit_code;
+}
+
+/* ==== cert init, node and client ==== */
 
 #define DEFAULT_DIRECTORY "certs"
 #define DEFAULT_DAYS 365
 
 struct cert_options {
     struct cert_files files;
-    struct buffer results; /* with --json; without brackets */
+    struct buffer results; /* for --json: the array's items so far */
 };
 
 static struct cert_options cert_options_default(void)
@@ -41,7 +338,7 @@ static struct cert_options cert_options_default(void)
 
 /* ---- results ---- */
 
-/* Prints the outcome for a certificate, or keeps it for end_results. Frees `result`. */
+/* Prints the outcome for a certificate, or buffers it for --json. Frees `result`. */
 static void cert_add_result(void *user, struct cert_result *result)
 {
     struct cert_options *options = user;
@@ -96,7 +393,8 @@ static void print_client_use(const char *directory, const char *name)
 
 /* ---- init ---- */
 
-/* Adds nodes, each given as "NAME" or "NAME=HOST,HOST". With `only_checks`, makes nothing. */
+/* Issues certificates for nodes given as "NAME" or "NAME=HOST,HOST". With `only_checks`, only validates the
+   arguments. */
 static int cert_add_nodes(struct cert_options *options, char *const *nodes, size_t count, bool only_checks)
 {
     int exit_code = CLI_OK;

@@ -33,7 +33,7 @@ static bool cert_file_exists(const char *path)
 
 /* ---- one certificate ---- */
 
-/* Reads the certificate at `path`. *out is NULL if there is no file. Fails if the file has anything but one
+/* Reads the certificate at `path`. Sets *out to NULL if the file doesn't exist. Fails unless it contains exactly one
    certificate. */
 static int read_existing_certificate(const struct cert_files *files, const char *path, struct certificate **out)
 {
@@ -50,7 +50,8 @@ static int read_existing_certificate(const struct cert_files *files, const char 
                          "%s doesn't have exactly one certificate, and wasn't changed; move it away first", path);
 }
 
-/* Returns true if the old certificate can't be kept or renewed for this request. Then `text` says why. */
+/* Returns true, with the reason in `text`, if the existing certificate can be neither kept nor renewed for this
+   request. */
 static bool existing_certificate_conflicts(const struct cert_files *files, const struct certificate_request *request,
                                            const struct certificate *old, char text[static ERROR_TEXT_BYTES])
 {
@@ -78,7 +79,7 @@ static bool existing_certificate_conflicts(const struct cert_files *files, const
     return false;
 }
 
-/* Reads the key that an interrupted command has left without a certificate. */
+/* Reads the key, if any, that an interrupted command left without a certificate. */
 static int read_orphaned_key(const struct cert_files *files, const char *path, struct certificate_file *out)
 {
     char text[ERROR_TEXT_BYTES];
@@ -88,7 +89,7 @@ static int read_orphaned_key(const struct cert_files *files, const char *path, s
     return error == ERR_OK ? CLI_OK : cli_fail_with(files->json, error, "%s", text);
 }
 
-/* Makes a certificate and writes it. `old` is the one that it replaces, or NULL. */
+/* Issues a certificate and writes it. `old` is the certificate that it replaces, or NULL. */
 static int issue_certificate(struct cert_files *files, struct certificate_request *request,
                              const struct certificate *old, const char *key_path, struct cert_result *out)
 {
@@ -129,7 +130,7 @@ static const char **keep_hosts(struct certificate_request *request, const struct
     return hosts;
 }
 
-/* Makes, renews or keeps a certificate. A renewed certificate also covers the hosts that it covered before. */
+/* Issues, renews or keeps a certificate. A renewed certificate also covers its previous hosts. */
 static int ensure_certificate(struct cert_files *files, struct certificate_request *request, struct cert_result *out)
 {
     char text[ERROR_TEXT_BYTES];
@@ -193,7 +194,7 @@ static bool host_list_add(struct host_list *list, const char *host)
     return true;
 }
 
-/* Checks a node's name, and lists the hosts that its certificate covers. Cuts `hosts` at its commas. */
+/* Validates a node's name, and lists the hosts that its certificate covers. Splits `hosts` in place. */
 static int list_hosts(const char *name, char *hosts, struct host_list *list)
 {
     int exit_code = check_name(name, true);
@@ -268,7 +269,7 @@ static void list_certificate(void *user, const char *file_name)
     name[size - strlen(".crt")] = '\0';
 }
 
-/* Returns true if cert_files_add_node made DIR/NAME.crt. */
+/* Returns true if DIR/NAME.crt has the form of a node certificate from cert_files_add_node. */
 static bool is_node_certificate(const struct cert_files *files, const char *name)
 {
     char text[ERROR_TEXT_BYTES];
@@ -303,7 +304,7 @@ int cert_files_renew_nodes(struct cert_files *files, void (*add)(void *user, str
     return exit_code;
 }
 
-/* ---- the authority ---- */
+/* ---- the CA ---- */
 
 int cert_files_open(struct cert_files *files)
 {
@@ -330,7 +331,7 @@ int cert_files_open(struct cert_files *files)
     return exit_code;
 }
 
-/* Names the authority after the date, so that people can distinguish an old one from a new one. */
+/* The CA's name includes the date, so that operators can tell an old CA from a new one. */
 static void format_ca_name(const struct cert_files *files, char *out, size_t capacity)
 {
     char date[CERTIFICATE_DATE_BYTES];
@@ -338,8 +339,8 @@ static void format_ca_name(const struct cert_files *files, char *out, size_t cap
     snprintf(out, capacity, "Coracle authority of %.10s", date);
 }
 
-/* Makes the authority's certificate, which its own key signs, and opens it. A renewed authority keeps its name and its
-   key, so that the certificates that it signed before stay valid. */
+/* Issues the self-signed CA certificate, and stores it in files->ca. A renewed CA keeps its name and key, so the
+   certificates that it has signed stay valid. */
 static int issue_ca_certificate(struct cert_files *files, struct cert_result *out)
 {
     char text[ERROR_TEXT_BYTES], name[CERTIFICATE_NAME_CHARACTERS_MAX + 1];
@@ -368,7 +369,7 @@ static int issue_ca_certificate(struct cert_files *files, struct cert_result *ou
     return exit_code;
 }
 
-/* Checks that make_authority can make the same authority again. */
+/* Checks that issue_ca_certificate would reproduce this CA's subject, which may not hold for a CA from another tool. */
 static int check_ca_renewable(const struct cert_files *files, const char *path)
 {
     char subject[ERROR_TEXT_BYTES];

@@ -1,14 +1,13 @@
 /*
- * cert_files.h - a directory with a certificate authority, and with the certificates and keys that it signed.
+ * cert_files.h - a directory with a CA and the certificates and keys that it has signed.
  *
- *     DIR/ca.crt, ca.key        the authority. Nodes and clients need ca.crt; only new certificates need ca.key.
- *     DIR/NAME.crt, NAME.key    a node or a client
+ *      DIR/ca.crt, ca.key        the CA. Nodes and clients need ca.crt; ca.key is only needed for signing.
+ *      DIR/NAME.crt, NAME.key    a node or a client
  *
- * An existing certificate is kept if it is still good, so every step can be repeated. A renewed certificate keeps its
- * key. So a node that reads the files again never finds a certificate and a key that don't match, and the key can be on
- * another machine.
+ * A certificate that is still valid is kept, so every operation is idempotent. A renewed certificate keeps its key. So
+ * a node that reloads the files never sees a mismatched pair, and renewal works without the key.
  *
- * Functions that return an exit code have printed the reason if it isn't CLI_OK.
+ * Functions that return an exit code print the error if it isn't CLI_OK.
  */
 #ifndef CORACLE_CLI_RUN_CERT_FILES_H
 #define CORACLE_CLI_RUN_CERT_FILES_H
@@ -16,7 +15,7 @@
 #include "os/certificate.h"
 
 #define CERT_FILES_CA "ca"
-#define CERT_FILES_ADMINISTRATOR "root" /* the user who may do everything */
+#define CERT_FILES_ADMINISTRATOR "root" /* the superuser */
 #define CERT_FILES_CA_DAYS 3650
 
 struct cert_files {
@@ -37,14 +36,14 @@ struct cert_result {
 };
 void cert_result_free(struct cert_result *result);
 
-/* Reads the authority. The caller must call cert_files_close, also after a failure. */
+/* Loads the CA. The caller must call cert_files_close, even after a failure. */
 int cert_files_open(struct cert_files *files);
-/* Makes the directory and the authority if they are missing, and reads the authority. If `renew` is set, an authority
-   that would end before the new certificates is renewed. */
+/* Creates the directory and the CA if they are missing, and loads the CA. With `renew`, also renews a CA that would
+   expire before the new certificates. */
 int cert_files_create(struct cert_files *files, struct cert_result *out);
 void cert_files_close(struct cert_files *files);
 
-/* Checks what cert_files_add_node will be given, and makes nothing. */
+/* Validates the arguments for cert_files_add_node, without writing anything. */
 int cert_files_check_node(const char *name, const char *hosts);
 /* A node's certificate covers its name, `hosts` ("HOST,HOST", or ""), and localhost. A renewed one also covers the
    hosts that it covered before. */

@@ -52,7 +52,7 @@ static bool create_cluster_directory(const char *path)
     return false;
 }
 
-/* Makes the directory and its parents. */
+/* Creates the directory and its parents. */
 static bool create_cluster_directories(const char *path)
 {
     char *partial = mem_copy_string(path);
@@ -108,7 +108,7 @@ bool local_cluster_is_secure(const struct configuration *members)
     return members->items[0].client_urls.items[0].https;
 }
 
-/* These nodes are for trying things out, so their certificates are valid as long as their authority. */
+/* A local cluster is for experiments, so its certificates are valid for as long as its CA. */
 static bool create_certificates(const char *directory, const struct configuration *members)
 {
     char *certificates = local_cluster_path(directory, CERTIFICATES, NULL);
@@ -137,11 +137,11 @@ static char *certificate_path(const char *directory, const char *name, const cha
     return path;
 }
 
-/* Makes the node show its certificate on both ports, and ask for one. `node` has its other settings already. */
+/* Appends the settings for mutual TLS on both ports to `node`, an unfinished JSON object. */
 static void add_security(struct buffer *node, const char *directory, const char *node_id)
 {
     static const struct {
-        const char *field, *name, *extension; /* if the name is NULL, it is the node's */
+        const char *field, *name, *extension; /* a NULL name means the node's own name */
     } files[] = {
         {"cert_file", NULL, ".crt"},
         {"key_file", NULL, ".key"},
@@ -156,7 +156,7 @@ static void add_security(struct buffer *node, const char *directory, const char 
         json_append_format(node, ",\n  %s: %s", files[i].field, path);
         mem_free(path);
     }
-    /* Clients have certificates of the same authority, but only those of nodes cover a host. */
+    /* Client certificates come from the same CA, but only node certificates cover a host name. */
     buffer_append_string(node, ",\n  \"client_cert_auth\": true,\n  \"peer_cert_allowed_hostname\": \"localhost\"");
 }
 
@@ -178,7 +178,7 @@ static struct buffer cluster_json(const struct configuration *members)
     return out;
 }
 
-/* The ports are those of the cluster configuration. */
+/* Returns a node's config.json. It has no ports, since those come from cluster.json. */
 static struct buffer node_json(const char *directory, const char *cluster_file, const struct configured_member *member)
 {
     struct buffer out = {0};
@@ -228,7 +228,7 @@ bool local_cluster_create(const char *directory, const struct configuration *mem
     for (uint32_t i = 0; good && i < members->count; i++) {
         good = create_node(base, cluster_file, &members->items[i]);
     }
-    if (good) { /* written last, since this file shows that the cluster exists */
+    if (good) { /* written last, since this file marks the cluster as existing */
         struct buffer list = cluster_json(members);
         good = write_and_free(cluster_file, &list);
     }
@@ -248,8 +248,7 @@ bool local_cluster_write_ports(const struct local_cluster *cluster)
     return good;
 }
 
-/* Returns true if another program has the port, so that the node couldn't use it. The node itself reports other
-   problems with the address. */
+/* Returns true if binding the port fails with EADDRINUSE. The node itself reports other problems with the address. */
 static bool port_is_in_use(const char *host, uint16_t port)
 {
     struct os_addresses addresses;
@@ -389,8 +388,8 @@ void local_cluster_close(struct local_cluster *cluster)
 
 /* ---- processes ---- */
 
-/* Returns true if the process lives and was started with this configuration. The pid alone may belong to another
-   process by now. A process that ended and wasn't waited for has an empty command line. */
+/* Returns true if the process is alive and was started with this config file. The PID alone isn't enough, since it may
+   have been reused. A zombie has an empty command line, so it doesn't match. */
 static bool is_node_process(pid_t pid, const char *config_file)
 {
     char path[64];
@@ -439,8 +438,8 @@ uint32_t local_cluster_connected_count(const struct local_cluster *cluster)
     return count;
 }
 
-/* Called in the new process, which becomes the node. */
-static _Noreturn void exec_node(const char *program, const struct local_node *node, bool bound, pid_t parent)
+/* Runs in the forked child: detaches it, redirects its output, and executes `coracle serve`. */
+static _Noreturn void exec_node(const char *executable, const struct local_node *node, bool bound, pid_t parent)
 {
     sigset_t none;
     sigemptyset(&none);
@@ -448,7 +447,7 @@ static _Noreturn void exec_node(const char *program, const struct local_node *no
     setsid();
     if (bound) {
         prctl(PR_SET_PDEATHSIG, SIGTERM);
-        if (getppid() != parent) _exit(CLI_FAILED); /* the parent ended before the line above */
+        if (getppid() != parent) _exit(CLI_FAILED); /* the parent exited before prctl */
     }
     int null = open("/dev/null", O_RDONLY);
     int log = open(node->log_file, O_WRONLY | O_CREAT | O_APPEND, 0644);
@@ -459,21 +458,21 @@ static _Noreturn void exec_node(const char *program, const struct local_node *no
     if (null > 2) close(null);
     if (log > 2) close(log);
     setenv(PARTITION_FILE_VARIABLE, node->cut_file, 1);
-    execl(program, "coracle", "serve", "--config-file", node->config_file, (char *)NULL);
-    perror(program);
+    execl(executable, "coracle", "serve", "--config-file", node->config_file, (char *)NULL);
+    perror(executable);
     _exit(CLI_FAILED);
 }
 
 bool local_cluster_start_node(struct local_cluster *cluster, uint32_t i, bool bound)
 {
     struct local_node *node = &cluster->nodes[i];
-    char *program = cli_executable_path();
+    char *executable = cli_executable_path();
     pid_t parent = getpid();
-    unlink(node->cut_file); /* a cut ends with its process */
+    unlink(node->cut_file); /* a restarted node isn't partitioned */
     fflush(NULL);
     pid_t pid = fork();
-    if (pid == 0) exec_node(program, node, bound, parent);
-    mem_free(program);
+    if (pid == 0) exec_node(executable, node, bound, parent);
+    mem_free(executable);
     if (pid < 0) {
         cli_fail(CLI_FAILED, "can't start a process: %s", strerror(errno));
         return false;
@@ -487,7 +486,7 @@ bool local_cluster_start_node(struct local_cluster *cluster, uint32_t i, bool bo
     return written;
 }
 
-/* Returns false after printing that the process can't be signalled, since another user started it. */
+/* If the process can't be signaled, as when another user owns it, prints the error and returns false. */
 static bool signal_node(const struct local_cluster *cluster, uint32_t i, int signal_number)
 {
     pid_t pid = cluster->nodes[i].pid;

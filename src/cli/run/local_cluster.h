@@ -1,14 +1,14 @@
 /*
- * local_cluster.h - a cluster on this machine: its files, and the processes of its nodes.
+ * local_cluster.h - the files and node processes of a cluster on this host.
  *
- *     DIR/cluster.json           the members (join mode static)
- *     DIR/cluster.secret         the cluster secret, which admits new and wiped nodes
- *     DIR/certs/                 if it is secure: certificates of the nodes, and of the user root (cert_files.h)
- *     DIR/<node>/config.json     the node's settings
- *     DIR/<node>/data/           its data; delete it to simulate a wiped disk
- *     DIR/<node>/server.log      its log messages
- *     DIR/<node>/pid             the id of the running process
- *     DIR/<node>/cut             the node has made it if it is cut off from the others (node/context.h)
+ *      DIR/cluster.json           the members (join mode static)
+ *      DIR/cluster.secret         the cluster secret, which admits new and wiped nodes
+ *      DIR/certs/                 with --secure: certificates of the nodes and the root user (cert_files.h)
+ *      DIR/<node>/config.json     the node's settings
+ *      DIR/<node>/data/           its data; delete it to simulate a wiped disk
+ *      DIR/<node>/server.log      its log messages
+ *      DIR/<node>/pid             the PID of the running process
+ *      DIR/<node>/cut             created by the node while it is partitioned (node/cut_switch.h)
  */
 #ifndef CORACLE_CLI_RUN_LOCAL_CLUSTER_H
 #define CORACLE_CLI_RUN_LOCAL_CLUSTER_H
@@ -24,65 +24,62 @@ struct local_node {
     char *cut_file;
     char *data;    /* the node's data directory */
     pid_t pid;     /* 0 if the node isn't running */
-    bool is_child; /* local_cluster_start_node started it, in this process */
-    bool is_cut;   /* it runs, and is cut off from the others */
-    bool rejoins;  /* this process has ended its cut */
+    bool is_child; /* started by this process */
+    bool is_cut;   /* running, but partitioned from the others */
+    bool rejoins;  /* this process has healed its partition */
 };
 
 struct local_cluster {
     char *directory; /* absolute */
     struct configuration members;
     struct local_node nodes[MEMBERS_MAX]; /* in the order of `members` */
-    /* The files that this machine's user needs to connect. NULL if the cluster isn't secure. */
+    /* The TLS files with which commands connect. NULL if the cluster doesn't use TLS. */
     char *ca_file, *certificate, *key;
 };
 
-/* Returns true if both ports of all nodes are encrypted and need certificates. This follows from the first member's
-   first client URL. */
+/* Returns true if the cluster uses mutual TLS on all ports, judging by the first member's first client URL. */
 bool local_cluster_is_secure(const struct configuration *members);
 
 /* Reads DIR/cluster.json and the pid files. Returns false after printing the reason. */
 bool local_cluster_open(const char *directory, struct local_cluster *out);
 void local_cluster_close(struct local_cluster *cluster);
 
-/* Makes the directories and files of a new cluster, and certificates if it is to be secure. Returns false after
-   printing the reason. An existing cluster isn't changed. */
+/* Creates the directories and files of a new cluster, including certificates if it is secure. Fails if a cluster exists
+   there. On failure, prints the error and returns false. */
 bool local_cluster_create(const char *directory, const struct configuration *members);
 
-/* Writes the ports of the cluster's members, which the caller has changed, to its files. The cluster must not run.
-   Returns false after printing the reason. */
+/* Rewrites cluster.json after the caller has changed the members' ports. The cluster must be stopped. On failure,
+   prints the error and returns false. */
 bool local_cluster_write_ports(const struct local_cluster *cluster);
 
-/* Returns true if the ports of the nodes that don't run are free. Otherwise prints which node has no port, and what to
-   do. */
+/* Returns true if the ports of all stopped nodes are free. Otherwise prints the conflicts. */
 bool local_cluster_ports_are_free(const struct local_cluster *cluster);
 
-/* Prints the path and content of each file that local_cluster_create would make. Returns false after printing the
-   reason. */
+/* Prints the path and content of each file that local_cluster_create would write. On failure, prints the error and
+   returns false. */
 bool local_cluster_print(const char *directory, const struct configuration *members);
 
-/* Finds the nodes that run now. A node runs if the process in its pid file is a node with its configuration. */
+/* Updates `pid` and `is_cut` of each node. A node is running if its PID file names a process with its config file. */
 void local_cluster_find_running(struct local_cluster *cluster);
-/* Notices the nodes that have ended since, whether they are children of this process or not, and removes their pid
-   files. */
+/* Detects nodes that have exited, children of this process or not, and removes their PID files. */
 void local_cluster_reap(struct local_cluster *cluster);
 uint32_t local_cluster_running_count(const struct local_cluster *cluster);
-/* Returns the number of nodes that run and aren't cut off. */
+/* Returns the number of nodes that are running and not partitioned. */
 uint32_t local_cluster_connected_count(const struct local_cluster *cluster);
 
-/* Starts node i in a session of its own, so that a terminal's signals don't reach it. With `bound`, the node is stopped
-   (SIGTERM) when this process ends. Returns false after printing the reason. */
+/* Starts node i in a new session (setsid), so that terminal signals don't reach it. With `bound`, the node gets SIGTERM
+   when this process exits. On failure, prints the error and returns false. */
 bool local_cluster_start_node(struct local_cluster *cluster, uint32_t i, bool bound);
 
-/* Sends SIGKILL to node i, and waits until it has ended. Returns false after printing the reason. */
+/* Sends SIGKILL to node i, and waits for it to exit. On failure, prints the error and returns false. */
 bool local_cluster_kill_node(struct local_cluster *cluster, uint32_t i);
 
-/* Cuts running node i off from the others, or joins it again, and waits until it has done so. Returns false after
-   printing the reason. */
+/* Partitions running node i from the others, or heals the partition, and waits for the node to confirm. On failure,
+   prints the error and returns false. */
 bool local_cluster_set_cut(struct local_cluster *cluster, uint32_t i, bool cut);
 
-/* Sends SIGTERM to all running nodes and waits. Sends SIGKILL after `grace_ms`, and then returns false. Also returns
-   false after printing which node belongs to another user and still runs. */
+/* Sends SIGTERM to all running nodes, and waits for them to exit. Returns false if SIGKILL was needed after `grace_ms`,
+   or if a node couldn't be signaled, which it prints. */
 bool local_cluster_stop(struct local_cluster *cluster, uint64_t grace_ms);
 
 /* Returns CORACLE_CLUSTER_DIR, or else "local-cluster". */

@@ -1,11 +1,10 @@
 /*
- * serve.c - `coracle serve`, which also runs if there are flags and no command.
+ * serve.c - `coracle serve`, which is also the default if the command line has only flags.
  */
 #define _GNU_SOURCE 1
-#include "cli/run/serve.h"
+#include "cli/commands.h"
 
 #include "cli/cli.h"
-#include "cli/commands.h"
 #include "node/config.h"
 
 #include <stdio.h>

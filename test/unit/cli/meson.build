@@ -1,14 +1,14 @@
 cli_tests = [
     'bench_content',
-    'call_arguments',
-    'bug_report',
+    'call',
+    'doctor',
     'credentials',
-    'debug_print',
+    'debug',
     'etcd_config_file',
     'histogram',
     'local_cluster',
     'member',
     'progress',
     'restore',
-    'txn_text',
+    'txn',
 ]

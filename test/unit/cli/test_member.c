@@ -18,8 +18,8 @@
 #include <sys/socket.h>
 
 #include "base/types.h"
-#include "cli/call_table.h"
 #include "cli/cli.h"
+#include "cli/commands.h"
 #include "http/grpc.h"
 
 #define RESPONSES_MAX 8

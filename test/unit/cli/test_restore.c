@@ -22,7 +22,6 @@
 #include "base/digest.h"
 #include "base/mem.h"
 #include "cli/backup/new_file.h"
-#include "cli/call_table.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "kv/kv_snapshot.h"

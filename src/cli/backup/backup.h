@@ -1,0 +1,14 @@
+/*
+ * backup.h - saves a running cluster's state to a file, for `coracle backup` and `etcdctl snapshot save`.
+ */
+#ifndef CORACLE_CLI_BACKUP_BACKUP_H
+#define CORACLE_CLI_BACKUP_BACKUP_H
+
+#include "backup/snapshot_download.h"
+
+/* Downloads a snapshot to `path`, which may be "-" (new_file.h), in Coracle's format or etcd's. The caller has checked
+   session_can_serve. Stores the server's version in `version`. Prints any error, and returns the exit code. */
+int snapshot_save(struct session *session, bool json, const char *path, bool as_etcd,
+                  char version[static SNAPSHOT_VERSION_BYTES]);
+
+#endif

@@ -1,0 +1,37 @@
+/*
+ * debug.h - formats a storage file's contents, for `coracle debug log|snapshot|state FILE`.
+ *
+ * Each structure in the file becomes one line, such as
+ *
+ *      batch offset=4096 number=1 blocks=3 first_index=1 last_index=4 last_term=1 commit=0 records=812
+ *
+ * or, with --json, {"line":"batch","offset":4096,…} with the same names. Corruption is reported as a line too, and
+ * printing continues if the rest is readable.
+ */
+#ifndef CORACLE_CLI_BACKUP_DEBUG_H
+#define CORACLE_CLI_BACKUP_DEBUG_H
+
+#include "base/bytes.h"
+#include "replog/log/wal_format.h"
+
+enum debug_print_kind {
+    DEBUG_PRINT_LOG,      /* a log segment */
+    DEBUG_PRINT_SNAPSHOT, /* a snapshot */
+    DEBUG_PRINT_STATE,    /* a file of two slots: raft state, log metadata, snapshot metadata */
+};
+
+struct debug_print_options {
+    enum debug_print_kind kind;
+    bool json;
+    bool entries; /* for a log: also print a line for each entry, with its command, the beginning of its key, and its
+                     sizes */
+    /* For a WAL segment: if not 0, these override its header, which may be corrupt or left over from before the file
+       was recycled. */
+    uint64_t log_id;
+    struct wal_file file;
+};
+
+/* Appends complete lines to `out`. Returns true if the entire file is valid. A torn tail counts as invalid. */
+bool debug_print(const struct debug_print_options *options, struct bytes file, struct buffer *out);
+
+#endif

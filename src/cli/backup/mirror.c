@@ -1,0 +1,105 @@
+/*
+ * mirror.c - `coracle mirror`: the flags and messages of backup/mirror/mirror.h.
+ */
+#include <unistd.h>
+
+#include "backup/mirror/mirror.h"
+#include "backup/mirror/position.h"
+#include "cli/call.h"
+#include "cli/cli.h"
+#include "cli/progress.h"
+#include "os/log_output.h"
+
+static bool copy_again;
+static const char *accept_token;
+
+/* Returns the exit code. */
+static int print_end(const struct mirror_options *options, enum mirror_end end, const struct mirror_outcome *outcome)
+{
+    int size = (int)outcome->text.size;
+    const char *text = (const char *)outcome->text.data;
+    switch (end) {
+    case MIRROR_WRONG_DESTINATION:
+        return cli_fail(CLI_FAILED,
+                        "%.*s; nothing was written. Give a new cluster as ENDPOINTS, and the source as "
+                        "--endpoints",
+                        size, text);
+    case MIRROR_OTHER_HISTORY:
+        return cli_fail(
+            CLI_FAILED,
+            "the source's history isn't the one that this mirror followed: %.*s.\n"
+            "Check --endpoints, and whether the source was wiped or restored. The destination wasn't changed, "
+            "and may have the last copy of its keys: save it with `coracle backup`.\n"
+            "To overwrite the destination with what the source has now, add --accept-source=%s",
+            size, text, outcome->token);
+    case MIRROR_OTHER_WRITER:
+        return cli_fail(CLI_FAILED,
+                        "%.*s. The mirror has stopped rather than overwrite or delete it.\n"
+                        "After a failover, leave the mirror stopped. To discard all that other clients have written, "
+                        "start it once with --copy-again",
+                        size, text);
+    case MIRROR_KEY_TOO_LARGE:
+        return cli_fail(CLI_FAILED, "%.*s and start again with --copy-again", size, text);
+    case MIRROR_REQUEST_FAILED:
+        break;
+    }
+    return remote_fail(outcome->failed, outcome->failed == options->source ? "the source" : "the destination");
+}
+
+static int run_mirror(struct call_run *run)
+{
+    struct remote_options there = run->remote;
+    there.endpoints = run->arguments[0];
+    if (!call_connect(run, false)) return CLI_USAGE;
+    struct session *destination = remote_connect(&there, false);
+    if (destination == NULL) return CLI_USAGE;
+
+    const struct mirror_options options = {
+        .source = run->session,
+        .destination = destination,
+        .copies_again = copy_again,
+        .accept_token = accept_token,
+        .observer = cli_observer(),
+        .logger = os_logger_new(&(struct os_logger_options){.level = LOGGER_LEVEL_INFO, .fd = STDERR_FILENO}),
+    };
+    struct mirror_outcome outcome;
+    enum mirror_end end = mirror_run(&options, &outcome);
+    os_logger_free(options.logger);
+
+    int exit_code = print_end(&options, end, &outcome);
+    buffer_free(&outcome.text);
+    session_free(destination);
+    return exit_code;
+}
+
+static const struct option_row mirror_flags[] = {
+    OPT_SWITCH("copy-again", &copy_again,
+               "Begin with a full copy, which fixes the differences that `coracle compare` has found. It discards what "
+               "other clients have written to the destination."),
+    OPT_TEXT("accept-source", &accept_token, "TOKEN",
+             "Overwrite the destination with a source that has another history. The mirror prints TOKEN when it stops "
+             "for that reason. A token works once."),
+};
+
+const struct call mirror_calls[] = {
+    {.usage = "mirror ENDPOINTS",
+     .summary = "keep a copy of all keys in another cluster, such as those of an etcd",
+     .description =
+         "Copies all keys and values of the cluster at --endpoints, the source, to the cluster at ENDPOINTS,\n"
+         "and then each change. The source may be an etcd, and is only read. The destination must be a new\n"
+         "cluster, or a mirror of this source. Revisions, leases and users aren't copied.\n"
+         "\n"
+         "Runs until it is stopped, and goes on where it was after any crash: the destination has the position\n"
+         "in the key " MIRROR_KEY ". If the source has compacted the changes since, all keys are read again.\n"
+         "`coracle compare` with the same arguments checks the copy while both clusters change.\n"
+         "\n"
+         "If the source was wiped, restored or replaced, the mirror leaves the destination as it is, and exits\n"
+         "with code 1. It also exits rather than change a key that another client has written there.\n"
+         "\n"
+         "The flags for users and certificates apply to both clusters; write http:// before the address of a\n"
+         "cluster that has no TLS.\n",
+     .examples = "  coracle mirror 127.0.0.1:7777 --endpoints=10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379\n",
+     .flags = CALL_FLAGS(mirror_flags),
+     .run = run_mirror},
+    {0},
+};

@@ -1,0 +1,609 @@
+#define _GNU_SOURCE 1
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "backup/restore/node_data.h"
+#include "base/check.h"
+#include "base/mem.h"
+#include "cli/backup/archive.h"
+#include "cli/backup/recover_plan.h"
+#include "cli/cli.h"
+#include "cli/progress.h"
+#include "cli/terminal.h"
+#include "kv/kv_snapshot.h"
+#include "node/config.h"
+#include "replog/files/disk_tools.h"
+
+/* ==== preflight checks ==== */
+
+/* Space for a node's metadata files and its first WAL segment. */
+#define NODE_HEADROOM_BYTES (2u * 1024 * 1024)
+
+/* ---- the source ---- */
+
+/* A restore keeps only the newest versions of keys. */
+static bool measure_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+{
+    (void)header;
+    struct recovery_source *source = user;
+    source->saved_bytes += chunk->payload.size;
+    if (chunk->type != KV_CHUNK_KEYS) {
+        source->restored_bytes += chunk->payload.size;
+        return true;
+    }
+    struct reader reader = reader_of(chunk->payload);
+    for (struct snapshot_item item; snapshot_item_next(&reader, &item);) {
+        if (snapshot_item_exists(&item)) source->restored_bytes += item.bytes.size;
+    }
+    return true;
+}
+
+/* The plan's commands may be run from another directory. Symbolic links aren't resolved, since other hosts may have the
+   same link with a different target. */
+static char *absolute_path(const char *path)
+{
+    char *here = path[0] == '/' || strstr(path, "://") != NULL ? NULL : getcwd(NULL, 0);
+    char *absolute = here != NULL ? path_join(here, path) : mem_copy_string(path);
+    free(here);
+    return absolute;
+}
+
+static bool preflight_read_archive(struct recovery_source *source, store_revision revision)
+{
+    struct archive_state *state =
+        cli_archive_load(source->path, source->key_file, (struct recovery_target){.revision = revision});
+    if (state == NULL) return false;
+
+    struct snapshot_summary summary;
+    archive_state_warn(state, cli_observer());
+    source->revision = archive_state_revision(state);
+    source->cluster_id = archive_state_cluster_id(state);
+    enum error error = archive_state_write(state, measure_chunk, source, &summary);
+    archive_state_free(state);
+    if (error != ERR_OK) cli_fail(CLI_FAILED, "--from: %s can't be restored: %s", source->path, error_text(error));
+    return error == ERR_OK;
+}
+
+static bool preflight_read_snapshot_file(struct recovery_source *source)
+{
+    struct snapshot_summary summary;
+    char text[ERROR_TEXT_BYTES];
+    if (snapshot_file_read_observed(source->path, measure_chunk, source, cli_observer(), "checking", &summary, text) !=
+        ERR_OK) {
+        cli_fail(CLI_FAILED, "--from: %s", text);
+        return false;
+    }
+    source->revision = summary.header.position;
+    source->cluster_id = summary.is_etcd ? 0 : summary.header.cluster_id;
+    return true;
+}
+
+bool preflight_read_backup(const char *path, const char *key_file, store_revision revision, struct recovery_source *out)
+{
+    out->path = absolute_path(path);
+    out->key_file = key_file != NULL ? absolute_path(key_file) : NULL;
+    out->is_archive = archive_exists_at(path);
+    if (!out->is_archive && access(path, R_OK) != 0) {
+        cli_fail(CLI_FAILED, "--from: can't read %s: %s. Run this command on a machine that has the backup or archive",
+                 path, strerror(errno));
+        return false;
+    }
+    if (!out->is_archive && (key_file != NULL || revision != 0)) {
+        cli_fail(CLI_FAILED, "--key-file and --revision are for an archive, but there is none at %s", path);
+        return false;
+    }
+
+    bool good = out->is_archive ? preflight_read_archive(out, revision) : preflight_read_snapshot_file(out);
+    out->saved_bytes = 0;
+    return good;
+}
+
+static bool load_settings(const char *config_file, struct config *config, struct buffer *problems)
+{
+    struct buffer argument = {0};
+    buffer_append_format(&argument, "--config-file=%s%c", config_file, 0);
+    char *arguments[] = {(char *)argument.data};
+    bool good = config_load(config, 1, arguments, environ, problems); /* the commands inherit the environment */
+    buffer_free(&argument);
+    return good;
+}
+
+bool preflight_read_member(const char *config_file, struct recovery_source *out)
+{
+    struct config config;
+    struct buffer problems = {0};
+    if (load_settings(config_file, &config, &problems)) {
+        struct node_data_report report;
+        char text[ERROR_TEXT_BYTES];
+        if (node_data_read(&config, measure_chunk, out, cli_observer(), &report, text) != ERR_OK) {
+            buffer_append_format(&problems, "%s\n", text);
+        }
+        buffer_free(&report.missing);
+    }
+    bool good = problems.size == 0;
+    cli_print_error(buffer_bytes(&problems));
+    buffer_free(&problems);
+    config_free(&config);
+    return good;
+}
+
+void recovery_source_free(struct recovery_source *source)
+{
+    mem_free(source->path);
+    mem_free(source->key_file);
+}
+
+/* ---- a local cluster ---- */
+
+static bool is_same_file(const char *a, const char *b)
+{
+    struct stat first, second;
+    if (strcmp(a, b) == 0) return true;
+    return stat(a, &first) == 0 && stat(b, &second) == 0 && first.st_dev == second.st_dev &&
+           first.st_ino == second.st_ino;
+}
+
+static bool have_same_names(const struct configuration *a, const struct configuration *b)
+{
+    for (uint32_t i = 0; i < a->count; i++) {
+        if (configuration_find_name(b, a->items[i].node_id) == NULL) return false;
+    }
+    return a->count == b->count;
+}
+
+/* The plan replaces DATA/member, so all of the node's data must be stored there. */
+static void check_settings(const struct local_cluster *cluster, uint32_t position, struct buffer *problems)
+{
+    static const enum setting_id paths[] = {SETTING_LOG_ENTRY_PATH, SETTING_LOG_METADATA_PATH, SETTING_RAFT_STATE_PATH,
+                                            SETTING_SNAPSHOT_PATH};
+    const struct local_node *node = &cluster->nodes[position];
+    struct config config;
+    struct configuration members;
+    char listen_host[ADDRESS_BYTES_MAX + 1];
+    if (load_settings(node->config_file, &config, problems) && join_resolve(&config, &members, listen_host, problems)) {
+        if (strcmp(config_text(&config, SETTING_NODE_ID), cluster->members.items[position].node_id) != 0) {
+            config_problem(&config, problems, SETTING_NODE_ID, "isn't the name of the node's directory", "correct it");
+        }
+        if (members.joins || !have_same_names(&members, &cluster->members)) {
+            config_problem(&config, problems, SETTING_CLUSTER_CONFIG_PATH, "must name the members of this cluster",
+                           "give the cluster's cluster.json");
+        }
+        if (!is_same_file(config_text(&config, SETTING_DATA_DIR), node->data)) {
+            config_problem(&config, problems, SETTING_DATA_DIR, "isn't in the node's directory",
+                           "correct it, or restore the nodes with `coracle restore`");
+        }
+        for (size_t i = 0; i < ARRAY_COUNT(paths); i++) {
+            if (config.values[paths[i]].source == CONFIG_DEFAULT) continue;
+            config_problem(&config, problems, paths[i], "names data that a recovery wouldn't replace",
+                           "remove it, or restore the nodes with `coracle restore`");
+        }
+        config_check_paths(&config, problems);
+    }
+    config_free(&config);
+}
+
+/* A directory that will receive new files, or its parent if it doesn't exist yet. */
+struct destination {
+    char *directory;
+    dev_t device;
+    uint64_t bytes;
+};
+
+static struct destination find_destination(const char *directory, uint64_t bytes, struct buffer *problems)
+{
+    struct stat status = {0};
+    char *existing = access(directory, F_OK) == 0 ? mem_copy_string(directory) : path_directory(directory);
+    if (stat(existing, &status) != 0 || access(existing, W_OK | X_OK) != 0) {
+        buffer_append_format(problems, "can't write to %s: %s\n", existing, strerror(errno));
+    }
+    return (struct destination){existing, status.st_dev, bytes};
+}
+
+/* Files left by an earlier run as root can prevent a node from starting. Detect that before the old data is moved. */
+static void check_writable(const char *file, struct buffer *problems)
+{
+    char *directory = path_directory(file);
+    int fd = open(file, O_WRONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd >= 0) {
+        close(fd);
+    } else if (errno != ENOENT || access(directory, W_OK | X_OK) != 0) {
+        buffer_append_format(problems, "can't write to %s: %s\n", file, strerror(errno));
+    }
+    mem_free(directory);
+}
+
+/* The old data is kept, so the restored data needs additional space. */
+static void check_free_space(const struct destination *destinations, uint32_t count, struct buffer *problems)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        uint64_t needed_bytes = 0;
+        for (uint32_t j = 0; j < count; j++) {
+            if (destinations[j].device == destinations[i].device) needed_bytes += destinations[j].bytes;
+        }
+        struct statvfs disk;
+        /* The file system reports no size. */
+        if (statvfs(destinations[i].directory, &disk) != 0 || disk.f_blocks == 0) continue;
+        uint64_t free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
+        if (free_bytes >= needed_bytes) continue;
+
+        char needed[CLI_SIZE_TEXT_BYTES], available[CLI_SIZE_TEXT_BYTES];
+        buffer_append_format(problems, "the file system of %s has %s of free space, but the recovery needs %s\n",
+                             destinations[i].directory, cli_size((int64_t)free_bytes, available),
+                             cli_size((int64_t)needed_bytes, needed));
+        return;
+    }
+}
+
+bool preflight_check_local_cluster(const struct local_cluster *cluster, const struct recovery_source *source)
+{
+    struct buffer problems = {0};
+    struct destination destinations[MEMBERS_MAX + 1];
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        const struct local_node *node = &cluster->nodes[i];
+        check_settings(cluster, i, &problems);
+        check_writable(node->log_file, &problems);
+        check_writable(node->pid_file, &problems);
+        destinations[count++] = find_destination(node->data, source->restored_bytes + NODE_HEADROOM_BYTES, &problems);
+        if (node->pid != 0 && kill(node->pid, 0) != 0 && errno == EPERM) {
+            buffer_append_format(&problems, "%s runs as another user, so it can't be stopped\n",
+                                 cluster->members.items[i].node_id);
+        }
+    }
+    if (source->saved_bytes > 0) {
+        destinations[count++] = find_destination(cluster->directory, source->saved_bytes, &problems);
+    }
+    if (problems.size == 0) check_free_space(destinations, count, &problems);
+
+    bool good = problems.size == 0;
+    cli_print_error(buffer_bytes(&problems));
+    buffer_free(&problems);
+    for (uint32_t i = 0; i < count; i++) mem_free(destinations[i].directory);
+    return good;
+}
+
+/* ==== the steps ==== */
+
+static void nul_terminate(struct buffer *text)
+{
+    buffer_append_byte(text, '\0');
+    text->size--;
+}
+
+static void add_step(struct recovery_plan *steps, const char *machine, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+static void add_step(struct recovery_plan *steps, const char *machine, const char *format, ...)
+{
+    CHECK(steps->count < STEPS_MAX);
+    struct recovery_step *step = &steps->items[steps->count++];
+    va_list arguments;
+    va_start(arguments, format);
+    step->machine = machine;
+    buffer_append_vformat(&step->what, format, arguments);
+    nul_terminate(&step->what);
+    va_end(arguments);
+}
+
+/* Appends to the commands of the last step. The only conversion is %s, whose text is quoted for the shell. */
+static void append_shell(struct recovery_plan *steps, const char *format, ...) __attribute__((format(printf, 2, 3)));
+static void append_shell(struct recovery_plan *steps, const char *format, ...)
+{
+    struct buffer *out = &steps->items[steps->count - 1].commands;
+    va_list arguments;
+    va_start(arguments, format);
+    for (; *format != '\0'; format++) {
+        if (*format == '%') {
+            terminal_append_shell_word(out, va_arg(arguments, const char *));
+            format++;
+        } else {
+            buffer_append_byte(out, (uint8_t)*format);
+        }
+    }
+    va_end(arguments);
+    nul_terminate(out);
+}
+
+static void set_stamp(struct recovery_plan *steps, time_t now)
+{
+    struct tm parts;
+    strftime(steps->stamp, sizeof steps->stamp, "%Y%m%dT%H%M%SZ", gmtime_r(&now, &parts));
+}
+
+/* With -T, mv fails if the new name is a non-empty directory, instead of moving the source into it. */
+static void move_aside(struct recovery_plan *steps, const char *directory)
+{
+    append_shell(steps, "[ ! -e %s/member ] || mv -T %s/member %s/member.old-%s\n", directory, directory, directory,
+                 steps->stamp);
+}
+
+static void save_source(struct recovery_plan *steps, const char *directory, const char *file)
+{
+    append_shell(steps, "coracle backup %s --data-dir=%s", file, directory);
+    if (survey_member(steps->survey, steps->source)->corrupt) append_shell(steps, " --damaged");
+    append_shell(steps, "\n");
+}
+
+/* Appends a restore into the staging directory, without the flag that names the node. The source is steps->backup, or
+   else `saved`. */
+static void append_restore_command(struct recovery_plan *steps, const char *saved, const char *directory)
+{
+    const struct recovery_source *backup = steps->backup;
+    append_shell(steps, "coracle restore %s --data-dir=%s/restored-%s", backup != NULL ? backup->path : saved,
+                 directory, steps->stamp);
+    if (backup == NULL || !backup->is_archive) return;
+
+    /* Pin the revision: the archive may still grow, and members restored to different revisions can't form a
+       cluster. */
+    char revision[24];
+    snprintf(revision, sizeof revision, "%" PRId64, backup->revision);
+    append_shell(steps, " --revision=%s", revision);
+    if (backup->key_file != NULL) append_shell(steps, " --archive-key-file=%s", backup->key_file);
+}
+
+static void move_into_place(struct recovery_plan *steps, const char *directory)
+{
+    append_shell(steps, "mv -T %s/restored-%s/member %s/member\n", directory, steps->stamp, directory);
+    append_shell(steps, "rmdir %s/restored-%s\n", directory, steps->stamp);
+}
+
+static void add_archiver_step(struct recovery_plan *steps)
+{
+    bool is_archive = steps->backup != NULL && steps->backup->is_archive;
+    add_step(
+        steps, NULL,
+        "%s archiver stops until it is told to continue the archive as a new timeline, since this is a restored "
+        "cluster. Start it with `coracle archive %s --new-timeline=N` and its usual flags; its error message names "
+        "N. Until then, nothing is archived.",
+        is_archive ? "The" : "If there is an archive, its", is_archive ? steps->backup->path : "TARGET");
+}
+
+/* ---- a local cluster ---- */
+
+static bool has_stamped_file(const struct recovery_plan *steps, const char *directory, const char *prefix,
+                             const char *suffix)
+{
+    struct buffer path = {0};
+    buffer_append_format(&path, "%s/%s-%s%s%c", directory, prefix, steps->stamp, suffix, 0);
+    bool exists = access((const char *)path.data, F_OK) == 0;
+    buffer_free(&path);
+    return exists;
+}
+
+static bool is_stamp_taken(const struct recovery_plan *steps, const struct local_cluster *cluster)
+{
+    bool is_taken = has_stamped_file(steps, cluster->directory, "recovered", ".snap");
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        is_taken |= has_stamped_file(steps, cluster->nodes[i].data, "member.old", "") ||
+                    has_stamped_file(steps, cluster->nodes[i].data, "restored", "");
+    }
+    return is_taken;
+}
+
+/* Builds the rollback commands, which are idempotent. If a node's staged `member` directory is gone, its current one is
+   the restored one. */
+static void write_rollback(struct recovery_plan *steps, const struct local_cluster *cluster)
+{
+    const char *stamp = steps->stamp;
+    add_step(steps, NULL, "Go back to the old data.");
+    append_shell(steps, "coracle cluster down --cluster-dir=%s\n", cluster->directory);
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        const char *data = cluster->nodes[i].data;
+        append_shell(
+            steps,
+            "[ -e %s/restored-%s/member ] || { mkdir -p %s/restored-%s && mv -T %s/member %s/restored-%s/member; }\n",
+            data, stamp, data, stamp, data, data, stamp);
+        append_shell(steps, "[ ! -e %s/member.old-%s ] || mv -T %s/member.old-%s %s/member\n", data, stamp, data, stamp,
+                     data);
+    }
+    steps->rollback = steps->items[--steps->count];
+    steps->items[steps->count] = (struct recovery_step){0};
+}
+
+void recovery_plan_for_local_cluster(struct recovery_plan *steps, const struct local_cluster *cluster)
+{
+    char name[64];
+    time_t now = time(NULL);
+    do {
+        set_stamp(steps, now++);
+    } while (is_stamp_taken(steps, cluster));
+    snprintf(name, sizeof name, "recovered-%s.snap", steps->stamp);
+    char *saved = local_cluster_path(cluster->directory, name, NULL);
+
+    add_step(steps, NULL, "Stop all nodes.");
+    append_shell(steps, "coracle cluster down --cluster-dir=%s\n", cluster->directory);
+    if (steps->backup == NULL) {
+        add_step(steps, NULL, "Save the data of %s.", steps->survey->members.items[steps->source].node_id);
+        save_source(steps, survey_member(steps->survey, steps->source)->directory, saved);
+    }
+
+    add_step(steps, NULL, "Make the data of a new cluster, beside the old ones. Go on only if this succeeds.");
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        append_restore_command(steps, saved, cluster->nodes[i].data);
+        append_shell(steps, " --config-file=%s\n", cluster->nodes[i].config_file);
+    }
+
+    /* Move all old data aside first, so that an interruption never leaves a mix of old and new members. */
+    steps->first_move = steps->count;
+    add_step(steps, NULL, "Set the old data aside, and put the new ones in their place.");
+    for (uint32_t i = 0; i < cluster->members.count; i++) move_aside(steps, cluster->nodes[i].data);
+    for (uint32_t i = 0; i < cluster->members.count; i++) move_into_place(steps, cluster->nodes[i].data);
+
+    add_step(steps, NULL, "Start the nodes.");
+    append_shell(steps, "coracle cluster up --detach --cluster-dir=%s\n", cluster->directory);
+    add_archiver_step(steps);
+    write_rollback(steps, cluster);
+    mem_free(saved);
+}
+
+/* ---- nodes on separate hosts ---- */
+
+static const char *directory_of(struct recovery_plan *steps, uint32_t position)
+{
+    const struct sighting *sighting = survey_member(steps->survey, position);
+    return sighting->directory != NULL && !sighting->is_gone ? sighting->directory : steps->data_dir;
+}
+
+/* Appends the connection flags for this member. Passwords and auth tokens are never printed. */
+static void append_connection_flags(struct recovery_plan *steps, const struct configured_member *member)
+{
+    const struct remote_options *remote = steps->remote;
+    const struct member_url *url = &member->client_urls.items[0];
+    char address[ADDRESS_TEXT_BYTES], user[256];
+    address_format(address, sizeof address, url->host, url->port);
+    append_shell(steps, url->https || remote_is_secured(remote) ? " --endpoints=https://%s" : " --endpoints=%s",
+                 address);
+    if (remote->tls.ca_file != NULL) append_shell(steps, " --cacert=%s", remote->tls.ca_file);
+    if (remote->tls.certificate != NULL) append_shell(steps, " --cert=%s", remote->tls.certificate);
+    if (remote->tls.key != NULL) append_shell(steps, " --key=%s", remote->tls.key);
+    if (remote->tls.skips_verification) append_shell(steps, " --insecure-skip-verify");
+    const char *name = remote->credentials.from[CREDENTIALS_FLAGS].user;
+    const char *password_file = remote->credentials.from[CREDENTIALS_FLAGS].password_file;
+    if (name != NULL) {
+        snprintf(user, sizeof user, "%.*s", (int)strcspn(name, ":"), name);
+        append_shell(steps, " --user=%s", user);
+    }
+    if (password_file != NULL) append_shell(steps, " --password-file=%s", password_file);
+    append_shell(steps, "\n");
+}
+
+/* Sets the variable for a single start. `systemctl start` returns once the node is serving. */
+static void start_with_variable(struct recovery_plan *steps, const char *variable, const char *value)
+{
+    append_shell(steps, "systemctl set-environment %s=%s\n", variable, value);
+    append_shell(steps, "systemctl start coracle\nsystemctl unset-environment %s\n", variable);
+}
+
+/* Returns the seed member, which restarts as a single-member cluster. It is a data member, preferably one whose host
+   survives, then the source, then a voter. */
+static uint32_t choose_seed_member(struct recovery_plan *steps)
+{
+    struct survey *survey = steps->survey;
+    uint32_t first = MEMBERS_MAX;
+    int best = -1;
+    for (uint32_t i = 0; i < survey->members.count; i++) {
+        int rank = (survey_member(survey, i)->is_gone ? 0 : 4) + (steps->backup == NULL && i == steps->source ? 2 : 0) +
+                   (survey->members.items[i].role == MEMBER_VOTER ? 1 : 0);
+        if (survey->members.items[i].witness || survey->members.items[i].node_id[0] == '\0' || rank <= best) continue;
+        best = rank;
+        first = i;
+    }
+    return first != MEMBERS_MAX ? first : 0;
+}
+
+static void restore_seed_member(struct recovery_plan *steps, uint32_t first)
+{
+    const struct configured_member *member = &steps->survey->members.items[first];
+    const char *file = steps->backup != NULL ? steps->backup->path : NULL, *directory = directory_of(steps, first);
+    char saved[64];
+    if (file == NULL) {
+        const struct sighting *source = survey_member(steps->survey, steps->source);
+        const char *name = steps->survey->members.items[steps->source].node_id, *host = member->peer_urls.items[0].host;
+        snprintf(saved, sizeof saved, "/var/tmp/recovered-%s.snap", steps->stamp);
+        file = saved;
+        add_step(steps, source->is_gone ? NULL : name, "Save the data of %s. Go on only if this succeeds.", name);
+        save_source(steps, source->directory != NULL ? source->directory : steps->data_dir, file);
+        if (source->is_gone || first != steps->source) {
+            append_shell(steps, strchr(host, ':') != NULL ? "scp %s 'root@['%s']':%s\n" : "scp %s root@%s:%s\n", file,
+                         host, file);
+        }
+    }
+    const char *needs = steps->backup == NULL ? ""
+                        : steps->backup->key_file != NULL
+                            ? ", which this machine must be able to read, as well as the key"
+                            : ", which this machine must be able to read";
+    add_step(steps, member->node_id, "Make the node's data from %s%s. Go on only if this succeeds.", file, needs);
+    if (survey_member(steps->survey, first)->is_gone) append_shell(steps, "systemctl stop coracle\n");
+    append_restore_command(steps, file, directory);
+    append_shell(steps, " --id=%s\n", member->node_id);
+
+    add_step(steps, member->node_id, "Set its old data aside, and put the new ones in their place.");
+    move_aside(steps, directory);
+    move_into_place(steps, directory);
+    append_shell(steps, "chown -R --reference=%s %s\n", directory, directory);
+}
+
+static void join_seed_member(struct recovery_plan *steps, uint32_t first, uint32_t position)
+{
+    const struct configured_member *member = &steps->survey->members.items[position];
+    const struct member_url *url = &member->peer_urls.items[0];
+    char address[ADDRESS_TEXT_BYTES];
+    address_format(address, sizeof address, url->host, url->port);
+    bool is_gone = survey_member(steps->survey, position)->is_gone;
+    add_step(steps, NULL, "Add %s again%s. This prints a token.", member->node_id,
+             is_gone ? ", once a machine with its address and its settings is there" : "");
+    /* Without --force, the previous member would have to be connected for some seconds first. */
+    append_shell(steps, "coracle member add %s --force", address);
+    if (member->witness) append_shell(steps, " --witness");
+    if (member->role == MEMBER_LEARNER) append_shell(steps, " --learner");
+    append_connection_flags(steps, &steps->survey->members.items[first]);
+    /* A seed member that joined after bootstrap isn't among the initial members, so a joining node wouldn't find it. */
+    url = &steps->survey->members.items[first].peer_urls.items[0];
+    address_format(address, sizeof address, url->host, url->port);
+    add_step(steps, member->node_id,
+             "Let it join without data. Its cluster.json or its `join` must name a member that runs, such as %s (%s). "
+             "Put that token in the place of TOKEN.",
+             steps->survey->members.items[first].node_id, address);
+    if (is_gone) append_shell(steps, "systemctl stop coracle\n");
+    move_aside(steps, directory_of(steps, position));
+    start_with_variable(steps, "CORACLE_JOIN_TOKEN", "TOKEN");
+}
+
+void recovery_plan_for_hosts(struct recovery_plan *steps)
+{
+    struct survey *survey = steps->survey;
+    uint32_t first = choose_seed_member(steps), count = survey->members.count;
+    set_stamp(steps, time(NULL));
+    for (uint32_t i = 0; i < count; i++) {
+        if (survey_member(survey, i)->is_gone || survey->members.items[i].node_id[0] == '\0') continue;
+        add_step(steps, survey->members.items[i].node_id, "Stop the node.");
+        append_shell(steps, "systemctl stop coracle\n");
+    }
+    const struct sighting *own = survey_member(survey, first);
+    bool restores = steps->backup != NULL || first != steps->source || own->corrupt || own->is_gone;
+    if (restores) {
+        restore_seed_member(steps, first);
+    } else {
+        add_step(steps, survey->members.items[first].node_id,
+                 "Start it once without force_new_cluster, which is ignored if the last start had it, too.");
+        start_with_variable(steps, "CORACLE_FORCE_NEW_CLUSTER", "false");
+        append_shell(steps, "systemctl stop coracle\n");
+    }
+    add_step(steps, survey->members.items[first].node_id,
+             "Let it go on alone. From here on, the cluster serves again.");
+    start_with_variable(steps, "CORACLE_FORCE_NEW_CLUSTER", "true");
+    /* Add surviving data members first, then data members on lost hosts, then witnesses. */
+    for (int round = 0; round < 3; round++) {
+        for (uint32_t i = 0; i < count; i++) {
+            int own_round = survey->members.items[i].witness ? 2 : survey_member(survey, i)->is_gone ? 1 : 0;
+            if (i == first || own_round != round || survey->members.items[i].node_id[0] == '\0') continue;
+            /* If two members have the same name, one is about to replace the other. */
+            if (configuration_find_name(&survey->members, survey->members.items[i].node_id) !=
+                    &survey->members.items[i] ||
+                strcmp(survey->members.items[i].node_id, survey->members.items[first].node_id) == 0)
+                continue;
+            join_seed_member(steps, first, i);
+        }
+    }
+    add_step(steps, NULL, "Check the result, and make a backup soon.");
+    append_shell(steps, "coracle status");
+    append_connection_flags(steps, &survey->members.items[first]);
+    if (restores) add_archiver_step(steps);
+}
+
+void recovery_plan_free(struct recovery_plan *steps)
+{
+    for (uint32_t i = 0; i < steps->count; i++) {
+        buffer_free(&steps->items[i].what);
+        buffer_free(&steps->items[i].commands);
+    }
+    buffer_free(&steps->rollback.what);
+    buffer_free(&steps->rollback.commands);
+}

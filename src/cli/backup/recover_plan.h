@@ -1,0 +1,78 @@
+/*
+ * recover_plan.h - builds the shell commands that recover a cluster, for each host, and checks that they can succeed.
+ * Nothing is executed here.
+ *
+ * On separate hosts, one seed member restarts as a single-member cluster (--force-new-cluster), and the others rejoin
+ * with join tokens. So service resumes before lost hosts are replaced, and no node's settings change. If the data comes
+ * from elsewhere, it is first restored on the seed member's host.
+ *
+ * In a local cluster, all nodes are restored from one file. That needs no credentials and no one-time flags.
+ *
+ * No command deletes data. Old directories are renamed, and only after the new data is complete in a staging directory
+ * next to them.
+ */
+#ifndef CORACLE_CLI_BACKUP_RECOVER_PLAN_H
+#define CORACLE_CLI_BACKUP_RECOVER_PLAN_H
+
+#include "cli/backup/recover_survey.h"
+#include "cli/run/local_cluster.h"
+#include "store/store.h"
+
+/*
+ * The preflight functions check a recovery's inputs before its plan is printed or run. They change nothing, print each
+ * problem, and return false if there is one.
+ */
+
+/* The data to restore. */
+struct recovery_source {
+    char *path;     /* owned; an absolute path or an S3 URL; NULL if the source is a member */
+    char *key_file; /* absolute, or NULL; owned */
+    bool is_archive;
+    store_revision revision;
+    uint64_t cluster_id;     /* the source's cluster; 0 if unknown */
+    uint64_t saved_bytes;    /* the size of the backup that must be taken first, or 0 */
+    uint64_t restored_bytes; /* the estimated size of one member's files after the restore */
+};
+
+/* Reads everything that a restore of this backup or archive would read. `key_file` may be NULL. A `revision` of 0 means
+   the newest state. `out` must be zeroed, and must be freed even after a failure. */
+bool preflight_read_backup(const char *path, const char *key_file, store_revision revision,
+                           struct recovery_source *out);
+/* Like preflight_read_backup, for the files of the member with this config file. The member may be running. */
+bool preflight_read_member(const char *config_file, struct recovery_source *out);
+void recovery_source_free(struct recovery_source *source);
+
+/* Checks that each node can be restored and started: its settings, name, members, permissions and free space. */
+bool preflight_check_local_cluster(const struct local_cluster *cluster, const struct recovery_source *source);
+
+/* Three steps per member (stop, add, start), and four more: save, restore, verify, and resume the archiver. */
+#define STEPS_MAX (3 * MEMBERS_MAX + 4)
+
+/* Both buffers are NUL-terminated; `size` excludes the NUL. */
+struct recovery_step {
+    const char *machine; /* borrowed; the member on whose host to run it, or NULL for this host */
+    struct buffer what;
+    struct buffer commands; /* newline-terminated shell commands; may be empty */
+};
+
+/* The caller sets the first group of fields, whose pointers are borrowed, and zeroes the rest. */
+struct recovery_plan {
+    struct survey *survey;
+    uint32_t source;                      /* index of the member whose data is used, if `backup` is NULL */
+    const struct recovery_source *backup; /* a file or an archive, or NULL */
+    const char *data_dir;                 /* assumed for nodes whose directories weren't surveyed */
+    const struct remote_options *remote;  /* the operator's connection flags */
+
+    struct recovery_step items[STEPS_MAX];
+    uint32_t count;
+    /* For a local cluster: the first step that moves data, and the commands that roll back from any point after it. */
+    uint32_t first_move;
+    struct recovery_step rollback;
+    char stamp[32]; /* makes the names of new files and old directories unique */
+};
+
+void recovery_plan_for_hosts(struct recovery_plan *steps);
+void recovery_plan_for_local_cluster(struct recovery_plan *steps, const struct local_cluster *cluster);
+void recovery_plan_free(struct recovery_plan *steps);
+
+#endif

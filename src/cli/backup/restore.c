@@ -1,0 +1,230 @@
+/*
+ * restore.c - `coracle restore`: flags, help and output. The restore itself is in src/backup/restore.
+ */
+#define _GNU_SOURCE 1
+#include "cli/commands.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "backup/restore/restore.h"
+#include "backup/timestamp.h"
+#include "cli/backup/archive.h"
+#include "cli/cli.h"
+#include "cli/progress.h"
+#include "node/config.h"
+#include "node/join.h"
+
+static const char usage[] =
+    "Usage: coracle restore FILE --id=NAME --data-dir=DIR [--cluster-config-path=PATH] [flags]\n\n"
+    "Makes the data of node NAME from FILE, in an empty directory. FILE comes from `coracle backup` or\n"
+    "`etcdctl snapshot save`, or is the data directory of a stopped etcd. Do this for every member of the new\n"
+    "cluster, with the same FILE and the same cluster configuration; then start them. They form a new cluster,\n"
+    "which refuses members and logs of the old one.\n\n"
+    "FILE may also be the TARGET of `coracle archive`. Then the cluster is as it was at the moment that --at or\n"
+    "--revision names, or at the newest one. Give the same moment for all members.\n\n"
+    "Revisions jump far ahead, so that clients notice that the data may be older, and read them again. With\n"
+    "--keep-revisions, clients go on where they were: use it only if nothing was written after FILE was saved.\n\n"
+    "If you restore the same FILE again, give all members a new --initial-cluster-token. Otherwise a\n"
+    "member of the first attempt that is still running is taken for one of the second, and stops it.\n\n"
+    "Flags, besides those that the node will be started with (`coracle serve --help`):\n"
+    "  --at=TIME\n"
+    "      Restore an archive with the changes that were made before this second:\n"
+    "      " TIMESTAMP_EXAMPLES ".\n"
+    "  --revision=N\n"
+    "      Restore an archive with the changes up to this revision.\n"
+    "  --timeline=N\n"
+    "      Restore this timeline of an archive that has had several clusters; `coracle archive check` lists them.\n"
+    "  --key-file=PATH\n"
+    "      The key with which the archive is encrypted. Beside the node's --cert-file, call it --archive-key-file.\n"
+    "  --keep-revisions\n"
+    "      Keep the revisions and the older versions of keys, so that watches resume and conditions on revisions\n"
+    "      still hold. Give it for all members alike.\n"
+    "  --without-users\n"
+    "      Drop all users and roles, and switch authentication off, for example if root's password is lost. Give it\n"
+    "      for all members alike.\n\n"
+    "Examples:\n"
+    "  coracle restore monday.snap --id=one --data-dir=one.coracle\n"
+    "  coracle restore monday.snap --config-file=/etc/coracle/coracle.json\n"
+    "  coracle restore s3://backups/coracle --at=14:02:17 --config-file=/etc/coracle/coracle.json\n"
+    "  etcdctl snapshot save last.db && coracle restore last.db --keep-revisions --id=one --data-dir=one.coracle\n";
+
+static int restore_from(const char *source, struct archive_state *archived, unsigned what, const struct config *config,
+                        const struct configuration *cluster)
+{
+    const struct restore_request request = {
+        .source = source,
+        .archived = archived,
+        .what = what,
+        .config = config,
+        .cluster = cluster,
+        .observer = cli_observer(),
+    };
+    struct restore_result result;
+    char text[ERROR_TEXT_BYTES];
+    if (restore_run(&request, &result, text) != ERR_OK) return cli_fail(CLI_FAILED, "%s", text);
+
+    printf("restored %s: %" PRIu64 " key%s at revision %" PRId64 "\n", config_text(config, SETTING_NODE_ID),
+           result.key_count, cli_plural(result.key_count), result.revision);
+    printf("  the new cluster is %016" PRIx64 ", of %u member%s\n", result.cluster_id, cluster->count,
+           cli_plural(cluster->count));
+    return CLI_OK;
+}
+
+int restore_node(const char *file, unsigned what, const struct config *config, const struct configuration *cluster)
+{
+    return restore_from(file, NULL, what, config, cluster);
+}
+
+/* The flags for an archive; NULL if they aren't given. */
+struct archive_flags {
+    const char *at, *revision, *timeline, *key_file;
+};
+
+static void parse_restore_point(const struct archive_flags *flags, struct recovery_target *out, struct buffer *problems)
+{
+    uint64_t revision = 0;
+    if (flags->at != NULL && flags->revision != NULL) {
+        buffer_append_string(problems, "give only one of --at and --revision\n");
+    } else if (flags->at != NULL && !timestamp_parse(flags->at, time(NULL), &out->time_s, problems)) {
+        buffer_append_string(problems, " (--at)\n");
+    } else if (flags->revision != NULL &&
+               (!options_parse_number(flags->revision, &revision) || revision == 0 || revision > INT64_MAX)) {
+        buffer_append_format(problems, "--revision: \"%s\" isn't a number above 0\n", flags->revision);
+    }
+    if (flags->timeline != NULL && (!options_parse_number(flags->timeline, &out->timeline) || out->timeline == 0)) {
+        buffer_append_format(problems, "--timeline: \"%s\" isn't a number above 0\n", flags->timeline);
+    }
+    out->has_time = flags->at != NULL;
+    out->revision = (store_revision)revision;
+}
+
+static int restore_archive(const char *location, const char *key_file, struct recovery_target point, unsigned what,
+                           const struct config *config, const struct configuration *cluster)
+{
+    /* Loading an archive is slow, so check the destination first. */
+    char problem[ERROR_TEXT_BYTES];
+    if (restore_check_destination(config, problem) != ERR_OK) return cli_fail(CLI_FAILED, "%s", problem);
+
+    struct archive_state *state = cli_archive_load(location, key_file, point);
+    if (state == NULL)
+        return cli_fail(CLI_FAILED, "nothing was restored; --revision=N or --at=TIME names another moment");
+    store_revision revision = archive_state_revision(state);
+    uint64_t time_ms = archive_state_time_ms(state);
+    char timeline[48] = "";
+    if (archive_state_newest_timeline(state) > 1)
+        snprintf(timeline, sizeof timeline, " --timeline=%" PRIu64, archive_state_timeline(state));
+    archive_state_warn(state, cli_observer());
+    int exit_code = restore_from(location, state, what, config, cluster);
+    archive_state_free(state);
+    if (exit_code != CLI_OK) return exit_code;
+    char text[CALENDAR_TEXT_BYTES];
+    printf("  it has the archive's changes up to revision %" PRId64 ", and all from before %s\n", revision,
+           timestamp_format((int64_t)(time_ms / 1000), text));
+    if (cluster->count > 1 && point.has_time) {
+        printf("  restore the other members with --at=%s%s\n", calendar_format(point.time_s, text), timeline);
+    } else if (cluster->count > 1) {
+        printf("  restore the other members with --revision=%" PRId64 "%s\n", revision, timeline);
+    }
+    return CLI_OK;
+}
+
+/* Removes a flag and its value from the arguments. Returns the value, or NULL if the flag isn't there. */
+static const char *extract_flag_value(const char *name, int *argument_count, char **arguments)
+{
+    const char *value = NULL;
+    size_t size = strlen(name);
+    int kept = 0;
+    for (int i = 0; i < *argument_count; i++) {
+        if (strcmp(arguments[i], name) == 0) {
+            value = i + 1 < *argument_count ? arguments[++i] : "";
+        } else if (strncmp(arguments[i], name, size) == 0 && arguments[i][size] == '=') {
+            value = arguments[i] + size + 1;
+        } else {
+            arguments[kept++] = arguments[i];
+        }
+    }
+    *argument_count = kept;
+    return value;
+}
+
+/* Removes a boolean flag from the arguments, and returns true if it was there. The remaining flags are parsed as for
+   `serve`. */
+static bool extract_switch(const char *name, int *argument_count, char **arguments)
+{
+    int kept = 0;
+    for (int i = 0; i < *argument_count; i++) {
+        if (strcmp(arguments[i], name) != 0) arguments[kept++] = arguments[i];
+    }
+    bool found = kept < *argument_count;
+    *argument_count = kept;
+    return found;
+}
+
+/* Requires an explicit data directory, because the default is relative to the working directory. A node started
+   elsewhere, such as by systemd, would find no data and bootstrap an empty cluster. */
+static void check_data_directory(const struct config *config, struct buffer *problems)
+{
+    bool given = config->values[SETTING_DATA_DIR].source != CONFIG_DEFAULT ||
+                 config->values[SETTING_RAFT_STATE_PATH].source != CONFIG_DEFAULT;
+    if (given) return;
+    config_problem(config, problems, SETTING_DATA_DIR, "must be given, so that the node finds the new data",
+                   "add it to the node's settings, or give --data-dir; the package's service uses /var/lib/coracle");
+}
+
+int restore_command(int argument_count, char **arguments)
+{
+    struct config config;
+    struct configuration cluster;
+    struct buffer problems = {0};
+    char listen_host[ADDRESS_BYTES_MAX + 1];
+    unsigned what = RESTORE_STATE;
+    if (extract_switch("--keep-revisions", &argument_count, arguments)) what |= RESTORE_HISTORY;
+    if (extract_switch("--without-users", &argument_count, arguments)) what |= RESTORE_WITHOUT_USERS;
+    struct archive_flags flags;
+    struct recovery_target point = {0};
+    flags.at = extract_flag_value("--at", &argument_count, arguments);
+    flags.revision = extract_flag_value("--revision", &argument_count, arguments);
+    flags.timeline = extract_flag_value("--timeline", &argument_count, arguments);
+    flags.key_file = extract_flag_value("--archive-key-file", &argument_count, arguments);
+    bool is_archive = flags.at != NULL || flags.revision != NULL || flags.timeline != NULL || flags.key_file != NULL ||
+                      (argument_count > 0 && archive_exists_at(arguments[0]));
+    bool has_certificate = false; /* with --cert-file, --key-file is the node's TLS key */
+    for (int i = 0; i < argument_count; i++) has_certificate |= strncmp(arguments[i], "--cert-file", 11) == 0;
+    if (is_archive && flags.key_file == NULL && !has_certificate) {
+        flags.key_file = extract_flag_value("--key-file", &argument_count, arguments);
+    }
+    parse_restore_point(&flags, &point, &problems);
+    bool has_file = argument_count > 0 && arguments[0][0] != '-';
+    config_load(&config, argument_count - has_file, arguments + has_file, environ, &problems);
+    if (!config.help && !has_file) {
+        buffer_append_string(&problems, "FILE has to come first; usage: coracle restore FILE [flags]\n");
+    } else if (!config.help) {
+        join_resolve(&config, &cluster, listen_host, &problems);
+        if (cluster.joins) {
+            config_problem(
+                &config, &problems, SETTING_CLUSTER_CONFIG_PATH,
+                "must name this node and all other members of the new cluster",
+                "give it in location of join; or restore only the others, and start this node without data: it "
+                "joins them");
+        }
+        check_data_directory(&config, &problems);
+        config_check_paths(&config, &problems);
+    }
+    int exit_code = CLI_USAGE;
+    if (config.help) {
+        exit_code = CLI_OK;
+        fputs(usage, stdout);
+    } else if (problems.size > 0) {
+        cli_print_error(buffer_bytes(&problems));
+    } else if (is_archive) {
+        exit_code = restore_archive(arguments[0], flags.key_file, point, what, &config, &cluster);
+    } else {
+        exit_code = restore_node(arguments[0], what, &config, &cluster);
+    }
+    buffer_free(&problems);
+    config_free(&config);
+    return exit_code;
+}

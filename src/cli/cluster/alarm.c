@@ -1,0 +1,65 @@
+/* alarm.c - `coracle alarm list` and `coracle alarm disarm`. */
+#include <inttypes.h>
+
+#include "cli/call.h"
+#include "cli/cli.h"
+
+static void print_alarms(struct call_run *run, const void *response, struct buffer *out)
+{
+    static const char *const names[] = {"none", "NOSPACE", "CORRUPT"};
+    const Etcdserverpb__AlarmResponse *list = response;
+    for (size_t i = 0; i < list->n_alarms; i++) {
+        unsigned number = (unsigned)list->alarms[i]->alarm;
+        const char *name = number < ARRAY_COUNT(names) ? names[number] : "unknown";
+        if (run->as_etcdctl) {
+            buffer_append_format(out, "memberID:%" PRIu64 " alarm:%s\n", list->alarms[i]->memberid, name);
+        } else {
+            buffer_append_format(out, "%016" PRIx64 "  %s\n", list->alarms[i]->memberid, name);
+        }
+    }
+}
+
+/* Disarms each active alarm, and prints those that were disarmed. */
+static int run_alarm_disarm(struct call_run *run)
+{
+    Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
+    const Etcdserverpb__AlarmResponse *list = call_request(run, ETCD_ALARM, &request.base);
+    if (list == NULL) return run->exit_code;
+    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    Etcdserverpb__AlarmResponse disarmed = ETCDSERVERPB__ALARM_RESPONSE__INIT;
+    size_t count = list->n_alarms;
+    Etcdserverpb__AlarmMember *alarms = arena_alloc(&run->arena, count * sizeof *alarms);
+    disarmed.alarms = arena_alloc(&run->arena, count * sizeof *disarmed.alarms);
+    /* Copy the alarms, since the next request invalidates the list. */
+    for (size_t i = 0; i < count; i++) alarms[i] = *list->alarms[i];
+    request.action = ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
+    for (size_t i = 0; i < count; i++) {
+        request.memberid = alarms[i].memberid;
+        request.alarm = alarms[i].alarm;
+        list = call_request(run, ETCD_ALARM, &request.base);
+        if (list == NULL) return run->exit_code;
+        if (list->n_alarms > 0) disarmed.alarms[disarmed.n_alarms++] = &alarms[i];
+    }
+    if (run->format == CALL_FIELDS) disarmed.header = &header; /* etcdctl prints a zeroed header in this format */
+    struct buffer out = {0};
+    if (!call_print_response(run, ETCD_ALARM, &disarmed.base)) print_alarms(run, &disarmed, &out);
+    cli_print_and_free(&out);
+    return run->exit_code;
+}
+
+const struct call alarm_calls[] = {
+    {.usage = "alarm list",
+     .summary = "list the active alarms",
+     .description = "Prints the alarms that are on, with the member's id: NOSPACE (its disk is full or the quota was\n"
+                    "exceeded, and puts are refused) or CORRUPT (its data differ from the others').\n",
+     CALL_REQUEST(ETCD_ALARM, etcdserverpb__alarm_request),
+     .print = print_alarms},
+    {.usage = "alarm disarm",
+     .summary = "disarm all alarms",
+     .description =
+         "Disarms the alarms that don't end by themselves, such as NOSPACE of a store above its quota, and\n"
+         "prints them. Delete keys first, or raise --quota-bytes on all nodes. The alarm of a full disk ends\n"
+         "by itself when there is space again.\n",
+     .run = run_alarm_disarm},
+    {0},
+};

@@ -1,0 +1,25 @@
+/*
+ * doctor.h - `coracle doctor --bundle`: writes a tar file for a bug report, with versions, each member's status and
+ * metrics, settings, and the end of a log.
+ *
+ * Keys, values and secrets are omitted. The log contains keys only in "permission denied" lines, which are truncated
+ * before the key.
+ */
+#ifndef CORACLE_CLI_CLUSTER_DOCTOR_H
+#define CORACLE_CLI_CLUSTER_DOCTOR_H
+
+#include "cli/remote.h"
+
+struct bug_report {
+    const struct remote_options *remote;
+    const char *config_file; /* of a local node; may be NULL */
+    const char *log_file;    /* NULL selects the systemd journal */
+};
+
+/* Writes the bundle, even if no node responds. Returns the exit code. */
+int bug_report_write(const struct bug_report *report, const char *path);
+
+/* Appends a log line with any key redacted. */
+void bug_report_append_log_line(const char *line, struct buffer *out);
+
+#endif

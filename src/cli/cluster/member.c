@@ -1,0 +1,459 @@
+/*
+ * member.c - `coracle member list`, `add`, `remove`, `update`, `promote` and `replace`, and `coracle upgrade finish`.
+ */
+#include "cli/call.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/release.h"
+#include "cli/cli.h"
+#include "cli/terminal.h"
+#include "codec/base64.h"
+#include "codec/json.h"
+#include "os/crypto.h"
+#include "replog/cluster/configuration.h"
+#include "replog/cluster/join_token.h"
+
+#define MEMBERS_PATH "/v1/cluster/members"
+/* Longer than the node's --api-timeout, so that the node doesn't keep retrying after the command has timed out. */
+#define TIMEOUT_MS 10000u
+
+static bool learner, witness, force, detach;
+static const char *with;
+
+/* Sends a REST request whose response lists the members. `body` is a JSON object, or NULL. Returns the response,
+   allocated in `arena`. On failure, prints the error and returns NULL. */
+static const json_t *send_members_request(struct call_run *run, struct arena *arena, const char *method,
+                                          const char *path, const struct buffer *body)
+{
+    if (!call_connect(run, false)) return NULL;
+    const char *text = body != NULL ? (const char *)body->data : "";
+    const json_t *root = session_call_json(run->session, method, path, text, "members", arena);
+    run->exit_code = root != NULL ? CLI_OK : remote_fail(run->session, NULL);
+    return root;
+}
+
+/* Returns the URL path of the member whose name or ID is the first argument, followed by `rest`. The server checks that
+   the member exists. */
+static const char *path_of_member(struct call_run *run, const char *rest)
+{
+    struct buffer path = {0};
+    buffer_append_string(&path, MEMBERS_PATH "/");
+    for (const char *at = run->arguments[0]; *at != 0; at++)
+        buffer_append_format(&path, member_url_is_host_byte((uint8_t)*at) ? "%c" : "%%%02X", (uint8_t)*at);
+    buffer_append(&path, rest, strlen(rest) + 1);
+    char *copy = memcpy(arena_alloc(&run->arena, path.size), path.data, path.size);
+    buffer_free(&path);
+    return copy;
+}
+
+/* Appends a list such as "10.0.0.4:6666,10.0.0.5:6666" as the JSON field "peer_urls". Records a usage error if an
+   address is invalid. */
+static void append_peer_urls_json(struct call_run *run, const char *urls, struct buffer *body)
+{
+    buffer_append_string(body, "\"peer_urls\":[");
+    for (const char *at = urls, *end; at != NULL; at = *end == ',' ? end + 1 : NULL) {
+        struct member_url url;
+        struct bytes text = bytes_of(at, strcspn(at, ","));
+        end = at + text.size;
+        if (!member_url_parse(text, &url)) {
+            call_reject(run, CTL_BAD_ARGUMENTS,
+                        "\"%s\" isn't a valid address; write HOST:PORT, or several with commas between them", urls);
+        }
+        if (at > urls) buffer_append_byte(body, ',');
+        json_write_string(body, text);
+    }
+    buffer_append_byte(body, ']');
+}
+
+/* ---- members as text ---- */
+
+/* Returns NULL past the last member. */
+static const json_t *member_json_at(const json_t *root, size_t index)
+{
+    return json_array_get(json_object_get(root, "members"), index);
+}
+
+/* A member has no name until its node has joined. */
+static bool member_has_started(const json_t *member)
+{
+    return json_get_text(member, "node_id")[0] != '\0';
+}
+
+/* Returns the member's state, in one or two words. */
+static const char *member_state_name(const json_t *member)
+{
+    if (!member_has_started(member)) return "not started";
+    if (json_get_flag(member, "joining")) return "catching up";
+    if (json_get_flag(member, "learner")) return "learner";
+    if (json_get_flag(member, "witness")) return "witness";
+    return json_get_flag(member, "is_leader") ? "leader" : "voter";
+}
+
+static void print_member_table(const json_t *root)
+{
+    const json_t *member;
+    int name = 4, peer = 12;
+    for (size_t i = 0; (member = member_json_at(root, i)) != NULL; i++) {
+        name = MAX(name, (int)strlen(json_get_text(member, "node_id")));
+        peer = MAX(peer, (int)strlen(json_get_text(member, "rpc_address")));
+    }
+    printf("%-16s  %-*s  %-11s  %-9s  %-*s  %s\n", "ID", name, "NAME", "STATE", "REACHABLE", peer, "PEER ADDRESS",
+           "CLIENT ADDRESS");
+    for (size_t i = 0; (member = member_json_at(root, i)) != NULL; i++) {
+        const char *node_id = json_get_text(member, "node_id");
+        bool reachable = json_get_flag(member, "reachable");
+        printf("%-16s  %-*s  %-11s  %-9s  %-*s  %s\n", json_get_text(member, "member_id"), name,
+               node_id[0] ? node_id : "-", member_state_name(member), reachable ? "yes" : "no", peer,
+               json_get_text(member, "rpc_address"), json_get_text(member, "api_address"));
+    }
+}
+
+/* Prints the response, and adds the join token unless it is empty. */
+static void print_members_json(const json_t *root, const char *token)
+{
+    struct buffer out = {0};
+    json_append_value(&out, root, " ");
+    if (token[0] != '\0') {
+        out.size--; /* reopens the object by dropping its closing brace */
+        json_append_format(&out, ", 'join_token': %s}", token);
+    }
+    buffer_append_byte(&out, '\n');
+    cli_print_and_free(&out);
+}
+
+/* ---- list, remove, update, promote ---- */
+
+static int run_member_list(struct call_run *run)
+{
+    const json_t *root = send_members_request(run, &run->arena, "GET", MEMBERS_PATH, NULL);
+    if (root != NULL && run->remote.json) print_members_json(root, "");
+    if (root != NULL && !run->remote.json) print_member_table(root);
+    return run->exit_code;
+}
+
+/* Sends the request. Prints `done` followed by the response's `field`, or the response as JSON. */
+static int send_member_change(struct call_run *run, const char *method, const char *path, const struct buffer *body,
+                              const char *done, const char *field)
+{
+    const json_t *root = send_members_request(run, &run->arena, method, path, body);
+    if (root != NULL && run->remote.json) print_members_json(root, "");
+    if (root != NULL && !run->remote.json) printf("%s %s\n", done, json_get_text(root, field));
+    return run->exit_code;
+}
+
+static int run_member_remove(struct call_run *run)
+{
+    return send_member_change(run, "DELETE", path_of_member(run, force ? "?force=true" : ""), NULL, "removed",
+                              "member_id");
+}
+
+static int run_member_update(struct call_run *run)
+{
+    struct buffer body = {0};
+    buffer_append_byte(&body, '{');
+    append_peer_urls_json(run, run->arguments[1], &body);
+    buffer_append(&body, "}", 2);
+    send_member_change(run, "PUT", path_of_member(run, ""), &body, "changed", "member_id");
+    buffer_free(&body);
+    return run->exit_code;
+}
+
+static int run_member_promote(struct call_run *run)
+{
+    return send_member_change(run, "POST", path_of_member(run, "/promote"), NULL, "promoted", "member_id");
+}
+
+/* ---- add ---- */
+
+/* The lifetime of a join token. */
+#define TOKEN_SECONDS 3600
+
+/* Generates a join token that pins the current members' keys, and adds its public key to the request body. The token
+   itself is never sent. Returns false if no member has a key ID. */
+static bool generate_join_token(const json_t *now, struct buffer *body, char token[static JOIN_TOKEN_TEXT_BYTES])
+{
+    struct join_token credential = {.key = os_key_generate()};
+    const json_t *member;
+    for (size_t i = 0; (member = member_json_at(now, i)) != NULL; i++)
+        join_token_add_member(&credential, bytes_of_string(json_get_text(member, "key_id")));
+    if (credential.member_count == 0) return false;
+    join_token_format(&credential, token);
+
+    struct public_key public = os_keys.public_of(&credential.key);
+    struct buffer text = {0};
+    base64_encode(bytes_of(public.bytes, KEY_BYTES), &text);
+    buffer_append_byte(&text, '\0');
+    json_append_format(body, ",'token_key':%s,'token_ends':%ld", (const char *)text.data,
+                       (long)time(NULL) + TOKEN_SECONDS);
+    buffer_free(&text);
+    return true;
+}
+
+/* Returns the address of a reachable member that the joining node can authenticate with its join token, or "". */
+static const char *address_to_join(const json_t *now)
+{
+    const json_t *member;
+    for (size_t i = 0; (member = member_json_at(now, i)) != NULL; i++) {
+        const char *address = json_get_text(member, "rpc_address");
+        bool is_usable = json_get_flag(member, "reachable") && json_get_text(member, "key_id")[0] != '\0';
+        if (is_usable && terminal_is_plain_for_shell(address, "[]")) return address;
+    }
+    return "";
+}
+
+/* If the member's node hasn't started, explains how to replace a lost join token. */
+static void explain_lost_token(const json_t *member)
+{
+    const char *id = json_get_text(member, "member_id");
+    if (member_has_started(member) || !terminal_is_plain_for_shell(id, "")) return;
+    fprintf(stderr,
+            "the node of the new member %s hasn't started; if its join token is lost, run `coracle member remove %s`, "
+            "and then this command again\n",
+            id, id);
+}
+
+/* Returns true if `address` occurs in `urls`, a comma-separated list whose items may have a scheme. */
+static bool has_address(const char *urls, const char *address)
+{
+    size_t size = strlen(address);
+    for (const char *at = urls; size > 0 && (at = strstr(at, address)) != NULL; at++) {
+        if ((at == urls || at[-1] == ',' || at[-1] == '/') && (at[size] == ',' || at[size] == '\0')) return true;
+    }
+    return false;
+}
+
+/* Adds a member with these addresses, and prints how to start its node. `now` is the current member list. `body` is a
+   JSON object without its closing brace. */
+static int add_member_with_token(struct call_run *run, const char *urls, const json_t *now, struct buffer *body)
+{
+    char token[JOIN_TOKEN_TEXT_BYTES];
+    if (!generate_join_token(now, body, token)) {
+        return run->exit_code = cli_fail(CLI_FAILED, "can't make a join token, since the node reports no member's key; "
+                                                     "use the same release of `coracle` as the cluster");
+    }
+    if (witness) buffer_append_string(body, ",\"witness\":true");
+    buffer_append(body, "}", 2);
+    const json_t *root = send_members_request(run, &run->arena, "POST", MEMBERS_PATH, body), *member;
+    if (root == NULL) {
+        for (size_t i = 0; session_error(run->session) == ERR_URL_IN_USE && (member = member_json_at(now, i)) != NULL;
+             i++) {
+            if (has_address(urls, json_get_text(member, "rpc_address"))) explain_lost_token(member);
+        }
+        return run->exit_code;
+    }
+    if (run->remote.json) {
+        print_members_json(root, token);
+    } else {
+        printf("added %s; start its node within an hour, with %s--join=%s --join-token=%s\n",
+               json_get_text(root, "member_id"), witness ? "--witness " : "", address_to_join(now), token);
+    }
+    fflush(stdout); /* `member replace` now waits for the node, which needs this token */
+    return run->exit_code;
+}
+
+static int run_member_add(struct call_run *run)
+{
+    struct buffer body = {0};
+    buffer_append_byte(&body, '{');
+    append_peer_urls_json(run, run->arguments[0], &body);
+    if (learner) buffer_append_string(&body, ",\"learner\":true");
+    if (force) buffer_append_string(&body, ",\"force\":true");
+    const json_t *now = send_members_request(run, &run->arena, "GET", MEMBERS_PATH, NULL);
+    if (now != NULL) add_member_with_token(run, run->arguments[0], now, &body);
+    buffer_free(&body);
+    return run->exit_code;
+}
+
+/* ---- replace ---- */
+
+/* Returns the member with this name or ID or, with `successor`, the member that is replacing it. Returns NULL if there
+   is none. The result is borrowed from `root`. */
+static const json_t *find_member_json(const json_t *root, const char *member, bool successor)
+{
+    const json_t *row;
+    const char *id = NULL;
+    for (size_t i = 0; (row = member_json_at(root, i)) != NULL; i++) {
+        bool named = strcmp(json_get_text(row, "node_id"), member) == 0 && json_object_get(row, "replaces") == NULL;
+        if (!named && strcmp(json_get_text(row, "member_id"), member) != 0) continue;
+        if (!successor) return row;
+        id = json_get_text(row, "member_id");
+    }
+    if (id == NULL) return NULL;
+    for (size_t i = 0; (row = member_json_at(root, i)) != NULL; i++) {
+        if (strcmp(json_get_text(row, "replaces"), id) == 0) return row;
+    }
+    return NULL;
+}
+
+enum replacement_phase {
+    REPLACEMENT_UNKNOWN,
+    REPLACEMENT_PENDING,
+    REPLACEMENT_NOT_STARTED,
+    REPLACEMENT_CATCHING_UP,
+    REPLACEMENT_VOTING,
+    REPLACEMENT_DONE,
+};
+
+static enum replacement_phase replacement_phase_of(const json_t *root, const char *old_id)
+{
+    if (find_member_json(root, old_id, false) == NULL) return REPLACEMENT_DONE;
+    const json_t *successor = find_member_json(root, old_id, true);
+    if (successor == NULL) return REPLACEMENT_PENDING;
+    if (!member_has_started(successor)) return REPLACEMENT_NOT_STARTED;
+    return json_get_flag(successor, "joining") ? REPLACEMENT_CATCHING_UP : REPLACEMENT_VOTING;
+}
+
+/* Polls until the old member has left, and prints each change of phase. Returns the exit code. */
+static int wait_for_replacement(struct call_run *run, const char *old_id)
+{
+    static const char *const messages[] = {
+        [REPLACEMENT_PENDING] = "waiting",
+        [REPLACEMENT_NOT_STARTED] = "waiting for the new node: start it with --join and its --join-token",
+        [REPLACEMENT_CATCHING_UP] = "the new member catches up",
+        [REPLACEMENT_VOTING] = "the new member votes; the old one leaves",
+        [REPLACEMENT_DONE] = "done: the old member has left",
+    };
+    struct arena arena = {0};
+    enum replacement_phase phase = REPLACEMENT_UNKNOWN;
+
+    while (phase != REPLACEMENT_DONE && (run->exit_code == CLI_OK || run->exit_code == CLI_UNAVAILABLE)) {
+        const json_t *root = send_members_request(run, &arena, "GET", MEMBERS_PATH, NULL);
+        enum replacement_phase previous = phase;
+        if (root != NULL) phase = replacement_phase_of(root, old_id);
+        if (phase != previous) fprintf(stderr, "%s\n", messages[phase]);
+        if (phase == REPLACEMENT_DONE && run->remote.json) print_members_json(root, "");
+        if (phase != REPLACEMENT_DONE) usleep(500 * 1000);
+        arena_reset(&arena);
+    }
+    arena_free(&arena);
+    return run->exit_code;
+}
+
+static int run_member_replace(struct call_run *run)
+{
+    const char *member = run->arguments[0];
+    const json_t *root = send_members_request(run, &run->arena, "GET", MEMBERS_PATH, NULL);
+    if (root == NULL) return run->exit_code;
+    const char *old_id = json_get_text(find_member_json(root, member, false), "member_id");
+    const json_t *successor = find_member_json(root, member, true);
+    bool begun = successor != NULL && (with == NULL || strcmp(json_get_text(successor, "rpc_address"), with) == 0);
+    begun = begun && json_get_flag(successor, "witness") == witness;
+    if (old_id[0] == '\0')
+        return cli_fail(CLI_NOT_FOUND, "there is no member \"%s\"; see `coracle member list`", member);
+    if (begun) {
+        explain_lost_token(successor);
+    } else {
+        struct buffer body = {0};
+        buffer_append_byte(&body, '{');
+        if (with != NULL) append_peer_urls_json(run, with, &body);
+        json_append_format(&body, ",'replaces':%s", old_id);
+        add_member_with_token(run, with != NULL ? with : "", root, &body);
+        buffer_free(&body);
+    }
+    return run->exit_code != CLI_OK || detach ? run->exit_code : wait_for_replacement(run, old_id);
+}
+
+/* ---- upgrades ---- */
+
+static int run_upgrade_finish(struct call_run *run)
+{
+    /* Send this binary's release, since the node that receives the request may still run the old one. */
+    char release[RELEASE_TEXT_BYTES];
+    struct buffer body = {0};
+    release_format(release_of(cli_version()), release);
+    json_append_format(&body, "{'release':%s}", release);
+    buffer_append_byte(&body, '\0');
+    send_member_change(run, "POST", "/v1/cluster/upgrade", &body, "the cluster is at release", "cluster_release");
+    buffer_free(&body);
+    return run->exit_code;
+}
+
+/* ---- flags and help ---- */
+
+#define FORCE_ROW(text) OPT_SWITCH("force", &force, (text))
+
+static const struct option_row add_flags[] = {
+    OPT_SWITCH("learner", &learner,
+               "Add a learner, which gets its vote by `coracle member promote`. By default, a member votes once it "
+               "has caught up."),
+    OPT_SWITCH("witness", &witness, "Add a witness, which votes, but has no data and serves no clients."),
+    FORCE_ROW("Do it even if less than a majority has been connected for 5 s."),
+};
+static const struct option_row remove_flags[] = {
+    FORCE_ROW("Remove it even if the remaining members can't serve without it."),
+};
+static const struct option_row replace_flags[] = {
+    OPT_TEXT("with", &with, "HOST:PORT",
+             "The new node's address for the other members. By default it is that of the old node."),
+    OPT_SWITCH("witness", &witness,
+               "The new node is a witness. Without this flag it has data, whatever the old one was."),
+    OPT_SWITCH("detach", &detach, "Don't wait until it is done."),
+};
+
+const struct call member_calls[] = {
+    {.usage = "member list",
+     .summary = "list the members",
+     .description = "Prints the members, and whether the node that answers can reach them.\n",
+     .rest_timeout_ms = TIMEOUT_MS,
+     .run = run_member_list},
+    {.usage = "member add HOST:PORT",
+     .summary = "add a member before its node is started",
+     .description =
+         "Adds a member before its node is started. HOST:PORT is the address for the other members (its\n"
+         "rpc_port). Then start the node with the flags that this prints. The token in them is good for one\n"
+         "node and one hour. Keep it secret until then. A node that has the cluster secret\n"
+         "(--cluster-secret-file) needs no token: it adds itself with --join=HOST:PORT of any member.\n",
+     .examples = "  coracle member add 10.0.0.4:6666\n"
+                 "  coracle serve --id=node-4 --join=10.0.0.1:6666 --join-token=…      (on 10.0.0.4)\n",
+     .flags = CALL_FLAGS(add_flags),
+     .rest_timeout_ms = TIMEOUT_MS,
+     .run = run_member_add},
+    {.usage = "member remove MEMBER",
+     .summary = "remove a member for good",
+     .description =
+         "Removes a member, given by its name or id, for good. If its node runs, it hands over leadership and\n"
+         "stops. It can join again as a new member, with an empty directory and a join token or the secret.\n",
+     .examples = "  coracle member remove node-3\n",
+     .flags = CALL_FLAGS(remove_flags),
+     .rest_timeout_ms = TIMEOUT_MS,
+     .run = run_member_remove},
+    {.usage = "member update MEMBER HOST:PORT",
+     .summary = "change a member's address for the other members",
+     .description =
+         "Changes a member's address for the other members. A node that starts at another address reports that\n"
+         "by itself.\n",
+     .examples = "  coracle member update node-3 10.0.0.9:6666\n",
+     .rest_timeout_ms = TIMEOUT_MS,
+     .run = run_member_update},
+    {.usage = "member promote MEMBER",
+     .summary = "give a learner its vote",
+     .description = "Gives a learner a vote. It has to have caught up with the leader.\n",
+     .rest_timeout_ms = TIMEOUT_MS,
+     .run = run_member_promote},
+    {.usage = "member replace MEMBER",
+     .summary = "replace a member by a new node",
+     .description =
+         "Replaces a member, dead or alive, by a new node. The new one catches up first, and then takes over\n"
+         "the vote of the old one, which leaves. The cluster does it by itself, so this command may be\n"
+         "interrupted, and repeated to see the progress.\n",
+     .examples = "  coracle member replace node-3 --with=10.0.0.9:6666\n"
+                 "  coracle serve --id=node-3 --join=10.0.0.1:6666 --join-token=…      (on 10.0.0.9)\n",
+     .flags = CALL_FLAGS(replace_flags),
+     .rest_timeout_ms = TIMEOUT_MS,
+     .run = run_member_replace},
+    {.usage = "upgrade finish",
+     .summary = "let the cluster use what is new in this release",
+     .description =
+         "Finishes an upgrade now. Otherwise it finishes by itself, once all nodes have run the new release for\n"
+         "a day (`coracle serve --upgrade-wait`). Until then, they write only what the old release can read, and\n"
+         "any node may go back to it. Afterwards, they use what is new, and a node of the old release is refused.\n"
+         "All nodes have to be up, and run the new release: see `coracle status`.\n",
+     .examples = "  coracle upgrade finish\n",
+     .rest_timeout_ms = TIMEOUT_MS,
+     .run = run_upgrade_finish},
+    {0},
+};

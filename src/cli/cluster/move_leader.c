@@ -1,0 +1,63 @@
+/* move_leader.c - `coracle move-leader`: transfers leadership to another member. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "cli/call.h"
+#include "cli/cli.h"
+
+/* Returns the ID of the member with this name or hexadecimal ID. If there is none, prints an error that lists the
+   members, and returns 0. */
+static uint64_t find_transferee(const Etcdserverpb__MemberListResponse *list, const char *wanted)
+{
+    struct buffer names = {0};
+    char *end;
+    uint64_t id = strtoull(wanted, &end, 16), found = 0;
+    for (size_t i = 0; i < list->n_members; i++) {
+        const Etcdserverpb__Member *member = list->members[i];
+        if (strcmp(member->name, wanted) == 0) found = member->id;
+        if (found == 0 && *end == '\0' && member->id == id) found = id;
+        buffer_append_format(&names, "%s%s", i == 0 ? "" : ", ", member->name);
+    }
+    if (found == 0) {
+        cli_fail(CLI_NOT_FOUND, "there is no member \"%s\"; the members are %.*s", wanted, (int)names.size,
+                 (char *)names.data);
+    }
+    buffer_free(&names);
+    return found;
+}
+
+/* Only the leader can transfer leadership, so it must be among the endpoints. */
+static int run_move_leader(struct call_run *run)
+{
+    const char *wanted = run->arguments[0];
+    Etcdserverpb__MemberListRequest list_request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    Etcdserverpb__MoveLeaderRequest request = ETCDSERVERPB__MOVE_LEADER_REQUEST__INIT;
+    const Etcdserverpb__MemberListResponse *list = call_request(run, ETCD_MEMBER_LIST, &list_request.base);
+    if (list == NULL) return run->exit_code;
+    request.targetid = find_transferee(list, wanted);
+    if (request.targetid == 0) return CLI_NOT_FOUND;
+    const void *response = call_try_request(run, ETCD_MOVE_LEADER, &request.base);
+    if (response == NULL && session_error(run->session) == ERR_NO_LEADER) {
+        return remote_fail_with(run->session, ERR_NO_LEADER,
+                                "only the leader can hand leadership over, and the endpoints don't include it");
+    }
+    if (response == NULL && strstr(session_error_text(run->session), "bad leader transferee") != NULL) {
+        return remote_fail_with(run->session, ERR_BAD_REQUEST,
+                                "a witness or a learner can't lead; name a member that has the data and votes");
+    }
+    if (response == NULL) return call_fail(run);
+    if (!call_print_response(run, ETCD_MOVE_LEADER, response)) printf("%s leads\n", wanted);
+    return run->exit_code;
+}
+
+const struct call move_leader_calls[] = {
+    {.usage = "move-leader NODE",
+     .summary = "hand leadership to another node",
+     .description =
+         "Hands leadership to NODE, given by its name or id. It takes milliseconds, and loses no write. The\n"
+         "endpoints have to include the leader. A node that is stopped with SIGTERM hands over by itself.\n"
+         "If the old leader has a higher --priority, it takes over again after ten minutes, or a restart.\n",
+     .examples = "  coracle move-leader node-2\n",
+     .run = run_move_leader},
+    {0},
+};

@@ -1,0 +1,257 @@
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/types.h"
+#include "cli/cli.h"
+#include "cli/etcd/etcdctl_common.h"
+#include "node/config.h"
+#include "os/dns_srv.h"
+
+/* ==== global flags ==== */
+
+#define TIMEOUT_MS_MAX (24u * 3600 * 1000)
+
+static struct {
+    const char *endpoints, *format, *timeout, *user, *password, *token, *ignored, *domain, *service;
+    struct remote_tls tls;
+    bool hex, plain, plain_services, ignored_switch;
+} given = {.endpoints = "127.0.0.1:2379", .format = "simple", .timeout = "5s", .plain = true, .plain_services = true};
+
+#define IGNORED(flag) OPT_TEXT((flag), &given.ignored, "VALUE", NULL)
+
+static const struct option_row rows[] = {
+    OPT_TEXT("endpoints", &given.endpoints, "HOST:PORT,…", "Nodes to ask.", .is_common = true),
+    OPT_TEXT("write-out", &given.format, "FORMAT",
+             "simple, fields, json, table or protobuf. Some commands don't have all of them.", .is_common = true),
+    OPT_SWITCH("hex", &given.hex, "Print keys, values and ids in hexadecimal.", .is_common = true),
+    OPT_TEXT("command-timeout", &given.timeout, "DURATION", "Give up after this time, as 5s or 300ms.",
+             .is_common = true),
+    OPT_TEXT("user", &given.user, "NAME[:PASSWORD]",
+             "Act as this user. If you give no password, the command asks for it.", .is_common = true),
+    OPT_TEXT("password", &given.password, "PASSWORD", "The password of --user.", .is_common = true),
+    OPT_TEXT("auth-jwt-token", &given.token, "TOKEN", "Act as the user of this token.", .is_common = true),
+    REMOTE_TLS_ROWS(&given.tls),
+    OPT_SWITCH("insecure-transport", &given.plain,
+               "--insecure-transport=false uses TLS, even without other flags for TLS.", .is_common = true),
+    OPT_TEXT("discovery-srv", &given.domain, "DOMAIN",
+             "Ask the nodes that this domain's SRV records name, _etcd-client-ssl._tcp and _etcd-client._tcp.",
+             .is_common = true),
+    OPT_TEXT("discovery-srv-name", &given.service, "NAME", "Use the SRV records with -NAME after etcd-client.",
+             .is_common = true),
+    OPT_SWITCH("insecure-discovery", &given.plain_services, "--insecure-discovery=false asks only nodes with TLS.",
+               .is_common = true),
+    /* Settings of etcd's Go client, which have no equivalent here. */
+    IGNORED("dial-timeout"),
+    IGNORED("keepalive-time"),
+    IGNORED("keepalive-timeout"),
+    IGNORED("max-request-bytes"),
+    IGNORED("max-recv-bytes"),
+    OPT_SWITCH("debug", &given.ignored_switch, NULL),
+};
+
+struct call_flags ctl_common_flags(void)
+{
+    return (struct call_flags)CALL_FLAGS(rows);
+}
+
+static void append_variable(const char *flag, struct buffer *out)
+{
+    buffer_append_string(out, "ETCDCTL_");
+    for (const char *at = flag; *at != '\0'; at++) {
+        buffer_append_byte(out, *at == '-' ? '_' : (uint8_t)(*at >= 'a' && *at <= 'z' ? *at - 32 : *at));
+    }
+    buffer_append_byte(out, '\0');
+}
+
+char **ctl_with_variables(struct arena *arena, int *count, char **arguments)
+{
+    char **all = arena_alloc(arena, (2 * ARRAY_COUNT(rows) + (size_t)*count + 1) * sizeof *all);
+    int all_count = 0;
+    for (size_t i = 0; i < 2 * ARRAY_COUNT(rows); i++) {
+        const struct option_row *row = &rows[i / 2];
+        const char *name = i % 2 == 0 ? row->name : row->second_name;
+        struct buffer text = {0};
+        if (name == NULL) continue;
+        append_variable(name, &text);
+        const char *value = getenv((const char *)text.data);
+        if (value != NULL && value[0] != '\0') {
+            buffer_clear(&text);
+            buffer_append_format(&text, "--%s=%s", name, value);
+            buffer_append_byte(&text, '\0');
+            all[all_count] = arena_alloc(arena, text.size);
+            memcpy(all[all_count++], text.data, text.size);
+        }
+        buffer_free(&text);
+    }
+    memcpy(all + all_count, arguments, (size_t)*count * sizeof *all);
+    *count += all_count;
+    all[*count] = NULL;
+    return all;
+}
+
+static void set_endpoints(struct remote_options *remote, const char *endpoints)
+{
+    remote->endpoints = endpoints;
+    remote->tls = given.tls;
+    /* In etcdctl, unlike in `coracle`, --insecure-skip-tls-verify alone doesn't enable TLS. */
+    remote->tls.skips_verification = false;
+    remote->tls.skips_verification = given.tls.skips_verification && remote_is_secured(remote);
+}
+
+bool ctl_use_endpoint(struct call_run *run, const char *endpoint)
+{
+    session_free(run->session);
+    run->session = NULL;
+    set_endpoints(&run->remote, endpoint);
+    return call_connect(run, false);
+}
+
+/* Replaces the endpoints with those in the domain's etcd client SRV records. Plaintext nodes are used only if there are
+   no TLS nodes and no flag requires TLS. Returns false if no endpoint is found. */
+static bool ctl_discover_endpoints(struct arena *arena)
+{
+    static const char *const kinds[][2] = {{"etcd-client-ssl", "https"}, {"etcd-client", "http"}};
+    bool wants_tls = !given.plain || given.tls.ca_file != NULL || given.tls.certificate != NULL;
+    struct buffer found = {0};
+    for (size_t i = 0; i < (given.plain_services && !wants_tls ? 2 : 1) && found.size == 0; i++) {
+        char name[512], why[ERROR_TEXT_BYTES];
+        struct os_srv nodes[CLIENT_ENDPOINTS_MAX];
+        snprintf(name, sizeof name, "_%s%s%s._tcp.%s", kinds[i][0], given.service != NULL ? "-" : "",
+                 given.service != NULL ? given.service : "", given.domain);
+        size_t count = os_srv_lookup(name, nodes, ARRAY_COUNT(nodes), why);
+        for (size_t j = 0; j < count && j < ARRAY_COUNT(nodes); j++) {
+            buffer_append_format(&found, "%s%s://%s:%u", j > 0 ? "," : "", kinds[i][1], nodes[j].host, nodes[j].port);
+        }
+    }
+    if (found.size == 0) return false;
+    char *endpoints = arena_alloc(arena, found.size + 1);
+    memcpy(endpoints, found.data, found.size);
+    endpoints[found.size] = '\0';
+    buffer_free(&found);
+    given.endpoints = endpoints;
+    return true;
+}
+
+int ctl_apply_flags(struct call_run *run)
+{
+    struct remote_options *remote = &run->remote;
+    bool has_unit = strspn(given.timeout, "0123456789.") < strlen(given.timeout);
+    if (!has_unit || !settings_parse_duration(given.timeout, TIMEOUT_MS_MAX, &remote->timeout_ms)) {
+        return cli_fail(CTL_FAILED, "--command-timeout: isn't a valid duration (\"%s\"); write it as 5s or 300ms",
+                        given.timeout);
+    }
+    while (run->format < CALL_FORMAT_COUNT && strcmp(given.format, call_format_names[run->format]) != 0) run->format++;
+    if (run->format == CALL_FORMAT_COUNT) {
+        return cli_fail(CTL_BAD_FORMAT, "--write-out: there is no \"%s\"; give simple, fields, json, table or protobuf",
+                        given.format);
+    }
+    if (given.domain != NULL && !ctl_discover_endpoints(&run->arena)) {
+        return cli_fail(CTL_FAILED,
+                        "--discovery-srv: the domain %s has no SRV records of nodes that may be asked; `host -t SRV "
+                        "_etcd-client-ssl._tcp.%s` shows those with TLS, and _etcd-client the others",
+                        given.domain, given.domain);
+    }
+    run->hex = given.hex;
+    remote->secured = !given.plain;
+    set_endpoints(remote, given.endpoints);
+    /* Stored as if they came from variables, which avoids the warning about secrets in the process list. */
+    if (given.token != NULL && given.token[0] != '\0') {
+        remote->credentials.from[CREDENTIALS_ETCDCTL].token = given.token;
+    } else if (given.user != NULL && given.user[0] != '\0') {
+        remote->credentials.from[CREDENTIALS_ETCDCTL].user = given.user;
+        remote->credentials.from[CREDENTIALS_ETCDCTL].password = given.password;
+    }
+    return CTL_OK;
+}
+
+/* ==== tables ==== */
+
+void ctl_add_cell(struct ctl_cells *cells, const char *format, ...)
+{
+    struct buffer text = {0};
+    va_list arguments;
+    va_start(arguments, format);
+    buffer_append_vformat(&text, format, arguments);
+    va_end(arguments);
+    buffer_append_byte(&text, '\0');
+    char *cell = arena_alloc(&cells->arena, text.size);
+    memcpy(cell, text.data, text.size);
+    buffer_append(&cells->cells, &cell, sizeof cell);
+    buffer_free(&text);
+}
+
+static const char *cell_at(const struct ctl_cells *cells, size_t i)
+{
+    const char *cell;
+    memcpy(&cell, cells->cells.data + i * sizeof cell, sizeof cell);
+    return cell;
+}
+
+static size_t columns_of(const char *text)
+{
+    size_t count = 0;
+    for (; *text != '\0'; text++) count += ((uint8_t)*text & 0xc0) != 0x80;
+    return count;
+}
+
+static void append_rule(const struct ctl_cells *cells, const size_t *widths, const char *const marks[3],
+                        struct buffer *out)
+{
+    for (size_t i = 0; i < cells->column_count; i++) {
+        buffer_append_string(out, marks[i > 0]);
+        for (size_t j = 0; j < widths[i] + 2; j++) buffer_append_string(out, "─");
+    }
+    buffer_append_format(out, "%s\n", marks[2]);
+}
+
+static void append_table(const struct ctl_cells *cells, size_t cell_count, struct buffer *out)
+{
+    enum { COLUMNS_MAX = 16 };
+    size_t widths[COLUMNS_MAX];
+    for (size_t i = 0; i < cells->column_count; i++) {
+        widths[i] = columns_of(cells->heads[i]);
+        for (size_t j = i; j < cell_count; j += cells->column_count) {
+            size_t width = columns_of(cell_at(cells, j));
+            if (width > widths[i]) widths[i] = width;
+        }
+    }
+    append_rule(cells, widths, (const char *const[]){"┌", "┬", "┐"}, out);
+    for (size_t i = 0; i < cells->column_count; i++) {
+        size_t space = widths[i] - columns_of(cells->heads[i]);
+        buffer_append_format(out, "│%*s%s%*s", (int)(space / 2) + 1, "", cells->heads[i], (int)(space - space / 2) + 1,
+                             "");
+    }
+    buffer_append_string(out, "│\n");
+    append_rule(cells, widths, (const char *const[]){"├", "┼", "┤"}, out);
+    for (size_t i = 0; i < cell_count; i++) {
+        const char *cell = cell_at(cells, i);
+        size_t column = i % cells->column_count;
+        buffer_append_format(out, "│%*s%s ", (int)(widths[column] - columns_of(cell)) + 1, "", cell);
+        if (column + 1 == cells->column_count) buffer_append_string(out, "│\n");
+    }
+    append_rule(cells, widths, (const char *const[]){"└", "┴", "┘"}, out);
+}
+
+void ctl_add_size(struct ctl_cells *cells, int64_t bytes)
+{
+    char text[CLI_SIZE_TEXT_BYTES];
+    ctl_add_cell(cells, "%s", cli_size(bytes, text));
+}
+
+void ctl_print_cells(struct ctl_cells *cells, bool as_table)
+{
+    struct buffer out = {0};
+    size_t count = cells->cells.size / sizeof(char *);
+    if (as_table) {
+        append_table(cells, count, &out);
+    } else {
+        for (size_t i = 0; i < count; i++) {
+            bool last = (i + 1) % cells->column_count == 0;
+            buffer_append_format(&out, "%s%s", cell_at(cells, i), last ? "\n" : ", ");
+        }
+    }
+    cli_print_and_free(&out);
+    buffer_free(&cells->cells);
+    arena_free(&cells->arena);
+}

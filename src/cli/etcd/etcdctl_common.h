@@ -1,0 +1,38 @@
+/*
+ * etcdctl_common.h - what etcdctl's commands share: the global flags with their ETCDCTL_ variables, and table output.
+ */
+#ifndef CORACLE_CLI_ETCD_ETCDCTL_COMMON_H
+#define CORACLE_CLI_ETCD_ETCDCTL_COMMON_H
+
+#include "base/arena.h"
+#include "base/bytes.h"
+#include "cli/call.h"
+
+/* Returns the global flags. Parsing them sets the values that ctl_apply_flags uses. */
+struct call_flags ctl_common_flags(void);
+/* Returns the ETCDCTL_ variables converted to flags, followed by the arguments, so that explicit flags override
+   variables. The array is allocated in `arena`; *count is updated. */
+char **ctl_with_variables(struct arena *arena, int *count, char **arguments);
+
+/* Applies the global flags to `run`. Returns CTL_OK, or prints the error and returns the exit code. */
+int ctl_apply_flags(struct call_run *run);
+/* Replaces the session with one for this endpoint only. On failure, prints the error and returns false. */
+bool ctl_use_endpoint(struct call_run *run, const char *endpoint);
+
+/*
+ * Rows of output, which etcdctl prints as a table (-w table) or as comma-separated lines.
+ */
+
+struct ctl_cells {
+    const char *const *heads;
+    size_t column_count;
+    struct arena arena;
+    struct buffer cells; /* of char * */
+};
+void ctl_add_cell(struct ctl_cells *cells, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Adds a size in decimal units, such as "2.1 GB". */
+void ctl_add_size(struct ctl_cells *cells, int64_t bytes);
+/* Prints the cells, and frees them. */
+void ctl_print_cells(struct ctl_cells *cells, bool as_table);
+
+#endif

@@ -1,0 +1,383 @@
+/*
+ * etcdctl_endpoint.c - the etcdctl commands that visit each endpoint: `endpoint health`, `endpoint status`, `endpoint
+ * hashkv`, `defrag` and `move-leader`.
+ */
+#include "cli/call.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "cli/cli.h"
+#include "cli/etcd/etcdctl_common.h"
+#include "cli/keys/key_requests.h"
+#include "client/response_text.h"
+
+static bool cluster;
+static uint64_t revision;
+
+/* ---- iterating over endpoints ---- */
+
+/* Appends the given endpoints or, with --cluster, all member URLs that may be queried, each NUL-terminated. On failure,
+   prints the error and returns false. */
+static bool find_endpoints(struct call_run *run, struct buffer *out)
+{
+    const struct remote_options *remote = &run->remote;
+    if (!cluster) {
+        struct bytes endpoint;
+        for (const char *list = remote->endpoints; client_endpoints_split_next(&list, &endpoint);) {
+            buffer_append(out, endpoint.data, endpoint.size);
+            buffer_append_byte(out, '\0');
+        }
+        return true;
+    }
+    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    request.linearizable = true;
+    const Etcdserverpb__MemberListResponse *list = call_request(run, ETCD_MEMBER_LIST, &request.base);
+    for (size_t i = 0; list != NULL && i < list->n_members; i++) {
+        for (size_t j = 0; j < list->members[i]->n_clienturls; j++) {
+            const char *url = list->members[i]->clienturls[j];
+            if (remote_may_query(remote, url)) {
+                buffer_append(out, url, strlen(url) + 1);
+            } else {
+                run->exit_code = cli_fail(CTL_FAILED,
+                                          "%s isn't asked: this address of member %s has no TLS, but your endpoint is "
+                                          "protected; add it to --endpoints if it should be asked all the same",
+                                          url, list->members[i]->name);
+            }
+        }
+    }
+    return list != NULL;
+}
+
+/* Visits the endpoints one at a time, and collects the output. */
+struct endpoint_iterator {
+    struct call_run *run;
+    /* The remaining endpoints, each NUL-terminated. They are in the run's arena, since the session points to them. */
+    const char *endpoints, *end;
+    const char *endpoint; /* the current endpoint */
+    struct ctl_cells cells;
+    struct buffer text; /* output for -w json or -w fields */
+};
+
+/* On failure, prints the error and returns false. */
+static bool endpoints_begin(struct endpoint_iterator *iterator, struct call_run *run, const char *const *heads,
+                            size_t column_count)
+{
+    *iterator = (struct endpoint_iterator){.run = run, .cells = {.heads = heads, .column_count = column_count}};
+    if (heads != NULL && run->format == CALL_PROTOBUF) {
+        run->exit_code = cli_fail(CTL_BAD_FORMAT, "protobuf not supported as output format");
+        return false;
+    }
+    struct buffer endpoints = {0};
+    if (!find_endpoints(run, &endpoints)) return false;
+    run->remote.secured = remote_is_secured(&run->remote); /* also for addresses without a scheme */
+    char *copy = arena_alloc(&run->arena, endpoints.size);
+    if (endpoints.size > 0) memcpy(copy, endpoints.data, endpoints.size);
+    iterator->endpoints = copy;
+    iterator->end = copy + endpoints.size;
+    buffer_free(&endpoints);
+    return true;
+}
+
+static bool endpoints_next(struct endpoint_iterator *iterator)
+{
+    if (iterator->endpoints == iterator->end) return false;
+    iterator->endpoint = iterator->endpoints;
+    iterator->endpoints += strlen(iterator->endpoint) + 1;
+    return ctl_use_endpoint(iterator->run, iterator->endpoint);
+}
+
+/* Returns the current endpoint's response, or prints the error and returns NULL. */
+static void *endpoints_request(struct endpoint_iterator *iterator, enum client_method method,
+                               const ProtobufCMessage *request, const char *what)
+{
+    void *response = call_try_request(iterator->run, method, request);
+    if (response != NULL) return response;
+    fprintf(stderr, "Failed to get the %s of endpoint %s (%s)\n", what, iterator->endpoint,
+            call_ctl_error(iterator->run));
+    iterator->run->exit_code = CTL_FAILED;
+    return NULL;
+}
+
+/* Appends the response for -w json or -w fields. Returns false for other formats, for which the caller adds cells. */
+static bool endpoints_append_response(struct endpoint_iterator *iterator, const char *name,
+                                      const ProtobufCMessage *response)
+{
+    if (iterator->run->format == CALL_FIELDS) {
+        response_text_fields(response, iterator->endpoint, iterator->run->hex, &iterator->text);
+        return true;
+    }
+    if (iterator->run->format != CALL_JSON) return false;
+    buffer_append_string(&iterator->text, iterator->text.size == 0 ? "[{\"Endpoint\":" : ",{\"Endpoint\":");
+    response_text_quote(bytes_of_string(iterator->endpoint), &iterator->text);
+    buffer_append_format(&iterator->text, ",\"%s\":", name);
+    response_text_json(response, false, &iterator->text);
+    buffer_append_byte(&iterator->text, '}');
+    return true;
+}
+
+static int endpoints_finish(struct endpoint_iterator *iterator)
+{
+    if (iterator->run->format == CALL_JSON) {
+        buffer_append_string(&iterator->text, iterator->text.size == 0 ? "null\n" : "]\n");
+    }
+    cli_print_and_free(&iterator->text);
+    if (iterator->run->format == CALL_SIMPLE || iterator->run->format == CALL_TABLE)
+        ctl_print_cells(&iterator->cells, iterator->run->format == CALL_TABLE);
+    buffer_free(&iterator->cells.cells);
+    arena_free(&iterator->cells.arena);
+    return iterator->run->exit_code;
+}
+
+/* ---- endpoint ---- */
+
+/* Formats a duration as Go does: 14.4ms, 1.2s. */
+static void format_duration(time_ns duration, char out[static 32])
+{
+    static const struct {
+        time_ns unit;
+        const char *name;
+    } units[] = {{TIME_NS_PER_S, "s"}, {TIME_NS_PER_MS, "ms"}, {1000, "µs"}, {1, "ns"}};
+    size_t i = 0;
+    while (duration < units[i].unit && i + 1 < ARRAY_COUNT(units)) i++;
+    char number[32];
+    snprintf(number, sizeof number, "%.9f", (double)duration / (double)units[i].unit);
+    size_t size = strlen(number);
+    while (number[size - 1] == '0') size--;
+    if (number[size - 1] == '.') size--;
+    snprintf(out, 32, "%.*s%s", (int)size, number, units[i].name);
+}
+
+static const char *name_of_alarm(const Etcdserverpb__AlarmMember *alarm)
+{
+    return alarm->alarm == ETCDSERVERPB__ALARM_TYPE__NOSPACE ? "NOSPACE" : "CORRUPT";
+}
+
+/* Appends what is wrong with the node, or nothing if it is healthy. */
+static void check_endpoint_health(struct call_run *run, struct buffer *out)
+{
+    Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    range.key = proto_binary(bytes_of_string("health"));
+    /* "Permission denied" counts as healthy, since that response also required a quorum. */
+    if (call_try_request(run, ETCD_RANGE, &range.base) == NULL && session_error(run->session) != ERR_DENIED) {
+        buffer_append_string(out, call_ctl_error(run));
+        return;
+    }
+    Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
+    const Etcdserverpb__AlarmResponse *alarms = call_try_request(run, ETCD_ALARM, &request.base);
+    if (alarms == NULL) buffer_append_string(out, "Unable to fetch the alarm list");
+    for (size_t i = 0; alarms != NULL && i < alarms->n_alarms; i++) {
+        buffer_append_format(out, "%s%s ", i == 0 ? "Active Alarm(s): " : "", name_of_alarm(alarms->alarms[i]));
+    }
+}
+
+static void append_health(struct endpoint_iterator *iterator, const char *took, const char *why)
+{
+    bool healthy = why[0] == '\0';
+    struct buffer *out = &iterator->text;
+    if (iterator->run->format == CALL_JSON) {
+        buffer_append_format(out, "%s{\"endpoint\":\"%s\",\"health\":%s,\"took\":\"%s\"", out->size == 0 ? "[" : ",",
+                             iterator->endpoint, healthy ? "true" : "false", took);
+        if (!healthy) {
+            buffer_append_string(out, ",\"error\":");
+            response_text_quote(bytes_of_string(why), out);
+        }
+        buffer_append_byte(out, '}');
+    } else if (iterator->run->format == CALL_FIELDS) {
+        buffer_append_format(out, "\"Endpoint\" : \"%s\"\n\"Health\" : %s\n\"Took\" : %s\n\"Error\" : %s\n\n",
+                             iterator->endpoint, healthy ? "true" : "false", took, why);
+    } else if (iterator->run->format == CALL_TABLE) {
+        ctl_add_cell(&iterator->cells, "%s", iterator->endpoint);
+        ctl_add_cell(&iterator->cells, "%s", healthy ? "true" : "false");
+        ctl_add_cell(&iterator->cells, "%s", took);
+        ctl_add_cell(&iterator->cells, "%s", why);
+    } else if (healthy) {
+        buffer_append_format(out, "%s is healthy: successfully committed proposal: took = %s\n", iterator->endpoint,
+                             took);
+    } else {
+        fprintf(stderr, "%s is unhealthy: failed to commit proposal: %s\n", iterator->endpoint, why);
+    }
+}
+
+static int endpoint_health(struct call_run *run)
+{
+    static const char *const heads[] = {"ENDPOINT", "HEALTH", "TOOK", "ERROR"};
+    struct endpoint_iterator iterator;
+    if (!endpoints_begin(&iterator, run, heads, ARRAY_COUNT(heads))) return run->exit_code;
+    while (endpoints_next(&iterator)) {
+        struct buffer why = {0};
+        char took[32];
+        time_ns begin = session_now(run->session);
+        check_endpoint_health(run, &why);
+        format_duration(session_now(run->session) - begin, took);
+        if (why.size > 0) run->exit_code = CTL_FAILED;
+        buffer_append_byte(&why, '\0');
+        append_health(&iterator, took, (const char *)why.data);
+        buffer_free(&why);
+    }
+    return endpoints_finish(&iterator) == CTL_FAILED ? cli_fail(CTL_FAILED, "unhealthy cluster") : run->exit_code;
+}
+
+static const char *ctl_bool_text(bool value)
+{
+    return value ? "true" : "false";
+}
+
+static void add_status(struct ctl_cells *cells, const char *endpoint, const Etcdserverpb__StatusResponse *status)
+{
+    int64_t size = status->dbsize > 0 ? status->dbsize : 1;
+    const Etcdserverpb__DowngradeInfo *downgrade = status->downgradeinfo;
+    struct buffer errors = {0};
+    for (size_t i = 0; i < status->n_errors; i++)
+        buffer_append_format(&errors, "%s%s", i == 0 ? "" : ", ", status->errors[i]);
+    ctl_add_cell(cells, "%s", endpoint);
+    ctl_add_cell(cells, "%" PRIx64, status->header->member_id);
+    ctl_add_cell(cells, "%s", status->version);
+    ctl_add_cell(cells, "%s", status->storageversion);
+    ctl_add_size(cells, status->dbsize);
+    ctl_add_size(cells, status->dbsizeinuse);
+    ctl_add_cell(cells, "%" PRId64 "%%", 100 - status->dbsizeinuse * 100 / size);
+    ctl_add_size(cells, status->dbsizequota);
+    ctl_add_cell(cells, "%s", ctl_bool_text(status->leader == status->header->member_id));
+    ctl_add_cell(cells, "%s", ctl_bool_text(status->islearner));
+    ctl_add_cell(cells, "%" PRIu64, status->raftterm);
+    ctl_add_cell(cells, "%" PRIu64, status->raftindex);
+    ctl_add_cell(cells, "%" PRIu64, status->raftappliedindex);
+    ctl_add_cell(cells, "%.*s", (int)errors.size, (const char *)errors.data);
+    ctl_add_cell(cells, "%s", downgrade != NULL ? downgrade->targetversion : "");
+    ctl_add_cell(cells, "%s", ctl_bool_text(downgrade != NULL && downgrade->enabled));
+    buffer_free(&errors);
+}
+
+static int endpoint_status(struct call_run *run)
+{
+    static const char *const heads[] = {
+        "ENDPOINT",
+        "ID",
+        "VERSION",
+        "STORAGE VERSION",
+        "DB SIZE",
+        "IN USE",
+        "PERCENTAGE NOT IN USE",
+        "QUOTA",
+        "IS LEADER",
+        "IS LEARNER",
+        "RAFT TERM",
+        "RAFT INDEX",
+        "RAFT APPLIED INDEX",
+        "ERRORS",
+        "DOWNGRADE TARGET VERSION",
+        "DOWNGRADE ENABLED",
+    };
+    struct endpoint_iterator iterator;
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    if (!endpoints_begin(&iterator, run, heads, ARRAY_COUNT(heads))) return run->exit_code;
+    while (endpoints_next(&iterator)) {
+        const Etcdserverpb__StatusResponse *status = endpoints_request(&iterator, ETCD_STATUS, &request.base, "status");
+        if (status != NULL && !endpoints_append_response(&iterator, "Status", &status->base)) {
+            add_status(&iterator.cells, iterator.endpoint, status);
+        }
+    }
+    return endpoints_finish(&iterator);
+}
+
+static int endpoint_hashkv(struct call_run *run)
+{
+    static const char *const heads[] = {"ENDPOINT", "HASH", "HASH REVISION"};
+    struct endpoint_iterator iterator;
+    Etcdserverpb__HashKVRequest request = ETCDSERVERPB__HASH_KVREQUEST__INIT;
+    request.revision = (int64_t)revision;
+    if (!endpoints_begin(&iterator, run, heads, ARRAY_COUNT(heads))) return run->exit_code;
+    while (endpoints_next(&iterator)) {
+        const Etcdserverpb__HashKVResponse *hash = endpoints_request(&iterator, ETCD_HASH_KV, &request.base, "hash");
+        if (hash == NULL || endpoints_append_response(&iterator, "HashKV", &hash->base)) continue;
+        ctl_add_cell(&iterator.cells, "%s", iterator.endpoint);
+        ctl_add_cell(&iterator.cells, "%" PRIu32, hash->hash);
+        ctl_add_cell(&iterator.cells, "%" PRId64, hash->hash_revision);
+    }
+    return endpoints_finish(&iterator);
+}
+
+static int ctl_defrag(struct call_run *run)
+{
+    Etcdserverpb__DefragmentRequest request = ETCDSERVERPB__DEFRAGMENT_REQUEST__INIT;
+    struct endpoint_iterator iterator;
+    if (!endpoints_begin(&iterator, run, NULL, 0)) return run->exit_code;
+    while (endpoints_next(&iterator)) {
+        char took[32];
+        time_ns begin = session_now(run->session);
+        bool done = call_try_request(run, ETCD_DEFRAGMENT, &request.base) != NULL;
+        format_duration(session_now(run->session) - begin, took);
+        if (done) {
+            printf("Finished defragmenting etcd member[%s]. took %s\n", iterator.endpoint, took);
+        } else {
+            fprintf(stderr, "Failed to defragment etcd member[%s]. took %s. (%s)\n", iterator.endpoint, took,
+                    call_ctl_error(run));
+            run->exit_code = CTL_FAILED;
+        }
+    }
+    run->format = CALL_SIMPLE; /* there is no other format */
+    return endpoints_finish(&iterator);
+}
+
+/* ---- the leader ---- */
+
+/* Only the leader can transfer leadership, so it must be among the endpoints. */
+static int ctl_move_leader(struct call_run *run)
+{
+    Etcdserverpb__MoveLeaderRequest request = ETCDSERVERPB__MOVE_LEADER_REQUEST__INIT;
+    Etcdserverpb__StatusRequest status_request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    struct endpoint_iterator iterator;
+    uint64_t leader = 0;
+    char *end;
+    request.targetid = strtoull(run->arguments[0], &end, 16);
+    if (*end != '\0') return cli_fail(CTL_BAD_ARGUMENTS, "\"%s\" isn't the id of a member", run->arguments[0]);
+    if (!endpoints_begin(&iterator, run, NULL, 0)) return run->exit_code;
+    while (leader == 0 && endpoints_next(&iterator)) {
+        const Etcdserverpb__StatusResponse *status = call_request(run, ETCD_STATUS, &status_request.base);
+        if (status == NULL) return run->exit_code;
+        if (status->header != NULL && status->leader == status->header->member_id) leader = status->leader;
+    }
+    if (leader == 0) {
+        return cli_fail(CTL_BAD_ARGUMENTS, "no leader endpoint given; --endpoints has to include the leader");
+    }
+    if (call_request_text(run, ETCD_MOVE_LEADER, &request.base) != NULL)
+        printf("Leadership transferred from %" PRIx64 " to %" PRIx64 "\n", leader, request.targetid);
+    return run->exit_code;
+}
+
+/* ---- flags and help ---- */
+
+#define CLUSTER_ROW OPT_SWITCH("cluster", &cluster, "Ask all members, not only the endpoints.")
+
+static const struct option_row cluster_flags[] = {CLUSTER_ROW};
+static const struct option_row hashkv_flags[] = {
+    CLUSTER_ROW,
+    REVISION_ROW("rev", &revision, "Hash the contents up to this revision. 0 means the latest."),
+};
+
+const struct call ctl_node_calls[] = {
+    {.usage = "endpoint health",
+     .summary = "check whether the nodes can serve",
+     .run = endpoint_health,
+     .ignores_more = true,
+     .ctl_flags = CALL_FLAGS(cluster_flags)},
+    {.usage = "endpoint status",
+     .summary = "print the leader, sizes and indexes",
+     .run = endpoint_status,
+     .ignores_more = true,
+     .ctl_flags = CALL_FLAGS(cluster_flags)},
+    {.usage = "endpoint hashkv",
+     .summary = "print a hash of each node's contents",
+     .run = endpoint_hashkv,
+     .ignores_more = true,
+     .ctl_flags = CALL_FLAGS(hashkv_flags)},
+    {.usage = "defrag",
+     .summary = "defragment, which an etcd needs now and then, and Coracle doesn't",
+     .run = ctl_defrag,
+     .ignores_more = true,
+     .ctl_flags = CALL_FLAGS(cluster_flags)},
+    {.usage = "move-leader ID", .summary = "hand leadership to another member", .run = ctl_move_leader},
+    {0},
+};

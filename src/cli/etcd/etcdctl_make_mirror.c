@@ -1,0 +1,211 @@
+/*
+ * etcdctl_make_mirror.c - `etcdctl make-mirror`: copies keys to another cluster, and then each of their changes.
+ *
+ * Unlike `coracle mirror` (backup/mirror), it follows etcdctl: it can rewrite a prefix, stores no position in the
+ * destination, and doesn't detect other writers. The two share only their batching. Writes are idempotent, so a
+ * transaction whose outcome is unknown is retried.
+ */
+#include "cli/call.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "backup/key_pages.h"
+#include "backup/mirror/batch.h"
+#include "cli/cli.h"
+#include "cli/keys/watch.h"
+#include "store/store_request.h"
+
+#define ATTEMPTS_MAX 5u
+#define REPORT_INTERVAL (30 * TIME_NS_PER_S)
+
+static struct {
+    const char *prefix, *their_prefix, *user, *password;
+    struct remote_tls tls;
+    bool no_prefix, plain;
+    uint64_t revision, operations_max;
+} given = {.prefix = "", .plain = true, .operations_max = 128};
+
+struct ctl_mirror {
+    struct call_run *run;
+    struct session *destination;
+    struct buffer key, end; /* of the range */
+    struct buffer their_key;
+    struct mirror_batch batch;
+    int64_t revision; /* the revision of the batch */
+    uint64_t total;
+    time_ns next_report;
+};
+
+static enum error make_mirror_send_txn(struct ctl_mirror *mirror, const Etcdserverpb__TxnRequest *request)
+{
+    for (unsigned attempt = 1;; attempt++) {
+        if (session_call(mirror->destination, ETCD_TXN, &request->base, 0) != NULL) return ERR_OK;
+        enum error error = session_error(mirror->destination);
+        bool may_retry = error_may_retry(error) || error == ERR_TIMEOUT || error == ERR_LEADER_CHANGED;
+        if (!may_retry || attempt == ATTEMPTS_MAX) return error;
+    }
+}
+
+/* Writes part of the batch, bisecting it if it is too large for the destination. Exits the process on failure. */
+static void write_operations(struct ctl_mirror *mirror, size_t first, size_t count)
+{
+    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
+    request.success = mirror->batch.operations + first;
+    request.n_success = count;
+    enum error error = make_mirror_send_txn(mirror, &request);
+    if (error == ERR_TOO_LARGE && count > 1) {
+        write_operations(mirror, first, count / 2);
+        write_operations(mirror, first + count / 2, count - count / 2);
+        return;
+    }
+
+    /* Coracle accepts its maximum value size only in a conditional write (docs/ETCD.md). This condition is always
+       true. */
+    Etcdserverpb__Compare always = ETCDSERVERPB__COMPARE__INIT, *conditions[] = {&always};
+    if (error == ERR_TOO_LARGE) {
+        always.key = proto_binary(mirror_batch_key(&mirror->batch, first));
+        always.result = ETCDSERVERPB__COMPARE__COMPARE_RESULT__GREATER;
+        always.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_VERSION;
+        always.version = -1;
+        request.compare = conditions;
+        request.n_compare = 1;
+        error = make_mirror_send_txn(mirror, &request);
+    }
+
+    if (error == ERR_TOO_LARGE) {
+        struct buffer text = {0};
+        mirror_batch_explain_too_large(&mirror->batch, first, &text);
+        cli_fail(CTL_FAILED, "%.*s", (int)text.size, (const char *)text.data);
+        buffer_free(&text);
+        exit(CTL_FAILED);
+    }
+    if (error != ERR_OK) exit(cli_fail(CTL_FAILED, "the destination: %s", session_error_text(mirror->destination)));
+}
+
+static void make_mirror_flush(struct ctl_mirror *mirror)
+{
+    if (mirror->batch.count > 0) write_operations(mirror, 0, mirror->batch.count);
+    mirror->total += mirror->batch.count;
+    mirror_batch_clear(&mirror->batch);
+}
+
+/* Copies one change. Each revision is one transaction in the destination too, unless it is too large for one. */
+static void make_mirror_copy_change(struct ctl_mirror *mirror, const Mvccpb__KeyValue *kv, bool is_put,
+                                    int64_t revision)
+{
+    struct mirror_batch *batch = &mirror->batch;
+    bool is_full =
+        batch->count == given.operations_max || batch->bytes + kv->key.len + kv->value.len > MIRROR_BATCH_BYTES_MAX;
+    if (revision != mirror->revision || is_full) make_mirror_flush(mirror);
+    mirror->revision = revision;
+
+    size_t prefix_bytes = strlen(given.prefix);
+    buffer_clear(&mirror->their_key);
+    buffer_append_string(&mirror->their_key, given.their_prefix);
+    buffer_append(&mirror->their_key, kv->key.data + prefix_bytes, kv->key.len - prefix_bytes);
+    mirror_batch_set(batch, batch->count, buffer_bytes(&mirror->their_key), is_put ? &kv->value : NULL);
+}
+
+/* Copies all keys at one revision, and returns that revision. Returns 0 after printing the reason of a failure. */
+static int64_t make_mirror_copy_all(struct ctl_mirror *mirror)
+{
+    struct key_pages pages = key_pages_of(mirror->run->session, bytes_of_string(given.prefix), 0);
+    for (const Mvccpb__KeyValue *kv; (kv = key_pages_peek(&pages)) != NULL; key_pages_advance(&pages)) {
+        make_mirror_copy_change(mirror, kv, true, pages.revision);
+    }
+    key_pages_free(&pages);
+    if (pages.failed) {
+        call_fail(mirror->run);
+        return 0;
+    }
+    make_mirror_flush(mirror);
+    return pages.revision;
+}
+
+static int make_mirror_copy_events(void *user, const Etcdserverpb__WatchResponse *response)
+{
+    struct ctl_mirror *mirror = user;
+    for (size_t i = 0; i < response->n_events; i++) {
+        const Mvccpb__Event *event = response->events[i];
+        make_mirror_copy_change(mirror, event->kv, event->type == MVCCPB__EVENT__EVENT_TYPE__PUT,
+                                event->kv->mod_revision);
+    }
+    make_mirror_flush(mirror);
+    return CLI_OK;
+}
+
+/* Prints the number of written keys every REPORT_INTERVAL. */
+static time_ns make_mirror_report(void *user)
+{
+    struct ctl_mirror *mirror = user;
+    time_ns now = session_now(mirror->run->session);
+    if (mirror->next_report == 0) mirror->next_report = now + REPORT_INTERVAL;
+    if (now >= mirror->next_report) {
+        printf("%" PRIu64 "\n", mirror->total);
+        fflush(stdout);
+        mirror->next_report += REPORT_INTERVAL;
+    }
+    return mirror->next_report;
+}
+
+static int ctl_make_mirror(struct call_run *run)
+{
+    struct ctl_mirror mirror = {.run = run};
+    struct remote_options there = {.endpoints = run->arguments[0],
+                                   .timeout_ms = run->remote.timeout_ms,
+                                   .tls = given.tls,
+                                   .secured = !given.plain};
+    if (given.no_prefix && given.their_prefix != NULL) {
+        return cli_fail(CTL_BAD_ARGUMENTS, "give only one of --dest-prefix and --no-dest-prefix");
+    }
+    if (given.their_prefix == NULL) given.their_prefix = given.no_prefix ? "" : given.prefix;
+    there.credentials.from[CREDENTIALS_ETCDCTL].user = given.user;
+    there.credentials.from[CREDENTIALS_ETCDCTL].password = given.password;
+    mirror.destination = remote_connect(&there, false);
+    if (mirror.destination == NULL || !call_connect(run, false)) return CTL_BAD_ARGUMENTS;
+    session_set_background_work(run->session, make_mirror_report, &mirror);
+
+    struct resumable_watch watch = {.session = run->session,
+                                    .create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT,
+                                    .print = make_mirror_copy_events,
+                                    .user = &mirror};
+    buffer_append(&mirror.key, given.prefix, given.prefix[0] != '\0' ? strlen(given.prefix) : 1);
+    range_append_prefix_end(bytes_of_string(given.prefix), &mirror.end);
+    watch.create.key = proto_binary(buffer_bytes(&mirror.key));
+    watch.create.range_end = proto_binary(buffer_bytes(&mirror.end));
+    watch.create.start_revision = given.revision > 1 ? (int64_t)given.revision : make_mirror_copy_all(&mirror) + 1;
+    if (watch.create.start_revision > 1) watch_follow(&watch);
+    session_free(mirror.destination);
+    mirror_batch_free(&mirror.batch);
+    buffer_free(&mirror.their_key);
+    buffer_free(&mirror.key);
+    buffer_free(&mirror.end);
+    return CTL_FAILED; /* the command returns only after a failure */
+}
+
+static const struct option_row mirror_rows[] = {
+    OPT_TEXT("prefix", &given.prefix, "PREFIX", "Copy only keys that begin with PREFIX."),
+    OPT_TEXT("dest-prefix", &given.their_prefix, "PREFIX",
+             "Replace --prefix by this one in the destination. By default, keys keep their names."),
+    OPT_SWITCH("no-dest-prefix", &given.no_prefix, "Remove --prefix from the keys in the destination."),
+    OPT_NUMBER("rev", &given.revision, "REVISION",
+               "Copy only changes, from this revision on. 0 means to copy all keys first.", .high = INT64_MAX - 1),
+    OPT_NUMBER("max-txn-ops", &given.operations_max, "N",
+               "The most keys that one transaction writes to the destination.", .low = 1, .high = 65535),
+    OPT_TEXT("dest-cacert", &given.tls.ca_file, "PATH", "As --cacert, for the destination."),
+    OPT_TEXT("dest-cert", &given.tls.certificate, "PATH", "As --cert, for the destination."),
+    OPT_TEXT("dest-key", &given.tls.key, "PATH", "As --key, for the destination."),
+    OPT_SWITCH("dest-insecure-transport", &given.plain, "As --insecure-transport, for the destination."),
+    OPT_TEXT("dest-user", &given.user, "NAME[:PASSWORD]", "As --user, for the destination."),
+    OPT_TEXT("dest-password", &given.password, "PASSWORD", "The password of --dest-user."),
+};
+
+const struct call ctl_mirror_calls[] = {
+    {.usage = "make-mirror HOST:PORT",
+     .summary = "copy keys to another cluster, and then each of their changes",
+     .run = ctl_make_mirror,
+     .ctl_flags = CALL_FLAGS(mirror_rows)},
+    {0},
+};

@@ -1,0 +1,112 @@
+/* del.c - `coracle del`: deletes a key or a range, and guards against deleting a range by mistake. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "cli/call.h"
+#include "cli/cli.h"
+#include "cli/keys/key_requests.h"
+#include "store/store_request.h"
+
+/* etcdctl pauses before it deletes a range, so that the user can still interrupt it. */
+#define DELETE_PAUSE_S 2u
+
+static struct del_options del_options;
+static bool all, is_range;
+
+/* Rejects arguments that could delete many keys by mistake: two keys, which etcdctl treats as a range, or an empty
+   argument from an unset shell variable. */
+static void check_deletion(struct call_run *run)
+{
+    const struct range_options *range = &del_options.range;
+    if (all && (run->argument_count > 0 || range->prefix || range->from_key || range->end != NULL)) {
+        call_reject(run, CTL_BAD_ARGUMENTS, "--all deletes all keys; leave out KEY and the other flags");
+    } else if (!all && run->argument_count == 0) {
+        call_reject(run, CTL_BAD_ARGUMENTS, "KEY is missing");
+    } else if (run->as_etcdctl) {
+        range_check_ctl_key(run, range);
+    } else if (run->argument_count > 1) {
+        call_reject(run, CTL_BAD_ARGUMENTS,
+                    "give one KEY; for two keys run the command twice, and for all keys from \"%s\" up to \"%s\" write "
+                    "--range=%s",
+                    run->arguments[0], run->arguments[1], run->arguments[1]);
+    } else if (!all && run->arguments[0][0] == '\0') {
+        call_reject(run, CTL_BAD_ARGUMENTS,
+                    "KEY is empty; is a variable not set? `coracle del --all` deletes all keys");
+    } else if (range->end != NULL && range->end[0] == '\0') {
+        call_reject(run, CTL_BAD_ARGUMENTS,
+                    "--range is empty; is a variable not set? --from-key deletes all keys from KEY on");
+    }
+}
+
+static void print_del(const struct call_run *run, bool one, const Etcdserverpb__DeleteRangeResponse *response)
+{
+    struct key_style style = call_key_style(run);
+    struct buffer out = {0};
+    if (style.json) {
+        buffer_append_format(&out, "{\"deleted\":%s,\"count\":%" PRId64 ",\"revision\":%" PRId64 "}\n",
+                             response->deleted > 0 ? "true" : "false", response->deleted, response->header->revision);
+    } else if (run->as_etcdctl) {
+        buffer_append_format(&out, "%" PRId64 "\n", response->deleted);
+    } else if (one) {
+        buffer_append_string(&out, response->deleted > 0 ? "deleted\n" : "there was no such key\n");
+    } else {
+        buffer_append_format(&out, "deleted %" PRId64 " key%s\n", response->deleted,
+                             cli_plural((uint64_t)response->deleted));
+    }
+    key_print_all(&style, response->prev_kvs, response->n_prev_kvs, &out);
+    cli_print_and_free(&out);
+}
+
+static int run_del(struct call_run *run)
+{
+    Etcdserverpb__DeleteRangeRequest *request = NULL;
+    check_deletion(run);
+    if (all) {
+        del_options.range.from_key = true;
+        run->arguments[run->argument_count++] = "";
+    }
+    if (run->problem.size == 0)
+        request = del_request(&del_options, run->arguments, run->argument_count, &run->arena, &run->problem);
+    if (request != NULL && run->argument_count > 1 && !is_range) {
+        fprintf(stderr,
+                "Warning: all keys from \"%s\" up to \"%s\" will be deleted in %u seconds, unless you press Ctrl-C. "
+                "With --range this doesn't wait.\n",
+                run->arguments[0], run->arguments[1], DELETE_PAUSE_S);
+        sleep(DELETE_PAUSE_S);
+    }
+    const Etcdserverpb__DeleteRangeResponse *response =
+        call_request_text(run, ETCD_DELETE, (ProtobufCMessage *)request);
+    if (response != NULL) print_del(run, request->range_end.len == 0, response);
+    return run->exit_code;
+}
+
+static const struct option_row del_flags[] = {
+    PREFIX_ROWS(&del_options.range),
+    OPT_SWITCH("prev-kv", &del_options.previous, "Print the deleted keys and values."),
+};
+
+static const struct option_row own_del_flags[] = {
+    RANGE_ROW(&del_options.range),
+    OPT_SWITCH("all", &all, "Delete all keys. Give no KEY then."),
+};
+
+static const struct option_row ctl_del_flags[] = {
+    OPT_SWITCH("range", &is_range, "Delete from KEY to END without a pause."),
+};
+
+const struct call del_calls[] = {
+    {.usage = "del [KEY]",
+     .ctl_usage = "del KEY [END]",
+     .most = 2,
+     .summary = "delete keys",
+     .description = "Deletes a key or, with a flag, many keys. Deleting a key that doesn't exist isn't an error.\n",
+     .examples = "  coracle del greeting\n"
+                 "  coracle del services/web/ --prefix\n",
+     .flags = CALL_FLAGS(del_flags),
+     .own_flags = CALL_FLAGS(own_del_flags),
+     .ctl_flags = CALL_FLAGS(ctl_del_flags),
+     .own_json = true,
+     .run = run_del},
+    {0},
+};

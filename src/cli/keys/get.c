@@ -1,0 +1,234 @@
+/* get.c - `coracle get`: prints keys and values, from the cluster or from an archive. */
+#define _GNU_SOURCE 1
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "cli/call.h"
+#include "cli/cli.h"
+#include "cli/keys/history.h"
+#include "cli/keys/key_requests.h"
+#include "cli/terminal.h"
+#include "store/store_request.h"
+
+#define PAGE_KEYS 2000
+/* The page size for --separator after a common prefix was found. It is small because all keys that share the next
+   common prefix, except the first, are discarded. */
+#define PAGE_KEYS_AFTER_PREFIX 32
+
+static struct get_options get_options;
+static const char *separator, *at_time;
+static struct history_archive archive;
+static struct archive_state *archived; /* NULL when reading from the cluster */
+static bool value_only, raw, ignored;
+
+static int print_get(const struct call_run *run, const struct key_style *style,
+                     const Etcdserverpb__RangeRequest *request, const Etcdserverpb__RangeResponse *response)
+{
+    if (response->count == 0 && request->range_end.len == 0 && !request->count_only && !run->as_etcdctl) {
+        return remote_fail_with(run->session, ERR_NOT_FOUND, NULL);
+    }
+    struct buffer out = {0};
+    if (request->count_only) {
+        buffer_append_format(&out, style->json ? "{\"count\":%" PRId64 "}\n" : "%" PRId64 "\n", response->count);
+    }
+    key_print_all(style, response->kvs, response->n_kvs, &out);
+    cli_print_and_free(&out);
+    return CLI_OK;
+}
+
+/*
+ * Reads the range in pages, all at one revision, to bound the memory on both sides. Other sort orders and
+ * machine-readable formats use a single request.
+ */
+static void get_pages(struct call_run *run, const struct key_style *style, Etcdserverpb__RangeRequest *request)
+{
+    enum client_method method = request->serializable ? ETCD_RANGE_SERIALIZABLE : ETCD_RANGE;
+    bool by_key = request->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY &&
+                  request->sort_order != ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND;
+    bool pages = by_key && request->range_end.len > 0 && !request->count_only && call_prints_text(run);
+    int64_t left = request->limit > 0 ? request->limit : INT64_MAX;
+    struct buffer next = {0};
+    for (bool more = true; more;) {
+        if (pages) request->limit = MIN(left, PAGE_KEYS);
+        const Etcdserverpb__RangeResponse *response =
+            archived != NULL ? archive_state_range(archived, request) : call_request_text(run, method, &request->base);
+        if (response == NULL) break;
+        run->exit_code = print_get(run, style, request, response);
+        left -= (int64_t)response->n_kvs;
+        more = pages && response->more && response->n_kvs > 0 && left > 0;
+        if (!more) break;
+        if (request->revision == 0) request->revision = response->header->revision;
+        struct bytes last = proto_bytes(response->kvs[response->n_kvs - 1]->key);
+        buffer_clear(&next);
+        buffer_append(&next, last.data, last.size);
+        buffer_append_byte(&next, 0); /* the next possible key */
+        request->key = proto_binary(buffer_bytes(&next));
+    }
+    buffer_free(&next);
+}
+
+/* Returns the length of `key` up to and including the first separator after `prefix_bytes`, or 0 if there is none. */
+static size_t common_prefix_bytes(struct bytes key, size_t prefix_bytes)
+{
+    const uint8_t *at = memmem(key.data + prefix_bytes, key.size - prefix_bytes, separator, strlen(separator));
+    return at != NULL ? (size_t)(at - key.data) + strlen(separator) : 0;
+}
+
+static void print_common_prefix(const struct key_style *style, struct bytes name, struct buffer *out)
+{
+    if (style->json) {
+        buffer_append_byte(out, '{');
+        key_print_field("k", name, out);
+        buffer_append_string(out, ",\"folder\":true}\n");
+    } else {
+        terminal_append_name(out, name);
+        buffer_append_byte(out, '\n');
+    }
+}
+
+/*
+ * Implements --separator: prints the keys and common prefixes directly under the prefix. The etcd v3 API has no such
+ * query, so this skips past each common prefix with a new request. Most of the keys under it are never transferred.
+ */
+static void get_tree_level(struct call_run *run, const struct key_style *style, Etcdserverpb__RangeRequest *request)
+{
+    enum client_method method = request->serializable ? ETCD_RANGE_SERIALIZABLE : ETCD_RANGE;
+    int64_t left = request->limit > 0 ? request->limit : INT64_MAX;
+    size_t prefix_bytes = request->key.data[0] != 0 ? request->key.len : 0;
+    struct buffer next = {0}, out = {0};
+    request->limit = PAGE_KEYS_AFTER_PREFIX;
+    request->keys_only = true;
+    for (bool more = true; more;) {
+        const Etcdserverpb__RangeResponse *response =
+            archived != NULL ? archive_state_range(archived, request) : call_request(run, method, &request->base);
+        if (response == NULL) break;
+        if (request->revision == 0) request->revision = response->header->revision;
+        size_t common = 0;
+        struct bytes last = {0};
+        for (size_t i = 0; i < response->n_kvs && common == 0 && left > 0; i++, left--) {
+            last = proto_bytes(response->kvs[i]->key);
+            common = common_prefix_bytes(last, prefix_bytes);
+            if (common > 0) print_common_prefix(style, bytes_of(last.data, common), &out);
+            if (common == 0) key_print(style, response->kvs[i], &out);
+        }
+        cli_print(buffer_bytes(&out));
+        buffer_clear(&out);
+        more = left > 0 && last.size > 0 && (common > 0 || response->more);
+        if (!more) break;
+        buffer_clear(&next);
+        if (common > 0) {
+            range_append_prefix_end(bytes_of(last.data, common), &next);
+            more = !range_is_endless(buffer_bytes(&next)); /* otherwise no key can follow */
+        } else {
+            buffer_append(&next, last.data, last.size);
+            buffer_append_byte(&next, 0);
+        }
+        request->key = proto_binary(buffer_bytes(&next));
+        request->limit = common > 0 ? PAGE_KEYS_AFTER_PREFIX : PAGE_KEYS;
+    }
+    buffer_free(&next);
+    buffer_free(&out);
+}
+
+/* Rejects flags that can't be combined with --separator. */
+static void check_separator_flags(struct call_run *run)
+{
+    bool sorted = get_options.order != NULL || get_options.sort_by != NULL;
+    if (sorted || get_options.count_only || get_options.range.end != NULL || get_options.range.from_key ||
+        !call_prints_text(run)) {
+        call_reject(run, CTL_BAD_ARGUMENTS,
+                    "--separator can be used with --prefix, --limit, --rev, --consistency and --json only");
+    }
+}
+
+static void check_ctl_get(struct call_run *run)
+{
+    if (get_options.keys_only && get_options.count_only) {
+        call_reject(run, CTL_BAD_ARGUMENTS, "give only one of --keys-only and --count-only");
+    } else if (get_options.count_only && run->format != CALL_FIELDS) {
+        call_reject(run, CTL_BAD_ARGUMENTS, "--count-only is only for --write-out=fields");
+    } else if (value_only && run->format != CALL_SIMPLE) {
+        call_reject(run, CTL_BAD_ARGUMENTS, "--print-value-only is only for --write-out=simple");
+    }
+}
+
+static int run_get(struct call_run *run)
+{
+    bool level = separator != NULL && separator[0] != '\0';
+    Etcdserverpb__RangeRequest *request = NULL;
+    range_check_ctl_key(run, &get_options.range);
+    if (level) get_options.range.prefix = get_options.keys_only = true;
+    if (run->problem.size == 0) {
+        request = get_request(&get_options, run->arguments, run->argument_count, &run->arena, &run->problem);
+        /* A message that begins with a flag's name reports an unknown value, for which etcdctl has its own exit
+           code. */
+        if (request == NULL && run->problem.data[0] == '-') run->problem_code = CTL_BAD_FORMAT;
+    }
+    if (level) check_separator_flags(run);
+    if (run->as_etcdctl) check_ctl_get(run);
+    if (at_time != NULL && get_options.revision != 0)
+        call_reject(run, CTL_BAD_ARGUMENTS, "give only one of --at and --rev");
+    if (archive.location != NULL && !call_prints_text(run))
+        call_reject(run, CTL_BAD_ARGUMENTS, "--archive can't be used with --write-out; give --json");
+    if (!call_connect(run, false)) return run->exit_code;
+    if (archive.location != NULL) {
+        archived = history_load_archive(run, &archive, at_time, request->revision);
+        if (archived == NULL) return run->exit_code;
+    } else if (at_time != NULL) {
+        const json_t *page = history_query_at(run, proto_bytes(request->key), at_time);
+        if (page == NULL) return run->exit_code;
+        request->revision = json_get_integer(page, "revision");
+    }
+    struct key_style style = call_key_style(run);
+    style.raw = raw;
+    if (get_options.keys_only && !run->as_etcdctl) {
+        style.parts = KEY_ONLY;
+    } else if (value_only || raw || (request->range_end.len == 0 && !run->as_etcdctl)) {
+        style.parts = style.json ? KEY_AND_VALUE : VALUE_ONLY;
+    }
+    if (level) {
+        get_tree_level(run, &style, request);
+    } else {
+        get_pages(run, &style, request);
+    }
+    archive_state_free(archived);
+    return run->exit_code;
+}
+
+static const struct option_row get_flags[] = {
+    GET_ROWS(&get_options),
+    OPT_SWITCH("print-value-only", &value_only, "Print values without their keys."),
+};
+
+static const struct option_row own_get_flags[] = {
+    OPT_TEXT("separator", &separator, "TEXT",
+             "List one level of a tree: the keys that begin with KEY, up to the next separator, such as \"/\"."),
+    OPT_TEXT("at", &at_time, "TIME", "Read the state at the begin of this second: " TIMESTAMP_EXAMPLES "."),
+    HISTORY_ARCHIVE_ROWS(&archive),
+    OPT_SWITCH("raw", &raw, "Print the value's bytes and no newline after them."),
+};
+
+static const struct option_row ctl_get_flags[] = {OPT_SWITCH("stream", &ignored, NULL)};
+
+const struct call get_calls[] = {
+    {.usage = "get KEY [END]",
+     .ignores_more = true,
+     .summary = "print keys and values",
+     .description =
+         "Prints the value of a key; for several keys, each key and its value on separate lines. The answer\n"
+         "includes every write that was acknowledged before.\n\n"
+         "With --separator it prints one level of a tree: the keys there, and the names of its folders.\n",
+     .examples = "  coracle get greeting\n"
+                 "  coracle get greeting --at=14:02\n"
+                 "  coracle get config/app --raw > app.json\n"
+                 "  coracle get services/ --prefix --keys-only\n"
+                 "  coracle get services/ --separator=/\n"
+                 "  coracle get \"\" --prefix --count-only\n"
+                 "  coracle get a c --limit=10 --json\n",
+     .flags = CALL_FLAGS(get_flags),
+     .own_flags = CALL_FLAGS(own_get_flags),
+     .ctl_flags = CALL_FLAGS(ctl_get_flags),
+     .own_json = true,
+     .run = run_get},
+    {0},
+};

@@ -1,0 +1,45 @@
+/*
+ * history.h - maps a time to a revision, for history, get --at and undo. The etcd v3 API has no timestamps, so this
+ * uses GET /v1/history or an archive.
+ */
+#ifndef CORACLE_CLI_KEYS_HISTORY_H
+#define CORACLE_CLI_KEYS_HISTORY_H
+
+#include "backup/timestamp.h"
+#include "cli/backup/archive.h"
+#include "cli/call.h"
+#include "codec/json.h"
+
+/* Appends the URL path of the first page of changes of a key or a prefix, before the time `at` unless that is NULL.
+   Records a usage error in `run` if the time is invalid or the key is too long. */
+void history_append_path(struct call_run *run, struct bytes key, bool is_prefix, const char *at, struct buffer *path);
+/* Connects if necessary, and fetches a page, which is allocated in `arena`. On failure, prints the error and returns
+   NULL. */
+const json_t *history_query(struct call_run *run, struct bytes path, struct arena *arena);
+/* Fetches a minimal page whose "revision" is the store's revision at the time `at`. Needs read permission for `key`. */
+const json_t *history_query_at(struct call_run *run, struct bytes key, const char *at);
+
+/* The flags for reading from an archive instead of the cluster. */
+struct history_archive {
+    const char *location, *key_file; /* NULL if the flag isn't given */
+    uint64_t timeline;               /* 0 if it isn't given */
+};
+#define HISTORY_ARCHIVE_ROWS(archive)                                                                                  \
+    OPT_TEXT("archive", &(archive)->location, "TARGET",                                                                \
+             "Read the past from what `coracle archive TARGET` has kept, and not from the cluster."),                  \
+        OPT_NUMBER("timeline", &(archive)->timeline, "N",                                                              \
+                   "Read this timeline of the archive; `coracle archive check` lists them.", .low = 1,                 \
+                   .high = ARCHIVE_NUMBER_MAX),                                                                        \
+        ARCHIVE_KEY_ROW(&(archive)->key_file)
+/* Loads the archive's state at the time `at` if that isn't NULL, else at `revision` if that isn't 0, else the newest
+   state. Also creates the session, without connecting. The caller frees the state. On failure, prints the error and
+   returns NULL. */
+struct archive_state *history_load_archive(struct call_run *run, const struct history_archive *archive, const char *at,
+                                           store_revision revision);
+
+/* Formats the timestamp field `name` of `object` for display. Returns `out`, or NULL if the field is missing. */
+const char *history_time_text(const json_t *object, const char *name, char out[static CALENDAR_TEXT_BYTES]);
+/* Appends a line that says how far back the history goes, and which settings retain more. */
+void history_append_extent(const json_t *page, struct buffer *out);
+
+#endif

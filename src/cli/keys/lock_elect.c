@@ -1,0 +1,590 @@
+/*
+ * lock_elect.c - `coracle lock` and `coracle elect`. A lock or a leadership is held by one client at a time, for as
+ * long as its lease is kept alive.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/mem.h"
+#include "base/types.h"
+#include "cli/call.h"
+#include "cli/cli.h"
+#include "cli/keys/subprocess.h"
+#include "cli/remote.h"
+
+/* ==== lease keep-alive ==== */
+
+/*
+ * Renews a lease in the background of the command's session.
+ *
+ * A renewal is counted from the time its request was sent, since the server can't have renewed the lease earlier. So a
+ * holder that stops at LEASE_LOSING never overlaps with the next holder, provided that all clocks run at the same rate.
+ */
+
+enum keep_alive_state {
+    LEASE_KEPT,
+    LEASE_LOSING, /* three quarters of the TTL have passed without a renewal */
+    LEASE_LOST,   /* the lease has expired or was revoked */
+};
+
+/* Fractions of the TTL: when to renew; how long to wait for a response before trying the next node; when the holder
+   must begin to stop; and when it is killed, shortly before the lease can expire. */
+#define RENEW_AFTER(ttl) ((ttl) / 3)
+#define RESPONSE_TIMEOUT(ttl) ((ttl) / 6)
+#define STOP_AFTER(ttl) ((ttl) / 4 * 3)
+#define KILL_AFTER(ttl) ((ttl) / 20 * 19)
+/* The delay before reopening a stream that the server closed. */
+#define RETRY_PAUSE (100 * TIME_NS_PER_MS)
+
+struct keep_alive {
+    struct session *session;
+    struct session_stream *stream; /* NULL while no stream is open */
+    int64_t id;
+    time_ns ttl;
+    time_ns renewed_at;   /* when the last confirmed renewal was requested */
+    time_ns requested_at; /* when the renewal in flight was sent; 0 if there is none */
+    time_ns next;         /* the earliest time for the next request */
+    enum keep_alive_state state;
+};
+
+/* The state only advances. A change wakes the session, and abandons the request that it is waiting for. */
+static void keep_alive_set_state(struct keep_alive *keep_alive, enum keep_alive_state state)
+{
+    if (state <= keep_alive->state) return;
+    keep_alive->state = state;
+    session_abort_call(keep_alive->session, ERR_LEASE_NOT_FOUND);
+}
+
+static void keep_alive_close_stream(struct keep_alive *keep_alive)
+{
+    session_stream_free(keep_alive->stream);
+    keep_alive->stream = NULL;
+    keep_alive->requested_at = 0;
+}
+
+static void keep_alive_read_responses(struct keep_alive *keep_alive)
+{
+    Etcdserverpb__LeaseKeepAliveResponse *response;
+    while (keep_alive->stream != NULL && (response = session_stream_poll(keep_alive->stream)) != NULL) {
+        if (response->ttl <= 0) {
+            keep_alive_set_state(keep_alive, LEASE_LOST);
+        } else if (keep_alive->requested_at != 0) {
+            keep_alive->renewed_at = keep_alive->requested_at;
+            keep_alive->requested_at = 0;
+            keep_alive->next = keep_alive->renewed_at + RENEW_AFTER(keep_alive->ttl);
+            session_wake(keep_alive->session);
+        }
+    }
+    if (keep_alive->stream != NULL && session_stream_ended(keep_alive->stream)) {
+        keep_alive_close_stream(keep_alive);
+        keep_alive->next = session_now(keep_alive->session) + RETRY_PAUSE;
+    }
+}
+
+static void keep_alive_send_renewal(struct keep_alive *keep_alive, time_ns now)
+{
+    Etcdserverpb__LeaseKeepAliveRequest request = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
+    request.id = keep_alive->id;
+    if (keep_alive->stream == NULL) {
+        keep_alive->stream = session_stream_open(keep_alive->session, ETCD_LEASE_KEEP_ALIVE, &request.base);
+    } else {
+        session_stream_send(keep_alive->stream, &request.base);
+    }
+    keep_alive->requested_at = now;
+}
+
+static time_ns keep_alive_tick(void *user)
+{
+    struct keep_alive *keep_alive = user;
+    time_ns now = session_now(keep_alive->session);
+    keep_alive_read_responses(keep_alive);
+    if (now >= keep_alive->renewed_at + keep_alive->ttl) keep_alive_set_state(keep_alive, LEASE_LOST);
+    if (now >= keep_alive->renewed_at + STOP_AFTER(keep_alive->ttl)) keep_alive_set_state(keep_alive, LEASE_LOSING);
+    if (keep_alive->state != LEASE_KEPT) return TIME_NS_NEVER;
+    if (keep_alive->requested_at != 0 && now >= keep_alive->requested_at + RESPONSE_TIMEOUT(keep_alive->ttl)) {
+        keep_alive_close_stream(keep_alive);
+        session_use_next_node(keep_alive->session);
+    }
+    if (keep_alive->requested_at == 0 && now >= keep_alive->next) keep_alive_send_renewal(keep_alive, now);
+    time_ns next =
+        keep_alive->requested_at != 0 ? keep_alive->requested_at + RESPONSE_TIMEOUT(keep_alive->ttl) : keep_alive->next;
+    time_ns stop = keep_alive->renewed_at + STOP_AFTER(keep_alive->ttl);
+    return MIN(next, stop);
+}
+
+/* Retries while the outcome is unknown, for example after a leader change. That is safe for both uses: a duplicate
+   lease expires unused, and a duplicate revoke fails with "not found". */
+static void *retry_while_outcome_unknown(struct session *session, enum client_method method,
+                                         const ProtobufCMessage *request, time_ns until)
+{
+    time_ns end = session_now(session) + session_timeout(session);
+    if (until < end) end = until;
+    for (;;) {
+        time_ns left = end - session_now(session);
+        void *response = session_call(session, method, request, left > 0 ? left : 1);
+        enum error error = session_error(session);
+        bool unknown = response == NULL && (error == ERR_TIMEOUT || error == ERR_LEADER_CHANGED);
+        if (!unknown || session_signal(session) != 0 || session_now(session) >= end) return response;
+    }
+}
+
+/* Grants a lease of at least `ttl_s` seconds, and starts renewing it. Returns NULL on failure, or if `until` passes
+   first; remote_fail prints the reason. */
+static struct keep_alive *keep_alive_new(struct session *session, uint64_t ttl_s, time_ns until)
+{
+    Etcdserverpb__LeaseGrantRequest request = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
+    request.ttl = (int64_t)ttl_s;
+    time_ns requested_at = session_now(session);
+    Etcdserverpb__LeaseGrantResponse *response =
+        retry_while_outcome_unknown(session, ETCD_LEASE_GRANT, &request.base, until);
+    if (response == NULL) return NULL;
+    struct keep_alive *keep_alive = mem_alloc_zero(sizeof *keep_alive);
+    keep_alive->session = session;
+    keep_alive->id = response->id;
+    keep_alive->ttl = (time_ns)response->ttl * TIME_NS_PER_S;
+    keep_alive->renewed_at = requested_at;
+    keep_alive->next = requested_at + RENEW_AFTER(keep_alive->ttl);
+    session_set_background_work(session, keep_alive_tick, keep_alive);
+    return keep_alive;
+}
+
+/* The time at which the holder must begin to stop unless the lease is renewed. It must have exited by
+   keep_alive_kill_at. */
+static time_ns keep_alive_stop_at(const struct keep_alive *keep_alive)
+{
+    return keep_alive->renewed_at + STOP_AFTER(keep_alive->ttl);
+}
+
+static time_ns keep_alive_kill_at(const struct keep_alive *keep_alive)
+{
+    return keep_alive->renewed_at + KILL_AFTER(keep_alive->ttl);
+}
+
+static bool keep_alive_revoke_lease(struct session *session, int64_t id)
+{
+    Etcdserverpb__LeaseRevokeRequest request = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
+    request.id = id;
+    return retry_while_outcome_unknown(session, ETCD_LEASE_REVOKE, &request.base, TIME_NS_NEVER) != NULL ||
+           session_error(session) == ERR_LEASE_NOT_FOUND;
+}
+
+/* Revokes the lease, which deletes its keys, and frees the keep-alive. Returns false if the revoke failed; the lease
+   then expires. */
+static bool keep_alive_free(struct keep_alive *keep_alive)
+{
+    if (keep_alive == NULL) return true;
+    session_set_background_work(keep_alive->session, NULL, NULL);
+    keep_alive_close_stream(keep_alive);
+    bool gone = keep_alive->state == LEASE_LOST || keep_alive_revoke_lease(keep_alive->session, keep_alive->id);
+    mem_free(keep_alive);
+    return gone;
+}
+
+/* ==== holding the lock ==== */
+
+/*
+ * The lock is a key attached to a lease. If the lease is about to expire, or the key is deleted, the child and its
+ * descendants get SIGTERM. They get SIGKILL before the lease can expire. This holds even if this process is killed or
+ * stopped, because a separate supervisor process enforces the deadlines.
+ */
+
+struct holding {
+    struct session *session;
+    struct keep_alive *keep_alive;
+    const char *what; /* for messages: "the lock" or "the leadership" */
+    struct bytes key; /* borrowed */
+    /* The key's create revision, which serves as a fencing token: every later holder has a larger one, so the protected
+       resource can reject earlier holders. */
+    int64_t revision;
+    char **command;         /* the child's argv; NULL holds the lock until a signal arrives */
+    char *const *variables; /* added to the child's environment; NULL-terminated */
+};
+
+struct holder {
+    const struct holding *holding;
+    struct session_stream *watch; /* waits for the key's deletion */
+    struct subprocess child;
+    bool lost;
+    time_ns kill_at; /* the deadline last sent to the child's supervisor */
+};
+
+/* Watches from the key's create revision, so that a deletion isn't missed when the stream is reopened. */
+static void holder_watch_key(struct holder *run)
+{
+    Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+    Etcdserverpb__WatchCreateRequest__FilterType no_puts = ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT;
+    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
+    create.key = proto_binary(run->holding->key);
+    create.start_revision = run->holding->revision;
+    create.n_filters = 1;
+    create.filters = &no_puts;
+    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
+    request.create_request = &create;
+    run->watch = session_stream_open(run->holding->session, ETCD_WATCH, &request.base);
+}
+
+/* Returns true if the key was deleted. The watch may fail, for example after a compaction. That is tolerated, because
+   an expired lease is also detected by the keep-alive loop, a little later. */
+static bool holder_key_was_deleted(struct holder *run)
+{
+    Etcdserverpb__WatchResponse *response;
+    while (run->watch != NULL && (response = session_stream_poll(run->watch)) != NULL) {
+        if (response->n_events > 0) return true;
+    }
+    if (run->watch != NULL && session_stream_ended(run->watch)) {
+        bool again = session_stream_is_resumable(run->watch);
+        session_stream_free(run->watch);
+        run->watch = NULL;
+        if (again) holder_watch_key(run);
+    }
+    return false;
+}
+
+static bool holder_check_loss(struct holder *run)
+{
+    if (!run->lost) run->lost = run->holding->keep_alive->state != LEASE_KEPT || holder_key_was_deleted(run);
+    return run->lost;
+}
+
+/* Sends the supervisor the child's SIGTERM and SIGKILL deadlines, which follow from the lease. If the lock was just
+   lost, SIGTERM is due now. */
+static void holder_update_deadlines(struct holder *run, bool just_lost)
+{
+    struct session *session = run->holding->session;
+    time_ns stop_at = keep_alive_stop_at(run->holding->keep_alive),
+            kill_at = keep_alive_kill_at(run->holding->keep_alive);
+    if (just_lost) {
+        time_ns now = session_now(session);
+        if (now + kill_at - stop_at < kill_at) kill_at = now + kill_at - stop_at;
+        stop_at = now;
+    }
+    if (!just_lost && kill_at == run->kill_at) return;
+    run->kill_at = kill_at;
+    os_process_set_deadlines(run->child.process, stop_at, kill_at);
+}
+
+static void holder_supervise_child(struct holder *run)
+{
+    const struct holding *holding = run->holding;
+    struct subprocess *child = &run->child;
+    for (;;) {
+        bool just_lost = !run->lost && holder_check_loss(run);
+        if (just_lost) cli_fail(CLI_FAILED, "%s is lost: ending %s", holding->what, holding->command[0]);
+        if (child->exited) break;
+        if (just_lost || !run->lost) holder_update_deadlines(run, just_lost);
+        subprocess_forward_signal(child);
+        session_wait(holding->session, TIME_NS_NEVER);
+    }
+    os_process_free(child->process);
+}
+
+/*
+ * Blocks until the child exits or, without a child, until a signal arrives or the lock is lost. Returns the child's
+ * exit code, or CLI_FAILED after printing that the child couldn't start or the lock was lost. The caller must still
+ * release the lock.
+ */
+static int holding_run(const struct holding *holding)
+{
+    struct holder run = {.holding = holding};
+    if (holding->command != NULL &&
+        !subprocess_start(&run.child, holding->session, holding->command, holding->variables)) {
+        return CLI_FAILED;
+    }
+    holder_watch_key(&run);
+    if (holding->command != NULL) {
+        holder_supervise_child(&run);
+    } else {
+        while (session_signal(holding->session) == 0 && !holder_check_loss(&run))
+            session_wait(holding->session, TIME_NS_NEVER);
+        if (run.lost) cli_fail(CLI_FAILED, "%s is lost", holding->what);
+    }
+    session_stream_free(run.watch);
+    return run.lost && run.child.exit_code == 0 ? CLI_FAILED : run.child.exit_code;
+}
+
+/* ==== acquiring the lock ==== */
+
+/*
+ * A campaign waits until it has acquired the lock or the leadership, and then holds it for as long as its lease is kept
+ * alive.
+ */
+
+struct campaign {
+    const struct remote_options *remote;
+    uint64_t ttl_s, wait_s; /* wait_s 0 means no limit */
+    /* Prints the acquired key, or the current leader. */
+    void (*print)(void *user, const Etcdserverpb__RangeResponse *response);
+    void *user;
+
+    /* Internal state; the caller zeroes it. */
+    time_ns until; /* the deadline for acquiring the key */
+    struct session *session;
+    struct keep_alive *keep_alive;
+    struct buffer key; /* the acquired key */
+    int64_t revision;  /* the revision at which the key was created */
+};
+
+static int campaign_start(struct campaign *campaign)
+{
+    campaign->session = remote_connect(campaign->remote, true);
+    if (campaign->session == NULL) return CLI_USAGE;
+    campaign->until = TIME_NS_NEVER;
+    if (campaign->wait_s > 0) {
+        campaign->until = session_now(campaign->session) + (time_ns)campaign->wait_s * TIME_NS_PER_S;
+    }
+    campaign->keep_alive = keep_alive_new(campaign->session, campaign->ttl_s, campaign->until);
+    return campaign->keep_alive != NULL ? CLI_OK : remote_fail(campaign->session, "no lease was granted");
+}
+
+/* Prints why the campaign failed, and returns the exit code. */
+static int campaign_fail(const struct campaign *campaign, const char *what)
+{
+    if (campaign->wait_s == 0 || session_error(campaign->session) != ERR_TIMEOUT)
+        return remote_fail(campaign->session, what);
+    remote_fail_with(campaign->session, ERR_TIMEOUT, "another client has it");
+    return CLI_FAILED; /* not CLI_UNAVAILABLE, since the cluster is responding */
+}
+
+/* Releases the lock by revoking its lease, and frees the campaign. Returns `exit_code`, or CLI_FAILED if that was
+   CLI_OK and the release failed. */
+static int campaign_release(struct campaign *campaign, int exit_code)
+{
+    if (campaign->session != NULL) session_clear_signal(campaign->session);
+    if (!keep_alive_free(campaign->keep_alive)) {
+        remote_fail(campaign->session, "it couldn't be given back, and stays taken until its lease ends");
+        if (exit_code == CLI_OK) exit_code = CLI_FAILED;
+    }
+    session_free(campaign->session);
+    buffer_free(&campaign->key);
+    return exit_code;
+}
+
+/*
+ * Waits until the campaign is won. If the lease is lost meanwhile, for example during an outage, gets a new lease and
+ * rejoins the queue at its end. `lease` points to the lease ID field of `request`. Returns NULL on failure.
+ */
+static void *campaign_wait_for_win(struct campaign *campaign, enum client_method method,
+                                   const ProtobufCMessage *request, int64_t *lease)
+{
+    for (;;) {
+        time_ns left = campaign->until;
+        if (left != TIME_NS_NEVER) left -= session_now(campaign->session);
+        *lease = campaign->keep_alive->id;
+        void *response = session_call(campaign->session, method, request, left > 0 ? left : 1);
+        bool lost = campaign->keep_alive->state != LEASE_KEPT;
+        if (response != NULL || !lost || session_signal(campaign->session) != 0) return response;
+        keep_alive_free(campaign->keep_alive);
+        campaign->keep_alive = keep_alive_new(campaign->session, campaign->ttl_s, campaign->until);
+        if (campaign->keep_alive == NULL) return NULL;
+    }
+}
+
+/* Runs the command, or waits for a signal if there is none. */
+static int campaign_hold(struct campaign *campaign, const char *what, char **command)
+{
+    /* Includes etcdctl's names, for scripts that were written for it. */
+    static const char *const names[] = {"CORACLE_LOCK_KEY", "CORACLE_LOCK_REVISION", "ETCD_LOCK_KEY", "ETCD_LOCK_REV"};
+    struct buffer texts[ARRAY_COUNT(names)] = {0};
+    char *variables[ARRAY_COUNT(names) + 1] = {0};
+    for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
+        buffer_append_format(&texts[i], "%s=", names[i]);
+        if (i % 2 == 0) {
+            buffer_append(&texts[i], campaign->key.data, campaign->key.size);
+        } else {
+            buffer_append_format(&texts[i], "%" PRId64, campaign->revision);
+        }
+        buffer_append_byte(&texts[i], '\0');
+        variables[i] = (char *)texts[i].data;
+    }
+    struct holding holding = {
+        .session = campaign->session,
+        .keep_alive = campaign->keep_alive,
+        .what = what,
+        .key = buffer_bytes(&campaign->key),
+        .revision = campaign->revision,
+        .command = command,
+        .variables = variables,
+    };
+    int exit_code = holding_run(&holding);
+    for (size_t i = 0; i < ARRAY_COUNT(names); i++) buffer_free(&texts[i]);
+    return exit_code;
+}
+
+/* Reads the create revision of `key`, which was just acquired, and holds the key until the command exits. */
+static int campaign_hold_key(struct campaign *campaign, const char *what, ProtobufCBinaryData key, char **command)
+{
+    buffer_append(&campaign->key, key.data, key.len); /* copied, since the next request invalidates the response */
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = proto_binary(buffer_bytes(&campaign->key));
+    Etcdserverpb__RangeResponse *response = session_call(campaign->session, ETCD_RANGE, &request.base, 0);
+    if (response == NULL) return remote_fail(campaign->session, NULL);
+    if (response->n_kvs == 0)
+        return remote_fail_with(campaign->session, ERR_LEASE_NOT_FOUND, "it was won, but lost at once");
+    campaign->revision = response->kvs[0]->create_revision;
+    if (command == NULL) campaign->print(campaign->user, response);
+    return campaign_hold(campaign, what, command);
+}
+
+/*
+ * Acquires the lock, runs `command`, and releases the lock. If `command` is NULL, prints the key and holds it until a
+ * signal arrives. Prints any error, and returns the exit code. campaign_elect does the same for an election.
+ */
+static int campaign_lock(struct campaign *campaign, const char *name, char **command)
+{
+    int exit_code = campaign_start(campaign);
+    if (exit_code != CLI_OK) return campaign_release(campaign, exit_code);
+    V3lockpb__LockRequest request = V3LOCKPB__LOCK_REQUEST__INIT;
+    request.name = proto_binary(bytes_of_string(name));
+    V3lockpb__LockResponse *response = campaign_wait_for_win(campaign, ETCD_LOCK, &request.base, &request.lease);
+    exit_code = response != NULL ? campaign_hold_key(campaign, "the lock", response->key, command)
+                                 : campaign_fail(campaign, "the lock wasn't acquired");
+    return campaign_release(campaign, exit_code);
+}
+
+static int campaign_elect(struct campaign *campaign, const char *name, const char *value, char **command)
+{
+    int exit_code = campaign_start(campaign);
+    if (exit_code != CLI_OK) return campaign_release(campaign, exit_code);
+    V3electionpb__CampaignRequest request = V3ELECTIONPB__CAMPAIGN_REQUEST__INIT;
+    request.name = proto_binary(bytes_of_string(name));
+    request.value = proto_binary(bytes_of_string(value));
+    V3electionpb__CampaignResponse *response =
+        campaign_wait_for_win(campaign, ETCD_CAMPAIGN, &request.base, &request.lease);
+    exit_code = response != NULL ? campaign_hold_key(campaign, "the leadership", response->leader->key, command)
+                                 : campaign_fail(campaign, "the election wasn't won");
+    return campaign_release(campaign, exit_code);
+}
+
+static int campaign_print_leaders(struct campaign *campaign, const char *name)
+{
+    campaign->session = remote_connect(campaign->remote, true);
+    if (campaign->session == NULL) return CLI_USAGE;
+    if (!session_can_serve(campaign->session)) return remote_fail(campaign->session, NULL);
+    V3electionpb__LeaderRequest request = V3ELECTIONPB__LEADER_REQUEST__INIT;
+    request.name = proto_binary(bytes_of_string(name));
+    int64_t last_revision = 0;
+    int exit_code = CLI_OK;
+    while (exit_code == CLI_OK && session_signal(campaign->session) == 0) {
+        struct session_stream *stream = session_stream_open(campaign->session, ETCD_OBSERVE, &request.base);
+        V3electionpb__LeaderResponse *leader;
+        while ((leader = session_stream_next(stream)) != NULL) {
+            if (leader->kv == NULL || leader->kv->mod_revision == last_revision) continue;
+            last_revision = leader->kv->mod_revision;
+            Etcdserverpb__RangeResponse response = ETCDSERVERPB__RANGE_RESPONSE__INIT;
+            response.header = leader->header;
+            response.kvs = &leader->kv;
+            response.n_kvs = 1;
+            campaign->print(campaign->user, &response);
+        }
+        if (session_stream_ended(stream) && !session_stream_is_resumable(stream))
+            exit_code = remote_fail(campaign->session, NULL);
+        session_stream_free(stream);
+    }
+    return exit_code;
+}
+
+/* Prints each new leader until a signal arrives, without campaigning. */
+static int campaign_observe(struct campaign *campaign, const char *name)
+{
+    return campaign_release(campaign, campaign_print_leaders(campaign, name));
+}
+
+/* ==== the commands ==== */
+
+#define CTL_ELECTION_TTL_S 60u
+
+static bool listens;
+static uint64_t ttl_s = 10, wait_s;
+
+static void print_holder(void *user, const Etcdserverpb__RangeResponse *response)
+{
+    struct call_run *run = user;
+    struct key_style style = call_key_style(run);
+    struct buffer out = {0};
+    if (call_print_response(run, ETCD_RANGE, &response->base)) return;
+    if (response->kvs[0]->value.len == 0 && !run->as_etcdctl) style.parts = KEY_ONLY;
+    key_print_all(&style, response->kvs, response->n_kvs, &out);
+    cli_print_and_free(&out);
+}
+
+/* Maps the exit code for etcdctl. Without a child process, etcdctl reports every failure as CTL_FAILED, including a
+   signal during the wait (a code above 128). */
+static int lock_exit_code(const struct call_run *run, int exit_code)
+{
+    if (!run->as_etcdctl || run->child != NULL || exit_code == CLI_OK) return exit_code;
+    return exit_code > 128 ? cli_fail(CTL_FAILED, "context canceled") : CTL_FAILED;
+}
+
+static int run_lock(struct call_run *run)
+{
+    struct campaign campaign = {
+        .remote = &run->remote, .ttl_s = ttl_s, .wait_s = wait_s, .print = print_holder, .user = run};
+    return lock_exit_code(run, campaign_lock(&campaign, run->arguments[0], run->child));
+}
+
+static int run_elect(struct call_run *run)
+{
+    struct campaign campaign = {.remote = &run->remote,
+                                .ttl_s = run->as_etcdctl ? CTL_ELECTION_TTL_S : ttl_s,
+                                .wait_s = wait_s,
+                                .print = print_holder,
+                                .user = run};
+    if (listens != (run->argument_count == 1)) {
+        call_reject(run, CTL_BAD_ARGUMENTS, "give either a VALUE to take part with, or --listen");
+        call_connect(run, false);
+        return run->exit_code;
+    }
+    return lock_exit_code(run, listens ? campaign_observe(&campaign, run->arguments[0])
+                                       : campaign_elect(&campaign, run->arguments[0], run->arguments[1], run->child));
+}
+
+#define TTL_ROW                                                                                                        \
+    OPT_NUMBER("ttl", &ttl_s, "SECONDS",                                                                               \
+               "How long others have to wait if this machine fails. An etcd wants at least 2 by default.", .low = 1,   \
+               .high = 86400)
+#define WAIT_ROW                                                                                                       \
+    OPT_NUMBER("wait", &wait_s, "SECONDS", "Give up after this time, with exit code 1. 0 means no limit.",             \
+               .high = 1000000000)
+
+static const struct option_row lock_flags[] = {TTL_ROW};
+static const struct option_row own_lock_flags[] = {WAIT_ROW};
+static const struct option_row elect_flags[] = {
+    OPT_SWITCH("listen", &listens, "Only print each leader's key and value, until Ctrl-C, without taking part."),
+};
+static const struct option_row own_elect_flags[] = {TTL_ROW, WAIT_ROW};
+
+const struct call lock_calls[] = {
+    {.usage = "lock NAME",
+     .child = "[COMMAND [ARGUMENT]...]",
+     .summary = "hold a lock while a command runs, or until Ctrl-C",
+     .description =
+         "Waits for a lock, however long it takes, runs COMMAND while holding it, and exits with its exit\n"
+         "code. Without a COMMAND it prints the lock's key and holds it until Ctrl-C.\n\n"
+         "COMMAND's environment has:\n"
+         "  CORACLE_LOCK_KEY        the key that stands for the lock\n"
+         "  CORACLE_LOCK_REVISION   a fencing token: it grows with each owner. Pass it to the resource that\n"
+         "                          the lock protects, which can then refuse requests with a smaller one.\n\n"
+         "If the lock is lost, because no node could be reached in time, COMMAND and all processes that it\n"
+         "started get SIGTERM, and SIGKILL before another client can get the lock. This also happens if\n"
+         "coracle is killed. If somebody deletes the key, SIGTERM comes at once. If COMMAND ends by itself and\n"
+         "leaves processes running, coracle doesn't wait for them.\n",
+     .examples = "  coracle lock nightly-backup ./backup.sh --full\n"
+                 "  coracle lock deploy --ttl=30 --wait=60 -- make deploy\n",
+     .flags = CALL_FLAGS(lock_flags),
+     .own_flags = CALL_FLAGS(own_lock_flags),
+     .own_json = true,
+     .run = run_lock},
+    {.usage = "elect NAME [VALUE]",
+     .child = "[COMMAND [ARGUMENT]...]",
+     .summary = "take part in an election, or watch one",
+     .description = "Takes part in an election, and waits until it wins. VALUE tells others who leads; it can be an\n"
+                    "address. Then it runs COMMAND, as `coracle lock` does. Without a COMMAND it prints its key and\n"
+                    "VALUE, and leads until Ctrl-C.\n",
+     .examples = "  coracle elect scheduler 10.0.0.5:9000 ./scheduler\n"
+                 "  coracle elect scheduler --listen\n",
+     .flags = CALL_FLAGS(elect_flags),
+     .own_flags = CALL_FLAGS(own_elect_flags),
+     .own_json = true,
+     .run = run_elect},
+    {0},
+};

@@ -1,0 +1,31 @@
+#include "cli/keys/subprocess.h"
+
+#include "cli/cli.h"
+
+static void subprocess_on_exit(void *user, int exit_code)
+{
+    struct subprocess *child = user;
+    child->exited = true;
+    child->exit_code = exit_code;
+    session_wake(child->session);
+}
+
+bool subprocess_start(struct subprocess *child, struct session *session, char **command, char *const *variables)
+{
+    *child = (struct subprocess){.session = session};
+    enum error error =
+        os_process_start(session_loop(session), command, variables, subprocess_on_exit, child, &child->process);
+    if (error == ERR_OK) return true;
+    cli_fail(CLI_FAILED, "%s can't be run: %s", command[0],
+             error == ERR_NO_FILE ? "there is no such program" : error_text(error));
+    return false;
+}
+
+void subprocess_forward_signal(struct subprocess *child)
+{
+    int signal_number = session_signal(child->session);
+    if (signal_number == 0) return;
+    session_clear_signal(child->session);
+    child->signalled = true;
+    os_process_signal(child->process, signal_number);
+}

@@ -1,0 +1,25 @@
+/*
+ * subprocess.h - runs a child process while the session's event loop continues: `coracle lock NAME COMMAND` and
+ * `coracle watch KEY -- COMMAND`.
+ */
+#ifndef CORACLE_CLI_KEYS_SUBPROCESS_H
+#define CORACLE_CLI_KEYS_SUBPROCESS_H
+
+#include "cli/remote.h"
+#include "os/process.h"
+
+struct subprocess {
+    struct session *session;
+    struct os_process *process;
+    bool exited;    /* set, and the session woken, when the child exits */
+    bool signalled; /* a signal was forwarded to the child */
+    int exit_code;
+};
+
+/* Starts the child, with `variables` added to its environment. Both lists are NULL-terminated. On failure, prints the
+   error and returns false. After the child has exited, the caller frees `process` with os_process_free. */
+bool subprocess_start(struct subprocess *child, struct session *session, char **command, char *const *variables);
+/* Forwards the session's pending signal, if any, to the child, and clears it. */
+void subprocess_forward_signal(struct subprocess *child);
+
+#endif

@@ -1,0 +1,379 @@
+/*
+ * watch.c - `coracle watch` and `etcdctl watch`: prints changes as they happen, or runs a command for each.
+ */
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "base/types.h"
+#include "cli/call.h"
+#include "cli/cli.h"
+#include "cli/keys/key_requests.h"
+#include "cli/keys/subprocess.h"
+#include "cli/keys/txn.h"
+#include "cli/keys/watch.h"
+#include "client/response_text.h"
+
+/* ==== a resumable watch ==== */
+
+/* Linux limits an environment variable to 128 KiB, including its name. */
+#define VARIABLE_BYTES_MAX (60u * 1024)
+#define QUOTED_BYTES_MAX (2 * VARIABLE_BYTES_MAX)
+
+static const char *event_type_name(const Mvccpb__Event *event)
+{
+    return event->type == MVCCPB__EVENT__EVENT_TYPE__PUT ? "PUT" : "DELETE";
+}
+
+/* ---- a command for each event ---- */
+
+static char *format_variable(const char *name, struct bytes value)
+{
+    struct buffer text = {0};
+    buffer_append_format(&text, "%s=", name);
+    buffer_append(&text, value.data, value.size);
+    buffer_append_byte(&text, '\0');
+    return (char *)text.data;
+}
+
+/* Returns NAME="VALUE" with a quoted value, as etcdctl sets it. The caller frees the result. */
+static char *format_quoted_variable(const char *name, struct bytes value)
+{
+    struct buffer quoted = {0};
+    response_text_quote(value, &quoted);
+    char *variable =
+        format_variable(name, quoted.size <= QUOTED_BYTES_MAX ? buffer_bytes(&quoted) : bytes_of("\"\"", 2));
+    buffer_free(&quoted);
+    return variable;
+}
+
+/* Returns the command's exit code, or CLI_FAILED. */
+static int watch_run_child(struct resumable_watch *watch, const Mvccpb__Event *event)
+{
+    struct session *session = watch->session;
+    struct bytes key = proto_bytes(event->kv->key), value = proto_bytes(event->kv->value);
+    char revision[24];
+    snprintf(revision, sizeof revision, "%" PRId64, event->kv->mod_revision);
+    char *variables[9] = {
+        format_variable("CORACLE_WATCH_TYPE", bytes_of_string(event_type_name(event))),
+        format_variable("CORACLE_WATCH_REVISION", bytes_of_string(revision)),
+        format_variable("ETCD_WATCH_REVISION", bytes_of_string(revision)),
+        format_quoted_variable("ETCD_WATCH_EVENT_TYPE", bytes_of_string(event_type_name(event))),
+        format_variable("CORACLE_WATCH_KEY", key),
+        format_quoted_variable("ETCD_WATCH_KEY", key),
+    };
+    size_t count = 6;
+    if (value.size <= VARIABLE_BYTES_MAX) {
+        variables[count++] = format_variable("CORACLE_WATCH_VALUE", value);
+        variables[count++] = format_quoted_variable("ETCD_WATCH_VALUE", value);
+    }
+    struct subprocess child;
+    int exit_code = CLI_FAILED;
+    if (subprocess_start(&child, session, watch->command, variables)) {
+        while (!child.exited) {
+            subprocess_forward_signal(&child);
+            session_wait(session, TIME_NS_NEVER);
+        }
+        watch->stopped = child.signalled;
+        exit_code = child.signalled ? CLI_OK : child.exit_code;
+        os_process_free(child.process);
+        if (exit_code != 0) cli_fail(CLI_FAILED, "%s ended with exit code %d", watch->command[0], exit_code);
+    }
+    for (size_t i = 0; i < count; i++) mem_free(variables[i]);
+    return exit_code;
+}
+
+/* ---- the stream ---- */
+
+/* Handles the server's cancellation of the watch. Returns CLI_OK if the watch will be retried with a new auth token.
+   Otherwise prints the error and returns the exit code. */
+static int watch_handle_cancel(struct resumable_watch *watch, const Etcdserverpb__WatchRequest *request,
+                               const Etcdserverpb__WatchResponse *response)
+{
+    struct session *session = watch->session;
+    watch->cancelled = true;
+    if (response->compact_revision != 0) {
+        char text[256];
+        watch->compacted = true;
+        snprintf(text, sizeof text, "the history before revision %" PRId64 " is gone: watch from that revision on",
+                 response->compact_revision);
+        return remote_fail_with(session, ERR_COMPACTED, text);
+    }
+    watch->again =
+        session_record_cancellation(session, ETCD_WATCH, &request->base, response->cancel_reason) && !watch->renewed;
+    watch->renewed = true;
+    watch->cancelled = !watch->again;
+    return watch->again ? CLI_OK : remote_fail(session, NULL);
+}
+
+int watch_handle_response(struct resumable_watch *watch, const Etcdserverpb__WatchResponse *response)
+{
+    watch->renewed = false;
+    watch->create.start_revision = client_watch_next(watch->create.start_revision, response);
+    int exit_code = watch->print != NULL ? watch->print(watch->user, response) : CLI_OK;
+    for (size_t i = 0; watch->command != NULL && exit_code == CLI_OK && !watch->stopped && i < response->n_events;
+         i++) {
+        exit_code = watch_run_child(watch, response->events[i]);
+    }
+    return exit_code;
+}
+
+int watch_follow(struct resumable_watch *watch)
+{
+    struct session *session = watch->session;
+    int exit_code = CLI_OK;
+    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
+    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
+    request.create_request = &watch->create;
+    while (exit_code == CLI_OK && !watch->stopped && session_signal(session) == 0) {
+        watch->again = false;
+        struct session_stream *stream = session_stream_open(session, ETCD_WATCH, &request.base);
+        const Etcdserverpb__WatchResponse *response;
+        while (exit_code == CLI_OK && !watch->stopped && !watch->again &&
+               (response = session_stream_next(stream)) != NULL) {
+            exit_code = response->canceled ? watch_handle_cancel(watch, &request, response)
+                                           : watch_handle_response(watch, response);
+        }
+        bool failed = session_stream_ended(stream) && !session_stream_is_resumable(stream) && !watch->again;
+        if (failed && exit_code == CLI_OK) exit_code = remote_fail(session, NULL);
+        session_stream_free(stream);
+    }
+    return exit_code;
+}
+
+/* ==== interactive mode ==== */
+
+/*
+ * `etcdctl watch -i` runs several watches, which are created by commands on stdin.
+ */
+
+#define WATCHES_MAX 64u
+/* The interval for polling stdin, which isn't in the session's event loop. */
+#define INPUT_INTERVAL (50 * TIME_NS_PER_MS)
+
+struct interactive_watches {
+    struct call_run *run;
+    const struct resumable_watch *like;
+    size_t count;
+    struct {
+        struct resumable_watch watch;
+        struct session_stream *stream;
+    } items[WATCHES_MAX];
+    struct buffer input; /* the last line, while it is incomplete */
+};
+
+static void interactive_open_stream(struct interactive_watches *watches, size_t i)
+{
+    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
+    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
+    request.create_request = &watches->items[i].watch.create;
+    watches->items[i].stream = session_stream_open(watches->run->session, ETCD_WATCH, &request.base);
+}
+
+/* Adds a watch for a line "watch KEY [END] [flags] [-- PROGRAM [ARGUMENT]...]". */
+static void interactive_add_watch(struct interactive_watches *watches, int count, char **words)
+{
+    const char *keys[2];
+    size_t key_count;
+    char **child;
+    struct buffer help = {0}, *problem = &watches->run->problem;
+    struct watch_flag_values options = {0};
+    const struct option_row rows[] = {WATCH_ROWS(&options)};
+    const struct option_table table = {.usage = "watch KEY [END] [flags]",
+                                       .description = "",
+                                       .rows = rows,
+                                       .row_count = ARRAY_COUNT(rows),
+                                       .positional_max = ARRAY_COUNT(keys),
+                                       .command = &child};
+    enum options_outcome outcome = options_parse(&table, count, words, keys, &key_count, problem, &help);
+    cli_print_and_free(&help);
+    if (outcome != OPTIONS_OK) return;
+    if (watches->count == WATCHES_MAX) {
+        buffer_append_format(problem, "there are %u watches already", WATCHES_MAX);
+        return;
+    }
+    struct resumable_watch *watch = &watches->items[watches->count].watch;
+    *watch = *watches->like;
+    watch->command = child;
+    watch_request(&options, keys, key_count, &watches->run->arena, &watch->create, problem);
+    if (problem->size == 0) interactive_open_stream(watches, watches->count++);
+}
+
+static void interactive_run_line(struct interactive_watches *watches, const char *line)
+{
+    struct call_run *run = watches->run;
+    /* The words are allocated in the arena, since a watch keeps pointers to its child command. */
+    char **words = arena_alloc(&run->arena, (TXN_TEXT_WORDS_MAX + 1) * sizeof *words);
+    int count = txn_text_words(line, words, &run->arena, &run->problem);
+    if (count > 0 && strcmp(words[0], "watch") == 0) {
+        interactive_add_watch(watches, count - 1, words + 1);
+    } else if (count > 0 && strcmp(words[0], "progress") == 0) {
+        Etcdserverpb__WatchProgressRequest progress = ETCDSERVERPB__WATCH_PROGRESS_REQUEST__INIT;
+        Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
+        request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST;
+        request.progress_request = &progress;
+        for (size_t i = 0; i < watches->count; i++) session_stream_send(watches->items[i].stream, &request.base);
+    } else if (count >= 0) {
+        buffer_append_string(&run->problem, "the only commands are \"watch KEY\" and \"progress\"");
+    }
+    if (run->problem.size == 0) return;
+    fprintf(stderr, "Invalid command %s (%.*s)\n", line, (int)run->problem.size, (const char *)run->problem.data);
+    buffer_clear(&run->problem);
+}
+
+/* Runs the complete lines that are available on stdin. Returns false at EOF. */
+static bool interactive_read_input(struct interactive_watches *watches)
+{
+    struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
+    char piece[4096];
+    while (poll(&input, 1, 0) > 0) {
+        ssize_t size = read(STDIN_FILENO, piece, sizeof piece);
+        if (size <= 0) return false;
+        buffer_append(&watches->input, piece, (size_t)size);
+        uint8_t *end;
+        while ((end = memchr(watches->input.data, '\n', watches->input.size)) != NULL) {
+            *end = '\0';
+            interactive_run_line(watches, (const char *)watches->input.data);
+            buffer_consume(&watches->input, (size_t)(end - watches->input.data) + 1);
+            if (watches->input.size == 0) break;
+        }
+    }
+    return true;
+}
+
+/* Prints the pending responses. Reopens a broken stream at another node. Exits the process if the server closed the
+   stream. */
+static void interactive_read_stream(struct interactive_watches *watches, size_t i)
+{
+    struct session_stream *stream = watches->items[i].stream;
+    const Etcdserverpb__WatchResponse *response;
+    while ((response = session_stream_poll(stream)) != NULL) {
+        if (response->canceled) {
+            fprintf(stderr, "watch was canceled (%s)\n", response->cancel_reason);
+        } else if (watch_handle_response(&watches->items[i].watch, response) != CLI_OK) {
+            exit(CTL_FAILED);
+        }
+    }
+    if (!session_stream_ended(stream)) return;
+    bool broke = session_stream_is_resumable(stream);
+    if (!broke) exit(cli_fail(CTL_FAILED, "%s", call_ctl_error(watches->run)));
+    session_stream_free(stream);
+    interactive_open_stream(watches, i);
+}
+
+/* Runs until stdin reaches EOF or a watch fails. `like` is the template for each watch. Returns the exit code. */
+static int watch_interactive(struct call_run *run, const struct resumable_watch *like)
+{
+    static struct interactive_watches watches;
+    struct session *session = run->session;
+    watches.run = run;
+    watches.like = like;
+    while (interactive_read_input(&watches)) {
+        session_wait(session, session_now(session) + INPUT_INTERVAL);
+        for (size_t i = 0; i < watches.count; i++) interactive_read_stream(&watches, i);
+    }
+    for (size_t i = 0; i < watches.count; i++) session_stream_free(watches.items[i].stream);
+    buffer_free(&watches.input);
+    return cli_fail(CTL_BAD_INPUT, "stdin has ended");
+}
+
+/* ==== the command ==== */
+
+static struct watch_flag_values options;
+static bool interactive;
+
+static void append_event_json(const Mvccpb__Event *event, struct buffer *out)
+{
+    buffer_append_format(out, "{\"type\":\"%s\",\"revision\":%" PRId64 ",", event_type_name(event),
+                         event->kv->mod_revision);
+    key_print_field("k", proto_bytes(event->kv->key), out);
+    if (event->type == MVCCPB__EVENT__EVENT_TYPE__PUT) {
+        buffer_append_byte(out, ',');
+        key_print_field("v", proto_bytes(event->kv->value), out);
+    }
+    if (event->prev_kv != NULL) {
+        buffer_append_byte(out, ',');
+        key_print_field("previous", proto_bytes(event->prev_kv->value), out);
+    }
+    buffer_append_string(out, "}\n");
+}
+
+static int print_events(void *user, const Etcdserverpb__WatchResponse *response)
+{
+    struct call_run *run = user;
+    struct key_style style = call_key_style(run);
+    struct buffer out = {0};
+    /* A response without events confirms the watch's creation, or is a progress notification, which only etcdctl
+       prints. */
+    if (response->n_events == 0 && (response->created || !run->as_etcdctl)) return CLI_OK;
+    if (response->n_events == 0) {
+        printf("progress notify: %" PRId64 "\n", response->header->revision);
+        fflush(stdout);
+    }
+    if (call_print_response(run, ETCD_WATCH, &response->base)) return run->exit_code;
+    for (size_t i = 0; i < response->n_events; i++) {
+        const Mvccpb__Event *event = response->events[i];
+        if (style.json) {
+            append_event_json(event, &out);
+            continue;
+        }
+        buffer_append_format(&out, "%s\n", event_type_name(event));
+        if (event->prev_kv != NULL) key_print(&style, event->prev_kv, &out);
+        key_print(&style, event->kv, &out);
+    }
+    cli_print_and_free(&out);
+    return CLI_OK;
+}
+
+static int run_watch(struct call_run *run)
+{
+    struct resumable_watch watch = {.create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT,
+                                    .print = run->child == NULL || run->as_etcdctl ? print_events : NULL,
+                                    .user = run,
+                                    .command = run->child};
+    if (!interactive)
+        watch_request(&options, run->arguments, run->argument_count, &run->arena, &watch.create, &run->problem);
+    if (!call_connect(run, !run->as_etcdctl)) return run->exit_code;
+    watch.session = run->session;
+    if (interactive) return watch_interactive(run, &watch);
+    if (!run->as_etcdctl && !session_can_serve(run->session)) return call_fail(run);
+    int exit_code = watch_follow(&watch);
+    if (!run->as_etcdctl || !watch.cancelled) return exit_code;
+    fprintf(stderr, "watch was canceled (%s)\n",
+            watch.compacted ? "etcdserver: mvcc: required revision has been compacted" : call_ctl_error(run));
+    return cli_fail(CTL_INTERRUPTED, "watch is canceled by the server");
+}
+
+static const struct option_row watch_flags[] = {WATCH_ROWS(&options)};
+static const struct option_row own_watch_flags[] = {RANGE_ROW(&options.range)};
+static const struct option_row ctl_watch_flags[] = {
+    OPT_SWITCH("progress-notify", &options.progress, "Print the revision now and then, if nothing happens."),
+    OPT_SWITCH(
+        "interactive", &interactive,
+        "Read lines from stdin: \"watch KEY\" with flags begins one more watch, \"progress\" asks for the revision."),
+};
+
+const struct call watch_calls[] = {
+    {.usage = "watch KEY [END]",
+     .ctl_usage = "watch [KEY] [END]",
+     .child = "[-- COMMAND [ARGUMENT]...]",
+     .summary = "print changes as they happen, or run a command for each",
+     .description =
+         "Prints the changes of one key or many as they happen, until Ctrl-C: PUT or DELETE, the key, and the\n"
+         "value, on separate lines. No change is missed or repeated, even if nodes fail.\n\n"
+         "With a COMMAND, coracle runs it for each change instead, one at a time, and stops if it fails. The\n"
+         "command's environment has CORACLE_WATCH_TYPE, _KEY, _VALUE and _REVISION. Values above 60 KiB are\n"
+         "left out.\n",
+     .examples = "  coracle watch config/ --prefix\n"
+                 "  coracle watch config/app -- systemctl reload app\n"
+                 "  coracle watch jobs/ --prefix --rev=1200 --json\n",
+     .flags = CALL_FLAGS(watch_flags),
+     .own_flags = CALL_FLAGS(own_watch_flags),
+     .ctl_flags = CALL_FLAGS(ctl_watch_flags),
+     .own_json = true,
+     .run = run_watch},
+    {0},
+};

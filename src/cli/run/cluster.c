@@ -1,0 +1,777 @@
+/*
+ * cluster.c - `coracle cluster init`, `up`, `kill`, `cut`, `start`, `down` and `status`: a local cluster for
+ * experiments and tests. local_cluster.c manages its files and processes.
+ */
+#define _GNU_SOURCE 1
+#include "cli/cli.h"
+#include "cli/commands.h"
+
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "backup/restore/slots_file.h"
+#include "base/mem.h"
+#include "base/types.h"
+#include "cli/cluster/node_view.h"
+#include "cli/run/local_cluster.h"
+#include "codec/json.h"
+#include "node/config.h"
+#include "os/disk.h"
+#include "os/loop.h"
+#include "replog/files/disk_tools.h"
+#include "replog/files/raft_state.h"
+
+#define LEADER_WAIT_S 30
+#define LEADER_POLL_MS 50u
+#define STOP_GRACE_MS 15000u
+#define LOG_TAIL_BYTES 800
+
+#define DIRECTORY_ROW(directory)                                                                                       \
+    OPT_TEXT("cluster-dir", (directory), "DIR",                                                                        \
+             "Where the cluster's configuration, logs and data are; also CORACLE_CLUSTER_DIR.")
+
+/* ---- ports ---- */
+
+#define PORTS_ROWS(api, rpc, least, default_text)                                                                      \
+    OPT_NUMBER("api-port-start", (api), "PORT",                                                                        \
+               "The first node's port for clients; the next ones follow." default_text, .low = (least),                \
+               .high = 65535),                                                                                         \
+        OPT_NUMBER("rpc-port-start", (rpc), "PORT",                                                                    \
+                   "The first node's port for the other nodes; the next ones follow." default_text, .low = (least),    \
+                   .high = 65535)
+
+/* Assigns consecutive ports to the members, starting at `api` and `rpc`; 0 keeps the current ports. On failure, prints
+   the error and returns false. */
+static bool set_ports(struct configuration *members, uint64_t api, uint64_t rpc)
+{
+    uint32_t count = members->count;
+    if (api + count > 65536 || rpc + count > 65536) {
+        cli_fail(CLI_USAGE, "the last node's port would be above 65535; start with a lower one");
+        return false;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        if (api > 0) members->items[i].client_urls.items[0].port = (uint16_t)(api + i);
+        if (rpc > 0) members->items[i].peer_urls.items[0].port = (uint16_t)(rpc + i);
+    }
+    for (uint32_t i = 0; i < count * count; i++) {
+        const struct member_urls *clients = &members->items[i / count].client_urls;
+        if (clients->items[0].port != members->items[i % count].peer_urls.items[0].port) continue;
+        cli_fail(CLI_USAGE, "the API ports and the RPC ports overlap; start them further apart");
+        return false;
+    }
+    return true;
+}
+
+/* ---- init ---- */
+
+struct init_options {
+    const char *directory;
+    const char *prefix;
+    uint64_t size, api_port_start, rpc_port_start;
+    bool secure, witness, dry_run;
+};
+
+/* Lists the members that the options describe. Returns false after printing the reason. */
+static bool list_members(const struct init_options *options, struct configuration *out)
+{
+    size_t prefix_size = strlen(options->prefix);
+    const char *separator = prefix_size > 0 && options->prefix[prefix_size - 1] == '-' ? "" : "-";
+    *out = (struct configuration){.count = (uint32_t)options->size};
+    for (uint32_t i = 0; i < out->count; i++) {
+        struct configured_member *member = &out->items[i];
+        char node_id[NODE_ID_BYTES_MAX + 1];
+        int size = snprintf(node_id, sizeof node_id, "%s%s%u", options->prefix, separator, i + 1);
+        if (size >= (int)sizeof node_id || !node_id_is_valid(bytes_of_string(node_id))) {
+            cli_fail(CLI_USAGE, "\"%s\" can't begin a node's name: use letters, digits, '-', '_' and '.'",
+                     options->prefix);
+            return false;
+        }
+        configured_member_set_name(member, node_id);
+        member->peer_urls = member->client_urls = member_urls_of("127.0.0.1", 0);
+        member->client_urls.items[0].https = options->secure;
+    }
+    if (options->witness && out->count < 3) {
+        cli_fail(CLI_USAGE, "a witness is the third or the fifth node: give --cluster-size=3 or 5");
+        return false;
+    }
+    out->items[out->count - 1].witness = options->witness;
+    return set_ports(out, options->api_port_start, options->rpc_port_start);
+}
+
+static int cluster_init_command(int argument_count, char **arguments)
+{
+    struct init_options options = {local_cluster_default_directory(), "node", 3, 7777, 6666, false, false, false};
+    const struct option_row rows[] = {
+        DIRECTORY_ROW(&options.directory),
+        OPT_NUMBER("cluster-size", &options.size, "N", "The number of nodes; an odd one is best.", .low = 1,
+                   .high = VOTERS_MAX),
+        OPT_TEXT("node-prefix", &options.prefix, "NAME", "The nodes are NAME-1, NAME-2, …"),
+        PORTS_ROWS(&options.api_port_start, &options.rpc_port_start, 1, ""),
+        OPT_SWITCH("secure", &options.secure,
+                   "Also make certificates. All connections are then encrypted, and every client needs a certificate."),
+        OPT_SWITCH("witness", &options.witness, "The last node is a witness: it votes, but has no data."),
+        OPT_SWITCH("dry-run", &options.dry_run, "Print the files that would be made, and make nothing."),
+    };
+    const struct option_table table = {
+        .usage = "coracle cluster init [flags]",
+        .description = "Makes the directories and configuration of a cluster on this machine. Nothing is started.\n",
+        .examples = "  coracle cluster init\n"
+                    "  coracle cluster init --secure && coracle cluster up\n"
+                    "  coracle cluster init --cluster-size=5 --cluster-dir=five --api-port-start=9001\n",
+        .rows = rows,
+        .row_count = ARRAY_COUNT(rows),
+    };
+    struct configuration members;
+    enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
+    if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
+    if (!list_members(&options, &members)) return CLI_USAGE;
+    if (options.dry_run) return local_cluster_print(options.directory, &members) ? CLI_OK : CLI_FAILED;
+    if (!local_cluster_create(options.directory, &members)) return CLI_FAILED;
+    printf("made a cluster of %u in %s\n", members.count, options.directory);
+    for (uint32_t i = 0; i < members.count; i++) {
+        const struct configured_member *member = &members.items[i];
+        const struct member_url *client = &member->client_urls.items[0], *peer = &member->peer_urls.items[0];
+        printf("  %s  api %s:%u  rpc %s:%u%s\n", member->node_id, client->host, client->port, peer->host, peer->port,
+               member->witness ? "  witness" : "");
+    }
+    printf("run it: coracle cluster up --cluster-dir=%s\n", options.directory);
+    return CLI_OK;
+}
+
+/* ---- reaching the nodes ---- */
+
+static void append_endpoints(const struct local_cluster *cluster, struct buffer *out)
+{
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        const struct member_url *url = &cluster->members.items[i].client_urls.items[0];
+        char address[ADDRESS_TEXT_BYTES];
+        address_format(address, sizeof address, url->host, url->port);
+        buffer_append_format(out, "%s%s%s", i > 0 ? "," : "", url->https ? "https://" : "", address);
+    }
+    buffer_append_byte(out, '\0');
+}
+
+/* Sets the nodes' endpoints, and the certificate for connecting to them. `endpoints` must live as long as `options`. */
+static void set_access(const struct local_cluster *cluster, struct buffer *endpoints, struct remote_options *options)
+{
+    append_endpoints(cluster, endpoints);
+    options->endpoints = (const char *)endpoints->data;
+    options->tls =
+        (struct remote_tls){.ca_file = cluster->ca_file, .certificate = cluster->certificate, .key = cluster->key};
+}
+
+/* Prints the environment variables that commands need to connect to a secure cluster. */
+static void print_access(const struct local_cluster *cluster)
+{
+    struct buffer endpoints = {0};
+    append_endpoints(cluster, &endpoints);
+    printf("Commands need a certificate. Set these variables for them:\n"
+           "  export CORACLE_ENDPOINTS=%s\n  export CORACLE_CACERT=%s\n  export CORACLE_CERT=%s\n"
+           "  export CORACLE_KEY=%s\n",
+           (const char *)endpoints.data, cluster->ca_file, cluster->certificate, cluster->key);
+    buffer_free(&endpoints);
+}
+
+/* ---- waiting for a leader ---- */
+
+static void print_log_tail(const struct local_node *node)
+{
+    char tail[LOG_TAIL_BYTES];
+    FILE *stream = fopen(node->log_file, "re");
+    if (stream == NULL) return;
+    fseek(stream, 0, SEEK_END);
+    long size = ftell(stream);
+    fseek(stream, size > LOG_TAIL_BYTES ? size - LOG_TAIL_BYTES : 0, SEEK_SET);
+    size_t got = fread(tail, 1, sizeof tail, stream);
+    fclose(stream);
+    /* The first line is incomplete, unless the whole file was read. */
+    const char *line_end = size > LOG_TAIL_BYTES ? memchr(tail, '\n', got) : NULL;
+    size_t skip = line_end != NULL ? (size_t)(line_end + 1 - tail) : 0;
+    fwrite(tail + skip, 1, got - skip, stderr);
+}
+
+/* Returns true if `view` comes from the node that owns this data directory. Names and ports aren't enough, because
+   every default cluster has a node-1 on the same port. So this compares the cluster ID, which is random. */
+static bool view_matches_data(const struct local_node *node, const struct node_view *view)
+{
+    struct os_disk disk;
+    struct buffer file = {0};
+    struct raft_state state;
+    uint64_t generation;
+    char corruption[SLOT_CORRUPTION_BYTES], cluster_id[17];
+    char *data = config_data_directory(node->data), *path = path_join(data, "state");
+    os_disk_init(&disk);
+    slots_file_read(&disk.port, path, &file);
+    bool known =
+        raft_state_decode(buffer_bytes(&file), &state, &generation, corruption) == ERR_OK && state.cluster_id != 0;
+    os_disk_destroy(&disk);
+    buffer_free(&file);
+    mem_free(path);
+    mem_free(data);
+    if (!known) return false; /* the cluster is still bootstrapping */
+    snprintf(cluster_id, sizeof cluster_id, "%016" PRIx64, state.cluster_id);
+    return strcmp(cluster_id, view->cluster_id) == 0 && strcmp(state.node_id, view->node_id) == 0;
+}
+
+/* Returns false if the node didn't respond, or if a different process responded at its address. */
+static bool read_view(const struct local_cluster *cluster, uint32_t i, const struct node_response *response,
+                      struct node_view *view)
+{
+    return response->error == ERR_OK && node_view_read(response->text, view) &&
+           view_matches_data(&cluster->nodes[i], view);
+}
+
+/* Returns true if every node that this process started or reconnected responds and knows the leader. Stores the
+   leader's name in `leader`, or "" if reading it needs authentication. */
+static bool all_nodes_know_leader(const struct local_cluster *cluster, const struct remote_options *options,
+                                  char *leader, size_t capacity)
+{
+    struct node_response views[CLIENT_ENDPOINTS_MAX], probes[CLIENT_ENDPOINTS_MAX];
+    uint32_t count = query_nodes(options, NODE_VIEW_PATH, views);
+    /* /readyz needs no credentials. A node is ready when it can serve reads, which requires a leader. */
+    uint32_t probe_count = query_nodes(options, "/readyz", probes);
+    bool good = count > 0 && probe_count == count;
+    for (uint32_t i = 0; good && i < count; i++) {
+        struct node_view view = {0};
+        if (!cluster->nodes[i].is_child && !cluster->nodes[i].rejoins) continue;
+        good = error_http_status(views[i].error) == 401
+                   ? probes[i].error == ERR_OK
+                   : read_view(cluster, i, &views[i], &view) && view.leader[0] != '\0';
+        /* A node that was partitioned may still report its previous leader. */
+        if (cluster->nodes[i].rejoins && probes[i].error != ERR_OK) good = false;
+        if (good) snprintf(leader, capacity, "%s", view.leader);
+    }
+    node_responses_free(views, count);
+    node_responses_free(probes, probe_count);
+    return good;
+}
+
+static bool any_child_exited(const struct local_cluster *cluster)
+{
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        if (cluster->nodes[i].is_child && cluster->nodes[i].pid == 0) return true;
+    }
+    return false;
+}
+
+enum leader_wait { LEADER_ELECTED, LEADER_MISSING, LEADER_NODE_EXITED, LEADER_INTERRUPTED };
+
+/* Waits until all started nodes know the leader. `signals` must be blocked; any of them aborts the wait. */
+static enum leader_wait wait_for_local_leader(struct local_cluster *cluster, const sigset_t *signals, char *leader,
+                                              size_t capacity)
+{
+    struct buffer endpoints = {0};
+    struct remote_options options = {.timeout_ms = 1000};
+    set_access(cluster, &endpoints, &options);
+    enum leader_wait outcome = LEADER_MISSING;
+    time_ns end = clock_now() + LEADER_WAIT_S * TIME_NS_PER_S;
+    while (outcome == LEADER_MISSING && clock_now() < end) {
+        struct timespec pause = {.tv_nsec = LEADER_POLL_MS * 1000000};
+        if (all_nodes_know_leader(cluster, &options, leader, capacity)) outcome = LEADER_ELECTED;
+        local_cluster_reap(cluster);
+        if (any_child_exited(cluster)) outcome = LEADER_NODE_EXITED;
+        if (outcome == LEADER_MISSING && sigtimedwait(signals, NULL, &pause) > 0) outcome = LEADER_INTERRUPTED;
+    }
+    buffer_free(&endpoints);
+    return outcome;
+}
+
+/* ---- up ---- */
+
+static void print_serve_commands(const struct local_cluster *cluster)
+{
+    char *executable = cli_executable_path();
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        printf("%s serve --config-file %s\n", executable, cluster->nodes[i].config_file);
+    }
+    mem_free(executable);
+}
+
+static void print_running(const struct local_cluster *cluster, const char *leader)
+{
+    printf("%s leads\n", leader[0] != '\0' ? leader : "one of them");
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        const struct configured_member *member = &cluster->members.items[i];
+        const struct member_url *url = &member->client_urls.items[0];
+        printf("  %s  %s://%s:%u  pid %d  log %s\n", member->node_id, url->https ? "https" : "http", url->host,
+               url->port, (int)cluster->nodes[i].pid, cluster->nodes[i].log_file);
+    }
+    if (cluster->ca_file != NULL) print_access(cluster);
+    const struct member_url *first = &cluster->members.items[0].client_urls.items[0];
+    printf("In a browser: %s://%s:%u/console/\n", first->https ? "https" : "http", first->host, first->port);
+    fflush(stdout);
+}
+
+static bool start_missing(struct local_cluster *cluster, bool bound)
+{
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        if (cluster->nodes[i].pid == 0 && !local_cluster_start_node(cluster, i, bound)) return false;
+    }
+    return true;
+}
+
+/* Reports each child node that has exited, once. */
+static void report_exited_nodes(struct local_cluster *cluster)
+{
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        if (cluster->nodes[i].pid != 0 || !cluster->nodes[i].is_child) continue;
+        cluster->nodes[i].is_child = false;
+        cli_fail(CLI_FAILED,
+                 "%s has ended; these are the last lines of its log, %s:", cluster->members.items[i].node_id,
+                 cluster->nodes[i].log_file);
+        print_log_tail(&cluster->nodes[i]);
+    }
+}
+
+/* Clears the PIDs of nodes that were already running, so that this process doesn't stop them. */
+static void forget_others(struct local_cluster *cluster)
+{
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        if (!cluster->nodes[i].is_child) cluster->nodes[i].pid = 0;
+    }
+}
+
+/* Waits until a signal arrives, and then stops the child nodes. Returns early if all of them exit. */
+static int supervise_in_foreground(struct local_cluster *cluster, const sigset_t *signals)
+{
+    forget_others(cluster);
+    uint32_t running = local_cluster_running_count(cluster);
+    bool all = running == cluster->members.count;
+    puts(all ? "Ctrl-C stops them." : "Ctrl-C stops the nodes that weren't running before.");
+    fflush(stdout);
+    for (;;) {
+        struct timespec pause = {.tv_nsec = 200000000};
+        if (sigtimedwait(signals, NULL, &pause) > 0) break;
+        local_cluster_reap(cluster);
+        uint32_t now = local_cluster_running_count(cluster);
+        if (now < running) report_exited_nodes(cluster);
+        running = now;
+        if (running == 0) return CLI_FAILED;
+    }
+    bool good = local_cluster_stop(cluster, STOP_GRACE_MS);
+    puts(good ? "stopped" : "stopped, some of them by force");
+    return good ? CLI_OK : CLI_FAILED;
+}
+
+static int run_cluster(struct local_cluster *cluster, bool detach)
+{
+    char leader[NODE_ID_BYTES_MAX + 1];
+    sigset_t signals;
+    if (local_cluster_running_count(cluster) == cluster->members.count) {
+        return cli_fail(CLI_FAILED, "the cluster is running already; `coracle cluster down --cluster-dir=%s` stops it",
+                        cluster->directory);
+    }
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGINT);
+    sigaddset(&signals, SIGTERM);
+    sigaddset(&signals, SIGHUP);
+    sigprocmask(SIG_BLOCK, &signals, NULL);
+    if (!local_cluster_ports_are_free(cluster)) return CLI_FAILED;
+    enum leader_wait outcome = LEADER_NODE_EXITED;
+    if (start_missing(cluster, !detach)) outcome = wait_for_local_leader(cluster, &signals, leader, sizeof leader);
+    if (outcome == LEADER_ELECTED) {
+        print_running(cluster, leader);
+        return detach ? CLI_OK : supervise_in_foreground(cluster, &signals);
+    }
+    if (outcome == LEADER_NODE_EXITED) report_exited_nodes(cluster);
+    if (outcome == LEADER_MISSING) {
+        cli_fail(CLI_FAILED, "there is no leader after %d s; see the logs in %s", LEADER_WAIT_S, cluster->directory);
+    }
+    if (detach && outcome != LEADER_INTERRUPTED) {
+        return cli_fail(CLI_FAILED, "%u of %u nodes run; `coracle cluster down --cluster-dir=%s` stops them",
+                        local_cluster_running_count(cluster), cluster->members.count, cluster->directory);
+    }
+    forget_others(cluster);
+    local_cluster_stop(cluster, STOP_GRACE_MS);
+    return CLI_FAILED;
+}
+
+static int cluster_up_command(int argument_count, char **arguments)
+{
+    const char *directory = local_cluster_default_directory();
+    uint64_t api_port_start = 0, rpc_port_start = 0;
+    bool detach = false;
+    bool dry_run = false;
+    const struct option_row rows[] = {
+        DIRECTORY_ROW(&directory),
+        PORTS_ROWS(&api_port_start, &rpc_port_start, 0, " 0 means the same as before."),
+        OPT_SWITCH("detach", &detach,
+                   "Return when there is a leader, and leave the nodes running, even if one of them fails to start."),
+        OPT_SWITCH("dry-run", &dry_run, "Print the commands that would run, and do nothing."),
+    };
+    const struct option_table table = {
+        .usage = "coracle cluster up [flags]",
+        .description =
+            "Starts the nodes that `coracle cluster init` made and that don't run yet, and waits until they have\n"
+            "a leader. Then it waits for Ctrl-C, which stops the nodes that it started. Data of an earlier run\n"
+            "are kept.\n",
+        .examples = "  coracle cluster up\n"
+                    "  coracle cluster up --detach && coracle put greeting hello && coracle cluster down\n"
+                    "  coracle cluster up --api-port-start=17777 --rpc-port-start=16666\n",
+        .rows = rows,
+        .row_count = ARRAY_COUNT(rows),
+    };
+    struct local_cluster cluster;
+    enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
+    if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
+    if (!local_cluster_open(directory, &cluster)) return CLI_FAILED;
+    int exit_code = CLI_OK;
+    bool moves = api_port_start > 0 || rpc_port_start > 0;
+    if (dry_run) {
+        print_serve_commands(&cluster);
+    } else if (moves && local_cluster_running_count(&cluster) > 0) {
+        exit_code = cli_fail(CLI_FAILED,
+                             "the cluster is running; stop it with `coracle cluster down --cluster-dir=%s` "
+                             "before you change its ports",
+                             directory);
+    } else if (moves && !set_ports(&cluster.members, api_port_start, rpc_port_start)) {
+        exit_code = CLI_USAGE;
+    } else if (moves && !local_cluster_write_ports(&cluster)) {
+        exit_code = CLI_FAILED;
+    } else {
+        exit_code = run_cluster(&cluster, detach);
+    }
+    local_cluster_close(&cluster);
+    return exit_code;
+}
+
+/* ---- kill, cut and start ---- */
+
+/* Parses the flags and the node's name, and opens the cluster. Returns false if the command must exit with
+   *exit_code. */
+static bool open_for_node(const struct option_table *table, int argument_count, char **arguments,
+                          const char *const *directory, const char **name, struct local_cluster *cluster,
+                          int *exit_code)
+{
+    enum options_outcome outcome = cli_read_options(table, argument_count, arguments, name, NULL);
+    *exit_code = outcome != OPTIONS_OK ? cli_exit_of_options(outcome) : CLI_FAILED;
+    return outcome == OPTIONS_OK && local_cluster_open(*directory, cluster);
+}
+
+/* Returns the node's index. If there is no such node, prints an error and returns members.count. */
+static uint32_t find_node(const struct local_cluster *cluster, const char *name)
+{
+    uint32_t i = 0;
+    while (i < cluster->members.count && strcmp(cluster->members.items[i].node_id, name) != 0) i++;
+    if (i == cluster->members.count) cli_fail(CLI_NOT_FOUND, "the cluster has no node %s", name);
+    return i;
+}
+
+/* Stores the name of the node that reports itself as leader, ignoring partitioned nodes, or "" if there is none. */
+static void find_leader(const struct local_cluster *cluster, struct remote_options *options,
+                        char leader[NODE_ID_BYTES_MAX + 1])
+{
+    struct node_response responses[CLIENT_ENDPOINTS_MAX];
+    uint32_t count = query_nodes(options, NODE_VIEW_PATH, responses);
+    leader[0] = '\0';
+    for (uint32_t i = 0; i < count; i++) {
+        struct node_view view;
+        bool leads = !cluster->nodes[i].is_cut && read_view(cluster, i, &responses[i], &view) &&
+                     strcmp(view.role, "leader") == 0;
+        if (leads) memcpy(leader, view.leader, sizeof view.leader);
+    }
+    node_responses_free(responses, count);
+}
+
+/* A partitioned leader accepts writes until it notices the loss of its quorum, and their outcome is unknown. So wait
+   until node i reports no leader, or can't be queried. */
+static void wait_until_leaderless(const struct local_cluster *cluster, const struct remote_options *options, uint32_t i)
+{
+    time_ns end = clock_now() + LEADER_WAIT_S * TIME_NS_PER_S;
+    for (bool names_leader = true; names_leader && clock_now() < end;) {
+        struct node_response responses[CLIENT_ENDPOINTS_MAX];
+        struct node_view view;
+        nanosleep(&(struct timespec){.tv_nsec = LEADER_POLL_MS * 1000000}, NULL);
+        uint32_t count = query_nodes(options, NODE_VIEW_PATH, responses);
+        names_leader = i < count && read_view(cluster, i, &responses[i], &view) && view.leader[0] != '\0';
+        node_responses_free(responses, count);
+    }
+}
+
+enum fault { FAULT_KILL, FAULT_CUT };
+
+/* Kills or partitions the node. If it was the leader, waits for the next one. */
+static int inject_node_fault(struct local_cluster *cluster, struct remote_options *options, const char *name,
+                             enum fault fault)
+{
+    char leader[NODE_ID_BYTES_MAX + 1], next[NODE_ID_BYTES_MAX + 1] = "";
+    find_leader(cluster, options, leader);
+    if (strcmp(name, "leader") == 0) name = leader;
+    if (name[0] == '\0') return cli_fail(CLI_UNAVAILABLE, "there is no leader now; name a node");
+    uint32_t i = find_node(cluster, name);
+    if (i == cluster->members.count) return CLI_NOT_FOUND;
+    if (cluster->nodes[i].pid == 0) return cli_fail(CLI_FAILED, "%s isn't running", name);
+    bool cuts = fault == FAULT_CUT;
+    if (cuts && cluster->nodes[i].is_cut) {
+        return cli_fail(CLI_FAILED, "%s is cut off already; `coracle cluster start %s` joins it again", name, name);
+    }
+    time_ns begin = clock_now();
+    if (!(cuts ? local_cluster_set_cut(cluster, i, true) : local_cluster_kill_node(cluster, i))) return CLI_FAILED;
+    bool led = strcmp(name, leader) == 0;
+    printf("%s %s%s\n", cuts ? "cut off" : "killed", name, led ? ", which led" : "");
+    uint32_t connected = local_cluster_connected_count(cluster), quorum = cluster->members.count / 2 + 1;
+    if (connected < quorum) {
+        printf("%u of %u nodes take part, and %u are needed: nothing is written until you start one\n", connected,
+               cluster->members.count, quorum);
+        return CLI_OK;
+    }
+    while (led && next[0] == '\0' && clock_now() < begin + LEADER_WAIT_S * TIME_NS_PER_S) {
+        find_leader(cluster, options, next);
+    }
+    if (led && next[0] == '\0') return cli_fail(CLI_UNAVAILABLE, "there is no leader after %d s", LEADER_WAIT_S);
+    if (led) printf("%s leads now, %" PRId64 " ms later\n", next, (clock_now() - begin) / TIME_NS_PER_MS);
+    fflush(stdout);
+    if (cuts && cluster->members.count > 1) wait_until_leaderless(cluster, options, i);
+    return CLI_OK;
+}
+
+/* `table` supplies the help texts. */
+static int fault_command(struct option_table table, enum fault fault, int argument_count, char **arguments)
+{
+    const char *directory = local_cluster_default_directory(), *name;
+    struct remote_options options = remote_options_default();
+    options.timeout_ms = 1000;
+    const struct option_row rows[] = {DIRECTORY_ROW(&directory), CREDENTIALS_ROWS(&options.credentials)};
+    table.environment = REMOTE_FLAGS_TEXT;
+    table.positional_min = table.positional_max = 1;
+    table.rows = rows;
+    table.row_count = ARRAY_COUNT(rows);
+    struct local_cluster cluster;
+    int exit_code;
+    if (!open_for_node(&table, argument_count, arguments, &directory, &name, &cluster, &exit_code)) return exit_code;
+    struct buffer endpoints = {0};
+    set_access(&cluster, &endpoints, &options);
+    exit_code = inject_node_fault(&cluster, &options, name, fault);
+    buffer_free(&endpoints);
+    local_cluster_close(&cluster);
+    return exit_code;
+}
+
+static int cluster_kill_command(int argument_count, char **arguments)
+{
+    const struct option_table table = {
+        .usage = "coracle cluster kill leader|NODE [flags]",
+        .description =
+            "Kills a node of a cluster on this machine (SIGKILL), and says which node leads then. The others go\n"
+            "on. `coracle cluster start NODE` brings it back.\n",
+        .examples = "  coracle cluster kill leader\n"
+                    "  coracle cluster kill node-2\n",
+    };
+    return fault_command(table, FAULT_KILL, argument_count, arguments);
+}
+
+static int cluster_cut_command(int argument_count, char **arguments)
+{
+    const struct option_table table = {
+        .usage = "coracle cluster cut leader|NODE [flags]",
+        .description =
+            "Cuts a node of a cluster on this machine off from the others, and says which node leads then. The\n"
+            "node resets its connections to them, and makes and takes no new ones. Its clients still reach it,\n"
+            "but it can't write. The others go on. `coracle cluster start NODE` joins it again.\n",
+        .examples = "  coracle cluster cut leader\n"
+                    "  coracle cluster cut node-2\n",
+    };
+    return fault_command(table, FAULT_CUT, argument_count, arguments);
+}
+
+/* A NULL `name` selects all nodes that are stopped or partitioned. */
+static int start_nodes(struct local_cluster *cluster, const char *name)
+{
+    char leader[NODE_ID_BYTES_MAX + 1];
+    sigset_t none;
+    sigemptyset(&none);
+    uint32_t only = name != NULL ? find_node(cluster, name) : 0;
+    if (only == cluster->members.count) return CLI_NOT_FOUND;
+    if (name != NULL && cluster->nodes[only].pid != 0 && !cluster->nodes[only].is_cut) {
+        return cli_fail(CLI_FAILED, "%s is running already", name);
+    }
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        if (name != NULL && i != only) continue;
+        if (cluster->nodes[i].pid == 0) {
+            if (!local_cluster_start_node(cluster, i, false)) return CLI_FAILED;
+            printf("started %s\n", cluster->members.items[i].node_id);
+        } else if (cluster->nodes[i].is_cut) {
+            if (!local_cluster_set_cut(cluster, i, false)) return CLI_FAILED;
+            printf("joined %s again\n", cluster->members.items[i].node_id);
+        }
+    }
+    fflush(stdout);
+    /* No quorum, so no leader to wait for. */
+    if (local_cluster_connected_count(cluster) <= cluster->members.count / 2) return CLI_OK;
+    enum leader_wait outcome = wait_for_local_leader(cluster, &none, leader, sizeof leader);
+    if (outcome == LEADER_ELECTED) return CLI_OK;
+    if (outcome == LEADER_NODE_EXITED) report_exited_nodes(cluster);
+    return cli_fail(CLI_FAILED, "not all started nodes take part; see the logs in %s", cluster->directory);
+}
+
+static int cluster_start_command(int argument_count, char **arguments)
+{
+    const char *directory = local_cluster_default_directory(), *name = NULL;
+    const struct option_row rows[] = {DIRECTORY_ROW(&directory)};
+    const struct option_table table = {
+        .usage = "coracle cluster start [NODE] [flags]",
+        .description =
+            "Starts a node of a cluster on this machine again, or joins it again if it is cut off. Without NODE,\n"
+            "does so for all that need it. Waits until they take part. `coracle cluster down` stops them.\n",
+        .examples = "  coracle cluster start\n"
+                    "  coracle cluster start node-2\n",
+        .positional_max = 1,
+        .rows = rows,
+        .row_count = ARRAY_COUNT(rows),
+    };
+    struct local_cluster cluster;
+    int exit_code;
+    if (!open_for_node(&table, argument_count, arguments, &directory, &name, &cluster, &exit_code)) return exit_code;
+    exit_code = start_nodes(&cluster, name);
+    local_cluster_close(&cluster);
+    return exit_code;
+}
+
+/* ---- down ---- */
+
+static int cluster_down_command(int argument_count, char **arguments)
+{
+    const char *directory = local_cluster_default_directory();
+    const struct option_row rows[] = {DIRECTORY_ROW(&directory)};
+    const struct option_table table = {
+        .usage = "coracle cluster down [flags]",
+        .description =
+            "Stops the nodes of a cluster on this machine, in order. Their data are kept. The exit code is 0\n"
+            "also if none was running.\n",
+        .examples = "  coracle cluster down\n",
+        .rows = rows,
+        .row_count = ARRAY_COUNT(rows),
+    };
+    struct local_cluster cluster;
+    enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
+    if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
+    if (!local_cluster_open(directory, &cluster)) return CLI_FAILED;
+    uint32_t running = local_cluster_running_count(&cluster);
+    bool good = local_cluster_stop(&cluster, STOP_GRACE_MS);
+    uint32_t left = local_cluster_running_count(&cluster);
+    if (running == 0) {
+        puts("no node was running");
+    } else {
+        printf("stopped %u%s\n", running - left, good || left > 0 ? "" : ", some of them by force");
+    }
+    local_cluster_close(&cluster);
+    return good ? CLI_OK : CLI_FAILED;
+}
+
+/* ---- status ---- */
+
+/* `width` is that of the widest node name. */
+static void print_node_row(const struct local_cluster *cluster, uint32_t i, const struct node_response *response,
+                           int width)
+{
+    struct node_view view;
+    char pid[16] = "-";
+    const char *node_id = cluster->members.items[i].node_id;
+    if (cluster->nodes[i].pid != 0) snprintf(pid, sizeof pid, "%d", (int)cluster->nodes[i].pid);
+    if (read_view(cluster, i, response, &view)) {
+        printf("%-*s  %-8s %-14s %-11s %-*s  %6" PRIu64 " %10" PRIu64 " %10" PRIu64 "  %s\n", width, node_id, pid,
+               view.is_witness ? "witness" : view.role, cluster->nodes[i].is_cut ? "cut off" : node_view_health(&view),
+               width, view.leader[0] != '\0' ? view.leader : "-", view.term, view.commit_index, view.applied_index,
+               view.is_witness ? "-" : view.apply_hash);
+    } else if (error_http_status(response->error) == 401) {
+        printf("%-*s  %-8s %-14s %sauthentication is on; give --user and its password\n", width, node_id, pid, "-",
+               cluster->nodes[i].is_cut ? "cut off; " : "");
+    } else {
+        bool runs = cluster->nodes[i].pid != 0, is_taken = response->error != ERR_NETWORK;
+        printf("%-*s  %-8s %-14s %s%s\n", width, node_id, pid, "-", runs ? "no answer" : "not running",
+               !runs && is_taken ? "; another program has its port" : "");
+    }
+}
+
+static void append_node_json(const struct local_cluster *cluster, uint32_t i, const struct node_response *response,
+                             struct buffer *out)
+{
+    struct node_view view;
+    json_append_format(out, ", {'node_id': %s, 'pid': ", cluster->members.items[i].node_id);
+    buffer_append_format(out, cluster->nodes[i].pid != 0 ? "%d" : "null", (int)cluster->nodes[i].pid);
+    buffer_append_format(out, ", \"cut_off\": %s, \"status\": ", cluster->nodes[i].is_cut ? "true" : "false");
+    if (!read_view(cluster, i, response, &view) || !node_view_json(response->text, response->endpoint, out)) {
+        buffer_append_string(out, "null");
+    }
+    buffer_append_byte(out, '}');
+}
+
+static void print_cluster(const struct local_cluster *cluster, const struct node_response *responses, bool json)
+{
+    if (!json) {
+        int width = (int)strlen("LEADER");
+        for (uint32_t i = 0; i < cluster->members.count; i++) {
+            width = MAX(width, (int)strlen(cluster->members.items[i].node_id));
+        }
+        printf("%-*s  %-8s %-14s %-11s %-*s  %6s %10s %10s  %s\n", width, "NODE", "PID", "ROLE", "HEALTH", width,
+               "LEADER", "TERM", "COMMITTED", "APPLIED", "HASH");
+        for (uint32_t i = 0; i < cluster->members.count; i++) print_node_row(cluster, i, &responses[i], width);
+        return;
+    }
+    struct buffer out = {0};
+    buffer_append_byte(&out, '[');
+    for (uint32_t i = 0; i < cluster->members.count; i++) append_node_json(cluster, i, &responses[i], &out);
+    buffer_append_string(&out, "]\n");
+    cli_print_and_free(&out);
+}
+
+static int cluster_status_command(int argument_count, char **arguments)
+{
+    const char *directory = local_cluster_default_directory();
+    struct remote_options options = remote_options_default();
+    options.timeout_ms = 2000;
+    const struct option_row rows[] = {DIRECTORY_ROW(&directory), CREDENTIALS_ROWS(&options.credentials),
+                                      REMOTE_TIMEOUT_ROW(&options), REMOTE_JSON_ROW(&options)};
+    const struct option_table table = {
+        .usage = "coracle cluster status [flags]",
+        .description = "Asks every node of a cluster on this machine, and prints the state of each.\n"
+                       "Exit code 0: all answered; 1: some didn't.\n",
+        .environment = REMOTE_FLAGS_TEXT,
+        .examples = "  coracle cluster status\n",
+        .rows = rows,
+        .row_count = ARRAY_COUNT(rows),
+    };
+    struct local_cluster cluster;
+    enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
+    if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
+    if (!local_cluster_open(directory, &cluster)) return CLI_FAILED;
+
+    struct node_response responses[CLIENT_ENDPOINTS_MAX];
+    struct buffer endpoints = {0};
+    set_access(&cluster, &endpoints, &options);
+    uint32_t count = query_nodes(&options, NODE_VIEW_PATH, responses);
+    int exit_code = count > 0 ? CLI_OK : CLI_FAILED;
+    if (count > 0) print_cluster(&cluster, responses, options.json);
+    for (uint32_t i = 0; i < count; i++) {
+        struct node_view view;
+        if (!read_view(&cluster, i, &responses[i], &view)) exit_code = CLI_FAILED;
+    }
+    node_responses_free(responses, count);
+    buffer_free(&endpoints);
+    local_cluster_close(&cluster);
+    return exit_code;
+}
+
+/* ---- dispatch ---- */
+
+int cluster_command(int argument_count, char **arguments)
+{
+    static const struct cli_subcommand commands[] = {
+        {"init", cluster_init_command,
+         "make its directories and configuration; with --dry-run print what it would make"},
+        {"up", cluster_up_command,
+         "start its nodes, and stay until Ctrl-C (or --detach); with --dry-run print the commands"},
+        {"kill", cluster_kill_command,
+         "kill one of its nodes, or its leader, and see the others go on (has no --dry-run)"},
+        {"cut", cluster_cut_command, "cut one of its nodes, or its leader, off from the others (has no --dry-run)"},
+        {"start", cluster_start_command,
+         "bring back one node that was killed or cut off, or all of them (has no --dry-run)"},
+        {"down", cluster_down_command, "stop its nodes (has no --dry-run)"},
+        {"status", cluster_status_command, "print the state of each node (has no --dry-run, since it changes nothing)"},
+    };
+    return cli_run_subcommand("cluster", "A cluster on this machine, for trying out and for tests.\n", commands,
+                              ARRAY_COUNT(commands), argument_count, arguments);
+}

@@ -1,0 +1,85 @@
+/*
+ * The rows of the table of calls: names and arguments follow from the usage, and each row has what both programs need.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <stdio.h>
+
+#include "cli/call.h"
+
+static void a_usage_begins_with_the_name(void **state)
+{
+    (void)state;
+    static const char *const cases[][2] = {
+        {"lease list", "lease list"},
+        {"put KEY [VALUE]", "put"},
+        {"txn [FILE]", "txn"},
+        {"completion bash|zsh|fish", "completion"},
+        {"role grant-permission ROLE read|write|readwrite KEY [END]", "role grant-permission"},
+        {"member add NAME --peer-urls=URL", "member add"},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        assert_int_equal(call_name_bytes(cases[i][0]), strlen(cases[i][1]));
+    }
+}
+
+/* Returns the exit code for these words after the call's name, or -1 if the call would be carried out. */
+static int read_words(const struct call *call, bool as_etcdctl, const char *line)
+{
+    char text[128], *words[8];
+    int count = 0;
+    snprintf(text, sizeof text, "%s", line);
+    for (char *word = strtok(text, " "); word != NULL; word = strtok(NULL, " ")) words[count++] = word;
+    struct call_run run = {.as_etcdctl = as_etcdctl};
+    bool good = call_read_arguments(&run, call, (struct call_flags){0}, count, words);
+    int exit_code = call_finish(&run);
+    return good ? -1 : exit_code;
+}
+
+static void each_program_has_its_own_exit_codes(void **state)
+{
+    (void)state;
+    static const struct call call = {.usage = "test A [B]", .summary = "test"},
+                             lax = {.usage = "test A [B]", .summary = "test", .ignores_more = true};
+    static const struct {
+        const char *line;
+        int own, etcdctl, lax;
+    } cases[] = {
+        {"a", -1, -1, -1}, {"a b", -1, -1, -1}, {"", 2, 128, 128}, {"a b c", 2, 128, -1}, {"a --nope", 2, 1, 1},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        assert_int_equal(read_words(&call, false, cases[i].line), cases[i].own);
+        assert_int_equal(read_words(&call, true, cases[i].line), cases[i].etcdctl);
+        assert_int_equal(read_words(&lax, true, cases[i].line), cases[i].lax);
+    }
+}
+
+static void every_row_is_complete(void **state)
+{
+    (void)state;
+    const struct call *const shared[] = {get_calls,   put_calls,   del_calls,  compact_calls, auth_calls, txn_calls,
+                                         watch_calls, lease_calls, lock_calls, user_calls,    role_calls, alarm_calls};
+    for (size_t i = 0; i < ARRAY_COUNT(shared); i++) {
+        for (const struct call *call = shared[i]; call->usage != NULL; call++) {
+            assert_true(call->summary[0] >= 'a' && call->summary[0] <= 'z'); /* the help makes a sentence of it */
+            if (call->run != NULL) continue;
+            assert_non_null(call->request);
+            assert_true(call->print != NULL || (call->done != NULL && call->ctl_done != NULL));
+        }
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_usage_begins_with_the_name),
+        cmocka_unit_test(each_program_has_its_own_exit_codes),
+        cmocka_unit_test(every_row_is_complete),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

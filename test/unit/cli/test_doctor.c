@@ -1,0 +1,51 @@
+/*
+ * A bug report's log has no keys, in whichever format the node wrote it.
+ */
+#define _GNU_SOURCE 1
+#include "cli/cluster/doctor.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+static void a_log_line_loses_its_keys(void **state)
+{
+    (void)state;
+    static const char *const lines[] = {
+        "T WARN permission denied user=bob needs=read key=hidden range_end=hidden denials=1\n",
+        "T WARN permission denied user=bob needs=write key=\"hidden permission denied key=hidden\" denials=1\n",
+        "{\"event\":\"permission denied\",\"user\":\"bob\",\"needs\":\"read\",\"key\":\"hidden\",\"denials\":1}\n",
+        "T\twarn\tcoracle\tpermission denied\t{\"user\":\"bob\",\"needs\":\"read\",\"key\":\"hidden\",\"denials\":1}\n",
+        "{\"log\":\"{\\\"event\\\":\\\"permission denied\\\",\\\"user\\\":\\\"bob\\\",\\\"key\\\":\\\"hidden\\\"}\"}\n",
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(lines); i++) {
+        struct buffer out = {0};
+        bug_report_append_log_line(lines[i], &out);
+        assert_null(memmem(out.data, out.size, "hidden", strlen("hidden")));
+        assert_non_null(memmem(out.data, out.size, "bob", strlen("bob")));
+        assert_int_equal(out.data[out.size - 1], '\n');
+        buffer_free(&out);
+    }
+}
+
+static void other_lines_stay(void **state)
+{
+    (void)state;
+    static const char line[] = "T WARN sync was slow file=/d/log/3 key=3\n";
+    struct buffer out = {0};
+    bug_report_append_log_line(line, &out);
+    assert_true(bytes_equal(buffer_bytes(&out), bytes_of_string(line)));
+    buffer_free(&out);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_log_line_loses_its_keys),
+        cmocka_unit_test(other_lines_stay),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,112 @@
+/*
+ * Transactions as text: the request for each, as etcd's JSON, and the errors for invalid ones.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/types.h"
+#include "cli/keys/txn.h"
+
+static void check(const char *text, const char *json, const char *expected_problem)
+{
+    struct arena arena = {0};
+    struct buffer problem = {0}, packed = {0}, out = {0};
+    Etcdserverpb__TxnRequest *request = txn_text_read(bytes_of_string(text), &arena, &problem);
+    buffer_append_byte(&problem, '\0');
+    assert_string_equal((char *)problem.data, expected_problem);
+    assert_int_equal(request != NULL, json != NULL);
+    if (request != NULL) {
+        protobuf_pack(&request->base, &packed);
+        assert_true(client_to_json(&etcdserverpb__txn_request__descriptor, buffer_bytes(&packed), &out));
+        buffer_append_byte(&out, '\0');
+        assert_string_equal((char *)out.data, json);
+    }
+    buffer_free(&out);
+    buffer_free(&packed);
+    buffer_free(&problem);
+    arena_free(&arena);
+}
+
+static void three_lists_have_an_empty_line_after_each(void **state)
+{
+    (void)state;
+    /* k is "aw==", v "dg==", w "dw==". */
+    check("mod(\"k\") = \"17\"\n\nput k v\n\nget k\n\n",
+          "{\"compare\":[{\"target\":\"MOD\",\"key\":\"aw==\",\"mod_revision\":\"17\"}],"
+          "\"success\":[{\"request_put\":{\"key\":\"aw==\",\"value\":\"dg==\"}}],"
+          "\"failure\":[{\"request_range\":{\"key\":\"aw==\"}}]}",
+          "");
+    check("\n# a remark\n  put  k 'v' \r\nput w v", /* no compares, and no newline at the end */
+          "{\"success\":[{\"request_put\":{\"key\":\"aw==\",\"value\":\"dg==\"}},"
+          "{\"request_put\":{\"key\":\"dw==\",\"value\":\"dg==\"}}]}",
+          "");
+    check("\n\ndel k --prefix --prev-kv\n",
+          "{\"failure\":[{\"request_delete_range\":{\"key\":\"aw==\",\"range_end\":\"bA==\",\"prev_kv\":true}}]}", "");
+    check("", "{}", "");
+}
+
+static void every_target_and_comparison_has_its_number(void **state)
+{
+    (void)state;
+    check("ver(k)>1\ncreate(k) < 2\nm(k) != 3\nvalue(k) = v\nlease(k) = ff\nlease(k) = 0\n"
+          "lease(k) = 7000000000000000\nlease(k) = 8070450532247928832\n",
+          "{\"compare\":[{\"result\":\"GREATER\",\"key\":\"aw==\",\"version\":\"1\"},"
+          "{\"result\":\"LESS\",\"target\":\"CREATE\",\"key\":\"aw==\",\"create_revision\":\"2\"},"
+          "{\"result\":\"NOT_EQUAL\",\"target\":\"MOD\",\"key\":\"aw==\",\"mod_revision\":\"3\"},"
+          "{\"target\":\"VALUE\",\"key\":\"aw==\",\"value\":\"dg==\"},"
+          "{\"target\":\"LEASE\",\"key\":\"aw==\",\"lease\":\"255\"},"
+          "{\"target\":\"LEASE\",\"key\":\"aw==\",\"lease\":\"0\"},"
+          "{\"target\":\"LEASE\",\"key\":\"aw==\",\"lease\":\"8070450532247928832\"},"
+          "{\"target\":\"LEASE\",\"key\":\"aw==\",\"lease\":\"8070450532247928832\"}]}",
+          "");
+}
+
+static void quotes_and_escapes(void **state)
+{
+    (void)state;
+    check("value(\"k\") = \"\\x76\"\n\nput \"k\" \"v\"\nput 'k' \"\"\nput \"\\\"\\n\\\\\" '\\n'\n",
+          "{\"compare\":[{\"target\":\"VALUE\",\"key\":\"aw==\",\"value\":\"dg==\"}],"
+          "\"success\":[{\"request_put\":{\"key\":\"aw==\",\"value\":\"dg==\"}},{\"request_put\":{\"key\":\"aw==\"}},"
+          "{\"request_put\":{\"key\":\"Igpc\",\"value\":\"XG4=\"}}]}",
+          "");
+    /* "A\xff\xc3\xa4\xf0\x9f\x98\x80\x07", written with all of Go's kinds of escapes */
+    check("\nput k \"\\101\\xff\\u00e4\\U0001F600\\a\"\n",
+          "{\"success\":[{\"request_put\":{\"key\":\"aw==\",\"value\":\"Qf/DpPCfmIAH\"}}]}", "");
+}
+
+static void mistakes_are_named_with_their_line(void **state)
+{
+    (void)state;
+    static const char *const cases[][2] = {
+        {"mod(k = 3", "line 1: isn't a comparison; write it as mod(\"key\") = \"17\" (mod(k = 3)"},
+        {"mod(k) = 3\nmod(k) ~ 3", "line 2: isn't a comparison; write it as mod(\"key\") = \"17\" (mod(k) ~ 3)"},
+        {"size(k) = 3", "line 1: there is no size() of a key; give version, create, mod, value or lease (size(k) = 3)"},
+        {"mod(k) = x", "line 1: \"x\" isn't a valid number (mod(k) = x)"},
+        {"lease(k) = x", "line 1: \"x\" isn't a valid lease (lease(k) = x)"},
+        {"mod(\"k) = 3", "line 1: a quote (\") isn't closed (mod(\"k) = 3)"},
+        {"\nput k \"\\x00\"",
+         "line 2: an escape isn't known, or stands for a zero byte: write \\\\ for a backslash (put k \"\\x00\")"},
+        {"\nput k \"\\ud800\"",
+         "line 2: an escape isn't known, or stands for a zero byte: write \\\\ for a backslash (put k \"\\ud800\")"},
+        {"\nlook k", "line 2: there is no \"look\"; a transaction can put, get and del (look k)"},
+        {"\nput k v --leese=1", "line 2: --leese: there is no such flag; did you mean --lease? (put k v --leese=1)"},
+        {"\nget k --help", "line 2: --help can't be used in a transaction (get k --help)"},
+        {"\n\n\n\nput k v", "line 5: there are more than three lists; an empty line ends one (put k v)"},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) check(cases[i][0], NULL, cases[i][1]);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(three_lists_have_an_empty_line_after_each),
+        cmocka_unit_test(every_target_and_comparison_has_its_number),
+        cmocka_unit_test(quotes_and_escapes),
+        cmocka_unit_test(mistakes_are_named_with_their_line),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -8,7 +8,7 @@ static int alarm_compare(struct alarm a, struct alarm b)
     return a.member < b.member ? -1 : a.member > b.member;
 }
 
-/* Returns the alarm's place in the sorted list, or the place where it belongs. */
+/* Returns the alarm's index in the sorted list, or its insertion point. */
 static uint32_t alarms_position(const struct alarms *alarms, struct alarm alarm)
 {
     uint32_t position = 0;

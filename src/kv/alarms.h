@@ -1,13 +1,13 @@
 /*
- * alarms.h - the cluster's alarms. An alarm is replicated state, and makes every member refuse changes until somebody
- * disarms it.
+ * alarms.h - the cluster's alarms, as in etcd. An alarm is replicated state that makes every member reject writes until
+ * an operator disarms it. alarms_check (quota.h) enforces this.
  *
- * NO_SPACE refuses what makes the store larger: puts, transactions that may put, grants of leases. Deletes, compactions
- * and revokes go on. CORRUPT refuses every change. The leader raises NO_SPACE when the store is over its quota
- * (retention.c). Clients may raise and disarm both. Alarms outlast restarts and travel in snapshots.
+ * NO_SPACE rejects commands that can grow the store: puts, transactions with a put, and lease grants. Deletes,
+ * compactions and revokes are still allowed. CORRUPT rejects all of these. The leader raises NO_SPACE when the store
+ * exceeds its quota (quota.h). Clients may raise and disarm both. Alarms survive restarts, and are part of snapshots.
  *
- * The payload of KV_CHUNK_ALARMS has for each alarm, in order: u64 member, u64 type. The chunk is left out if there are
- * no alarms.
+ * The payload of KV_CHUNK_ALARMS has a u64 member and a u64 type for each alarm, in sorted order. The chunk is omitted
+ * if there are no alarms.
  */
 #ifndef CORACLE_KV_ALARMS_H
 #define CORACLE_KV_ALARMS_H
@@ -18,15 +18,15 @@
 
 #define ALARMS_MAX 64u
 
-/* The numbers are the same in the log, in snapshots, and in etcd's interface. */
+/* These values are used in the log, in snapshots and in etcd's API. */
 enum alarm_type { ALARM_NO_SPACE = 1, ALARM_CORRUPT = 2 };
 
 struct alarm {
-    member_id member; /* the member that the alarm is about, as named by the client or leader that raised it */
+    member_id member; /* the member that the alarm refers to, as given when it was raised */
     uint64_t type;    /* an enum alarm_type */
 };
 
-/* All zero means that there are no alarms. */
+/* A zeroed struct has no alarms. */
 struct alarms {
     struct alarm items[ALARMS_MAX]; /* sorted by type, then by member */
     uint32_t count;
@@ -35,7 +35,7 @@ struct alarms {
 bool alarms_has(const struct alarms *alarms, struct alarm alarm);
 /* Returns true if any member has an alarm of this type. */
 bool alarms_any(const struct alarms *alarms, enum alarm_type type);
-/* Raises or disarms an alarm. Returns false if nothing changed, or if there is no room for another alarm. */
+/* Raises or disarms an alarm. Returns false if it already had that state, or if the list is full. */
 bool alarms_set(struct alarms *alarms, struct alarm alarm, bool raised);
 
 void alarms_encode(const struct alarms *alarms, struct buffer *out);

@@ -1,5 +1,5 @@
-/* apply_command.c - applies commands to the store. The result is the same on every member, and doesn't depend on the
-   time. */
+/* apply_command.c - applies committed commands to the state, deterministically. Also admits commands before they are
+   proposed (kv_admit), which runs the same permission checks in advance. */
 #include <inttypes.h>
 #include <sys/param.h>
 
@@ -12,13 +12,13 @@ static uint64_t apply_hash_fold(uint64_t hash, uint32_t chain, const struct kv_r
 {
     hash = random_mix(hash ^ ((uint64_t)chain << 32) ^ (uint64_t)result->revision ^ (result->count << 63));
     if (result->count <= 1 && result->error == ERR_OK) return hash;
-    /* The hash only covers whether there was an error, because another version may number errors differently. */
+    /* Hash only whether there was an error, because error codes may differ between releases. */
     return random_mix(hash ^ (result->count << 1) ^ (result->error != ERR_OK));
 }
 
 /* ---- commands ---- */
 
-/* Collects a command's answer if a client of this member waits for it. */
+/* Where a command's response is built, if a local client is waiting for it. */
 struct response_sink {
     struct kv_outcome *outcome; /* NULL if no client waits */
     struct arena *arena;
@@ -32,8 +32,8 @@ static struct response_sink response_sink(bool wanted)
     return (struct response_sink){.outcome = outcome, .arena = &outcome->arena, .response = &outcome->response};
 }
 
-/* Moves the answer into the result. Keeps its records alive, because the store may drop them before the answer is
-   sent. */
+/* Moves the response into the result, or frees it on error. Takes references to its records, because the store may drop
+   them before the response is sent. */
 static void response_sink_finish(struct response_sink *sink, struct kv_result *result)
 {
     if (sink->outcome == NULL) return;
@@ -59,7 +59,7 @@ static void apply_put(struct store *store, const struct put_request *put, bool a
     uint64_t keys_before = store_key_count(store);
     struct response_sink sink = response_sink(awaited && put->want_previous);
     result->error = txn_apply_put(store, put, sink.arena, sink.response);
-    /* The count comes from the store, because only one member collects an answer. */
+    /* Derive the count from the store: it enters the apply hash, and only one member builds a response. */
     result->count = result->error == ERR_OK && store_key_count(store) == keys_before;
     response_sink_finish(&sink, result);
 }
@@ -124,7 +124,7 @@ static enum error apply_revoke(struct kv *kv, uint64_t id, uint64_t *deleted)
     return error;
 }
 
-/* `awaited` is true if a client of this member waits for the answer. */
+/* `awaited` is true if a local client is waiting for the response. */
 static void apply_command(struct kv *kv, const struct command *command, bool awaited, struct kv_result *result)
 {
     struct store *store = kv->store;
@@ -209,8 +209,7 @@ void apply_prefetch(const void *machine, const struct entry *const *entries, uns
     if (key_count > 1) store_prefetch(kv->store, keys, key_count);
 }
 
-/* One revoke deletes a limited number of keys (store/store_leases.h). If the lease has more, the leader revokes it
-   again. */
+/* One revoke deletes a limited number of keys (store/store_leases.h). If any remain, the leader proposes another. */
 bool apply_revoke_is_complete(const void *machine, uint64_t lease_id)
 {
     const struct kv *kv = machine;
@@ -218,7 +217,7 @@ bool apply_revoke_is_complete(const void *machine, uint64_t lease_id)
     return lease == NULL || !lease->is_revoking;
 }
 
-/* Notes the state before the entry is applied. Returns false if no observer wants to know of the entry. */
+/* Captures the state before the entry is applied. Returns false if the entry isn't reported to the observer. */
 static bool apply_begin_observation(const struct kv *kv, const struct replog_entry *entry, struct kv_applied *out)
 {
     if (kv->observer.applied == NULL || entry->identity.origin != kv->replog_config->raft.self) return false;

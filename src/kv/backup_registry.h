@@ -1,20 +1,21 @@
 /*
- * backup_registry.h - what the cluster remembers about its archives, their restore drills, and its last backup.
+ * backup_registry.h - the cluster's record of its archives, their restore drills, and its last backup.
  *
- * The registry is replicated state, so its alarms outlast restarts and replaced members. It changes no key and no
- * revision. It only records events; api/backup_status.h decides which reports become events, and judges the records.
+ * The registry is replicated state, so reported problems survive restarts and the replacement of members. It changes no
+ * key and no revision. It only records events; api/backup_status.h decides which reports become events, and evaluates
+ * the records. A *target* is the name of an archive, and its *writer* is the archiver that currently writes to it.
  *
- *   - Log order decides which event is the newest. A timestamp comes from the clock of the member that proposed the
- *     event, and may be wrong.
- *   - A target stays until it is forgotten. A full registry evicts nothing, and notes that it has overflowed.
- *   - Only the writer's SAFE event ends an archive's trouble, and only a passed drill ends a failed one.
- *   - A restored cluster starts with an empty registry.
+ * - Log order, not the timestamp, decides which event is the newest. A timestamp comes from the proposing member's
+ *   clock, and may be wrong.
+ * - A target stays until an operator forgets it. A full registry evicts nothing, and sets has_overflowed.
+ * - Only the writer's SAFE event makes an archive healthy again, and only a passed drill clears a failed one.
+ * - A restored cluster starts with an empty registry.
  *
  * An event in a command: u64 time_s, safe_s, revision, interval_s, size_bytes, error_count; then the problem.
  *
  * The payload of KV_CHUNK_BACKUPS: u64 backup_s, u32 last_version, u8 has_overflowed. Then for each target: u8 state,
- * u8 drill_failed, u32 version, the u64 fields of struct archive_record in their order, and its four texts, each after
- * a u8 length. The chunk is left out if the registry has never changed.
+ * u8 drill_failed, u32 version, the u64 fields of struct archive_record in order, and its four strings, each prefixed
+ * by a u8 length. The chunk is omitted if the registry has never changed.
  */
 #ifndef CORACLE_KV_BACKUP_REGISTRY_H
 #define CORACLE_KV_BACKUP_REGISTRY_H
@@ -22,27 +23,27 @@
 #include "base/bytes.h"
 #include "base/error.h"
 
-/* The first release (base/release.h) that knows COMMAND_BACKUP_EVENT and KV_CHUNK_BACKUPS. */
+/* The first release (base/release.h) that supports COMMAND_BACKUP_EVENT and KV_CHUNK_BACKUPS. */
 #define BACKUP_REGISTRY_RELEASE 5u
 #define BACKUP_REGISTRY_TARGETS_MAX 16u
 /* Names and problems are printable ASCII. The size includes the terminating zero. */
 #define BACKUP_TEXT_BYTES 256u
-/* The target of all archivers of release 0.4, which don't name theirs. It is dropped when an archiver with a name
-   starts, since that is probably the same one after its upgrade. If it isn't, its next report brings it back. */
+/* The target for archivers of release 0.4, which send no name. It is dropped when a named archiver starts, because that
+   is probably the same archiver after an upgrade. If not, the old archiver's next report recreates it. */
 #define BACKUP_UNNAMED_TARGET "unnamed"
-/* The writer's SAFE event ends a standby's problem that wasn't repeated for this long. */
+/* A SAFE event clears a standby archiver's problem if it hasn't been reported again for this long. */
 #define BACKUP_STANDBY_PROBLEM_S 20u
 
-/* The numbers are in the log. */
+/* These values are part of the log format. */
 enum backup_event_kind {
-    BACKUP_EVENT_VERIFYING = 1, /* these three come from the archiver that writes */
+    BACKUP_EVENT_VERIFYING = 1, /* this and the next two come from the writer */
     BACKUP_EVENT_SAFE,
     BACKUP_EVENT_UNRESTORABLE,
-    BACKUP_EVENT_STANDBY, /* from an archiver that doesn't write; only its problem counts */
+    BACKUP_EVENT_STANDBY, /* from a standby archiver; only its problem is recorded */
     BACKUP_EVENT_DRILL_PASSED,
     BACKUP_EVENT_DRILL_FAILED,
     BACKUP_EVENT_FORGET_TARGET,
-    BACKUP_EVENT_BACKUP_MADE, /* these two have no target */
+    BACKUP_EVENT_BACKUP_MADE, /* this and the next one have no target */
     BACKUP_EVENT_FORGET_BACKUP,
 };
 
@@ -56,10 +57,10 @@ struct backup_event {
     uint64_t interval_s, size_bytes, error_count;
 };
 
-/* The numbers are in snapshots. */
+/* These values are part of the snapshot format. */
 enum archive_record_state {
-    ARCHIVE_ONLY_DRILLED, /* no archiver has reported this target */
-    ARCHIVE_UNVERIFIED,   /* no writer has read it back yet */
+    ARCHIVE_ONLY_DRILLED, /* only a drill has reported this target, and no archiver */
+    ARCHIVE_UNVERIFIED,   /* no writer has verified the archive yet */
     ARCHIVE_SAFE,
     ARCHIVE_UNRESTORABLE,
 };
@@ -70,7 +71,7 @@ struct archive_record {
     uint32_t version;    /* identifies the writer's last event among those of all targets; 0 if there is none */
     uint64_t first_s;    /* when an archiver first reported */
     uint64_t reported_s; /* when the writer last reported, or else first_s */
-    uint64_t safe_s;     /* only with ARCHIVE_SAFE, as is safe_revision */
+    uint64_t safe_s;     /* valid only in ARCHIVE_SAFE, like safe_revision */
     uint64_t safe_revision, interval_s, size_bytes, error_count;
     uint64_t standby_s; /* when standby_problem was last reported */
     uint64_t drill_s;   /* 0 if no drill has run */
@@ -78,7 +79,7 @@ struct archive_record {
     char problem[BACKUP_TEXT_BYTES], standby_problem[BACKUP_TEXT_BYTES], drill_problem[BACKUP_TEXT_BYTES];
 };
 
-/* All zero is an empty registry. */
+/* A zeroed struct is an empty registry. */
 struct backup_registry {
     uint64_t backup_s; /* when a client last fetched a complete snapshot; 0 if never */
     uint32_t last_version;
@@ -97,7 +98,7 @@ void backup_registry_encode(const struct backup_registry *registry, struct buffe
 /* Replaces the registry. Returns ERR_CORRUPT_FILE if the payload is malformed. */
 enum error backup_registry_decode(struct backup_registry *registry, struct bytes payload);
 
-/* Appends all of the event but its kind and its target, which the command has elsewhere. */
+/* Appends the event without its kind and target, which the command stores in its argument and key. */
 void backup_event_encode(const struct backup_event *event, struct buffer *out);
 /* The event's views point into `target` and `value`. Returns ERR_CORRUPT_FILE if the event is malformed. */
 enum error backup_event_decode(uint64_t kind, struct bytes target, struct bytes value, struct backup_event *out);
@@ -107,7 +108,8 @@ static inline bool backup_event_forgets(const struct backup_event *event)
     return event->kind == BACKUP_EVENT_FORGET_TARGET || event->kind == BACKUP_EVENT_FORGET_BACKUP;
 }
 
-/* Returns the distance of two timestamps, whichever is later: they may come from different clocks. */
+/* Returns the absolute difference of two timestamps. Either may be later, because they can come from different
+   clocks. */
 static inline uint64_t backup_seconds_between(uint64_t a_s, uint64_t b_s)
 {
     return a_s > b_s ? a_s - b_s : b_s - a_s;

@@ -190,8 +190,8 @@ void txn_format_encode(const struct txn *txn, uint8_t *out)
 struct txn_decoder {
     struct reader reader;
     struct arena *arena;
-    size_t unclaimed_bytes; /* input bytes that no array has claimed yet; each element of an array claims some */
-    bool invalid;           /* a value was read, but isn't valid */
+    size_t unclaimed_bytes; /* input bytes not yet accounted for by an array's minimum size */
+    bool invalid;           /* a decoded value was out of range */
 };
 
 static unsigned txn_read_u8(struct txn_decoder *decoder, unsigned max)
@@ -217,8 +217,8 @@ static bool txn_decoder_failed(const struct txn_decoder *decoder)
     return decoder->invalid || decoder->reader.failed;
 }
 
-/* Allocates an array. Each element takes at least `bytes_each` of the input. The call fails if the input is too short
-   for all arrays so far, including those of nested transactions. So a wrong count can't cause a large allocation. */
+/* Allocates an array whose elements each occupy at least `bytes_each` bytes of input. Fails if the input is too short
+   for all arrays so far, including nested ones, so a corrupt count can't cause a huge allocation. */
 static void *txn_alloc_array(struct txn_decoder *decoder, uint32_t count, size_t bytes_each, size_t element_bytes)
 {
     if (count == 0) return NULL;
@@ -376,7 +376,7 @@ const char *command_kind_name(enum command_kind kind)
 
 /* ---- encoding ---- */
 
-/* The parts of a payload behind its identity. */
+/* The generic fields of a command's payload (see command.h). */
 struct command_parts {
     uint8_t flags;
     uint64_t argument;
@@ -399,8 +399,8 @@ static struct entry *command_entry_new(enum command_kind kind, uint64_t user, co
     return entry;
 }
 
-/* Returns the parts of the command's payload. The values of a transaction, a backup event and a change of users aren't
-   included, because they are written by their own formats. */
+/* Returns the generic fields of a command. `numbers` is scratch space that the value may point into. Transactions,
+   backup events and user changes have their own encoders, so their value is left empty. */
 static struct command_parts command_parts_of(const struct command *command, uint8_t numbers[static ALARM_BYTES])
 {
     const struct put_request *put = &command->put;
@@ -489,7 +489,8 @@ struct entry *command_new_put(size_t key_bytes, size_t value_bytes, uint8_t **ke
 
 enum { HAS_KEY = 1, HAS_VALUE = 2, HAS_ARGUMENT = 4 };
 
-/* Returns true if there is a key exactly when there must be one, and if nothing else is present that may not be. */
+/* Returns true if the fields match a kind's layout: a key exactly if HAS_KEY is set, a value or an argument only if
+   `has` allows it, and no flags outside `flags`. */
 static bool command_parts_match(const struct command_parts *parts, unsigned has, unsigned flags)
 {
     return (parts->flags & ~flags) == 0 && (parts->key.size > 0) == ((has & HAS_KEY) != 0) &&

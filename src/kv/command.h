@@ -1,38 +1,38 @@
 /*
- * command.h - a request that changes the store. The same type is used from the client's message to the store.
+ * command.h - commands, the requests that change the replicated state, and their encoding in the log.
  *
- * The API reads a client's message into a struct command, and command_encode turns it into a log entry. Every member
- * decodes that entry into the same struct and applies it (apply_command.c). A new kind of command needs a value and a
- * field here, two cases in command.c and one in apply_command.c.
+ * The API parses a client's request into a struct command, and command_encode turns that into a log entry. Every member
+ * decodes the entry into the same struct, and applies it (apply_command.c). A new kind of command needs an enum value
+ * and a field here, and cases in command.c, apply_command.c and permissions.c.
  *
  * The payload of an ENTRY_COMMAND, little-endian:
  *
+ *     offset  size
  *          0  24  identity (replog/log/entry.h)
  *         24  1   kind (enum command_kind); 64 and above: leases; 96: alarms; 97: backups; 128: users
  *         25  1   flags: 1 want_previous, 2 keep_value, 4 keep_lease; 8 key_bound (grants only),
  *                 16 CLOCK_RESTARTED (clocks only, from 0.5 on), 128 has a user
  *         26  2   zero
- *         28  4   key bytes
+ *         28  4   key length
  *         32  8   argument, see below
- *         40  …   key, then value; then, with flag 128, u64 the user's number, above 0
+ *         40  …   key, then value; then, with flag 128, the u64 user ID, which isn't 0
  *
- *     kind              argument   key   value
- *     PUT               lease      key   value
- *     DELETE            0          key   range_end
- *     COMPACT           revision   none  none
- *     HISTORY_BUDGET    bytes      none  none
- *     CLOCK             second     none  none; from 0.5 on, i64 step in seconds for CLOCK_STEPPED
- *     TXN               0          none  a transaction (command.h)
- *     LEASE_GRANT       id         none  i64 TTL in seconds, above 0
- *     LEASE_REVOKE      id         none  none
- *     LEASE_CHECKPOINT  0          none  for each lease: u64 id, i64 remaining seconds, 0 or more
- *     ALARM             member     none  u64 type, u64 1 to raise it, 0 to disarm it
+ *     kind              argument   key     value
+ *     PUT               lease      key     value
+ *     DELETE            0          key     range_end
+ *     COMPACT           revision   none    none
+ *     HISTORY_BUDGET    bytes      none    none
+ *     CLOCK             second     none    none; from 0.5 on, i64 step in seconds for CLOCK_STEPPED
+ *     TXN               0          none    a transaction (see below)
+ *     LEASE_GRANT       ID         none    i64 TTL in seconds, above 0
+ *     LEASE_REVOKE      ID         none    none
+ *     LEASE_CHECKPOINT  0          none    for each lease: u64 ID, i64 remaining seconds, 0 or more
+ *     ALARM             member     none    u64 type; u64 1 to raise it, 0 to disarm it
  *     BACKUP_EVENT      kind       target  the rest of the event (backup_registry.h)
- *     USERS             kind       name  the rest of the change (users.h)
+ *     USERS             kind       name    the rest of the change (users.h)
  *
- * Every member skips a command that is malformed, or whose kind it doesn't know. All members must do the same. So a new
- * kind or flag is used only once the cluster's release has it (configuration.h), because then no older member can take
- * part.
+ * A member skips a command that is malformed or of an unknown kind. All members must agree on that, so a new kind or
+ * flag is used only once the cluster's release (configuration.h) supports it, which keeps older members out.
  */
 #ifndef CORACLE_KV_COMMAND_H
 #define CORACLE_KV_COMMAND_H
@@ -68,20 +68,20 @@ enum command_kind {
 /* All views are borrowed. */
 struct command {
     enum command_kind kind;
-    /* The user whose rights are checked when the command is applied. 0 means no user, which is enough while
-       authentication is off. A grant then has the number of the client's machine (caller_owner). */
+    /* The user whose permissions are checked when the command is applied, or 0 while authentication is disabled. In
+       that case a lease grant carries the ID of the client's host instead (caller_owner). */
     uint64_t user;
     union {
         struct put_request put;
         struct delete_request delete;
         struct txn txn;
-        store_revision compact;  /* the revision that stays readable */
+        store_revision compact;  /* the oldest revision that stays readable */
         uint64_t history_budget; /* bytes, at least 1 */
         struct clock_reading clock;
         struct {
             uint64_t id;
             int64_t ttl_s;
-            bool key_bound; /* the lease ends with the last of its keys (store/store_leases.h) */
+            bool key_bound; /* revoke it with its last key (store/store_leases.h) */
         } grant;
         uint64_t revoke;         /* the lease's id */
         struct bytes checkpoint; /* items of COMMAND_CHECKPOINT_ITEM_BYTES, in the layout above */
@@ -94,41 +94,39 @@ struct command {
     };
 };
 
-/* Returns "put", "lease_grant" and so on, or NULL for a kind that this version doesn't know. */
+/* Returns "put", "lease_grant" and so on, or NULL for an unknown kind. */
 const char *command_kind_name(enum command_kind kind);
 
 /* Returns true if the command may add keys or leases. */
 bool command_may_grow(const struct command *command);
-/* Returns the size of the entry's payload. An entry has room for at most ENTRY_PAYLOAD_BYTES_MAX. */
+/* Returns the size of the encoded payload in bytes. It must not exceed ENTRY_PAYLOAD_BYTES_MAX for command_encode. */
 size_t command_bytes(const struct command *command);
 /* Returns a new entry, which the caller owns, with copies of keys and values. The log fills in the identity. */
 struct entry *command_encode(const struct command *command);
-/* Returns the entry of a plain put. The caller writes the key to *key and the value to *value. */
+/* Allocates the entry for a put without flags, which the caller owns. The caller copies the key to *key, and the value
+   to *value. */
 struct entry *command_new_put(size_t key_bytes, size_t value_bytes, uint8_t **key, uint8_t **value);
 
 /*
- * Reads and checks the whole command of an entry. A leader proposes only commands that pass this check
- * (replog/proposals.c), so that every member can apply what is in the log. All members skip entries that don't pass
- * (replog/apply_committed.c). Both must come to the same verdict, so everything that applying a command relies on is
- * checked here.
+ * Decodes and fully validates an entry's command. The leader proposes only commands that pass, and every member skips
+ * committed entries that don't. Applying a command must rely on nothing that isn't validated here.
  *
  * The command's views point into the entry. A transaction's arrays are allocated in the arena, which is reset first.
- * Returns ERR_CORRUPT_FILE if the command is malformed; command->kind is then the kind that the entry seems to have, or 0.
- * Returns ERR_BAD_VERSION for a type of entry or a kind of command that this version doesn't know.
+ *
+ * Errors: ERR_CORRUPT_FILE if the command is malformed, in which case command->kind is the kind in the entry's header,
+ * or 0; ERR_BAD_VERSION for an unknown entry type or command kind.
  */
 enum error command_decode(const struct entry *entry, struct arena *arena, struct command *command);
-/* Returns the kind that the entry seems to have, or 0. The entry needn't be valid. */
+/* Returns the kind in the entry's header, or 0, without validating the entry. */
 enum command_kind command_kind_of(const struct entry *entry);
-/* Returns the key that the command will look up first, or an empty key if a quick look can't tell. The entry needn't be
-   valid. */
+/* Returns the first key that the command will look up, for prefetching. Returns an empty key if finding it would need a
+   full decode. The entry needn't be valid. */
 struct bytes command_first_key(const struct entry *entry);
 
 /* ---- transactions ---- */
 
 /*
- * command.h - the encoding of a transaction (store/store_request.h) in a COMMAND_TXN.
- *
- * Little-endian, without padding:
+ * The encoding of a transaction (store/store_request.h) in a COMMAND_TXN. Little-endian, without padding:
  *
  *     txn:      u16 compares, u16 operations on success, u16 operations on failure; then these, in that order
  *     compare:  u8 result, u8 target, i64 number, u32 key bytes, u32 range_end bytes, u32 value bytes;
@@ -141,13 +139,13 @@ struct bytes command_first_key(const struct entry *entry);
  *       delete: u8 flags (1 want_previous), u32 key bytes, u32 range_end bytes; key, range_end
  *       nested: a txn
  *
- * The encoding is valid if and only if all numbers are in range, no key is empty or longer than STORE_KEY_BYTES_MAX,
- * the transaction isn't nested deeper than TXN_DEPTH_MAX, and nothing follows it.
+ * An encoding is valid if and only if all enums and flags are in range, no key is empty or longer than
+ * STORE_KEY_BYTES_MAX, nesting is at most TXN_DEPTH_MAX deep, and there are no trailing bytes.
  */
 
 /* Returns the number of bytes that txn_format_encode writes. */
 size_t txn_format_bytes(const struct txn *txn);
-/* Writes txn_format_bytes to `out`. The transaction must be valid as above. */
+/* Writes exactly txn_format_bytes(txn) bytes to `out`. The transaction must be valid. */
 void txn_format_encode(const struct txn *txn, uint8_t *out);
 /* The keys and values are views into `bytes`; the arrays are allocated in the arena. Returns ERR_CORRUPT_FILE if `bytes`
    isn't valid. */

@@ -1,25 +1,22 @@
 /*
- * content_scrub.h - compares the contents of the members' stores, a slice at a time.
+ * content_scrub.h - incrementally compares the contents of the members' stores, to detect silent corruption.
  *
- * A hash of entries and results doesn't cover what is in memory. If a bit flipped there, or if a change went wrong
- * without a wrong result, the member would serve wrong data forever. So after each applied entry whose index is a
- * multiple of the interval, the next keys are read from the store, and their digest is added to the apply hash. The
- * sessions and the store's revisions and totals are short, so they are added each time. A member that differs is found
- * like any other divergence (divergence.c), at the latest when the scrub has covered the whole store once, which takes
+ * The apply hash covers entries and their results, but not the data in memory. After a bit flip, or a bug that doesn't
+ * affect a result, a member would serve wrong data forever. So after every `interval` applied entries, a *step* of the
+ * scrub mixes a digest of the next few keys into the apply hash. It also mixes in the client sessions and the store's
+ * revisions and totals, which are small. A differing member is detected like any other divergence (divergence.c), at
+ * the latest after one pass over the store, which takes
  *
  *     interval × (keys / keys_max + total bytes / bytes_max + 1) applied entries
  *
- * Where a slice begins and ends depends only on the log and on the state at that index. So the limits and the cursor
- * are replicated state, and are part of the snapshot. Compactions, snapshots and restarts of a member don't affect the
- * scrub. Superseded versions aren't compared (store/store.h).
+ * The keys of a step must depend only on the log, so the limits and the cursor are replicated state, and part of the
+ * snapshot. Freeing compacted data, taking snapshots and restarting don't affect the scrub. Superseded versions aren't
+ * compared (store_digest). An idle cluster applies no entries, and so compares nothing.
  *
- * The scrub runs only when entries are applied. If nothing is written, nothing is compared.
+ * Payload of KV_CHUNK_CONTENT_SCRUB: u32 version (1), u32 interval, u32 keys_max, u32 bytes_max, the next key.
  *
- * Payload of KV_CHUNK_CONTENT_SCRUB:
- *     0  4  version (1)      4  4  interval     8  4  keys_max     12  4  bytes_max     16  …  the next key
- *
- * A snapshot without that chunk was made by a member that didn't know the scrub. The scrub is then off and stays off,
- * because the other members of that cluster can't be told when to begin.
+ * A snapshot without this chunk comes from a release without the scrub. The scrub then stays disabled, because the
+ * members couldn't agree on an index at which to start.
  */
 #ifndef CORACLE_KV_CONTENT_SCRUB_H
 #define CORACLE_KV_CONTENT_SCRUB_H
@@ -31,9 +28,9 @@
 
 /* Replicated, because each of them changes the apply hash. */
 struct content_scrub_limits {
-    uint32_t interval;  /* applied entries between two slices; 0 means off */
-    uint32_t keys_max;  /* keys in a slice; at least 1 unless off */
-    uint32_t bytes_max; /* bytes of keys and values in a slice; the last key may exceed it; at least 1 unless off */
+    uint32_t interval;  /* applied entries between two steps; 0 disables the scrub */
+    uint32_t keys_max;  /* keys per step; at least 1 unless disabled */
+    uint32_t bytes_max; /* bytes of keys and values per step, a soft limit; at least 1 unless disabled */
 };
 
 #define CONTENT_SCRUB_LIMITS_DEFAULT                                                                                   \
@@ -47,16 +44,16 @@ struct content_scrub {
 void content_scrub_init(struct content_scrub *scrub, const struct content_scrub_limits *limits);
 void content_scrub_free(struct content_scrub *scrub);
 
-/* Returns true if a slice has to be read after the entry at this index. */
+/* Returns true if a step must run after the entry at this index. */
 static inline bool content_scrub_is_due(const struct content_scrub *scrub, raft_index applied)
 {
     return scrub->limits.interval > 0 && applied % scrub->limits.interval == 0;
 }
-/* Returns the digest of the next slice, and of the state that is read each time. Moves the cursor. */
+/* Runs a step: returns a digest of the next keys, the store's totals and `window_digest`, and advances the cursor. */
 uint64_t content_scrub_step(struct content_scrub *scrub, const struct store *store, uint64_t window_digest);
 
 void content_scrub_encode(const struct content_scrub *scrub, struct buffer *out);
-/* Replaces the limits and the cursor. Returns ERR_CORRUPT_FILE or ERR_BAD_VERSION if it can't; then they are unchanged. */
+/* Replaces the limits and the cursor. Errors, which change nothing: ERR_CORRUPT_FILE, ERR_BAD_VERSION. */
 enum error content_scrub_decode(struct content_scrub *scrub, struct bytes payload);
 
 #endif

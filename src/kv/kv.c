@@ -84,7 +84,7 @@ struct users *kv_users(const struct kv *kv)
     return kv->users;
 }
 
-/* ---- owners and callers ---- */
+/* ---- callers, lease IDs and status ---- */
 
 uint64_t kv_requester(const struct caller *caller)
 {
@@ -103,7 +103,7 @@ bool kv_is_compacting(const struct kv *kv)
 
 uint64_t kv_new_lease_id(const struct kv *kv, uint64_t count)
 {
-    /* The id doesn't depend on the seed, because clients see the id and could compute the seed from it. */
+    /* Don't derive the ID from the secret seed: clients see the ID, and could recover the seed from it. */
     uint64_t incarnation_hash = random_mix(kv->replog_config->raft.self ^ random_mix(kv->replog_config->incarnation));
     return (random_mix(incarnation_hash + count) & INT64_MAX) | KV_NEW_LEASE_ID_MIN;
 }
@@ -139,5 +139,5 @@ void kv_view_close(struct kv *kv, const struct kv_view *view)
 {
     if (view->store_number != kv->store_number) return;
     store_unpin(kv->store, view->pin);
-    kv->compaction_pending = true; /* memory that the pin held back can be freed */
+    kv->compaction_pending = true; /* compaction can now free what the pin retained */
 }

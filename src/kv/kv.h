@@ -1,10 +1,10 @@
 /*
- * kv.h - the key-value store as the state machine of a replicated log (replog/replog.h): commands, leases, alarms,
- * retention of history.
+ * kv.h - the key-value store as a replicated state machine (replog/replog.h), with leases, users, alarms and history
+ * retention.
  *
- * Each member has one struct kv. The log calls it through kv_machine. The answers for clients come out as results
- * (kv_drain_results). A linearizable read is a REPLOG_READ event. When its result arrives, the host reads kv_store() at
- * once.
+ * Each member has one struct kv, which the replicated log calls through kv_machine. Responses for local clients are
+ * queued as results (kv_drain_results). A linearizable read is a REPLOG_READ event; when its result arrives, the host
+ * reads kv_store() immediately.
  */
 #ifndef CORACLE_KV_KV_H
 #define CORACLE_KV_KV_H
@@ -19,52 +19,53 @@
 #include "store/txn_evaluation.h"
 #include "store/watch_registry.h"
 
-/* The budget of a new cluster, until its members have said how much they offer (retention.h). Limits that change what
-   apply does are replicated state, and travel in snapshots. */
+/* The history budget of a new cluster, until all members have reported their own (retention.h). */
 #define KV_HISTORY_BYTES_BUDGET (32ull * 1024 * 1024)
 
-/* The default for the work that is applied between two ticks, in looks at keys. Takes about 10 ms. */
+/* The default limit on the cost of the entries applied between two ticks, in key visits. About 10 ms. */
 #define KV_APPLY_VISITS_MAX TXN_VISITS_MAX
 
 struct kv_config {
-    uint64_t snapshot_step_bytes;     /* the approximate size of a snapshot's slice; 0 means the format's default */
-    uint64_t quota_bytes;             /* above it, the leader raises ALARM_NO_SPACE (retention.h); 0 means no limit */
-    time_ns history_age;              /* the leader compacts older history (retention.h); 0 means that no age is set */
-    store_revision history_revisions; /* the leader keeps only the last N revisions; 0 means that no number is set */
-    /* Used at the first start, and the same for all members. Later the snapshot's values are used. */
+    uint64_t snapshot_step_bytes;     /* approximate bytes written per snapshot step; 0 for the default */
+    uint64_t quota_bytes;             /* see quota.h; 0 for no limit */
+    time_ns history_age;              /* the leader compacts older history (retention.h); 0 if unset */
+    store_revision history_revisions; /* the leader keeps only this many revisions; 0 if unset */
+    /* Must be the same on all members. Applies only until a snapshot is loaded, which has its own limits. */
     struct content_scrub_limits content_scrub;
 };
 
 struct kv;
 
-/* The store exists once the struct kv was passed to replog_new. The struct kv must outlive that log. */
+/* Creates the state machine. The config is copied, and the logger borrowed. The store exists only after the result has
+   been passed to replog_new, and the result must outlive that replog. */
 struct kv *kv_new(const struct kv_config *config, struct logger *logger);
 void kv_free(struct kv *kv);
 
-/* Tells the machine that the wall clock showed `wall_clock` at the time `now` of the log's events. The host repeats this
-   about each second, since the wall clock may be set. Without it, changes get no times. */
+/* Reports that the wall clock read `wall_clock` at the monotonic time `now`. The host calls it about once a second,
+   because the wall clock can be stepped. Without it, revisions get no timestamps. */
 void kv_set_clock(struct kv *kv, time_ns wall_clock, time_ns now);
 
-/* Its machine is a struct kv. */
+/* The callbacks for replog_new. Their `machine` argument is a struct kv. */
 extern const struct replog_machine kv_machine;
 
 /*
- * The request of a REPLOG_MACHINE_REQUEST event. The error is ERR_LEASE_NOT_FOUND if there is no such lease.
- *   renew: gives the lease its whole TTL again, which is the result's ttl_s and granted_ttl_s. If the lease has
- *          expired, the answer is ERR_LEASE_NOT_FOUND, once the lease is revoked.
- *   else:  the result has granted_ttl_s, and in ttl_s the time that is left, rounded down. ttl_s is 0 if the lease has
- *          expired and isn't revoked yet.
+ * The payload of a REPLOG_MACHINE_REQUEST event. It fails with ERR_LEASE_NOT_FOUND if the lease doesn't exist.
+ *
+ * - With `renew` (etcd's LeaseKeepAlive), the lease gets its full TTL again, which is returned in both ttl_s and
+ *   granted_ttl_s. For an expired lease, ERR_LEASE_NOT_FOUND is returned once it has been revoked.
+ * - Without it (etcd's LeaseTimeToLive), ttl_s is the remaining TTL, rounded down. It is 0 if the lease has expired but
+ *   isn't revoked yet.
  */
 struct kv_lease_request {
     uint64_t lease;
     bool renew;
 };
 
-/* The answer to a command, if it is more than numbers. The outcome owns references to the records. */
+/* The part of a command's response that doesn't fit into struct kv_result. It holds references to its records. */
 struct kv_outcome {
     struct arena arena;
     struct txn_response response;
-    struct bytes text; /* in the arena; used for answers that the host gives itself */
+    struct bytes text; /* in the arena; for responses that the host generates itself */
 };
 void kv_outcome_free(struct kv_outcome *outcome); /* may be NULL */
 
@@ -74,19 +75,19 @@ struct kv_result {
     store_revision revision; /* the store's revision after the command, or at the read */
     uint64_t count;          /* delete, revoke: keys deleted; put: 1 if the key existed before */
     raft_index index;        /* the index of a requested snapshot; `revision` is then the snapshot's */
-    int64_t ttl_s;           /* the answer to a kv_lease_request */
-    int64_t granted_ttl_s;   /* likewise */
-    /* Set for a transaction, or if the previous version was requested, else NULL. A caller that takes it sets it to
-       NULL. */
+    int64_t ttl_s;           /* kv_lease_request: the remaining TTL */
+    int64_t granted_ttl_s;   /* kv_lease_request: the granted TTL */
+    /* Set for a transaction, or if the previous version was requested; otherwise NULL. To take ownership, the caller
+       sets this field to NULL. */
     struct kv_outcome *outcome;
 };
 
-/* All zero means that there are none. */
+/* A zeroed struct is an empty list. */
 struct kv_results {
     struct kv_result *items;
     uint32_t count, capacity;
 };
-/* Moves the results since the last call into `results`, and releases the old ones there. */
+/* Frees the previous contents of `results`, and moves all queued results into it. */
 void kv_drain_results(struct kv *kv, struct kv_results *results);
 void kv_results_free(struct kv_results *results);
 
@@ -94,18 +95,18 @@ void kv_results_free(struct kv_results *results);
 
 struct kv_applied {
     const struct replog_entry *entry;
-    const struct command *command; /* NULL for a change of the members */
+    const struct command *command; /* NULL for a membership change */
     enum error error;
-    uint64_t change_count; /* keys that were put or deleted; if there are any, they are the store's newest revision */
-    bool is_current_incarnation; /* the entry was proposed since the node has started */
-    bool lease_was_revoking;     /* a revoke goes on with a lease that has too many keys for one command */
+    uint64_t change_count;       /* keys put or deleted; if not 0, they form the store's newest revision */
+    bool is_current_incarnation; /* proposed since this process started */
+    bool lease_was_revoking;     /* this revoke continues an earlier one that left keys behind */
 };
 
-/* Both functions are called within a step of the log, and may only read. */
+/* Both callbacks run within a step of the replicated log, and must not modify any state of it. */
 struct kv_observer {
-    /* An entry that this member has proposed was applied, whether somebody waits for it or not. */
+    /* An entry that this member proposed was applied, whether or not a client is still waiting for it. */
     void (*applied)(void *user, const struct kv_applied *applied);
-    /* The log answers a request with an error. */
+    /* The replicated log failed a request. */
     void (*failed)(void *user, const struct replog_response *response);
     void *user;
 };
@@ -115,56 +116,56 @@ void kv_observe(struct kv *kv, const struct kv_observer *observer);
 /* ---- reading the state ---- */
 
 const struct store *kv_store(const struct kv *kv);
-/* Returns the registry of the store's watchers. The host calls watch_next at the end of each of its turns, and removes
-   all watchers before kv_free. */
+/* Returns the watch registry. The host calls watch_next at the end of each loop iteration, and removes all watchers
+   before kv_free. */
 struct watch_registry *kv_watch_registry(const struct kv *kv);
 /* Returns the seed for hash tables whose keys clients choose. The seed differs between members. */
 uint64_t kv_hash_seed(const struct kv *kv);
 
 /*
- * A view keeps one revision readable over several steps, for answers that take more than one step. A reader that is too
- * slow loses its view: when the view holds back more than KV_VIEW_BYTES_MAX of compacted history, or when a leader's
- * snapshot replaces the state.
+ * A view pins one revision, for responses that are produced over several steps. A view is invalidated when it retains
+ * more than KV_VIEW_BYTES_MAX of compacted history, or when a snapshot from the leader replaces the store.
  */
 #define KV_VIEW_BYTES_MAX (64ull * 1024 * 1024)
 
 struct kv_view {
     store_revision revision;
     uint32_t pin, store_number;
-    uint64_t compacted_bytes; /* the view holds back no memory until store_compacted_bytes exceeds this */
+    uint64_t compacted_bytes; /* the view retains nothing until store_compacted_bytes exceeds this */
 };
-/* The revision must be readable now. */
+/* Opens a view. The revision must be readable. */
 void kv_view_open(struct kv *kv, store_revision revision, struct kv_view *out);
-/* Returns the store, in which the view's revision is readable during this step. Returns NULL if the view is lost. */
+/* Returns the store, in which the view's revision is readable during this step, or NULL if the view is invalid. */
 const struct store *kv_view_store(const struct kv *kv, const struct kv_view *view);
-/* Needed for a lost view, too. */
+/* Closes a view. Must also be called for an invalid one. */
 void kv_view_close(struct kv *kv, const struct kv_view *view);
 
-/* Judges the times of revisions by this member's present `wall_clock`. The result is valid until the next step of the log. */
+/* Builds the mapping between times and revisions, with this member's `wall_clock` as the reference. The result is valid
+   until the next step of the replicated log. */
 void kv_timeline(const struct kv *kv, time_ns wall_clock, struct timeline *out);
 const struct alarms *kv_alarms(const struct kv *kv);
 const struct backup_registry *kv_backups(const struct kv *kv);
-/* Read-only for callers, except that permissions.c notes denials there. Borrowed until the next step of the log. */
+/* Returns the users, borrowed until the next step of the replicated log. They aren't const only because permission
+   checks cache ranges and record denials. */
 struct users *kv_users(const struct kv *kv);
-/* Checks whether the caller may propose this entry, and notes the caller's user in it, which may replace *entry. Sets
-   *work for replog_event. Returns errors like users_check, and ERR_TOO_MANY_LEASES or ERR_QUOTA if the caller has used
-   up its share. These shares aren't checked again when the entry is applied. */
+/* Checks whether the caller may propose the entry, and stamps the caller's user ID into it, which may replace *entry.
+   Sets *work to its estimated cost in key visits. Errors: those of users_check and quota_admit, and ERR_TOO_LARGE. */
 enum error kv_admit(const struct kv *kv, const struct caller *caller, struct entry **entry, uint64_t *work);
-/* The requester of an event (replog/replog.h) is the caller's user, or REPLOG_ANONYMOUS, which is no user's number. */
+/* Returns the requester for an event (replog/replog.h): the caller's user ID, or REPLOG_ANONYMOUS if it is anonymous. */
 uint64_t kv_requester(const struct caller *caller);
-/* Returns a caller whose denials aren't logged. */
+/* The inverse of kv_requester. Denials of the returned caller aren't logged. */
 struct caller kv_caller_of(uint64_t requester);
-/* Returns true while memory of compacted versions is still being freed, a few slices in each turn. */
+/* Returns true while compacted versions are still being freed, one step per loop iteration. */
 bool kv_is_compacting(const struct kv *kv);
-/* Returns an id for a new lease: positive, and practically unique for each `count` while this member runs. All ids have
-   16 hexadecimal or 19 decimal digits, so that people and programs can tell the two notations apart. */
+/* Returns an ID for a new lease. It is positive, and practically unique per member, incarnation and `count`. Every ID
+   has 16 hexadecimal or 19 decimal digits, so that the two notations can be told apart. */
 #define KV_NEW_LEASE_ID_MIN (1ull << 62)
 uint64_t kv_new_lease_id(const struct kv *kv, uint64_t count);
 
 struct kv_status {
     uint64_t history_bytes_budget;
-    uint64_t early_compactions;              /* compactions that the budget forced early while this member led */
-    uint64_t leases_expired, leases_renewed; /* while this member led */
+    uint64_t early_compactions;              /* compactions forced by the history budget, counted on the leader */
+    uint64_t leases_expired, leases_renewed; /* counted on the leader */
 };
 void kv_status(const struct kv *kv, struct kv_status *out);
 

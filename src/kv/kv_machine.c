@@ -1,4 +1,4 @@
-/* kv_machine.c - creates the state machine, and passes the log's calls on to the other files. */
+/* kv_machine.c - creates the state machine, and implements the callbacks of struct replog_machine. */
 #include <sys/param.h>
 
 #include "kv/kv_internal.h"
@@ -47,7 +47,7 @@ void kv_free(struct kv *kv)
     mem_free(kv);
 }
 
-/* ---- calls from the log ---- */
+/* ---- callbacks ---- */
 
 static bool kv_before_append(void *machine, const struct entry *entry, struct replog_effects *effects)
 {
@@ -117,7 +117,7 @@ static void kv_after_step(void *machine, struct replog_effects *effects)
     lease_requests_after_apply(kv, effects);
 }
 
-/* History slots that are freed after each part of the log that is applied at recovery. */
+/* The number of compacted history slots to free after each batch of entries that recovery replays. */
 #define RECOVERY_COMPACT_SLOTS 4096u
 
 static void kv_after_replay(void *machine)
@@ -129,7 +129,7 @@ static void kv_after_replay(void *machine)
 static time_ns kv_deadline(const void *machine)
 {
     const struct kv *kv = machine;
-    /* Some work is left that no event will trigger. */
+    /* No event triggers the remaining compaction steps, so request an immediate wakeup. */
     if (kv->compaction_pending) return kv->time->now;
     time_ns lessor = lessor_deadline(kv), requests = lease_requests_deadline(kv);
     return MIN(lessor, requests);

@@ -8,7 +8,7 @@
 #include "base/probe.h"
 #include "kv/kv_internal.h"
 
-/* ---- making a snapshot ---- */
+/* ---- writing a snapshot ---- */
 
 void kv_snapshot_begin(void *machine, struct snapshot_header *header)
 {
@@ -27,13 +27,13 @@ void kv_snapshot_begin(void *machine, struct snapshot_header *header)
 
 #define LEASES_BYTES_MAX (SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET / STORE_LEASE_ITEM_BYTES * STORE_LEASE_ITEM_BYTES)
 
-/* Writes a slice of the leases, which come before all keys. Returns false if no leases are left. */
+/* Writes one chunk of leases. Returns false if none are left. */
 static bool kv_snapshot_write_leases(struct kv *kv, struct snapshot_writer *writer, struct buffer *out)
 {
     struct buffer *leases = &kv->snapshot_leases;
     size_t size = MIN(leases->size, LEASES_BYTES_MAX);
     if (size == 0) return false;
-    leases->size -= size; /* their order has no meaning */
+    leases->size -= size; /* take them from the end: their order doesn't matter */
     snapshot_write_chunk(writer, KV_CHUNK_LEASES, bytes_of(leases->data + leases->size, size), out);
     return true;
 }
@@ -41,7 +41,7 @@ static bool kv_snapshot_write_leases(struct kv *kv, struct snapshot_writer *writ
 _Static_assert(SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET % REVISION_TIMES_MARKER_BYTES == 0, "no mark is split");
 _Static_assert(sizeof(struct backup_registry) <= SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET, "the registry is one chunk");
 
-/* Writes the next slice of `left`, and removes it there. Returns false if nothing is left. */
+/* Writes one chunk from the front of `left`, and removes those bytes from it. Returns false if it is empty. */
 static bool kv_snapshot_write_part(struct snapshot_writer *writer, enum kv_chunk type, struct buffer *left,
                                    struct buffer *out)
 {
@@ -83,7 +83,7 @@ void kv_snapshot_end(void *machine)
 {
     struct kv *kv = machine;
     store_snapshot_end(kv->store, &kv->snapshot_writer);
-    kv->compaction_pending = true; /* memory that the pin held back can be freed */
+    kv->compaction_pending = true; /* compaction can now free what the pin retained */
     buffer_free(&kv->snapshot_scratch);
     buffer_free(&kv->snapshot_leases);
     buffer_free(&kv->snapshot_scrub);
@@ -107,7 +107,7 @@ void kv_load_begin(void *machine, const struct snapshot_header *header)
     kv->loader = store_loader_new(kv->load_store, header->position, header->floor);
 }
 
-/* A secret of zeros means that there is none. */
+/* An all-zero secret, as in a backup, means that there is none. */
 static enum error kv_load_secret(struct kv *kv, struct bytes secret)
 {
     bool is_set = false;
@@ -192,7 +192,7 @@ void kv_load_commit(void *machine)
     log_clock_reset(kv);
     kv->backups = kv->load_backups;
     watch_registry_store_replaced(kv->watch_registry, kv->store);
-    kv->compaction_pending = true; /* the snapshot may have versions that are compacted already */
+    kv->compaction_pending = true; /* the snapshot may contain compacted versions */
 }
 
 /* ---- backups ---- */

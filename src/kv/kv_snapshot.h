@@ -1,9 +1,8 @@
 /*
- * kv_snapshot.h - the types of the store's chunks in a snapshot (replog/snapshot/snapshot_format.h). A type may occur several
- * times, unless its comment says otherwise. The chunks are in the order of their numbers; a reader refuses any other
- * order.
+ * kv_snapshot.h - the chunk types that the state machine writes into a snapshot (replog/snapshot/snapshot.h).
  *
- * The number 8 is free. A reader that finds an unknown type refuses the snapshot with ERR_BAD_VERSION.
+ * A type may occur several times, unless its comment says otherwise. Chunks must be in ascending order of type. A
+ * reader rejects a snapshot with an unknown type with ERR_BAD_VERSION. Type 8 is unused.
  */
 #ifndef CORACLE_KV_KV_SNAPSHOT_H
 #define CORACLE_KV_KV_SNAPSHOT_H
@@ -18,10 +17,12 @@ enum kv_chunk {
     KV_CHUNK_BACKUPS = 7,       /* at most one (backup_registry.h) */
     KV_CHUNK_CONTENT_SCRUB = 9, /* at most one (content_scrub.h); without it the scrub is off */
     KV_CHUNK_KEYS = 10,         /* store/store_snapshot.h */
-    KV_CHUNK_TOKEN_SECRET = 11, /* at most one: users.secret; zeros in a backup (kv_snapshot.h) */
+    KV_CHUNK_TOKEN_SECRET = 11, /* at most one: users.secret; zeroed in a backup */
 };
 
-/* Appends a chunk, as snapshot_reader_next returned it, to `out`. `writer` must be all zero before the first chunk. */
+/* Appends a snapshot's chunk, as returned by snapshot_reader_next, to a backup that is sent to a client. The secret
+   that signs auth tokens is zeroed, so that a backup can't be used to impersonate a user. Unless `has_users` is true,
+   the chunks with users, roles and password hashes are emptied. `writer` must be zeroed before the first chunk. */
 void kv_snapshot_write_backup_chunk(struct snapshot_writer *writer, const struct snapshot_header *header,
                                     const struct snapshot_chunk *chunk, bool has_users, struct buffer *out);
 

@@ -34,7 +34,7 @@ static void heap_sift_down(struct lease_queue *queue, uint32_t slot, struct leas
     heap_set(queue, slot, item);
 }
 
-/* Puts the item where it belongs in the heap. The search starts at `slot`, which must be free. */
+/* Stores the item in the vacant `slot`, and sifts it up or down to restore the heap order. */
 static void heap_reposition(struct lease_queue *queue, uint32_t slot, struct lease_due item)
 {
     while (slot > 1 && heap_item(queue, slot / 2)->due > item.due) {

@@ -1,6 +1,6 @@
 /*
- * lease_queue.h - leases sorted by the time at which something is due for them. The queue is a binary heap. Each lease
- * knows its slot in the heap (lease->heap_slot). The queue takes 16 bytes for each lease, and owns no lease.
+ * lease_queue.h - a binary min-heap of leases, ordered by when their next checkpoint or expiry is due. Each lease
+ * stores its own position (lease->heap_slot). The heap needs 16 bytes per lease, and doesn't own the leases.
  */
 #ifndef CORACLE_KV_LEASE_QUEUE_H
 #define CORACLE_KV_LEASE_QUEUE_H
@@ -12,7 +12,7 @@ struct lease_due {
     struct lease *lease;
 };
 
-/* All zero means empty. */
+/* A zeroed struct is an empty queue. */
 struct lease_queue {
     struct lease_due *items;
     uint32_t count, capacity;
@@ -21,8 +21,8 @@ struct lease_queue {
 /* Removes all leases and frees the memory. Leaves lease->heap_slot unchanged. */
 void lease_queue_free(struct lease_queue *queue);
 
-/* These functions fill an empty queue in O(n): reserve room for all leases, add each of them, then call
-   lease_queue_order once. No other function may be called in between. */
+/* Build a heap in O(n): reserve capacity in an empty queue, add all leases, and call lease_queue_order once. No other
+   function may be called in between. */
 void lease_queue_reserve(struct lease_queue *queue, uint32_t count);
 void lease_queue_add_unordered(struct lease_queue *queue, struct lease *lease, time_ns due);
 void lease_queue_order(struct lease_queue *queue);

@@ -1,11 +1,11 @@
 /*
- * lease_requests.c - renewals of leases, and requests for their remaining time, while they are under way. Each member
- * has the requests of its own clients, and sends them on to the leader. The leader also has the requests that other
- * members sent to it.
+ * lease_requests.c - tracks lease renewals and time-to-live requests while they are in flight. lessor.h has the
+ * overview.
  *
- * The leader answers after a barrier that began after the request arrived, and that confirmed its leadership (reads.c).
- * Both kinds of requests may be repeated without harm. So a request that may have been lost is sent again, until there
- * is an answer or the deadline has passed. If there is no leader, requests wait for the next one.
+ * A member forwards its own clients' requests to the leader. The leader serves a request after a read barrier that
+ * began after the request arrived, which confirms its leadership. Both kinds of request are idempotent, so one that may
+ * have been lost is resent until a reply arrives or its deadline passes. Without a leader, requests wait for the next
+ * one.
  */
 #include <sys/param.h>
 
@@ -13,7 +13,7 @@
 #include "kv/kv_internal.h"
 
 /* Indexes into peer_message.machine. */
-enum { REQUEST_LEASE, REQUEST_RENEW /* 0: asks for the remaining time */, REQUEST_TIMEOUT_MS };
+enum { REQUEST_LEASE, REQUEST_RENEW /* 0 for time-to-live */, REQUEST_TIMEOUT_MS };
 enum { RESPONSE_TTL, RESPONSE_GRANTED_TTL };
 
 static struct lease_request *lease_request_find(struct lease_requests *requests, uint64_t sequence)
@@ -84,9 +84,9 @@ static void lease_request_remove(struct lease_requests *requests, struct lease_r
     while (requests->head < requests->count && requests->items[requests->head].state == LEASE_DONE) requests->head++;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-/* `rejected` means that the lease wasn't looked up. `error` then says why. */
+/* `rejected` is true if the request failed before it was served; `error` is then the reason. */
 static void lease_request_reply_to_peer(struct kv *kv, const struct lease_request *request, bool rejected,
                                         enum error error, struct replog_effects *effects)
 {
@@ -183,8 +183,8 @@ static void lease_request_serve(struct kv *kv, struct lease_request *request, st
     lease_request_respond(kv, request, ERR_OK, effects);
 }
 
-/* Extends the lease before the barrier has answered. The renewal came in time, so the lease mustn't expire while the
-   barrier is under way. */
+/* Extends the lease before the read barrier completes. The renewal arrived in time, so the lease must not expire while
+   it waits for the barrier. */
 static void lease_request_extend_early(struct kv *kv, const struct lease_request *request)
 {
     if (!request->renew || !kv->lessor.leads) return;
@@ -286,7 +286,7 @@ void lease_requests_on_reply(struct kv *kv, const struct peer_message *message, 
     if (request->state != LEASE_FORWARDED && request->state != LEASE_UNSENT) return;
     enum error reason = message->reason < ERROR_COUNT ? (enum error)message->reason : ERR_INTERNAL;
     if (message->rejected) {
-        /* The other member doesn't lead. The leader will be known soon. */
+        /* The recipient isn't the leader. Retry once a leader is known. */
         if (reason == ERR_NO_LEADER) {
             lease_request_await_leader(kv, request);
         } else {
@@ -322,7 +322,7 @@ void lease_requests_leadership_checked(void *machine, uint64_t sequence, bool le
     }
 }
 
-/* ---- functions for all requests in a state ---- */
+/* ---- events that affect all pending requests ---- */
 
 static void lease_requests_dispatch_all(struct kv *kv, enum lease_request_state a, enum lease_request_state b,
                                         struct replog_effects *effects)
@@ -364,7 +364,7 @@ void lease_requests_propose_resets(struct kv *kv, struct replog_effects *effects
         if (request->state != LEASE_UNTIL_RESET || request->index != 0) continue;
         if (error == ERR_OK) {
             request->index = kv->lessor.reset_index;
-        } else if (error == ERR_NO_LEADER) { /* leadership is being handed over */
+        } else if (error == ERR_NO_LEADER) { /* a leadership transfer is in progress */
             lease_request_await_leader(kv, request);
         } else {
             lease_request_reject(kv, request, error, effects);
@@ -376,7 +376,7 @@ static void lease_request_after_reset(struct kv *kv, struct lease_request *reque
 {
     struct lease *lease = store_lease_find(kv->store, request->lease);
     if (lease != NULL && kv->lessor.checkpoint_applied < request->index) {
-        /* The reset had no effect, because it counted as a repeat (see raise_incarnation in replog.c). */
+        /* The reset was discarded as a duplicate (see raise_incarnation in src/replog), so retry. */
         lease->checkpointed = true;
         lease_request_dispatch(kv, request, effects);
         return;
@@ -409,8 +409,8 @@ void lease_requests_after_apply(struct kv *kv, struct replog_effects *effects)
     }
 }
 
-/* Ends the requests whose deadline has passed. Requests from other members get no answer, because nobody waits for it
-   any more. */
+/* Fails the requests whose deadline has passed. Forwarded requests are dropped without a reply, because their senders
+   have timed out too. */
 static void lease_requests_time_out(struct kv *kv, struct replog_effects *effects)
 {
     struct lease_requests *requests = &kv->lease_requests;

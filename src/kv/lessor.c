@@ -5,13 +5,12 @@
 #include "base/probe.h"
 #include "kv/kv_internal.h"
 
-/* A lease is checkpointed each time 1/CHECKPOINT_PARTS of its TTL has passed, or 1/CHECKPOINT_PARTS_RENEWED if it was
-   renewed. The interval is at least 1/CHECKPOINT_PARTS_MAX of the TTL. */
+/* The checkpoint interval is 1/CHECKPOINT_PARTS of the TTL, or 1/CHECKPOINT_PARTS_RENEWED once the lease has been
+   renewed. It is never less than 1/CHECKPOINT_PARTS_MAX of the TTL. */
 #define CHECKPOINT_PARTS 8
 #define CHECKPOINT_PARTS_RENEWED 2
 #define CHECKPOINT_PARTS_MAX 1024
-/* A new leader checkpoints the leases that it took over each time 1/CHECKPOINT_PARTS_LED of its time as the leader has
-   passed. */
+/* For an inherited lease, the checkpoint interval is at most 1/CHECKPOINT_PARTS_LED of the leader's tenure so far. */
 #define CHECKPOINT_PARTS_LED 3
 
 _Static_assert(LESSOR_BATCH_LEASES_MAX <= LESSOR_ITERATION_VISITS_MAX, "a turn can fill a batch");
@@ -27,7 +26,7 @@ int64_t lessor_ttl_min_s(time_ns election_timeout)
     return (election_timeout + election_timeout / 2 + TIME_NS_PER_S - 1) / TIME_NS_PER_S;
 }
 
-/* ---- times ---- */
+/* ---- deadlines and checkpoint intervals ---- */
 
 static time_ns deadline_after(time_ns from, int64_t seconds)
 {
@@ -42,13 +41,13 @@ static time_ns round_up_to_second(time_ns time)
     return time > TIME_NS_NEVER - TIME_NS_PER_S ? time : (time + TIME_NS_PER_S - 1) / TIME_NS_PER_S * TIME_NS_PER_S;
 }
 
-/* Returns the remaining time that the log has for the lease. */
+/* Returns the replicated remaining TTL: the last checkpoint, or the full TTL if there is none. */
 static int64_t lease_recorded_s(const struct lease *lease)
 {
     return lease->remaining_s > 0 && lease->remaining_s < lease->ttl_s ? lease->remaining_s : lease->ttl_s;
 }
 
-/* Returns the interval between checkpoints under a leader that stays. Returns 0 if the lease isn't checkpointed. */
+/* Returns the checkpoint interval under a stable leader, or 0 if the TTL is too short for checkpoints. */
 static int64_t steady_interval_s(const struct lease *lease)
 {
     if (lease->ttl_s < LESSOR_CHECKPOINT_TTL_MIN_S) return 0;
@@ -57,8 +56,7 @@ static int64_t steady_interval_s(const struct lease *lease)
     return MAX(interval, lease->ttl_s / CHECKPOINT_PARTS_MAX);
 }
 
-/* Returns the interval between checkpoints. The interval is shorter for leases that a new leader took over, because
-   that leader may soon be replaced. */
+/* Returns the checkpoint interval. It is shorter for inherited leases, because a new leader may soon be replaced. */
 static int64_t checkpoint_interval_s(const struct kv *kv, const struct lease *lease)
 {
     int64_t steady = steady_interval_s(lease);
@@ -68,8 +66,8 @@ static int64_t checkpoint_interval_s(const struct kv *kv, const struct lease *le
     return steady != 0 && steady < interval ? steady : interval;
 }
 
-/* Returns when the time that the holder was promised is over. The election timeout that a new leader adds isn't
-   included. The next leader adds its own, so the lease would otherwise get longer with each leader change. */
+/* Returns the deadline without a new leader's grace period. Checkpoints must exclude it, or every leader change would
+   add another election timeout to the lease. */
 static time_ns lease_guaranteed_until(const struct kv *kv, const struct lease *lease)
 {
     return lease->inherited ? lease->deadline - kv->replog_config->raft.election_timeout : lease->deadline;
@@ -99,7 +97,8 @@ int64_t lessor_left_s(const struct kv *kv, const struct lease *lease)
 
 /* ---- leadership ---- */
 
-/* `anew` means that this member led before in the same term. Commands that it proposed then may still take effect. */
+/* Assigns deadlines to all leases. `is_restart` is true if the lessor already ran in this term, so that checkpoints
+   that it proposed then may still be applied. */
 static void lessor_start(struct kv *kv, raft_term term, bool is_restart)
 {
     struct lessor *lessor = &kv->lessor;
@@ -148,7 +147,7 @@ bool lessor_is_deposed(const struct kv *kv, const struct raft_status *status)
 void lessor_try_start(struct kv *kv, const struct raft_status *status)
 {
     struct lessor *lessor = &kv->lessor;
-    /* An entry of this term is committed and applied. So everything that earlier leaders proposed has taken effect. */
+    /* Once an entry of this term is applied, so is every entry of an earlier leader that will ever be committed. */
     if (lessor_may_lead(kv, status) && !lessor->leads && kv->time->applied_term == status->term) {
         lessor_start(kv, status->term, lessor->term == status->term);
     }
@@ -172,7 +171,7 @@ void lessor_revoking(struct kv *kv, uint64_t id)
     if (lease != NULL && lease_queue_has(lease)) lease_queue_remove(&kv->lessor.queue, lease);
 }
 
-/* A lease with many keys may have some left (store/store_leases.h). Such a lease is due again at once. */
+/* A lease with many keys may survive a revoke (store/store_leases.h). It is then due again immediately. */
 void lessor_revoked(struct kv *kv, uint64_t id)
 {
     struct lease *lease = store_lease_find(kv->store, id);
@@ -195,7 +194,8 @@ void lessor_checkpointed(struct kv *kv, uint64_t id)
 
 /* ---- renewals ---- */
 
-/* The lease keeps its place in the queue. So it is found there too early, and is then moved to its new place. */
+/* The heap isn't updated, which makes a renewal O(1). lessor_process_first requeues the lease when its old due time
+   arrives. */
 void lessor_extend(struct kv *kv, struct lease *lease)
 {
     CHECK(kv->lessor.leads && !lessor_has_expired(kv, lease));
@@ -206,8 +206,8 @@ void lessor_extend(struct kv *kv, struct lease *lease)
 }
 
 /*
- * The deadline was extended before this call. So a checkpoint that is proposed after the reset, but before the reset is
- * committed, has the extended time.
+ * The caller has already extended the deadline, so any checkpoint that follows the reset in the log reflects the
+ * renewal.
  */
 bool lessor_needs_reset(struct kv *kv, struct lease *lease, raft_index *index)
 {
@@ -221,7 +221,7 @@ bool lessor_needs_reset(struct kv *kv, struct lease *lease, raft_index *index)
         return true;
     }
     if (lease->remaining_s == 0) return false;
-    /* The reset of another renewal is on its way. */
+    /* Another renewal's reset is already queued or in flight. */
     if (lessor->resets.size == 0) *index = lessor->reset_index;
     return true;
 }
@@ -256,7 +256,7 @@ bool lessor_propose_resets(struct kv *kv, enum error *error, struct replog_effec
     return true;
 }
 
-/* ---- what is due ---- */
+/* ---- expiry and checkpoints ---- */
 
 static bool lessor_propose_revoke(struct kv *kv, struct lease *lease, struct replog_effects *effects)
 {
@@ -284,7 +284,7 @@ static void lessor_add_checkpoint(struct kv *kv, struct lease *lease, struct buf
 }
 
 /* Revokes or checkpoints the first lease in the queue, if it is due. Returns false if nothing more can be done in this
-   turn. */
+   loop iteration. */
 static bool lessor_process_first(struct kv *kv, uint32_t *revokes, struct buffer *batch, struct replog_effects *effects)
 {
     struct lessor *lessor = &kv->lessor;
@@ -315,7 +315,7 @@ static void lessor_propose_due(struct kv *kv, struct replog_effects *effects)
     struct buffer batch = {0};
     uint32_t revokes = 0, visits = 0;
     while (visits++ < LESSOR_ITERATION_VISITS_MAX && lessor_process_first(kv, &revokes, &batch, effects)) continue;
-    /* If the batch is refused, these leases are checkpointed again only after their next interval. */
+    /* If the proposal is rejected, these leases are checkpointed again only after their next interval. */
     if (batch.size > 0 && lessor_propose_checkpoint(kv, &batch, effects) == ERR_OK) {
         lessor->batch_index = effects->raft.proposed_index;
     }
@@ -349,7 +349,7 @@ time_ns lessor_deadline(const struct kv *kv)
 {
     const struct lessor *lessor = &kv->lessor;
     if (!lessor->leads || lessor->blocked || kv->time->disk_full) return TIME_NS_NEVER;
-    /* No lease is revoked until the alarm is disarmed. */
+    /* The CORRUPT alarm would reject revokes, so don't propose any until it is disarmed. */
     if (alarms_any(&kv->alarms, ALARM_CORRUPT)) return TIME_NS_NEVER;
     const struct lease_due *first = lease_queue_first(&lessor->queue);
     if (first == NULL) return TIME_NS_NEVER;

@@ -1,43 +1,80 @@
 /*
- * lessor.h - expires leases. The lessor is the part of the leader that measures their time.
+ * lessor.h - overview of leases, and the lessor, which expires them.
  *
- * The store knows leases without a clock (store/store_leases.h). Only a leader gives them deadlines, once it has
- * committed an entry of its own term and applied all entries before it. Followers have no deadlines. Only the leader
- * proposes checkpoints and revokes. If it was deposed meanwhile, they are never committed.
+ * A lease is a timer with keys attached, as in etcd's Lease API. Its holder renews it periodically. If the holder
+ * stops, the lease expires and its keys are deleted. Applying the log must be deterministic, so it can't read a clock.
+ * Leases are therefore split:
  *
- * ---- What a lease's holder can rely on ----
+ *     store/store_leases.h  replicated: ID, TTL, checkpoint and keys. Changed only by commands.
+ *     lessor.c              leader only: deadlines on the monotonic clock. Proposes revokes and checkpoints.
+ *     lease_requests.c      every member: renewals and time-to-live requests, which the leader serves.
  *
- * A lease doesn't expire before its TTL has passed since the grant, or since the leader received the last renewal that
- * was acknowledged. This guarantee holds through any leader changes and pauses, as long as the members' clocks run
- * equally fast. A renewal is acknowledged only after a barrier that began after the renewal arrived, so every later
- * leader starts its clock later. And a new leader gives each lease the remaining time that the log has, or else the
- * whole TTL, plus one election timeout, counted from when the leader may serve.
+ * ---- Terms ----
  *
- * ---- The remaining time in the log ----
+ *     deadline      when the leader considers the lease expired
+ *     checkpoint    a log entry that records the remaining TTL of some leases
+ *     reset         a checkpoint of 0, which restores the full TTL
+ *     inherited     granted under an earlier leader, and not yet renewed under this one
+ *     grace period  one election timeout, which a new leader adds to the deadline of an inherited lease
  *
- * Without checkpoints, each leader change would give every lease its whole TTL again. So the leader writes the
- * remaining time of leases to the log, many leases in one entry, at whole seconds of its clock. A lease that this
- * leader hasn't seen renewed is checkpointed each time an eighth of its TTL has passed. A renewed lease is checkpointed
- * only if half of its TTL passes without another renewal. The interval is never longer than
- * LESSOR_CHECKPOINT_INTERVAL_MAX_S, or a thousandth of the TTL if that is more. Leases with a TTL below
- * LESSOR_CHECKPOINT_TTL_MIN_S are checkpointed only by a new leader, as follows.
+ * ---- States, on the leader ----
  *
- * A new leader may soon be replaced. So it checkpoints the leases that it took over, and that nobody has renewed since,
- * after one second, and then each time its time as the leader has grown by a third, until the intervals above are
- * shorter. So a lease ends even if the leader changes every few seconds. With each leader, the lease lives longer by
- * about a third of that leader's time, or a second if that is more, and by the time without a leader. The additional
- * election timeout isn't part of the remaining time in the log. Only the leader under which the lease expires adds it.
+ *                  renewal
+ *                 ┌───────┐
+ *       grant     v       │  deadline passes             revoke is applied
+ *     ─────────> ACTIVE ──┴─────────────────> EXPIRED ─────────────────────> deleted
+ *                 │                                    │                        ^
+ *                 │ a client's revoke is applied       │ if keys remain         │ the last revoke is applied
+ *                 └────────────────────────────────────┴───────> REVOKING ──────┘
  *
- * A renewal needs no log entry, unless the log says, or may soon say, that less than the TTL is left. Then a reset (a
- * checkpoint with 0) must come first, or the next leader could let the lease expire early. Holders that renew before
- * half of the TTL has passed cause at most one reset for each leader.
+ * An EXPIRED lease can't be renewed, but its keys stay visible until the revoke is applied. One revoke deletes at most
+ * LEASE_REVOKED_KEYS_MAX keys. A lease that has more is REVOKING, and the leader proposes revokes until it is empty.
+ *
+ * ---- Algorithm ----
+ *
+ * The lessor starts once the leader has applied an entry of its own term. It sets each deadline to now + the
+ * checkpointed TTL (or the full TTL) + the grace period, and builds a heap ordered by the next checkpoint or expiry. At
+ * the end of each loop iteration, it proposes what is due. Followers have no deadlines.
+ *
+ * A renewal extends the deadline in the leader's memory, and normally writes nothing to the log. It is acknowledged
+ * after a read barrier (Raft dissertation §6.4) that began after the renewal arrived.
+ *
+ * Without checkpoints, every leader change would restore the full TTL of every lease, and frequent elections would keep
+ * leases alive forever. Checkpoints are batched at full seconds of the leader's clock, at these intervals:
+ *
+ * - An eighth of the TTL, if the lease hasn't been renewed under this leader.
+ * - Half of the TTL since the last renewal otherwise, so a lease that is renewed in time is never checkpointed.
+ * - At most LESSOR_CHECKPOINT_INTERVAL_MAX_S, or 1/1024 of the TTL if that is more.
+ * - For an inherited lease, at most a third of the leader's tenure so far, but at least one second, because a new
+ *   leader may soon be replaced. Leases with a TTL below LESSOR_CHECKPOINT_TTL_MIN_S are checkpointed only by this
+ *   rule.
+ *
+ * If a checkpoint has been proposed or applied, a renewal first commits a reset. A holder that renews within half of
+ * the TTL causes at most one reset per leader.
+ *
+ * ---- Why it is safe ----
+ *
+ * Guarantee: a lease doesn't expire until its TTL has elapsed since the grant, or since the leader received the last
+ * renewal that it acknowledged. This holds across leader changes and pauses, provided that the members' clocks run at
+ * the same rate.
+ *
+ * - The current leader extends the deadline before it acknowledges a renewal.
+ * - The read barrier proves that no newer leader had been elected when the renewal arrived. Every later leader thus
+ *   starts its timer after the renewal.
+ * - A later leader counts from the full TTL or from a checkpoint. The reset removes any checkpoint from before the
+ *   renewal, and later ones are computed from the extended deadline, rounded up.
+ * - A lease is removed only by a committed revoke. A deposed leader can't commit one, and a new leader applies all
+ *   entries of its predecessors before it serves a renewal.
+ *
+ * A lease can expire late. Each leader change adds the time without a leader, plus up to about a third of the old
+ * leader's tenure, or one second if that is more. Checkpoints exclude the grace period, so it doesn't accumulate.
  *
  * ---- Limits ----
  *
- * In one turn the lessor looks at no more than LESSOR_ITERATION_VISITS_MAX leases, revokes LESSOR_ITERATION_REVOKES_MAX, and
- * proposes one batch of checkpoints. No more than LESSOR_REVOKES_IN_FLIGHT_MAX revokes and one batch are under way at a
- * time. A revoke that is refused is proposed again soon, a checkpoint after its interval. Nothing is proposed while the
- * disk is full.
+ * In one loop iteration, the lessor visits at most LESSOR_ITERATION_VISITS_MAX leases, and proposes at most
+ * LESSOR_ITERATION_REVOKES_MAX revokes and one batch of checkpoints. At most LESSOR_REVOKES_IN_FLIGHT_MAX revokes and
+ * one batch are in flight. A rejected revoke is retried after a heartbeat interval, and a rejected checkpoint after its
+ * own interval. Nothing is proposed while the disk is full.
  */
 #ifndef CORACLE_KV_LESSOR_H
 #define CORACLE_KV_LESSOR_H
@@ -50,7 +87,7 @@
 #define LESSOR_CHECKPOINT_INTERVAL_MAX_S 60
 #define LESSOR_CHECKPOINT_TTL_MIN_S 10
 
-/* The range of a grant's TTL. The minimum leaves room for a leader change between two renewals. */
+/* The bounds on a granted TTL. The minimum, 1.5 election timeouts, allows for a leader change between two renewals. */
 #define LESSOR_TTL_MAX_S ((int64_t)9000000000)
 int64_t lessor_ttl_min_s(time_ns election_timeout);
 

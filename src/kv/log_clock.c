@@ -1,22 +1,22 @@
 /*
- * log_clock.c - the leader puts its wall clock into the log, and reports when that clock changes (revision_times.h).
+ * log_clock.c - records the leader's wall clock in the log, and detects when it is stepped (revision_times.h).
  *
- * The monotonic clock is the yardstick. A wall clock is known by its offset from it, and a step is a change of the offset.
- * A follower estimates the offset of the log's clock from the entries that reach it without delay. So if it becomes the
- * leader, it knows by how much its own clock differs from its predecessor's. None of this state is replicated.
+ * A wall clock is represented by its offset from the local monotonic clock, so a step is a change of that offset. A
+ * follower estimates the offset of the leader's wall clock from entries that arrive without delay. If it becomes the
+ * leader, it can thus report how far its own clock differs from its predecessor's. None of this state is replicated.
  */
 #include "base/calendar.h"
 #include "kv/kv_internal.h"
 
-/* The first release (base/release.h) whose members read changes of the clock. */
+/* The first release (base/release.h) that can decode CLOCK_STEPPED and CLOCK_RESTARTED. */
 #define CLOCK_CHANGES_RELEASE 5u
-/* A member that did nothing for longer may have been paused, and finds old entries in its sockets. */
+/* A member that was inactive for longer may have been paused, so the entries in its socket buffers may be stale. */
 #define CONTACT_GAP_MAX (2 * TIME_NS_PER_S)
-/* A backlog is applied in a burst. An entry that follows such a quiet period is fresh. */
+/* A backlog is applied in a burst, so an entry that follows a quiet period of this length is considered fresh. */
 #define QUIET_MIN (300 * TIME_NS_PER_MS)
-/* Once a member hears from a leader, its backlog may take this much longer to begin. */
+/* How long after the first contact with a leader a backlog may still start to arrive. */
 #define BACKLOG_DELAY (700 * TIME_NS_PER_MS)
-/* The monotonic clocks of two machines drift apart by less than one part in this many. */
+/* The monotonic clocks of two hosts are assumed to drift apart by less than 1/DRIFT_DIVISOR. */
 #define DRIFT_DIVISOR 1000
 
 static bool log_clock_is_proposer(const struct kv *kv)
@@ -26,7 +26,7 @@ static bool log_clock_is_proposer(const struct kv *kv)
     return status.role == RAFT_LEADER && status.term == kv->clock.proposed_term;
 }
 
-/* Compares the wall clock that has this offset with the clock of the log. */
+/* Reads the wall clock that has `offset`, and classifies the reading relative to the last clock in the log. */
 static struct clock_reading log_clock_read(const struct kv *kv, time_ns offset, bool has_log_offset, time_ns log_offset)
 {
     struct clock_reading reading = {.second = (kv->time->now + offset) / TIME_NS_PER_S};
@@ -50,7 +50,7 @@ static struct clock_reading log_clock_next_reading(const struct kv *kv)
         reading = log_clock_read(kv, clock->own_offset, true, clock->proposed_offset);
     } else {
         reading = log_clock_read(kv, clock->own_offset, clock->has_log_offset, clock->log_offset);
-        /* Release 0.4 may have left a mark in the future. */
+        /* Release 0.4 may have left a marker in the future. */
         bool is_behind = reading.second + TIMELINE_TOLERANCE_S <= revision_times_last_second(&kv->times);
         if (reading.change == CLOCK_CONTINUES && is_behind) reading.change = CLOCK_RESTARTED;
     }
@@ -61,7 +61,7 @@ static struct clock_reading log_clock_next_reading(const struct kv *kv)
 
 static void log_clock_propose(struct kv *kv, struct clock_reading reading, struct replog_effects *effects)
 {
-    /* No member could decode a second out of range. */
+    /* Members would reject an out-of-range second as malformed. */
     if (reading.second <= 0 || reading.second > CALENDAR_SECONDS_MAX) return;
     if (kv_propose(kv, &(struct command){COMMAND_CLOCK, .clock = reading}, effects) != ERR_OK) return;
     struct raft_status status;
@@ -98,7 +98,7 @@ void log_clock_flush(struct kv *kv, struct replog_effects *effects)
 {
     log_clock_track_contact(kv);
 
-    /* A new leader first applies its predecessor's entries, which may hold a step. */
+    /* A new leader must first apply its predecessor's entries, which may contain a clock step. */
     struct raft_status status;
     replog_consensus(kv->replog, &status);
     if (!status.may_serve || kv->time->applied_term != status.term || kv->clock.own_offset == 0) return;
@@ -117,7 +117,8 @@ static void log_clock_estimate_offset(struct kv *kv, struct clock_reading readin
         return;
     }
 
-    /* The reading was taken somewhere in its second. A delay only makes the sample smaller, so the largest is the best. */
+    /* Assume that the reading was taken in the middle of its second. Delays only make a sample smaller, so the largest
+       sample is the best estimate. */
     time_ns sample = reading.second * TIME_NS_PER_S + TIME_NS_PER_S / 2 - kv->time->now;
     if (reading.change != CLOCK_CONTINUES) clock->has_log_offset = false;
     struct raft_status status;
@@ -127,7 +128,7 @@ static void log_clock_estimate_offset(struct kv *kv, struct clock_reading readin
         clock->log_offset = clock->has_log_offset && aged > sample ? aged : sample;
         clock->has_log_offset = true;
     } else if (clock->has_log_offset && sample - clock->log_offset > TIME_NS_PER_S) {
-        clock->has_log_offset = false; /* the estimate came from the begin of a backlog */
+        clock->has_log_offset = false; /* the estimate came from the stale first entry of a backlog */
     }
 }
 

@@ -1,5 +1,5 @@
-/* permissions.c - checks which keys a user may read and write. The permissions of a user's roles are combined into one
-   sorted list of ranges. */
+/* permissions.c - authorization: checks whether a caller may read or write keys, use a lease, or run a command. The
+   permissions of a user's roles are merged into sorted lists of ranges, and cached. users.h declares the functions. */
 #include <sys/param.h>
 
 #include "base/mem.h"
@@ -41,14 +41,14 @@ static struct permissions_range permissions_range_of(struct bytes key, struct by
     return range;
 }
 
-/* ---- all roles of a user together ---- */
+/* ---- a user's effective permissions ---- */
 
 static bool permission_allows(enum permission_type has, enum permission_type needed)
 {
     return has == PERMISSION_READ_WRITE || has == needed;
 }
 
-/* Merges the role's ranges into the sorted list. Ranges that touch or overlap are joined at the end. */
+/* Merges the role's ranges into the sorted list. permissions_coalesce later joins those that touch or overlap. */
 static void permissions_add_role(struct permissions *permissions, const struct role *role, enum permission_type needed)
 {
     struct permissions_range *merged = mem_alloc((permissions->count + (size_t)role->count + 1) * sizeof merged[0]);
@@ -124,7 +124,7 @@ enum error users_error_for(const struct caller *caller, enum error error)
     return error == ERR_ANONYMOUS && caller->unchecked ? ERR_NOT_READY : error;
 }
 
-/* Finds the caller's user. While authentication is off, sets *out to NULL and returns ERR_OK. */
+/* Finds the caller's user. While authentication is disabled, sets *out to NULL and returns ERR_OK. */
 static enum error caller_find_user(const struct users *users, const struct caller *caller, const struct user **out)
 {
     *out = NULL;
@@ -176,7 +176,7 @@ enum error users_check_admin(struct users *users, const struct caller *caller)
     return ERR_DENIED;
 }
 
-/* Sets *out to the ranges that the caller may read or write. Sets it to NULL if the caller may do everything. */
+/* Sets *out to the ranges in which the caller has the `needed` permission, or to NULL if the caller is unrestricted. */
 static enum error permissions_of(struct users *users, const struct caller *caller, enum permission_type needed,
                                  const struct permissions **out)
 {
@@ -185,7 +185,7 @@ static enum error permissions_of(struct users *users, const struct caller *calle
     if (users_has_stale_token(users, caller)) return ERR_STALE_AUTH_TOKEN;
     enum error error = caller_find_user(users, caller, &found);
     if (error != ERR_OK || found == NULL || user_is_admin(found)) return error;
-    struct user *user = (struct user *)found; /* changes only the cached rights */
+    struct user *user = (struct user *)found; /* only the cache is modified */
     if (user->permissions_revision != users->revision) {
         permissions_build(users, user, PERMISSION_READ, &user->reads);
         permissions_build(users, user, PERMISSION_WRITE, &user->writes);
@@ -238,7 +238,7 @@ static uint32_t lease_keys_in(const struct lease *lease, const struct permission
     return count;
 }
 
-/* Notes the first key of the lease that the rights don't cover. */
+/* Records a denial for the lease's first key that the permissions don't cover. */
 static void record_denied_lease(struct users *users, const struct caller *caller, const struct lease *lease,
                                 const struct permissions *permissions, enum permission_type needed)
 {
@@ -251,9 +251,9 @@ static void record_denied_lease(struct users *users, const struct caller *caller
     mem_free(keys);
 }
 
-/* Checks the permission for all keys of the lease. The rights' ranges don't overlap, so they cover the lease if they
-   contain as many of its keys as it has. Counting keys by range is fast: a lease may have very many keys, but a user
-   seldom has many ranges. */
+/* Checks the permission for all keys of the lease. The permitted ranges are disjoint, so they cover the lease if their
+   key counts add up to its total. This is faster than checking each key: leases can be huge, but users rarely have many
+   ranges. */
 static enum error authorize_lease(struct users *users, const struct caller *caller, const struct lease *lease,
                                   enum permission_type needed)
 {
@@ -289,11 +289,11 @@ struct authorization {
     struct users *users;
     const struct store *store;
     const struct caller *caller;
-    uint64_t lease; /* the lease that was checked last, because many puts may name the same lease with many keys */
+    uint64_t lease; /* the last lease checked, to avoid rechecking it for each put of a transaction */
 };
 
-/* A put that names a lease also needs the permission for the lease's other keys. Otherwise a user could attach a key to
-   a lease that the user may not revoke. */
+/* A put with a lease also needs write permission for the lease's other keys. Otherwise a user could attach a key to
+   a lease that they aren't allowed to revoke. */
 static enum error authorize_put(struct authorization *check, const struct put_request *put)
 {
     struct bytes none = bytes_of(NULL, 0);
@@ -359,7 +359,7 @@ enum error users_check(struct users *users, const struct store *store, const str
         return authorize_put(&check, &command->put);
     case COMMAND_DELETE:
         return authorize_delete(&check, &command->delete);
-    case COMMAND_TXN: /* an empty transaction needs no user, but bad credentials are refused */
+    case COMMAND_TXN: /* an empty transaction needs no user, but invalid credentials are rejected */
         if (users_has_stale_token(users, caller)) return ERR_STALE_AUTH_TOKEN;
         return caller->problem != ERR_OK ? caller->problem : authorize_txn(&check, &command->txn);
     case COMMAND_LEASE_GRANT:
@@ -369,10 +369,10 @@ enum error users_check(struct users *users, const struct store *store, const str
     case COMMAND_COMPACT:
     case COMMAND_ALARM:
         return users_check_admin(users, caller);
-    case COMMAND_BACKUP_EVENT: /* whoever could make a backup may report one */
+    case COMMAND_BACKUP_EVENT: /* any user who may take a backup may report one */
         return backup_event_forgets(&command->backup_event) ? users_check_admin(users, caller)
                                                             : users_check_read_all(users, caller);
-    case COMMAND_USERS: /* any login may bring the secret */
+    case COMMAND_USERS: /* any login may propose the token-signing secret */
         return command->users.kind == USERS_SECRET ? ERR_OK : users_check_admin(users, caller);
     case COMMAND_HISTORY_BUDGET:
     case COMMAND_CLOCK:

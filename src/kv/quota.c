@@ -64,7 +64,7 @@ void quota_propose_alarm(struct kv *kv, struct replog_effects *effects)
     struct alarm alarm = {.member = kv->replog_config->raft.self, .type = ALARM_NO_SPACE};
     uint64_t used_bytes = quota_used_bytes(kv);
     if (kv->config.quota_bytes == 0 || used_bytes <= kv->config.quota_bytes) return;
-    /* Somebody disarmed the alarm, and nothing was changed since. */
+    /* Don't raise the alarm again if it was disarmed and nothing has been written since. */
     if (kv->disarmed_at == store_change_count(kv->store)) return;
     bool rejects = alarms_any(&kv->alarms, ALARM_NO_SPACE) || kv->alarms.count == ALARMS_MAX;
     if (kv->alarm_index > kv->time->applied || rejects) return;

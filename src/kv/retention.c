@@ -7,16 +7,16 @@
 #include "kv/kv_internal.h"
 #include "kv/quota.h"
 
-/* Early compactions are logged at most once in this time. */
+/* The minimum interval between two warnings about early compactions. */
 #define EARLY_LOG_INTERVAL (60 * TIME_NS_PER_S)
-/* The share (1/N) of its room that the history gives up if it exceeds that room. So such compactions are rare. */
+/* History that exceeds its limit is compacted to 1/N below the limit. This hysteresis keeps such compactions rare. */
 #define BUDGET_SHARE_FREED 8u
-/* The history slots that are freed in one turn. One more is freed for each change since the last turn, up to
-   COMPACT_FOR_CHANGES_MAX, because a busy cluster would otherwise never finish. */
+/* The number of history slots to free per loop iteration. One more is freed for each change since the last iteration,
+   up to COMPACT_FOR_CHANGES_MAX, so that compaction keeps up with a busy cluster. */
 #define COMPACT_STEP_SLOTS 512u
 #define COMPACT_FOR_CHANGES_MAX 16384u
 
-/* ---- ages ---- */
+/* ---- the age of revisions ---- */
 
 static time_ns retention_age(const struct kv *kv)
 {
@@ -28,7 +28,7 @@ static struct retention_sample *retention_sample_at(struct kv_retention *retenti
     return &retention->samples[(retention->first + position) % RETENTION_SAMPLES];
 }
 
-/* Notes the current time and revision. */
+/* Drops obsolete samples, and records the current time and revision if a new sample is due. */
 static void retention_take_sample(struct kv *kv)
 {
     struct kv_retention *retention = &kv->retention;
@@ -37,7 +37,7 @@ static void retention_take_sample(struct kv *kv)
         retention->first = (retention->first + 1) % RETENTION_SAMPLES;
         retention->count--;
     }
-    /* The marks are so far apart that the first mark of a full ring is dropped before the next mark is added. */
+    /* With this spacing, the oldest sample of a full ring is always dropped before the next one is added. */
     time_ns step = age / (RETENTION_SAMPLES - 2) + 1;
     if (retention->count > 0 && now < retention_sample_at(retention, retention->count - 1)->at + step) return;
     CHECK(retention->count < RETENTION_SAMPLES);
@@ -45,7 +45,7 @@ static void retention_take_sample(struct kv *kv)
         (struct retention_sample){.at = now, .revision = store_current_revision(kv->store)};
 }
 
-/* Returns the newest revision up to which nothing has to be kept, or 0 if none is known. */
+/* Returns the newest revision at which the retention policy allows compacting, or 0 if there is none. */
 static store_revision compactable_revision(const struct kv *kv)
 {
     const struct kv_retention *retention = &kv->retention;
@@ -59,7 +59,7 @@ static store_revision compactable_revision(const struct kv *kv)
 
 /* ---- compaction ---- */
 
-/* Returns true if revisions that needn't be kept are to be compacted now. */
+/* Returns true if the retention policy calls for a compaction now. */
 static bool retention_is_due(const struct kv *kv)
 {
     if (kv->config.history_revisions > 0) return kv->time->now >= kv->retention.revisions_due;
@@ -85,7 +85,7 @@ static void retention_propose_compaction(struct kv *kv, struct replog_effects *e
     time_ns next_due = kv->time->now + RETENTION_REVISIONS_INTERVAL;
     if (retention->revisions_due == 0) retention->revisions_due = next_due;
     if (retention->compaction_index > kv->time->applied) return;
-    if (alarms_any(&kv->alarms, ALARM_CORRUPT)) return; /* the command would be refused */
+    if (alarms_any(&kv->alarms, ALARM_CORRUPT)) return; /* the command would be rejected */
     store_revision kept = compactable_revision(kv);
     bool due = retention_is_due(kv);
     store_revision revision = due ? kept : 0;
@@ -99,7 +99,7 @@ static void retention_propose_compaction(struct kv *kv, struct replog_effects *e
     }
     if (revision > store_compacted_revision(kv->store)) {
         enum error error = kv_propose(kv, &(struct command){COMMAND_COMPACT, .compact = revision}, effects);
-        if (error != ERR_OK) return; /* the next turn tries again */
+        if (error != ERR_OK) return; /* retried in the next loop iteration */
         retention->compaction_index = effects->raft.proposed_index;
         if (is_early) retention_report_early(kv, revision, limit);
     }
@@ -110,14 +110,14 @@ static void retention_propose_compaction(struct kv *kv, struct replog_effects *e
 
 static void retention_propose_budget(struct kv *kv, struct replog_effects *effects)
 {
-    uint64_t smallest = replog_min_memory_budget(kv->replog); /* 0 if not all members have sent an offer */
+    uint64_t smallest = replog_min_memory_budget(kv->replog); /* 0 until all members have reported their budgets */
     if (smallest == 0 || smallest == replog_machine_number(kv->replog)) return;
     if (kv->retention.budget_index > kv->time->applied) return;
     enum error error = kv_propose(kv, &(struct command){COMMAND_HISTORY_BUDGET, .history_budget = smallest}, effects);
     if (error == ERR_OK) kv->retention.budget_index = effects->raft.proposed_index;
 }
 
-/* ---- the end of a turn ---- */
+/* ---- the end of a loop iteration ---- */
 
 void retention_flush(struct kv *kv, struct replog_effects *effects)
 {

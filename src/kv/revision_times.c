@@ -4,7 +4,7 @@
 
 #include "base/calendar.h"
 
-/* The offsets of a mark's fields. */
+/* The byte offsets of a marker's fields. */
 enum marker_field { MARKER_SECOND = 0, MARKER_REVISION = 8 };
 
 /* ---- reading ---- */
@@ -115,7 +115,7 @@ void revision_times_record(struct revision_times *times, struct clock_reading re
         times_begin_segment(times, reading.change, reading.change == CLOCK_STEPPED ? reading.step_s : distance_s);
     }
 
-    /* A mark after which nothing was changed is replaced, unless it tells when its segment began. */
+    /* If nothing has changed since the last marker, replace it, unless it is the first of its segment. */
     size_t count = revision_times_count(times);
     if (count > times->segments[times->segment_count - 1].first_marker + 1 &&
         marker_get(times, count - 1, MARKER_REVISION) == current) {
@@ -129,7 +129,7 @@ void revision_times_record(struct revision_times *times, struct clock_reading re
 void revision_times_compact(struct revision_times *times, store_revision compacted)
 {
     size_t below = revision_times_count_below(times, compacted);
-    /* The last of these marks has the time of the compacted revision itself. */
+    /* Keep the last of these markers: it has the timestamp of the compacted revision itself. */
     if (below > 1) times_drop_oldest(times, below - 1);
 }
 
@@ -194,9 +194,9 @@ enum error revision_times_decode(struct revision_times *times, struct bytes payl
     return ERR_OK;
 }
 
-/* ---- judging the clocks ---- */
+/* ---- the timeline: estimating clock errors ---- */
 
-/* By how much the clock of a segment was behind the present one; negative if it was ahead. */
+/* How far a segment's clock was behind the reference clock; negative if it was ahead. */
 struct clock_error {
     int64_t likely_s;
     int64_t low_s, high_s; /* across a restart, only one bound is known */
@@ -207,7 +207,8 @@ static bool clock_is_within(int64_t difference_s, int64_t limit_s)
     return difference_s > -limit_s && difference_s < limit_s;
 }
 
-/* For each segment, finds by how much its clock had gone back before, and hadn't made that up. */
+/* Computes each segment's deficit: how far the clock had been stepped back, net of forward steps, when the segment
+   began. */
 static void timeline_find_deficits(const struct revision_times *times,
                                    int64_t deficits_s[static REVISION_TIMES_SEGMENTS_MAX])
 {
@@ -233,7 +234,7 @@ static struct clock_error clock_error_before(struct clock_error after, enum cloc
         return (struct clock_error){sum_s, after.low_s + step_s, after.high_s + step_s};
     }
 
-    /* The sum includes the unknown time that passed, so it is an upper bound. */
+    /* The sum includes the unknown downtime, so it is an upper bound. */
     if (sum_s <= -TIMELINE_TOLERANCE_S) {
         return (struct clock_error){sum_s, sum_s < -REVISION_TIMES_SLACK_S ? -CALENDAR_SECONDS_MAX : sum_s, sum_s};
     }
@@ -257,7 +258,8 @@ static void timeline_add_spans(struct timeline *timeline, uint32_t segment, stru
     if (first_untrusted < end) {
         /* Steps are rounded to seconds, hence the margins. */
         struct timeline_span span = {first_untrusted, end, MIN(error.low_s - 1, 0), MAX(error.high_s + 1, 0), 0};
-        /* A clock that went back, and forward again, was wrong in between. Its own times are no possibility then. */
+        /* A clock that was stepped back and later forward again was wrong in between, so its own readings can be ruled
+           out. */
         if (error.low_s > 0 && times->segments[segment].step_s < 0) {
             span.not_before = revision_times_second(times, first_untrusted) + error.low_s - 1;
         }
@@ -287,14 +289,14 @@ void timeline_init(struct timeline *timeline, const struct revision_times *times
     }
 }
 
-/* ---- questions ---- */
+/* ---- the timeline: queries ---- */
 
 static bool span_is_trusted(const struct timeline_span *span)
 {
     return span->low_s == 0 && span->high_s == 0;
 }
 
-/* Returns the newest revision that was made before the mark. The index after the last mark stands for now. */
+/* Returns the newest revision before the marker. The index after the last marker yields the current revision. */
 static store_revision timeline_revision_before(const struct timeline *timeline, size_t marker)
 {
     const struct revision_times *times = timeline->times;
@@ -330,7 +332,7 @@ int64_t timeline_oldest_second(const struct timeline *timeline)
 struct revision_range timeline_revisions_at(const struct timeline *timeline, int64_t second)
 {
     const struct revision_times *times = timeline->times;
-    /* The newest revision that was certainly made before the second, and the last one that may have been. */
+    /* The newest revision that was certainly created before the second, and the newest that may have been. */
     store_revision certain = timeline_revision_before(timeline, 0), possible = timeline->current;
     store_revision first_shown = INT64_MAX;
     for (uint32_t i = 0; i < timeline->span_count; i++) {
@@ -344,10 +346,11 @@ struct revision_range timeline_revisions_at(const struct timeline *timeline, int
             second <= span->not_before ? first : revision_times_find_second(times, first, end, second - span->low_s);
         if (later < end) possible = MIN(possible, timeline_revision_before(timeline, later));
 
-        /* If the clock went back, it has shown this second twice, and the present clock may be the wrong one. */
+        /* A clock that was stepped back showed this second twice. The reference clock may be the wrong one, so include
+           the first occurrence too. */
         size_t shown = revision_times_find_second(times, first, end, second);
         if (span->low_s < 0 && shown > first && shown < end) first_shown = timeline_revision_before(timeline, shown);
     }
-    /* Marks that contradict each other leave everything between them in doubt. */
+    /* If markers contradict each other, every revision between them is possible. */
     return (struct revision_range){MIN(MIN(certain, possible), first_shown), MAX(certain, possible)};
 }

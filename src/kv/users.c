@@ -11,7 +11,7 @@ static void users_set_text(struct buffer *text, struct bytes bytes)
 
 /* ---- names ---- */
 
-/* Returns the place of the name in the sorted list, or the place where it belongs. */
+/* Returns the name's index in the sorted list, or its insertion point. */
 static uint32_t users_name_position(const struct users_names *names, struct bytes name)
 {
     uint32_t low = 0, high = names->count;
@@ -45,7 +45,7 @@ static struct role *users_lookup_role(const struct users *users, struct bytes na
     return found != NULL ? CONTAINER_OF(found, struct role, name) : NULL;
 }
 
-/* The item is moved. Its name must not be in the list yet. */
+/* Inserts the item without copying it. Its name must not be in the list yet. */
 static void users_insert_name(struct users_names *names, struct buffer *item)
 {
     MEM_GROW(names->items, names->count, names->capacity);
@@ -64,8 +64,7 @@ static void users_remove_name(struct users_names *names, const struct buffer *it
 
 /* ---- users ---- */
 
-/* Returns the place of the user with this number, or the place where it belongs. Numbers grow, so a new user is the
-   last. */
+/* Returns the index of the ID in users->by_id, or its insertion point. */
 static uint32_t users_id_position(const struct users *users, uint64_t id)
 {
     uint32_t low = 0, high = users->users.count;
@@ -146,7 +145,7 @@ static void users_free_role(struct role *role)
     mem_free(role);
 }
 
-/* Returns role->count if the role has no permission for just this range. */
+/* Returns the index of the role's permission for exactly this range, or role->count if there is none. */
 static uint32_t find_permission(const struct role *role, const struct permission *permission)
 {
     uint32_t i = 0;
@@ -157,13 +156,13 @@ static uint32_t find_permission(const struct role *role, const struct permission
     return i;
 }
 
-/* Returns true if a permission may have this range: there is a key, and the range isn't empty. */
+/* Returns true if the range is valid for a permission: neither the key nor the range is empty. */
 static bool users_is_range(struct bytes key, struct bytes range_end)
 {
     return key.size > 0 && (range_end.size == 0 || range_is_endless(range_end) || bytes_compare(key, range_end) < 0);
 }
 
-/* The permission's keys are copied. */
+/* Inserts a copy of the permission. */
 static void users_insert_permission(struct role *role, const struct permission *permission)
 {
     MEM_GROW(role->permissions, role->count, role->capacity);
@@ -177,7 +176,7 @@ static void users_insert_permission(struct role *role, const struct permission *
     role->count++;
 }
 
-/* ---- creation, and finding ---- */
+/* ---- creation and lookup ---- */
 
 struct users *users_new(void)
 {
@@ -243,11 +242,11 @@ static bool name_is_root(struct bytes name)
     return bytes_equal(name, bytes_of_string(USERS_ROOT));
 }
 
-/* Each user, role, permission and grant counts as this many bytes, plus its texts. The number is fixed, because members
-   of different releases must reach the same result. */
+/* The accounted overhead of each user, role, permission and role grant. It is a constant, because members of all
+   releases must compute the same total. */
 #define ITEM_BYTES 128u
 
-/* Counts the memory anew for each change, because changes are rare. */
+/* Recomputes the total from scratch, which is affordable because changes are rare. */
 static size_t users_accounted_bytes(const struct users *users)
 {
     size_t bytes = 0;
@@ -321,7 +320,7 @@ static enum error users_change_password(struct users *users, struct user *user, 
     return ERR_OK;
 }
 
-/* The role root needn't exist. *changed is false if the user already has the role. */
+/* The root role can be granted without being created first. *changed is false if the user already has the role. */
 static enum error users_grant_role(const struct users *users, struct user *user, struct bytes role, bool *changed)
 {
     if (!name_is_root(role) && users_find_role(users, role) == NULL) return ERR_ROLE_NOT_FOUND;
@@ -506,7 +505,7 @@ void users_encode(const struct users *users, struct buffer *out)
     }
 }
 
-/* Returns true if the name sorts after the last one in the list. So each name can be there only once. */
+/* Returns true if the name is nonempty and sorts after the list's last name, which also rules out duplicates. */
 static bool users_name_is_next(const struct users_names *names, struct bytes name)
 {
     return name.size > 0 &&

@@ -1,15 +1,12 @@
 /*
- * users.h - users, roles and permissions, as in etcd's Auth: replicated state, the same on every member.
+ * users.h - users, roles and permissions, as in etcd's Auth API. They are replicated state. users.c maintains and
+ * encodes them, and permissions.c does the authorization checks.
  *
- * A request is checked when it arrives, and its command again when it is applied. So revoking a right also affects
- * requests that are under way. While authentication is off, everybody may do everything.
+ * A request is authorized when it arrives, and its command again when it is applied, so revoking a permission also
+ * affects requests in flight. While authentication is disabled, every request is allowed.
  *
- * A user is known by a number. A new password gives the user a new number, which ends the tokens, streams and commands
- * of the old one. No number is used twice.
- *
- *     users.c           the state, and its changes
- *     permissions.c          checks which keys a user may read and write (for whole commands: quota.h)
- *     users.c    the state in a snapshot, and a change in the log
+ * Auth tokens, streams and commands refer to a user by ID. Changing the password assigns a new ID, which invalidates
+ * all of them. IDs are never reused.
  */
 #ifndef CORACLE_KV_USERS_H
 #define CORACLE_KV_USERS_H
@@ -22,17 +19,17 @@ struct audit_call;
 struct command;
 struct lease;
 
-/* The name of a user and of a role. While authentication is on, this user always has this role, which may do
-   everything. */
+/* The name of the superuser, and of the role that allows everything. While authentication is enabled, this user always
+   has this role. */
 #define USERS_ROOT "root"
-/* Limit for all names, password hashes and permissions together. Changes above it fail with ERR_QUOTA. */
+/* Limit on the total size of users and roles. Once it is reached, additions fail with ERR_QUOTA. */
 #define USERS_BYTES_MAX (16u * 1024 * 1024)
 
-/* The size of the random secret that signs tokens. After authentication was enabled, or the cluster was restored from a
-   backup, there is no secret until the next login brings one. */
+/* The size of the random secret that signs auth tokens. Enabling authentication or restoring a backup clears the
+   secret, and the next login proposes a new one. */
 #define USERS_SECRET_BYTES 32u
 
-/* The numbers are those of etcd's Permission. */
+/* The values are those of etcd's Permission.Type. */
 enum permission_type { PERMISSION_READ = 0, PERMISSION_WRITE = 1, PERMISSION_READ_WRITE = 2 };
 
 /* The range has the form that store/store_request.h describes. */
@@ -41,7 +38,7 @@ struct permission {
     struct bytes key, range_end;
 };
 
-/* The numbers are those in the log. */
+/* These values are part of the log format. */
 enum users_change_kind {
     USERS_ENABLE = 1,
     USERS_DISABLE = 2,
@@ -63,7 +60,7 @@ struct users_change {
     bool no_password;             /* USER_ADD: the user has no password, and can't log in with one */
     struct bytes name;            /* the user's name; for ROLE_… the role's name */
     struct bytes role;            /* USER_GRANT, USER_REVOKE */
-    struct bytes secret;          /* USER_ADD, USER_PASSWORD: a password's hash; USERS_SECRET: signs tokens */
+    struct bytes secret;          /* USER_ADD, USER_PASSWORD: the password hash; USERS_SECRET: the signing secret */
     struct permission permission; /* ROLE_GRANT, ROLE_REVOKE; a revoke ignores the type */
 };
 
@@ -75,11 +72,11 @@ struct users_names {
     uint32_t count, capacity;
 };
 
-/* The keys from `begin` up to, but not including, `end`. The bounds' keys are views into permissions of roles. */
+/* One end of a half-open key range. `key` points into a role's permission. */
 struct permissions_bound {
     struct bytes key;
-    bool after;    /* means the first key after this one */
-    bool infinite; /* means the end of all keys */
+    bool after;    /* the bound is the immediate successor of `key` */
+    bool infinite; /* the bound is above all keys */
 };
 struct permissions_range {
     struct permissions_bound begin, end;
@@ -96,7 +93,7 @@ struct user {
     bool no_password;
     struct buffer password; /* the password's hash */
     struct users_names roles;
-    /* All rights that the roles grant, as of this revision of the users. Updated when they are needed. */
+    /* A cache of the ranges that the user's roles allow, valid if permissions_revision equals users.revision. */
     uint64_t permissions_revision;
     struct permissions reads, writes;
 };
@@ -107,11 +104,11 @@ struct role {
     uint32_t count, capacity;
 };
 
-/* The last denial, for the log. */
+/* The most recent denial, kept for logging. */
 struct denial {
-    uint64_t count; /* denials since the last line in the log */
+    uint64_t count; /* denials since the last log message */
     uint64_t user;
-    bool needs_root; /* the caller needed the role root; else this permission for this range: */
+    bool needs_root; /* the root role was required; otherwise the next fields describe what was */
     enum permission_type needed;
     struct buffer key, range_end;
 };
@@ -119,7 +116,7 @@ struct denial {
 struct users {
     bool enabled;
     uint64_t revision;    /* counts the changes; starts at 1 */
-    struct buffer secret; /* signs tokens; empty if there is none */
+    struct buffer secret; /* signs auth tokens; empty if there is none */
     struct users_names users, roles;
     struct user **by_id;
     uint32_t by_id_capacity;
@@ -130,11 +127,13 @@ struct users *users_new(void);
 void users_free(struct users *users); /* may be NULL */
 
 /*
- * Changes the state. Returns one of these errors if the change isn't possible:
+ * Applies a change. Errors, which leave the state unchanged:
  *
- * ERR_NO_ROOT_USER, ERR_NO_ROOT_ROLE (enable); ERR_USER_EXISTS, ERR_USER_NOT_FOUND, ERR_ROLE_EXISTS,
- * ERR_ROLE_NOT_FOUND, ERR_ROLE_NOT_GRANTED, ERR_PERMISSION_NOT_GRANTED; ERR_NO_USER_NAME, ERR_NO_ROLE_NAME;
- * ERR_INVALID_AUTH_CHANGE if root would lose its rights, or if the permission's range is empty; ERR_QUOTA.
+ * - ERR_NO_ROOT_USER, ERR_NO_ROOT_ROLE when enabling authentication;
+ * - ERR_USER_EXISTS, ERR_USER_NOT_FOUND, ERR_ROLE_EXISTS, ERR_ROLE_NOT_FOUND, ERR_ROLE_NOT_GRANTED,
+ *   ERR_PERMISSION_NOT_GRANTED, ERR_NO_USER_NAME, ERR_NO_ROLE_NAME;
+ * - ERR_INVALID_AUTH_CHANGE if root would lose its permissions, or if a permission's range is empty;
+ * - ERR_QUOTA at USERS_BYTES_MAX.
  */
 enum error users_change(struct users *users, const struct users_change *change);
 
@@ -142,84 +141,88 @@ enum error users_change(struct users *users, const struct users_change *change);
 const struct user *users_find(const struct users *users, struct bytes name);
 const struct user *users_find_id(const struct users *users, uint64_t id);
 const struct role *users_find_role(const struct users *users, struct bytes name);
-/* Returns true if the user has the role. */
 bool user_has_role(const struct user *user, struct bytes role);
 /* Returns the hash to compare a password with. If the user is NULL or has no password, this is "*", which no password
    matches. The comparison then takes as long as for a real hash (port/crypto.h), so its time doesn't reveal which
    users exist. */
 struct bytes user_password_hash(const struct user *user);
-/* Returns the number of the user root, or 0 if there is none. */
+/* Returns the ID of the root user, or 0 if there is none. */
 uint64_t users_root(const struct users *users);
 
 /* ---- permissions ---- */
 
-/* Every machine's number has this bit, and no user's number has it. */
+/* Set in the ID of every client host, and in no user ID. */
 #define CALLER_ORIGIN_BIT (1ull << 63)
 
-/* The user that a request comes from. Without credentials, all fields but `origin` are zero. */
+/* The identity behind a request. Without credentials, all fields but `origin` are zero. */
 struct caller {
-    uint64_t user;      /* the user's number */
-    uint64_t origin;    /* the machine that the request comes from, as a number; 0 if unknown */
-    enum error problem; /* if not ERR_OK: why the credentials don't name a user */
-    /* For a JSON Web Token: the revision of the users when it was made. If the users have changed since, requests for
-       keys are refused. 0 for all other credentials. */
+    uint64_t user;      /* the user's ID */
+    uint64_t origin;    /* an ID of the client's host; 0 if unknown */
+    enum error problem; /* if not ERR_OK: why authentication failed */
+    /* For a JSON Web Token: users.revision when it was issued. If that has changed since, requests for keys are
+       rejected. 0 for all other credentials. */
     uint64_t token_revision;
-    bool quiet; /* denials of this caller aren't noted for the log */
-    /* The request had credentials, but this member believed that authentication was off, and may have missed a change.
-       If so, the request is refused with ERR_NOT_READY, and is tried again. */
+    bool quiet; /* don't record this caller's denials for logging */
+    /* The request's credentials weren't verified, because authentication was disabled in this member's possibly stale
+       state. If it is in fact enabled, the request fails with ERR_NOT_READY, so that it is retried. */
     bool unchecked;
-    /* The call's part in the audit log (api/audit/audit.h), or NULL. Borrowed while the call lasts. */
+    /* The call's audit record (api/audit/audit.h), or NULL. Borrowed for the duration of the call. */
     struct audit_call *audit;
 };
 
-/* Returns the owner of what the caller's requests take up (base/shares.h): the user, or the machine if there is no
-   user. */
+/* Returns the owner that the caller's resource use is charged to (base/shares.h): the user, or else the client's
+   host. */
 static inline uint64_t caller_owner(const struct caller *caller)
 {
     return caller->user != 0 ? caller->user : caller->origin;
 }
 
 /*
- * All of these functions return ERR_OK while authentication is off. Else they return caller->problem if it is set,
- * ERR_ANONYMOUS if the request had no credentials, ERR_BAD_AUTH_TOKEN if the user no longer exists, and ERR_DENIED if the
- * user lacks the permission.
+ * users_identify and the users_check functions return ERR_OK while authentication is disabled. Otherwise their errors
+ * are: caller->problem if it is set; ERR_ANONYMOUS without credentials; ERR_BAD_AUTH_TOKEN if the user no longer exists;
+ * ERR_STALE_AUTH_TOKEN if keys are accessed with a stale JSON Web Token; ERR_DENIED if the user lacks the permission.
  */
 enum error users_identify(const struct users *users, const struct caller *caller);
-/* Returns true if the users have changed since the caller's JSON Web Token was made. */
+/* Returns true if users or roles have changed since the caller's JSON Web Token was issued. */
 bool users_has_stale_token(const struct users *users, const struct caller *caller);
-/* Returns the error to tell this caller, where `error` comes from a check that knew only the user's number. */
+/* Adapts the error of a check that saw only the user ID: ERR_ANONYMOUS becomes ERR_NOT_READY if caller->unchecked is
+   set. */
 enum error users_error_for(const struct caller *caller, enum error error);
 enum error users_check_admin(struct users *users, const struct caller *caller);
 enum error users_check_read(struct users *users, const struct caller *caller, struct bytes key, struct bytes range_end);
-/* For all keys, whenever they are written: backups, and hashes of the whole store. The token may be old. */
+/* Checks read permission for the entire key space, as backups and store hashes need. Accepts a stale JSON Web Token. */
 enum error users_check_read_all(struct users *users, const struct caller *caller);
 enum error users_check_write(struct users *users, const struct caller *caller, struct bytes key,
                              struct bytes range_end);
-/* The caller needs the permission for all keys of the lease. Returns ERR_OK if `lease` is NULL. */
+/* Check the permission for all keys of the lease. If `lease` is NULL, they only identify the caller. */
 enum error users_check_lease_write(struct users *users, const struct caller *caller, const struct lease *lease);
 enum error users_check_lease_read(struct users *users, const struct caller *caller, const struct lease *lease);
 
-/* Returns errors like users_check_read. A transaction needs the permissions for all of its conditions and operations,
-   whichever of them are executed. */
+/* Authorizes a command. A transaction needs permission for all its compares and for the operations of both branches. */
 enum error users_check(struct users *users, const struct store *store, const struct caller *caller,
                        const struct command *command);
 
 /* ---- encoding ---- */
 
 /*
- * A change in the log follows the name: u8 (1: no_password), u8 type, then role, secret, key and range_end, each as u32
- * size and bytes. Decoding returns ERR_CORRUPT_FILE if the payload is malformed.
+ * A change in the log, after the command's name field: u8 flags (1: no_password), u8 permission type, then role,
+ * secret, key and range_end, each as a u32 length and bytes. Decoding returns ERR_CORRUPT_FILE if the payload is
+ * malformed.
  */
 void users_change_encode(const struct users_change *change, struct buffer *out);
 enum error users_change_decode(struct bytes payload, struct users_change *out);
 
 /*
- * The payload of KV_CHUNK_USERS, which is left out if the users were never changed: u8 enabled, u64 revision; u32
- * users, each: name, u64 number, u8 no_password, password, u32 roles, their names; u32 roles, each: name, u32
- * permissions, each: u8 type, key, range_end. Texts are u32 size and bytes; users, roles and names are sorted.
+ * The payload of KV_CHUNK_USERS, which is omitted if the users were never changed:
+ *
+ *     u8 enabled, u64 revision
+ *     u32 user count; each user: name, u64 ID, u8 no_password, password hash, u32 role count, role names
+ *     u32 role count; each role: name, u32 permission count; each permission: u8 type, key, range_end
+ *
+ * Strings are a u32 length and bytes. Users, roles and role names are sorted.
  */
 void users_encode(const struct users *users, struct buffer *out);
-/* *out is the caller's to free. Returns ERR_CORRUPT_FILE if the payload is malformed. */
+/* Decodes a payload into a new *out, which the caller frees. Returns ERR_CORRUPT_FILE if it is malformed. */
 enum error users_decode(struct bytes payload, struct users **out);
 
 #endif

@@ -3,14 +3,13 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-/* Marks a slot that points to a leaf and not to a record. */
+/* Tag bit of a lazy slot, which points to an index leaf instead of a record. */
 #define SLOT_LAZY 1u
-/* The distance from the slot being popped to the slot whose record is read early, to prefetch the version that it
-   superseded. */
+/* Prefetch distance in slots. The record this far ahead is read in order to prefetch the version that it superseded. */
 #define SLOTS_AHEAD 8u
 
 struct history_block {
-    uint64_t cost_before; /* total cost of the slots in all earlier blocks; read it with cost_before */
+    uint64_t cost_before; /* total cost of all earlier blocks; read it through cost_before() */
     uintptr_t slots[HISTORY_BLOCK_SLOTS];
 };
 
@@ -18,7 +17,7 @@ static uint64_t record_cost(const struct store_record *record)
 {
     uint64_t cost = store_record_is_tombstone(record) ? store_record_bytes(record) : 0;
     const struct store_record *previous = store_record_previous(record);
-    /* A tombstone counts only in its own slot. */
+    /* A tombstone is charged to its own slot, not to the slot that supersedes it. */
     if (previous && !store_record_is_tombstone(previous)) cost += store_record_bytes(previous);
     return cost;
 }
@@ -40,8 +39,8 @@ static struct store_record *slot_materialize(const uintptr_t *slot)
     return (struct store_record *)*slot;
 }
 
-/* Returns the cost of all blocks before the slot's block. This sum is only known once the record of the block's first
-   slot is made. */
+/* Returns the total cost of the blocks before the slot's block. The total is only valid once the block's first slot has
+   been materialized. */
 static uint64_t cost_before(const struct history *history, uint64_t sequence)
 {
     const struct history_block *block = history_block_of(history, sequence);
@@ -70,7 +69,7 @@ void history_free(struct history *history)
 
 static void history_append_slot(struct history *history, uintptr_t slot)
 {
-    /* There may be no block, since a full last block is freed when all its slots are popped. */
+    /* Start a new block at every block boundary. The previous block may already have been popped and freed. */
     if (history->end % HISTORY_BLOCK_SLOTS == 0) history_add_block(history);
     *history_slot(history, history->end) = slot;
     history->end++;
@@ -101,7 +100,7 @@ struct store_record *history_record(const struct history *history, uint64_t sequ
     return slot_materialize(history_slot(history, sequence));
 }
 
-/* Returns the slot's record, or NULL if it isn't made yet. */
+/* Returns the slot's record, or NULL if the slot is lazy or past the end. */
 static const struct store_record *slot_peek(const struct history *history, uint64_t sequence)
 {
     if (sequence >= history->end) return NULL;
@@ -116,7 +115,8 @@ void history_prefetch(const struct history *history)
     if (record != NULL) __builtin_prefetch(store_record_previous(record), 1);
 }
 
-/* Makes no tombstones: each step of a search would copy the keys of another leaf, which may have 8 MiB. */
+/* Returns the slot's revision without materializing tombstones. Otherwise every step of a binary search could copy the
+   keys of a leaf, up to 8 MiB. */
 static store_revision slot_revision(const struct history *history, uint64_t sequence)
 {
     uintptr_t slot = *history_slot(history, sequence);
@@ -139,9 +139,9 @@ uint64_t history_after(const struct history *history, store_revision revision)
     return low;
 }
 
-/* Returns the slot from which to add up costs within a slot's block, and sets *cost to the cost before it. This is the
-   start of the block, or the last compaction if that is in this block, since the records of earlier slots may be
-   freed. */
+/* Returns the slot at which to start summing costs within the block of `sequence`, and sets *cost to the total before
+   that slot. This is the start of the block, or `compacted` if it is in the same block, because the records of earlier
+   slots may have been freed. */
 static uint64_t cost_scan_start(const struct history *history, uint64_t sequence, uint64_t *cost)
 {
     uint64_t start = sequence - sequence % HISTORY_BLOCK_SLOTS;
@@ -163,8 +163,8 @@ uint64_t history_cost_before(const struct history *history, uint64_t sequence)
 uint64_t history_first_within_budget(const struct history *history, uint64_t bytes)
 {
     if (history_cost(history) <= bytes) return history->compacted;
-    uint64_t wanted = history->cost_end - bytes; /* the total cost of the slots before the cut must be at least this */
-    /* Find the last block that begins before that cost is reached. */
+    uint64_t wanted = history->cost_end - bytes; /* compacting must release at least this total cost */
+    /* Binary search for the last block that starts below that total. */
     uint64_t low = history->compacted / HISTORY_BLOCK_SLOTS, high = (history->end - 1) / HISTORY_BLOCK_SLOTS;
     while (low < high) {
         uint64_t middle = low + (high - low + 1) / 2;
@@ -211,14 +211,14 @@ void history_fill_begin(struct history *history, uint64_t count)
 bool history_fill(struct history *history, const uint64_t *sequences, struct store_record *const *records,
                   uint32_t count)
 {
-    /* The slots are far apart in memory. */
+    /* Prefetch first, because the slots are scattered in memory. */
     for (uint32_t i = 0; i < count; i++) __builtin_prefetch(history_slot(history, sequences[i]), 1);
     for (uint32_t i = 0; i < count; i++) {
         uintptr_t *slot = history_slot(history, sequences[i]);
         if (*slot != 0) return false;
         *slot = (uintptr_t)records[i];
-        /* Until history_fill_end, cost_before has the cost of the block itself. Visiting the records a second time, in
-           the order of the history, would be slow. */
+        /* Until history_fill_end, cost_before holds the block's own cost. This avoids a second, cache-unfriendly pass
+           over the records in history order. */
         history_block_of(history, sequences[i])->cost_before += record_cost(records[i]);
     }
     return true;

@@ -6,31 +6,31 @@
 #include "base/mem.h"
 #include "base/work.h"
 
-/* The work of a search of the tree (base/work.h). */
+/* The cost of one tree search, in key visits (base/work.h). */
 #define SEEK_VISITS 4u
-/* A node with fewer slots takes some from its neighbour, or is joined with it. */
+/* A node with fewer slots borrows from a sibling, or is merged with it. */
 #define LEAF_SLOTS_MIN (INDEX_LEAF_SLOTS / 4)
 #define INNER_SLOTS_MIN (INDEX_INNER_SLOTS / 4)
 _Static_assert(INNER_SLOTS_MIN >= 2, "an inner node must keep two children, so that each has a neighbour");
 _Static_assert(INDEX_LEAF_SLOTS <= UINT16_MAX && INDEX_INNER_SLOTS <= UINT16_MAX, "counts are 16 bits wide");
 
-/* The number of slots between a walk and the record that it prefetches. */
+/* Prefetch distance of a scan, in slots. */
 #define PREFETCH_SLOTS 8u
 
 /* The value of prefix_bytes while the hints of a node aren't valid. */
 #define PREFIX_UNKNOWN UINT32_MAX
 
-/* A copy of the shortest prefix of a key that distinguishes it from its left neighbour. */
+/* The shortest prefix of a key that distinguishes it from the preceding key. The bytes are copied. */
 struct separator {
     uint32_t size;
     uint8_t data[];
 };
 
 struct index_leaf {
-    uint32_t prefix_bytes; /* length of a prefix that all keys of this leaf are sure to share */
+    uint32_t prefix_bytes; /* length of the prefix shared by every key that can be in this leaf */
     uint16_t count;
     struct leaf_sum live;
-    /* If this has a revision, all live records are deleted, and `live` is zero. */
+    /* If deletion.revision is set, all records are logically deleted, and `live` is zero. */
     struct leaf_deletion deletion;
     int32_t hints[INDEX_LEAF_SLOTS];
     struct store_record *records[INDEX_LEAF_SLOTS];
@@ -39,36 +39,37 @@ struct index_leaf {
 struct index_inner {
     uint32_t prefix_bytes;
     uint16_t count;
-    int32_t hints[INDEX_INNER_SLOTS];                /* of the separators; [0] is unused */
-    struct separator *separators[INDEX_INNER_SLOTS]; /* [0] is NULL, since that separator is in an inner node above */
+    int32_t hints[INDEX_INNER_SLOTS];                /* hints of the separators; [0] is unused */
+    struct separator *separators[INDEX_INNER_SLOTS]; /* [0] is NULL: an ancestor holds that separator */
     void *children[INDEX_INNER_SLOTS];
     uint64_t live[INDEX_INNER_SLOTS]; /* live keys below each child */
 };
 
 /* ---- key hints ---- */
 
-/* Returns the hint of a key that shares its first `skip` bytes with the others. A smaller key never has a larger
-   hint. */
+/* Returns the four bytes after the first `skip` as a big-endian number, padded with zeros. Among keys that share their
+   first `skip` bytes, a smaller key never has a larger hint. */
 static int32_t key_hint(struct bytes key, uint32_t skip)
 {
     uint32_t hint = 0;
     size_t left = key.size > skip ? key.size - skip : 0;
     for (size_t i = 0; i < sizeof hint; i++) hint = hint << 8 | (i < left ? key.data[skip + i] : 0);
-    /* CPUs compare several signed numbers at a time, so move the unsigned range to the signed one. */
+    /* Map the unsigned range to the signed one, because SIMD comparisons are signed. */
     return (int32_t)(hint ^ 0x80000000u);
 }
 
 #define LANES 4u
 typedef int32_t lanes __attribute__((vector_size(LANES * sizeof(int32_t))));
 
-/* Returns the number of `hints` below `hint`. The hints must be sorted. Looks at all hints. A binary search would wait at each step, for memory and for a branch that can't be predicted. */
+/* Returns the number of `hints` below `hint`. It uses a branch-free SIMD scan, because a binary search would stall on
+   cache misses and mispredicted branches. */
 static unsigned key_hints_below(const int32_t *hints, unsigned count, int32_t hint)
 {
     lanes below = {0}, next, wanted = {hint, hint, hint, hint};
     unsigned i = 0;
     for (; i + LANES <= count; i += LANES) {
         memcpy(&next, hints + i, sizeof next);
-        below -= next < wanted; /* true is -1 */
+        below -= next < wanted; /* a true vector comparison yields -1 */
     }
     unsigned sum = (unsigned)(below[0] + below[1] + below[2] + below[3]);
     for (; i < count; i++) sum += hints[i] < hint;
@@ -123,7 +124,7 @@ static unsigned leaf_search(const struct index_leaf *leaf, struct bytes key, boo
     return low;
 }
 
-/* Returns the child that `key` belongs to. */
+/* Returns the index of the child whose range contains `key`. */
 static unsigned inner_search(const struct index_inner *inner, struct bytes key)
 {
     int32_t hint = key_hint(key, inner->prefix_bytes);
@@ -214,7 +215,7 @@ static void leaf_sum_subtract(struct leaf_sum *sum, const struct store_record *r
 
 static unsigned leaf_live_in(const struct index_leaf *leaf, unsigned from, unsigned to)
 {
-    /* In the usual cases, the next two lines avoid a visit to each record. */
+    /* Fast paths that avoid touching the records. */
     if (leaf->live.count == leaf->count) return to - from;
     if (leaf->live.count == 0) return 0;
     unsigned live = 0;
@@ -246,8 +247,8 @@ static void inner_set_prefix(struct index_inner *inner, uint32_t prefix_bytes)
     }
 }
 
-/* Returns the length of the common prefix of the separators on both sides of a child. `depth` is the level of the
-   path's node that has the child. */
+/* Returns the length of the common prefix of the two separators that bound a child. `depth` is the level of the child's
+   parent in the path. */
 static uint32_t prefix_of_child(const struct index_path *path, unsigned depth, unsigned child)
 {
     const struct separator *low = NULL;
@@ -261,10 +262,10 @@ static uint32_t prefix_of_child(const struct index_path *path, unsigned depth, u
     return low && high ? key_common_prefix(separator_bytes(low), separator_bytes(high)) : 0;
 }
 
-/* ---- moving slots between neighbours, which is the basis for splitting, joining and balancing ---- */
+/* ---- moving slots between siblings: the basis of splitting, merging and rebalancing ---- */
 
-/* Moves `moved` slots between two neighbouring arrays. If positive, they come from the start of the right array; if
-   negative, from the end of the left one. */
+/* Moves slots between the arrays of two siblings: `moved` slots from the start of the right one if it is positive, or
+   -`moved` slots from the end of the left one if it is negative. */
 #define SHIFT(left, right, array, moved)                                                                               \
     do {                                                                                                               \
         size_t one = sizeof(left)->array[0];                                                                           \
@@ -279,7 +280,7 @@ static uint32_t prefix_of_child(const struct index_path *path, unsigned depth, u
 
 static void leaf_shift(struct index_leaf *left, struct index_leaf *right, int moved)
 {
-    /* Hints can be moved if both leaves have the same prefix. Otherwise leaf_set_prefix makes them anew. */
+    /* Hints stay valid only if both leaves have the same prefix length. Otherwise leaf_set_prefix recomputes them. */
     if (right->count == 0) right->prefix_bytes = left->prefix_bytes;
     if (left->prefix_bytes != right->prefix_bytes) left->prefix_bytes = right->prefix_bytes = PREFIX_UNKNOWN;
     struct index_leaf *source = moved > 0 ? right : left, *destination = moved > 0 ? left : right;
@@ -295,7 +296,7 @@ static void leaf_shift(struct index_leaf *left, struct index_leaf *right, int mo
     right->count = (uint16_t)(right->count - moved);
 }
 
-/* `between` is the separator of the two nodes in their parent, and takes part in the move. */
+/* `between` is the parent's separator between the two nodes. It is rotated along with the slots. */
 static void inner_shift(struct index_inner *left, struct index_inner *right, int moved, struct separator **between)
 {
     if (right->count > 0) right->separators[0] = *between;
@@ -378,9 +379,9 @@ static void shift_inners(struct index *index, struct index_path *path, unsigned 
 }
 
 /*
- * Moves `moved` slots to child `at` from the next child, or in the other direction if negative. `depth` is the level of
- * the path's node that has both children. Then corrects the separator, the counts and the hints. If the right child is
- * empty after that, it is freed.
+ * Moves `moved` slots to child `at` from its right sibling, or in the other direction if `moved` is negative, and
+ * updates the separator, counts and hints. `depth` is the level of their parent in the path. Frees the right sibling if
+ * it becomes empty.
  */
 static void shift_children(struct index *index, struct index_path *path, unsigned depth, unsigned at, int moved)
 {
@@ -398,7 +399,7 @@ static unsigned child_slot_count(const struct index *index, const struct index_p
                                       : ((const struct index_inner *)child)->count;
 }
 
-/* ---- growing ---- */
+/* ---- insertion ---- */
 
 static bool path_is_right_edge(const struct index *index, const struct index_path *path)
 {
@@ -408,8 +409,8 @@ static bool path_is_right_edge(const struct index *index, const struct index_pat
     return path->slot == path->leaf->count;
 }
 
-/* Moves slots from a full leaf to a neighbour that has room. Returns false if there is none. With this step, leaves are
-   about 85 % full instead of 50 to 70 %. */
+/* Moves slots from a full leaf to a sibling that is at most 3/4 full. Returns false if there is no such sibling. This
+   keeps leaves about 85% full, instead of 50 to 70% with splitting alone. */
 static bool leaf_spill_to_sibling(struct index *index, struct index_path *path)
 {
     if (index->height == 0) return false;
@@ -433,14 +434,16 @@ static bool leaf_spill_to_sibling(struct index *index, struct index_path *path)
     return false;
 }
 
-/* Takes one step towards room in the path's leaf. After that the path isn't valid any more. */
+/* Performs one spill or split toward freeing a slot in the path's leaf. Invalidates the path. */
 static void index_split_step(struct index *index, struct index_path *path)
 {
     bool right_edge = path_is_right_edge(index, path);
-    /* At the right edge, this would only fill up a neighbour that gets no more keys. */
+    /* Don't spill when appending at the right edge: ascending inserts would only fill a sibling that gets no more
+       keys. */
     if (!right_edge && leaf_spill_to_sibling(index, path)) return;
 
-    /* First split the highest full node above the leaf, since its parent has room. */
+    /* Split top-down: start with the highest of the consecutive full nodes above the leaf, whose parent has a free
+       slot. */
     unsigned depth = index->height;
     while (depth > 0 && path->levels[depth - 1].inner->count == INDEX_INNER_SLOTS) depth--;
     if (depth == 0) {
@@ -457,12 +460,13 @@ static void index_split_step(struct index *index, struct index_path *path)
     unsigned at = path->levels[depth - 1].child;
     inner_insert_child(path->levels[depth - 1].inner, at + 1, right);
     unsigned slots = is_leaf ? INDEX_LEAF_SLOTS : INDEX_INNER_SLOTS;
-    /* If keys come in ascending order, leave nodes 7/8 full, so that there is room for later keys between them. */
+    /* For ascending inserts, leave the left node 7/8 full rather than half full. The rest is headroom for later
+       inserts. */
     unsigned moved = right_edge ? slots / 8 : slots / 2;
     shift_children(index, path, depth - 1, at, -(int)moved);
 }
 
-/* Changes the number of live keys in the nodes above the leaf, and in total. */
+/* Adjusts the live-key counts of the leaf's ancestors and of the index. */
 static void index_adjust_live(struct index *index, const struct index_path *path, int change)
 {
     for (unsigned level = 0; level < index->height; level++) {
@@ -534,7 +538,7 @@ void index_replace(struct index *index, const struct index_path *path, struct st
     }
 }
 
-/* ---- whole leaves ---- */
+/* ---- deleting a leaf at a time ---- */
 
 struct leaf_sum index_path_leaf_sum(const struct index_path *path, struct bytes end)
 {
@@ -569,7 +573,7 @@ store_revision index_pending_revision(const struct index_leaf *leaf)
     return leaf->deletion.revision;
 }
 
-/* ---- shrinking ---- */
+/* ---- removal ---- */
 
 void index_remove(struct index *index, struct index_path *path)
 {
@@ -591,8 +595,8 @@ void index_remove(struct index *index, struct index_path *path)
         if (at > 0) at--;
         int left = (int)child_slot_count(index, path, depth, at);
         int right = (int)child_slot_count(index, path, depth, at + 1);
-        /* Join two nodes only if the result is at most 3/4 full. Otherwise the next insertions could split it again at
-           once. */
+        /* Merge two nodes only if the result is at most 3/4 full. Otherwise the next few inserts could split it
+           again. */
         unsigned slots = is_leaf ? INDEX_LEAF_SLOTS : INDEX_INNER_SLOTS;
         if (left + right > (int)slots * 3 / 4) {
             shift_children(index, path, depth, at, (right - left) / 2);
@@ -707,7 +711,8 @@ void index_seek(const struct index *index, struct bytes key, struct index_path *
 struct store_record *index_path_record(const struct index *index, struct index_path *path)
 {
     if (path->slot < path->leaf->count) return path->leaf->records[path->slot];
-    /* Go to the next leaf: up to the first node with a child to the right, and then down along the left edge. */
+    /* Advance to the next leaf: ascend to the first node with a child further right, then descend along the left
+       edge. */
     unsigned level = index->height;
     while (level > 0 && path->levels[level - 1].child + 1 == path->levels[level - 1].inner->count) level--;
     if (level == 0) return NULL;
@@ -727,7 +732,7 @@ struct store_record *index_path_record(const struct index *index, struct index_p
 void index_path_next(struct index_path *path)
 {
     path->slot++;
-    /* A walk looks at the records, which are all in different places of memory. */
+    /* Records are scattered in memory, so prefetch the one that the scan will soon reach. */
     unsigned ahead = path->slot + PREFETCH_SLOTS;
     if (ahead < path->leaf->count) __builtin_prefetch(path->leaf->records[ahead]);
 }
@@ -739,7 +744,7 @@ static unsigned first_live_child(const struct index_inner *inner, unsigned child
     return child;
 }
 
-/* Goes to the start of the next leaf with a live key. Returns false if there is none. */
+/* Advances to the start of the next leaf with a live key. Returns false if there is none. */
 static bool path_next_live_leaf(const struct index *index, struct index_path *path)
 {
     for (unsigned level = index->height; level > 0; level--) {
@@ -768,7 +773,7 @@ struct store_record *index_path_seek_live(const struct index *index, struct inde
     do {
         const struct index_leaf *leaf = path->leaf;
         if (leaf->live.count == 0) continue;
-        /* In the usual case, this avoids a visit to the record. */
+        /* Fast path that avoids touching the record. */
         if (leaf->live.count == leaf->count && path->slot < leaf->count) return leaf->records[path->slot];
         for (; path->slot < leaf->count; path->slot++) {
             if (record_is_live(leaf->records[path->slot])) return leaf->records[path->slot];
@@ -786,7 +791,7 @@ void index_path_prefetch(const struct index_path *path)
     __builtin_prefetch(record + CACHE_LINE_BYTES);
 }
 
-/* Covers a small record. In a larger one, the processor's own prefetching takes over. */
+/* Enough for a small record. For a larger one, the hardware prefetcher takes over. */
 #define PREFETCH_VALUE_BYTES (6 * CACHE_LINE_BYTES)
 
 void index_path_prefetch_value(const struct index_path *path)

@@ -8,15 +8,15 @@
 
 #define KEYS_CAPACITY_MIN 2u
 #define TABLE_CAPACITY_MIN 16u
-/* The bytes that the allocator is assumed to add to a lease and its keys. */
+/* Estimated allocator overhead of a lease and its key array. */
 #define LEASE_OVERHEAD_BYTES 32u
-/* The largest distance between a lease's home and its slot. A greater distance would mean that somebody chose colliding
-   ids. */
+/* The longest probe sequence that lease_table_verify accepts. A longer one would mean that clients can force hash
+   collisions. */
 #define PROBE_DISTANCE_MAX 256u
 
 /* ---- the keys of one lease ---- */
 
-/* Returns the memory for the keys. */
+/* Returns the size in bytes of the lease's key array or tree. */
 static uint64_t lease_key_memory_bytes(const struct lease *lease)
 {
     uint64_t many = lease->key_tree == NULL ? 0 : sizeof *lease->key_tree + lease->key_tree->memory_bytes;
@@ -168,7 +168,7 @@ struct lease *lease_table_find(const struct lease_table *table, uint64_t id)
     return table->capacity == 0 ? NULL : table->slots[lease_slot(table, id)];
 }
 
-/* Returns the slot for an id that isn't in the table. Doesn't look at any lease. */
+/* Returns the slot for an ID that isn't in the table, without dereferencing any lease. */
 static size_t lease_free_slot(const struct lease_table *table, uint64_t id)
 {
     size_t mask = table->capacity - 1, slot = lease_home_slot(table, id);
@@ -203,7 +203,7 @@ struct lease *lease_table_add(struct lease_table *table, uint64_t id, int64_t tt
 
 void lease_table_remove(struct lease_table *table, struct lease *lease)
 {
-    /* The last lease moves to this place. */
+    /* Fill the gap in the dense array with the last lease. */
     struct lease *last = table->leases[--table->count];
     last->position = lease->position;
     table->leases[last->position] = last;
@@ -219,7 +219,7 @@ void lease_table_remove(struct lease_table *table, struct lease *lease)
     lease_free(lease);
 }
 
-/* Changes a lease's keys, and the totals for all leases. */
+/* Attaches, replaces or detaches a key, and updates the table's totals. Returns false if `before` isn't attached. */
 static bool lease_table_update_key(struct lease_table *table, struct lease *lease, const struct store_record *before,
                                    struct store_record *after)
 {
@@ -245,11 +245,10 @@ static struct lease *lease_of_record(const struct lease_table *table, const stru
 void lease_table_key_changed(struct lease_table *table, struct store_record *before, struct store_record *after)
 {
     struct lease *old = lease_of_record(table, before), *new = lease_of_record(table, after);
-    /* If a key is renewed under the same lease, as heartbeats do, it keeps its place. */
+    /* Fast path for a key that is overwritten under the same lease, as heartbeats do: replace the record in its
+       slot. */
     if (old != NULL && new == old && lease_table_update_key(table, old, before, after)) return;
-    if (old != NULL)
-        lease_table_update_key(table, old, before,
-                               NULL); /* the key isn't there if it was put before the lease existed */
+    if (old != NULL) lease_table_update_key(table, old, before, NULL); /* does nothing if the key predates the lease */
     if (old != NULL && old->is_key_bound && old->key_count == 0) buffer_append_u64(&table->keyless, old->id);
     if (new != NULL) lease_table_update_key(table, new, NULL, after);
 }

@@ -28,7 +28,7 @@ static uint64_t usage_item_bytes(const struct usage_item *item)
     return item->usage.bytes + item->usage.history_bytes;
 }
 
-/* Gives a copy of the item its place among the largest, if it has one. */
+/* Inserts a copy of the item into the top-N list if it qualifies. */
 static void usage_rank_item(struct usage_scan *scan, const struct usage_item *item)
 {
     if (usage_item_bytes(item) <= scan->too_small_bytes) return;
@@ -56,14 +56,14 @@ static void usage_finish_item(struct usage_scan *scan)
     scan->total.bytes += item->usage.bytes;
     scan->total.history_bytes += item->usage.history_bytes;
     scan->total.changes += item->usage.changes;
-    /* An item has no size if all of it was deleted and compacted, and only waits to be freed. */
+    /* An item has size 0 if all its keys are deleted and compacted, but not freed yet. */
     scan->item_count += usage_item_bytes(item) > 0;
     if (item->is_prefix || !scan->only_prefixes) usage_rank_item(scan, item);
     item->usage = (struct usage_counts){0};
     buffer_clear(&item->name);
 }
 
-/* Makes scan->item the item of this key. */
+/* Sets scan->item to the item that contains `key`, finishing the previous item if it is a different one. */
 static void usage_enter_item(struct usage_scan *scan, struct bytes key)
 {
     struct usage_item *item = &scan->item;
@@ -77,8 +77,8 @@ static void usage_enter_item(struct usage_scan *scan, struct bytes key)
     buffer_append(&item->name, key.data, item->is_prefix ? child.size : key.size);
 }
 
-/* Counts the changes of a key from `version` back, as store_history_bytes does. If the work reaches `work_end` before,
-   returns the revision to go on with. Otherwise returns 0. */
+/* Counts a key's changes from `version` backward, with the same rules as store_history_bytes. Returns 0 when done, or
+   the revision to resume at if work_done() reaches `work_end` first. */
 static store_revision usage_count_changes(struct usage_scan *scan, const struct store *store,
                                           const struct store_record *version, uint64_t work_end)
 {
@@ -89,14 +89,14 @@ static store_revision usage_count_changes(struct usage_scan *scan, const struct 
         if (store_record_is_tombstone(version)) usage->history_bytes += store_payload_bytes(version);
         if (older == NULL) break;
         if (!store_record_is_tombstone(older)) usage->history_bytes += store_payload_bytes(older);
-        work_add_key_visits(3); /* nothing can be prefetched along a chain */
+        work_add_key_visits(3); /* weighted, because a version chain can't be prefetched */
         if (work_done() >= work_end && older->mod_revision < version->mod_revision) return older->mod_revision;
         version = older;
     }
     return 0;
 }
 
-/* Counts what is left of a key. Returns false if the work has reached `work_end` before its oldest version. */
+/* Counts a key, or resumes counting it. Returns false if work_done() reaches `work_end` before the oldest version. */
 static bool usage_count_key(struct usage_scan *scan, const struct store *store, struct store_record *record,
                             uint64_t work_end)
 {
@@ -123,7 +123,7 @@ bool usage_scan_step(struct usage_scan *scan, const struct store *store)
         if (!usage_key_has_prefix(key, &scan->prefix)) break;
         index_path_prefetch(&path);
         work_add_key_visits(2);
-        /* The index may just have made this tombstone, with a copy of the key. */
+        /* Charge for materializing the tombstone, which may just have copied the key. */
         if (store_record_is_tombstone(record)) work_add(2 * WORK_KEY_VISIT + key.size);
         if (work_done() >= work_end || !usage_count_key(scan, store, record, work_end)) {
             buffer_clear(&scan->next);

@@ -8,11 +8,11 @@
 #include "base/work.h"
 #include "store/store_internal.h"
 
-/* The number of records that are read between two increases of the result's capacity. */
+/* The number of records that are read from a cursor at a time. */
 #define BATCH_RECORDS 256u
-/* If there were more changes than this since an old revision, its keys are counted by looking at them. */
+/* With more changes than this since the requested revision, keys are counted by scanning the range. */
 #define COUNT_CHANGES_MAX 8192u
-/* The number of slices in a step of range_scan_prepare. */
+/* The maximum number of batches in one step of range_scan_prepare. */
 #define SCAN_STEP_BATCHES 32u
 
 struct range_span range_span_of(struct bytes key, struct bytes range_end)
@@ -86,7 +86,7 @@ static int range_compare_by(enum range_target target, const struct store_record 
     return bytes_compare(store_record_key(a), store_record_key(b));
 }
 
-/* Equal records are sorted by key, so that all members answer alike. */
+/* Ties are broken by key, so that all members return the same order. */
 static int range_compare_records(const void *a, const void *b, const void *user)
 {
     const struct range_request *request = user;
@@ -95,7 +95,7 @@ static int range_compare_records(const void *a, const void *b, const void *user)
     return range_effective_order(request) == RANGE_DESCENDING ? -order : order;
 }
 
-/* Puts the first record in order to the front. Clients that queue for a lock need only this one. */
+/* Moves the minimum to the front, without sorting. This is the common request of clients that wait for a lock. */
 static void range_select_first(const struct range_request *request, struct range_result *result)
 {
     for (size_t i = 1; i < result->record_count; i++) {
@@ -104,7 +104,7 @@ static void range_select_first(const struct range_request *request, struct range
     }
 }
 
-/* Sorts the result as far as the limit reaches. Returns false if that would take longer than `work_end` allows. */
+/* Sorts the result. Returns false if work_done() reaches `work_end` first. */
 static bool range_sort(const struct range_request *request, uint64_t work_end, struct range_result *result)
 {
     if (range_is_in_key_order(request) || result->record_count < 2) return true;
@@ -143,7 +143,7 @@ static enum error range_collect_key(const struct store *store, const struct rang
 
 enum error range_check_revision(const struct store *store, store_revision revision)
 {
-    /* The changes of the open transaction belong to the next revision, which can only be read as the present state. */
+    /* The open transaction's changes belong to the next revision, and are visible only to reads at revision 0. */
     if (revision > store_current_revision(store)) return ERR_FUTURE_REVISION;
     return revision > 0 && revision < store_compacted_revision(store) ? ERR_COMPACTED : ERR_OK;
 }
@@ -160,8 +160,8 @@ uint64_t range_count_changes(const struct store *store, store_revision revision)
     return changes > COUNT_CHANGES_MAX ? UINT64_MAX : changes;
 }
 
-/* Counts the keys of the span that exist now minus those that existed at the revision. Each change creates a key,
-   deletes one, or does neither. Returns false if there are too many changes. */
+/* Sets *created to the net number of keys created in the span since the revision, modulo 2^64. Returns false if there
+   are too many changes to inspect. */
 static bool range_count_created_since(const struct store *store, const struct range_span *span, store_revision revision,
                                       uint64_t *created)
 {
@@ -178,8 +178,8 @@ static bool range_count_created_since(const struct store *store, const struct ra
     return true;
 }
 
-/* Counts the keys without looking at them all: uses the index for the present number, and subtracts the few changes
-   since the revision. Returns false if there are too many changes. */
+/* Counts the keys at a revision without a scan: the index's current count, minus the keys created since. Returns false
+   if there are too many changes to inspect. */
 static bool range_count_keys(const struct store *store, const struct range_span *span, store_revision revision,
                              uint64_t *out)
 {
@@ -194,16 +194,16 @@ static uint64_t range_limit(const struct range_request *request)
     return request->limit > 0 ? (uint64_t)request->limit : UINT64_MAX;
 }
 
-/* Returns the number of records within the bounds that are needed. This is one more than the limit, to see whether
-   there are more. */
+/* Returns how many matching records must be read: the limit plus one, to detect `more`, or all of them if they have to
+   be sorted or filtered first. */
 static uint64_t range_records_needed(const struct range_request *request)
 {
     uint64_t limit = range_limit(request);
     return range_limits_before_sort(request) && limit < UINT64_MAX ? limit + 1 : UINT64_MAX;
 }
 
-/* Walks through the range. Keeps up to `keep` records within the bounds, and counts all records if `count_all` is true.
-   Returns false if that would take longer than `work_end` allows. */
+/* Scans the range and keeps up to `keep` records that pass the filters. If `count_all` is true, also counts all
+   records. Returns false if work_done() reaches `work_end` first. */
 static bool range_read_records(const struct store *store, const struct range_request *request,
                                const struct range_span *span, uint64_t keep, bool count_all, uint64_t work_end,
                                struct range_result *out)
@@ -267,12 +267,12 @@ void range_result_free(struct range_result *result)
     *result = (struct range_result){.records = NULL};
 }
 
-/* ---- in slices ---- */
+/* ---- incremental scans ---- */
 
 static void range_scan_start_reading(struct range_scan *scan)
 {
     store_cursor_close(&scan->cursor);
-    /* The number of records is known, so no key needs to be compared with the end. */
+    /* The number of records is known, so the cursor needs no end key to compare with. */
     store_cursor_open(&scan->cursor, scan->span.first, bytes_of(NULL, 0), scan->request.revision);
     scan->at = 0;
 }
@@ -371,10 +371,10 @@ size_t range_scan_next(struct range_scan *scan, const struct store *store, const
     size_t count = MIN(left, max);
     if (scan->gathers) {
         memcpy(records, scan->sort.array + scan->at, count * sizeof records[0]);
-        for (size_t i = 0; i < count; i++) __builtin_prefetch(records[i]); /* the records are spread over memory */
+        for (size_t i = 0; i < count; i++) __builtin_prefetch(records[i]); /* the records are scattered */
     } else {
         count = store_cursor_next(store, &scan->cursor, records, count);
-        CHECK(count > 0 || !scan->cursor.done); /* the count was right */
+        CHECK(count > 0 || !scan->cursor.done); /* the cursor can't end before record_count */
     }
     scan->at += count;
     return count;

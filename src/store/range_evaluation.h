@@ -1,12 +1,11 @@
 /*
- * range_evaluation.h - evaluates a range request (store/store_request.h) against the store, by etcd's rules.
+ * range_evaluation.h - evaluates a range request (store_request.h) with the semantics of etcd's KV.Range.
  *
- * The result has the keys of the range at one revision. Keys outside the bounds of mod and create revisions are
- * filtered out, then the keys are sorted, and then the limit applies. `count` is the number of all keys in the range,
- * whatever the limit and the bounds are.
+ * The keys of the range are read at one revision, filtered by mod and create revision, sorted, and then limited.
+ * `count` is the number of keys in the range before filters and limit.
  *
- * There is one exception, as in etcd: if the target isn't the key, the order is RANGE_ORDER_NONE and there are no
- * bounds, the first `limit` + 1 keys are taken and sorted (ascending), and then the limit cuts off the last one.
+ * There is one exception, as in etcd. With a sort target other than the key, RANGE_ORDER_NONE and no filters, only the
+ * first `limit` + 1 keys are read. They are sorted in ascending order, and the limit drops the last one.
  */
 #ifndef CORACLE_STORE_RANGE_EVALUATION_H
 #define CORACLE_STORE_RANGE_EVALUATION_H
@@ -17,8 +16,8 @@
 #include "store/store_leases.h"
 #include "store/store_request.h"
 
-/* A range of store/store_request.h in the form that the store's functions take: [first, end). An empty end means up to
-   the last key. */
+/* A key range as the half-open interval [first, end) that the store's functions accept. An empty `end` means
+   unbounded. */
 struct range_span {
     struct bytes first, end;
     bool one; /* only the key `first` */
@@ -37,41 +36,43 @@ struct range_result {
     const struct store_record *one;
     size_t record_count;
     uint64_t count;
-    bool more; /* the limit cut off at least one record */
+    bool more; /* the limit dropped at least one record */
 };
 
 bool range_has_bounds(const struct range_request *request);
 /* Returns ERR_COMPACTED or ERR_FUTURE_REVISION if the revision can't be read. */
 enum error range_check_revision(const struct store *store, store_revision revision);
 
-/* Returns the number of changes that a count at that revision has to look at. Returns UINT64_MAX if there are too many
-   changes, so that the count looks at every key of the range instead. */
+/* Returns how many changes must be inspected to count keys at the revision. Returns UINT64_MAX if there are so many
+   that the range is scanned instead. */
 uint64_t range_count_changes(const struct store *store, store_revision revision);
 
-/* Returns true if the answer is in key order and can be produced without looking at all keys first. Then a cursor can
-   produce it in slices. */
+/* Returns true if the request is *plain*: in key order and unfiltered, so that its response can be streamed from a
+   cursor. */
 bool range_is_plain(const struct range_request *request);
 
 /*
- * Evaluates a request. Errors, with nothing in *out: ERR_COMPACTED, ERR_FUTURE_REVISION. A revision of 0 or less means
- * the present state, with the changes of the open transaction. Takes O(log n) for a count, O(log n + limit) for a plain
- * request with a limit. A count at an old revision takes one more step for each change since then, or, if there are thousands of changes, for each key.
+ * Evaluates a request. A revision of 0 or less reads the current state, including the open transaction's changes. The
+ * caller frees *out with range_result_free. Errors, which leave *out empty: ERR_COMPACTED, ERR_FUTURE_REVISION.
+ *
+ * A count takes O(log n), and a plain request O(log n + limit). A count at an old revision also visits each later
+ * change or, if there are thousands, each key of the range.
  */
 enum error range_collect(const struct store *store, const struct range_request *request, struct range_result *out);
-/* Does the same, but returns ERR_TOO_LARGE if that takes more than about `work_max` (base/work.h), since other clients
-   have to wait meanwhile. */
+/* Like range_collect, but fails with ERR_TOO_LARGE after about `work_max` units of work (base/work.h). This bounds how
+   long the event loop is blocked. */
 enum error range_collect_limited(const struct store *store, const struct range_request *request, uint64_t work_max,
                                  struct range_result *out);
 void range_result_free(struct range_result *result);
 
-/* ---- in slices ---- */
+/* ---- incremental scans ---- */
 
 /*
- * Produces the same answer in slices, however large it is. The answer is that of one revision. The caller keeps this
- * revision readable (store_pin) from begin to end, while the store changes. The scan must first be prepared. Then its
- * records can be read in order, any number of times.
+ * Produces the same result as range_collect in bounded steps, for ranges of any size. The store may change between
+ * steps, so the caller must pin the scan's revision (store_pin) from begin to end. Once prepared, the scan can be read
+ * any number of times.
  *
- * Only a request that isn't plain needs memory: two pointers for each record within the bounds.
+ * A plain request needs constant memory. Any other needs two pointers per matching record.
  */
 struct range_scan {
     struct range_request request; /* its revision is always above 0 */
@@ -81,21 +82,21 @@ struct range_scan {
     bool more;
     bool counted, gathers, prepared;
     struct store_cursor cursor;
-    struct sort_steps sort; /* for the gathered records */
+    struct sort_steps sort; /* holds the records if `gathers` is set */
     size_t capacity;
     uint64_t at; /* number of records read so far */
 };
 
-/* The views in the request are borrowed until range_scan_end. The request's revision is 0 or less for the store's
-   current one, or otherwise one that can be read. No transaction may be open. */
+/* Begins a scan. The request's views are borrowed until range_scan_end. Its revision must be readable, or 0 or less for
+   the current one. No transaction may be open. */
 void range_scan_begin(struct range_scan *scan, const struct store *store, const struct range_request *request);
-/* Begins a scan of the lease's present keys, in key order. */
+/* Begins a scan of the lease's current keys, in key order. */
 void range_scan_begin_lease(struct range_scan *scan, const struct store *store, const struct lease *lease);
-/* Takes one step of bounded time (WORK_STEP_MAX). Returns true once the scan is prepared. The first call returns true
-   if the request is plain and asks for the current revision. */
+/* Does about WORK_STEP_MAX units of work. Returns true once the scan is prepared, which is immediately for a plain
+   request at the current revision. */
 bool range_scan_prepare(struct range_scan *scan, const struct store *store);
-/* Gives up to `max` (at least 1) of the next records, and returns their number. The records stay valid as long as the
-   revision is readable. The number may be 0 before the end; only range_scan_done tells the end. */
+/* Stores up to `max` (at least 1) further records in `records`, and returns their number. They stay valid while the
+   revision is pinned. A result of 0 doesn't mean the end; use range_scan_done. */
 size_t range_scan_next(struct range_scan *scan, const struct store *store, const struct store_record **records,
                        size_t max);
 bool range_scan_done(const struct range_scan *scan);

@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "base/random.h"
 
-/* The landmarks of one key, oldest first: items[first] to items[first + count - 1]. */
+/* The indexed versions of one key, oldest first: items[first] to items[first + count - 1]. */
 struct skip_key {
     struct hash_link in_keys;
     uint64_t hash;
@@ -34,7 +34,8 @@ static struct skip_key *skip_key_find(const struct skip_index *skip_index, struc
     return NULL;
 }
 
-/* Moves the items into the middle of a larger array, so that both ends can grow. Most keys have one landmark. */
+/* Reallocates the array with the items centered, so that it can grow at both ends. The first allocation has one slot,
+   because most keys never need more. */
 static void skip_key_resize(struct skip_index *skip_index, struct skip_key *key)
 {
     size_t capacity = key->count == 0 ? 1 : 2 * key->count + 4, first = (capacity - key->count) / 2;

@@ -1,10 +1,10 @@
 /*
- * skip_index.h - short cuts into long chains of versions.
+ * skip_index.h - a sparse index into long version chains.
  *
- * The versions of a key are found by going back from the newest one. If a key changes all the time, an old version
- * would be millions of steps away. So about one in SKIP_INDEX_INTERVAL changes in the history is a landmark, chosen by a
- * hash that clients don't know. The landmarks of a key are found by bisection. Landmarks are added and removed together
- * with the history's slots.
+ * A key's versions form a linked list, newest first. For a frequently updated key, an old version can be millions of
+ * links away. The skip index therefore samples about one in SKIP_INDEX_INTERVAL changes, and keeps each key's samples
+ * in a sorted array for binary search. A seeded hash selects the samples, so clients can't evade them. An entry is
+ * added and removed together with its history slot.
  */
 #ifndef CORACLE_STORE_SKIP_INDEX_H
 #define CORACLE_STORE_SKIP_INDEX_H
@@ -18,18 +18,19 @@ struct skip_index {
     uint64_t seed;
     struct hash_table keys; /* of struct skip_key; keys are borrowed from the records */
     uint64_t count;
-    uint64_t memory_bytes; /* without the buckets of `keys` */
+    uint64_t memory_bytes; /* excluding the buckets of `keys` */
 };
 
 void skip_index_free(struct skip_index *skip_index);
 
+/* Returns true if the record is one of the sampled changes. */
 bool skip_index_selects(const struct skip_index *skip_index, const struct store_record *record);
-/* Adds the record if it is a landmark. The record must be the key's newest one, or its oldest one while a store is
-   loaded. */
+/* Adds the record if it is sampled. It must be the key's newest version so far or, while a snapshot is loaded, its
+   oldest. */
 void skip_index_add(struct skip_index *skip_index, struct store_record *record);
-/* Removes the record if it is a landmark. The record must be the key's oldest one. */
+/* Removes the record if it is sampled. It must be the key's oldest version in the history. */
 void skip_index_remove(struct skip_index *skip_index, const struct store_record *record);
-/* Returns the key's oldest landmark above the revision, or NULL if there is none. O(log n). */
+/* Returns the key's oldest indexed version after `revision`, or NULL if there is none. O(log n). */
 struct store_record *skip_index_above(const struct skip_index *skip_index, struct bytes key, store_revision revision);
 
 #endif

@@ -9,10 +9,9 @@
 #include "base/work.h"
 #include "store/store_internal.h"
 
-/* The number of keys that a cursor looks at for each requested record. Deleted keys and keys created later yield
-   none. */
+/* How many keys a cursor may visit per requested record. Keys that don't exist at its revision yield no record. */
 #define CURSOR_KEYS_PER_RECORD 8u
-/* The work of deleting a whole leaf (base/work.h). */
+/* The cost of lazily deleting a leaf, in key visits (base/work.h). */
 #define LEAF_DELETION_VISITS 8u
 
 /* ---- records ---- */
@@ -35,7 +34,7 @@ struct store_record *store_record_new(struct store *store, struct bytes key, str
     return record;
 }
 
-/* Gives up the store's reference. The record must not be in a chain any more. */
+/* Drops the store's reference. The record must already be unlinked from its version chain. */
 static void record_drop(struct store *store, struct store_record *record)
 {
     CHECK(!store_record_previous(record));
@@ -44,7 +43,7 @@ static void record_drop(struct store *store, struct store_record *record)
     store_record_unref(record);
 }
 
-/* The number of steps along a chain before the search for a landmark. */
+/* How many links of a version chain are followed before the skip index is consulted. */
 #define STEPS_BEFORE_SKIP SKIP_INDEX_INTERVAL
 
 struct store_record *store_version_at(const struct store *store, struct store_record *record, store_revision revision)
@@ -61,21 +60,21 @@ struct store_record *store_version_at(const struct store *store, struct store_re
     return record;
 }
 
-/* The store's totals have included this tombstone since the deletion. */
+/* Materializes a tombstone of a lazily deleted leaf. store_delete_leaf has already added it to the store's totals. */
 static struct store_record *store_create_tombstone(struct leaf_deletion *deletion, struct store_record *record)
 {
     struct store *store = CONTAINER_OF(deletion->factory, struct store, factory);
     struct store_record_numbers numbers = {.mod_revision = deletion->revision,
                                            .sub_revision = deletion->sub_revision++};
     struct store_record *tombstone = record_alloc_charged(store_record_key(record), bytes_of(NULL, 0), &numbers);
-    work_add(record->key_bytes / 2); /* more than a copy, since the memory is new */
+    work_add(record->key_bytes / 2); /* extra cost of touching fresh memory */
     store_record_set_previous(tombstone, record);
     skip_index_add(&store->skip_index, tombstone);
     history_fill_lazy(&store->history, deletion->sequence++, tombstone, &deletion->cost);
     return tombstone;
 }
 
-/* ---- life ---- */
+/* ---- creation and destruction ---- */
 
 struct store *store_new_seeded(uint64_t seed)
 {
@@ -93,14 +92,14 @@ void store_free(struct store *store)
     if (!store) return;
     struct index_path path;
     struct store_record *record;
-    /* First make the missing tombstones. This needs the whole structure. */
+    /* Materialize pending tombstones first, while the history and the skip index still exist. */
     index_seek(&store->index, bytes_of(NULL, 0), &path);
     while (index_path_record(&store->index, &path) != NULL) index_path_next(&path);
     index_seek(&store->index, bytes_of(NULL, 0), &path);
     for (; (record = index_path_record(&store->index, &path)) != NULL; index_path_next(&path)) {
         while (record) {
             struct store_record *previous = store_record_previous(record);
-            /* Others may keep the record, and must not find a dangling pointer. */
+            /* Other references may keep the record alive, so don't leave a dangling link. */
             store_record_set_previous(record, NULL);
             record_drop(store, record);
             record = previous;
@@ -139,7 +138,8 @@ static struct store_record_numbers store_next_change(struct store *store)
     return (struct store_record_numbers){.mod_revision = store->revision + 1, .sub_revision = store->sub_revision++};
 }
 
-/* Puts the record in front of `previous` (may be NULL) in the key's chain. */
+/* Makes `record` the head of its key's version chain, ahead of `previous` (may be NULL), and appends it to the
+   history. */
 static void store_link_newest(struct store *store, struct store_record *record, struct store_record *previous)
 {
     store_record_set_previous(record, previous);
@@ -214,8 +214,8 @@ static void store_detach_leaf_leases(struct store *store, struct index_path path
     }
 }
 
-/* Deletes all keys of the path's leaf without visiting each record, if all of them are in the range. Returns the number
-   of deleted keys, or 0 if not all are in the range. */
+/* Lazily deletes all live keys of the path's leaf, if they are all in the range. Returns their number, or 0 if they
+   aren't. */
 static uint32_t store_delete_leaf(struct store *store, const struct index_path *path, struct bytes end)
 {
     struct leaf_sum keys = index_path_leaf_sum(path, end);
@@ -318,7 +318,7 @@ size_t store_cursor_next(const struct store *store, struct store_cursor *cursor,
     uint64_t begun = work_done();
     size_t count = 0;
     size_t keys_left = max > SIZE_MAX / CURSOR_KEYS_PER_RECORD ? SIZE_MAX : max * CURSOR_KEYS_PER_RECORD;
-    /* A reader of the present state ignores deleted keys, so any number of them may be skipped. */
+    /* At the current revision, tombstones are invisible, so subtrees without live keys can be skipped. */
     bool now = cursor->revision <= 0 || (cursor->revision == store->revision && !store->in_transaction);
     struct index_path path;
     index_seek(&store->index, buffer_bytes(&cursor->next), &path);
@@ -337,7 +337,7 @@ size_t store_cursor_next(const struct store *store, struct store_cursor *cursor,
         }
         keys_left--;
         work_add_key_visits(1);
-        /* The newest version is live in this case. Not looking at it avoids a wait for memory. */
+        /* If `now` is set, the record is known to be live. Not dereferencing it saves a cache miss. */
         const struct store_record *version = now ? record : store_version_at(store, record, cursor->revision);
         if (now || (version && !store_record_is_tombstone(version))) records[count++] = version;
     }
@@ -348,7 +348,7 @@ size_t store_cursor_next(const struct store *store, struct store_cursor *cursor,
 size_t store_history_next(const struct store *store, store_revision revision, uint64_t *position,
                           const struct store_record **records, size_t max)
 {
-    /* A position is the sequence number plus 1, since 0 stands for the start. */
+    /* The opaque position is the sequence number plus 1, so that callers can start with 0. */
     const struct history *history = &store->history;
     uint64_t sequence = *position > 0 ? *position - 1 : history_after(history, revision);
     if (sequence < history->compacted) sequence = history->compacted;
@@ -387,7 +387,8 @@ enum error store_compact(struct store *store, store_revision revision)
     return ERR_OK;
 }
 
-/* Returns the newest revision up to which superseded versions may be freed now. Pins can lower it. */
+/* Returns the revision up to which superseded versions may be freed: the compacted revision, or the oldest pin if that
+   is lower. */
 static store_revision compaction_limit(const struct store *store)
 {
     store_revision limit = store->compacted_revision;
@@ -397,7 +398,7 @@ static store_revision compaction_limit(const struct store *store)
     return limit;
 }
 
-/* Slots below the limit are removed. Slots at the limit only release what they superseded. */
+/* Slots below the limit are popped. Slots at the limit stay, and only release the versions that they superseded. */
 static bool compaction_can_pop(const struct store *store, store_revision limit)
 {
     const struct history *history = &store->history;
@@ -411,8 +412,8 @@ static bool compaction_can_release(const struct store *store, store_revision lim
     return sequence < history->compacted && history_record(history, sequence)->mod_revision <= limit;
 }
 
-/* Frees the version that this record superseded, since no readable revision shows it. Does this only if that version is
-   older than the revision `before`. */
+/* Frees the version that `record` superseded, if it is older than revision `before`. That version must not be visible
+   at any readable revision. */
 static void release_superseded(struct store *store, struct store_record *record, store_revision before)
 {
     struct store_record *previous = store_record_previous(record);
@@ -427,11 +428,10 @@ static void compaction_pop_slot(struct store *store)
     struct store_record *record = history_record(&store->history, store->history.begin);
     history_pop(&store->history);
     skip_index_remove(&store->skip_index, record);
-    /* The superseded version had its own slot earlier. So that version has no older one, and no slot points to it. */
+    /* The superseded version's own slot was popped earlier, so nothing else in the store refers to that version. */
     release_superseded(store, record, INT64_MAX);
     if (!store_record_is_tombstone(record)) return;
-    /* If a tombstone is the key's newest record, it is freed now. Otherwise it is freed with the slot of the version
-       that superseded it. */
+    /* A tombstone that is the key's newest record is freed now. Any other is freed with the slot that superseded it. */
     struct index_path path;
     index_seek(&store->index, store_record_key(record), &path);
     CHECK(path.found);
@@ -444,7 +444,7 @@ static void compaction_release_slot(struct store *store)
 {
     if (store->released < store->history.begin) store->released = store->history.begin;
     struct store_record *record = history_record(&store->history, store->released++);
-    /* If the same revision superseded a version, that version has a slot that stays, too. */
+    /* Keep a version that was superseded within the same revision: its slot is still in the history. */
     release_superseded(store, record, record->mod_revision);
 }
 
@@ -550,8 +550,8 @@ uint64_t store_used_bytes(const struct store *store)
 /* ---- digests ---- */
 
 #define DIGEST_FIELDS_BYTES (4u * 8u + 3u * 4u)
-/* The number of records whose cache misses overlap, and the bytes that are prefetched of each. The rest of a long
-   record is read in order anyway. */
+/* The number of records that are prefetched together, and the bytes prefetched of each. The hardware prefetcher handles
+   the rest of a long record. */
 #define DIGEST_BATCH_RECORDS 16u
 #define DIGEST_PREFETCH_BYTES_MAX 512u
 
@@ -563,7 +563,7 @@ static uint64_t digest_add_lease(uint64_t digest, const struct lease *lease)
     return random_mix(digest ^ lease->key_count);
 }
 
-/* Adds a record to the digest. CRC-32C finds every single flipped bit, and is as fast as memory. */
+/* Mixes a record into the digest. CRC-32C detects every single-bit error, and runs at memory speed. */
 static uint64_t digest_add_record(uint64_t digest, const struct store *store, const struct store_record *record)
 {
     uint8_t fields[DIGEST_FIELDS_BYTES];
@@ -581,8 +581,7 @@ static uint64_t digest_add_record(uint64_t digest, const struct store *store, co
                : digest_add_lease(digest, lease_table_find(&store->leases, store_record_lease(record)));
 }
 
-/* Gathers up to `max` records from the path on, and moves the path past them. Prefetches all of them at the same
-   time. */
+/* Reads and prefetches up to `max` live records, and advances the path past them. Returns their number. */
 static uint32_t digest_read_batch(const struct store *store, struct index_path *path,
                                   const struct store_record **records, uint32_t max)
 {
@@ -686,8 +685,7 @@ void store_verify(const struct store *store)
             bool has_slot = oldest && !store_record_is_older(record, oldest);
             totals.slots += has_slot;
             totals.skip_index += has_slot && skip_index_selects(&store->skip_index, record);
-            /* Once its slot was processed, a record has no older version, and the tombstone of a deleted key is
-               freed. */
+            /* A record whose slot was popped has no older version, and can't be a key's final tombstone. */
             if (!has_slot)
                 CHECK(!store_record_previous(record) && (record != newest || !store_record_is_tombstone(record)));
         }

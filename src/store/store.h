@@ -1,24 +1,21 @@
 /*
- * store.h - the multi-version key space, in memory. (DataStore)
+ * store.h - the in-memory multi-version (MVCC) key space, with etcd's data model.
  *
- * Pure and deterministic: the same calls give the same state on every member. Keys are byte strings, ordered by
- * unsigned bytes. Every change has a revision. Older versions stay readable until they are compacted. This module reads
- * no clock.
+ * The store is deterministic: it reads no clock, and the same calls produce the same state on every member. Keys are
+ * byte strings in memcmp order. Every transaction that changes something creates a revision. Old versions stay readable
+ * until they are compacted.
  *
- * Structure:
- *
- *     index:     a counted B+tree; each leaf slot points to a key's newest record
- *     records:   one allocation each, with the key and the value inside; `previous` points to the key's older version
- *     history:   a ring of records in revision order, for everything from the compacted revision on;
- *                used by watchers and by compaction
- *     landmarks: short cuts to the old versions of keys that change all the time
+ *     index       a counted B+tree; each leaf slot points to a key's newest record
+ *     records     one allocation per version, containing key and value; `previous` links to the next older version
+ *     history     the records in revision order, from the compacted revision on; used by watchers and compaction
+ *     skip index  shortcuts into the long version chains of frequently updated keys
  *
  *     leaf slot ──> record(mod 9) ──previous──> record(mod 5) ──previous──> record(mod 2)
  *     history:  … 5 ─ 6 ─ 7 ─ 8 ─ 9   (the same records)
  *
- * A key with one version needs less than 60 bytes, in addition to key and value: the record's header (24 bytes, see
- * store/store_record.h) and the allocator's overhead, a leaf slot (10 bytes, with leaves about 85 % full) and, until it
- * is compacted, a history slot (8 bytes).
+ * A key with one version has less than 60 bytes of overhead: the record header (24 bytes, store_record.h), the
+ * allocator's overhead, a leaf slot (10 bytes, with leaves about 85% full) and, until it is compacted, a history slot
+ * (8 bytes).
  */
 #ifndef CORACLE_STORE_STORE_H
 #define CORACLE_STORE_STORE_H
@@ -30,22 +27,23 @@
 
 struct store;
 
-/* `seed` prevents clients from choosing keys and leases that collide. The seed doesn't affect any result. */
+/* Creates an empty store at revision 1. `seed` keys the hash functions against collision attacks, and affects no
+   result. */
 struct store *store_new_seeded(uint64_t seed);
-/* For tools and tests, where no client chooses keys that collide. */
+/* For tools and tests, which face no collision attacks. */
 static inline struct store *store_new(void)
 {
     return store_new_seeded(0);
 }
 void store_free(struct store *store);
 
-/* ---- changes: in a transaction, which makes one revision if it changes anything ---- */
+/* ---- writes; a transaction creates one revision if it changes anything ---- */
 
 /* Begins the transaction. Only one can be open at a time. Until store_end, reads see its changes. */
 void store_begin(struct store *store);
-/* The key must have 1 to STORE_KEY_BYTES_MAX bytes, the value at most UINT32_MAX. `previous` (may be NULL) gets the
-   replaced version, borrowed until store_end, or NULL if there was none. The key is attached to the lease if that
-   exists (store_leases.h), and detached from its old lease. */
+/* Writes a key of 1 to STORE_KEY_BYTES_MAX bytes, with a value of at most UINT32_MAX bytes. Both are copied. Detaches
+   the key from its old lease, and attaches it to `lease` if that exists (store_leases.h). If `previous` isn't NULL, it
+   is set to the replaced version, borrowed until store_end, or to NULL if the key didn't exist. */
 void store_put(struct store *store, struct bytes key, struct bytes value, uint64_t lease,
                const struct store_record **previous);
 /* Deletes one key. Returns true if it existed. */
@@ -53,7 +51,7 @@ bool store_delete(struct store *store, struct bytes key, const struct store_reco
 /* Deletes all keys in [key, end), in key order. Returns the number of deleted keys. An empty `end` means up to the last
    key. */
 uint64_t store_delete_range(struct store *store, struct bytes key, struct bytes end);
-/* Ends the transaction. Returns the store's revision after it, which is one higher if there was a change. */
+/* Commits the transaction. Returns the store's revision, which is incremented if anything changed. */
 store_revision store_end(struct store *store);
 
 /* ---- reads ---- */
@@ -62,27 +60,26 @@ store_revision store_current_revision(const struct store *store);
 store_revision store_compacted_revision(const struct store *store);
 
 #define STORE_PREFETCH_MAX 16u
-/* Makes the CPU fetch the memory that a look-up of each of these keys reads, for a caller that will soon look them up
-   one by one. A look-up waits for memory several times; here all of them wait at the same time. At most
-   STORE_PREFETCH_MAX keys. */
+/* Prefetches the memory needed to look up these keys, so that the cache misses of the following lookups overlap.
+   Accepts at most STORE_PREFETCH_MAX keys. */
 void store_prefetch(const struct store *store, const struct bytes *keys, unsigned count);
 
 /*
- * Finds the key's version at `revision`. 0 or less means the present state, with the changes of the open transaction.
- * *out is borrowed until the next change or compaction step.
- * Errors: ERR_NOT_FOUND; ERR_COMPACTED, only if the revision is below the compacted one; ERR_FUTURE_REVISION.
+ * Finds the key's version at `revision`. A revision of 0 or less reads the current state, including the open
+ * transaction's changes. *out is borrowed until the next change or compaction step.
+ *
+ * Errors: ERR_NOT_FOUND, ERR_COMPACTED (the revision is below the compacted one), ERR_FUTURE_REVISION.
  */
 enum error store_get(const struct store *store, struct bytes key, store_revision revision,
                      const struct store_record **out);
 
-/* Returns the number of live keys in [key, end) at present, in O(log n). An empty `end` means up to the last key. */
+/* Returns the current number of live keys in [key, end). An empty `end` means unbounded. O(log n). */
 uint64_t store_count(const struct store *store, struct bytes key, struct bytes end);
 
 /*
- * A cursor walks [key, end) in key order at one revision, in slices. The store may change between slices. If the
- * revision is 0 or less, each slice shows the state at its own time. If compaction may happen between slices, the
- * caller must hold a pin (below) for the revision. The caller must make sure that at the start the revision is neither
- * below the compacted one nor above the current one.
+ * A cursor iterates over [key, end) in key order, in batches. The store may change between batches. With a revision of
+ * 0 or less, each batch reads the then current state. Any other revision must be readable when the cursor is opened,
+ * and must be pinned (store_pin) if a compaction can happen between batches.
  */
 struct store_cursor {
     store_revision revision;
@@ -92,23 +89,24 @@ struct store_cursor {
 };
 void store_cursor_open(struct store_cursor *cursor, struct bytes key, struct bytes end, store_revision revision);
 void store_cursor_close(struct store_cursor *cursor);
-/* Fills in up to `max` (at least 1) records, which are borrowed until the next change, and returns their number. Sets
-   cursor->done at the end. The function looks at no more than 8 × max keys. So it may return fewer records than `max`,
-   even 0, before the end. When reading the present state, deleted keys don't count towards this limit. */
+/* Stores up to `max` (at least 1) records in `records`, borrowed until the next change, and returns their number. Sets
+   cursor->done at the end. A call visits at most 8 × max keys, so it may return fewer records, even 0, before the end.
+   At the current revision, deleted keys don't count toward that limit. */
 size_t store_cursor_next(const struct store *store, struct store_cursor *cursor, const struct store_record **records,
                          size_t max);
 
 /* ---- history ---- */
 
-/* Returns records after `revision` in order of (mod_revision, sub_revision), borrowed, and their number; 0 if there are
-   no more at present. `position` continues a walk, also after further changes: set it to 0 first, and the function
-   advances it. The walk skips changes that were compacted, without an error; the caller must compare with
-   store_compacted_revision to notice this. The changes of the open transaction aren't included. */
+/* Iterates over the committed changes after `revision`, in (mod_revision, sub_revision) order. Stores up to `max`
+   borrowed records, and returns their number; 0 means that there are no more for now. *position is an opaque cursor
+   that starts at 0, and stays valid across writes. Compacted changes are skipped silently; compare with
+   store_compacted_revision to detect that. */
 size_t store_history_next(const struct store *store, store_revision revision, uint64_t *position,
                           const struct store_record **records, size_t max);
 
-/* These two walk backwards. store_history_end returns the place after the last change up to `revision`.
-   store_history_before returns the change before a place, borrowed, or NULL if that is compacted. The next place is one less. */
+/* Backward iteration. store_history_end returns the position after the last change at or before `revision`.
+   store_history_before returns the change before a position, borrowed, or NULL if it is compacted. Decrement the
+   position to continue. */
 uint64_t store_history_end(const struct store *store, store_revision revision);
 const struct store_record *store_history_before(const struct store *store, uint64_t position);
 /* Returns the key's last change up to `revision`, which must be readable: a version or a tombstone, borrowed. Returns NULL if
@@ -116,50 +114,47 @@ const struct store_record *store_history_before(const struct store *store, uint6
 const struct store_record *store_last_change(const struct store *store, struct bytes key, store_revision revision);
 
 /*
- * Compacts the history: from now on nothing below `revision` can be read, and the history starts at `revision`.
- * store_compact_step frees the memory of everything that no revision shows any more, in slices: versions that were
- * superseded at or before `revision`, and tombstones before it. (A tombstone that a newer version superseded is freed
- * with that version's slot.) The changes at `revision` itself stay until the next compaction, even tombstones, since a
- * watcher may start there. Takes O(log n) and a bounded walk. No transaction may be open. Errors: ERR_COMPACTED if
- * `revision` isn't above the compacted one; ERR_FUTURE_REVISION if it is above the current one.
+ * Compacts the history, so that revisions below `revision` can no longer be read. Takes O(log n), and frees nothing:
+ * store_compact_step later frees the versions that were superseded at or before `revision`, and the tombstones before
+ * it. The changes of `revision` itself, including tombstones, stay until the next compaction, because a watcher may
+ * start there. No transaction may be open.
+ *
+ * Errors: ERR_COMPACTED if `revision` isn't above the compacted revision; ERR_FUTURE_REVISION if it is above the
+ * current one.
  */
 enum error store_compact(struct store *store, store_revision revision);
-/* Frees the memory of up to `max` history slots. Returns true if there is more to do. Pinned versions aren't freed and
-   don't count as more to do; call this again after store_unpin. No transaction may be open. */
+/* Frees the memory of up to `max` compacted history slots. Returns true if there is more to do. Pinned versions are
+   neither freed nor reported as more to do, so call it again after store_unpin. No transaction may be open. */
 bool store_compact_step(struct store *store, size_t max);
 
-/* Pins a revision, and returns the pin's handle. While the pin exists, all versions that are visible at `revision` or
-   were superseded after it stay in memory, and so does the history from `revision` on. There may be several pins.
-   `revision` must be neither below the compacted one nor above the current one. */
+/* Pins a revision between the compacted and the current one, and returns a handle for store_unpin. Until then,
+   compaction frees neither the versions that are visible at `revision` or later, nor the history from `revision` on. */
 uint32_t store_pin(struct store *store, store_revision revision);
 void store_unpin(struct store *store, uint32_t pin);
 
 /*
- * Returns the bytes that a compaction at the current revision would release. This number is compared with the history
- * budget. The number is the sum, over all changes after the compacted revision, of
+ * Returns the size of the history: the bytes that compacting at the current revision would release. The history budget
+ * (kv/retention.h) limits this value. It is the sum, over all changes after the compacted revision, of
  *
- *     the bytes of the version that the change superseded, unless that is a tombstone,
- *     and the bytes of the change itself, if it is a tombstone
+ *     the size of the version that the change superseded, unless that is a tombstone,
+ *     plus the size of the change itself, if it is a tombstone
  *
- * where a record's bytes are STORE_RECORD_COST_BYTES + key + value. store_compact changes this number at once. The
- * number depends only on the changes and on the compacted revision, not on steps and pins, and is the same after a
- * snapshot was loaded. O(1).
+ * where a record's size is STORE_RECORD_COST_BYTES + key + value. The value depends only on the changes and the
+ * compacted revision, not on compaction steps or pins, so it is the same on every member and after loading a snapshot.
+ * O(1).
  */
 uint64_t store_history_bytes(const struct store *store);
-/* Returns the lowest revision at which a compaction leaves at most `bytes` of history. Returns the compacted revision
-   if there is no more than that already. O(log n). */
+/* Returns the lowest revision at which compacting leaves at most `bytes` of history. Returns the compacted revision if
+   the history is already that small. O(log n). */
 store_revision store_revision_within_budget(const struct store *store, uint64_t bytes);
-/* Returns the bytes that all compactions of this store have released so far, counted in the same way. The number only
-   grows. O(1). */
+/* Returns the cumulative bytes of history that have been compacted, measured like store_history_bytes. O(1). */
 uint64_t store_compacted_bytes(const struct store *store);
-/* Returns the value that store_compacted_bytes can reach before a compaction releases anything that is visible at
-   `revision`. This revision must be readable now. If the number grows beyond this value, a pin at `revision` keeps the
-   difference in memory. O(log n). */
+/* Returns what store_compacted_bytes would be after compacting at `revision`, which must be readable. Once
+   store_compacted_bytes exceeds this value, the difference is the memory that a pin at `revision` retains. O(log n). */
 uint64_t store_compacted_bytes_at(const struct store *store, store_revision revision);
 /* Returns the bytes of the keys and values of all live versions. O(1). */
 uint64_t store_live_bytes(const struct store *store);
-/* Returns the number of changes that were ever made, whether they are still in the history or not. The number only
-   grows. O(1). */
+/* Returns a counter of changes, including compacted ones. It only grows. O(1). */
 uint64_t store_change_count(const struct store *store);
 /* Returns the number of live keys. O(1). */
 uint64_t store_key_count(const struct store *store);
@@ -168,22 +163,26 @@ uint64_t store_put_count(const struct store *store);
 uint64_t store_delete_count(const struct store *store);
 /* Returns an estimate of the memory that the store has allocated. O(1). */
 uint64_t store_memory_bytes(const struct store *store);
-/* Returns the same without compacted data that waits for store_compact_step or store_unpin. This leaves the live
-   versions, the history, and the structures to find them. O(1). */
+/* Returns store_memory_bytes minus compacted data that hasn't been freed yet. O(1). */
 uint64_t store_used_bytes(const struct store *store);
 
 /* ---- digests ---- */
 
 /*
- * Returns the digest of the live keys from *next_key on; an empty *next_key means the first key. The digest ends after
- * `keys_max` keys, or with the key that brings the total size of keys and values to `bytes_max` or more. So a long
- * value is always covered as a whole. Both limits are at least 1. *next_key is set to the key to continue from, or is
- * empty at the end. No transaction may be open. Takes O(keys_max + log n) and the time to read the bytes, however many
- * dead keys lie in between.
+ * Returns a digest of a run of live keys, for comparison between members (kv/content_scrub.h).
+ *
+ * The digest covers each key's newest version with all its fields, and the key's lease. It excludes superseded versions
+ * and tombstones, which each member frees at its own pace. It is therefore the same on all members at the same applied
+ * index.
+ *
+ * The run starts at *next_key (empty: the first key). It ends after `keys_max` keys, or with the key that brings the
+ * size of keys and values to at least `bytes_max`. Both limits must be at least 1. *next_key is set to the key to
+ * continue from, or cleared at the end of the store. No transaction may be open. Takes O(keys_max + log n) plus the
+ * time to read the bytes, regardless of the number of tombstones.
  */
 uint64_t store_digest(const struct store *store, struct buffer *next_key, uint32_t keys_max, uint64_t bytes_max);
 
-/* Walks through everything and CHECKs the invariants (order, counts, chains, history, byte totals). For tests. O(n). */
+/* CHECKs all invariants: order, counts, version chains, history and byte totals. For tests. O(n). */
 void store_verify(const struct store *store);
 
 #endif

@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "store/store_internal.h"
 
-/* Flags in a snapshot: the first one is part of the TTL, the second one of the remaining time. */
+/* Snapshot flags, stored in the top bit of the TTL and of the remaining TTL, respectively. */
 #define KEY_BOUND_BIT (1ull << 63)
 #define REVOKING_BIT (1ull << 63)
 
@@ -46,7 +46,7 @@ enum error store_lease_revoke(struct store *store, uint64_t id, uint64_t *delete
     const struct store_record **keys = mem_alloc((count + 1) * sizeof keys[0]);
     lease_first_keys(lease, count, keys);
     if (is_last_batch) {
-        lease_table_detach_all(table, lease); /* needn't be detached one by one */
+        lease_table_detach_all(table, lease); /* faster than detaching the keys one by one */
     } else {
         lease->is_revoking = true;
     }
@@ -104,7 +104,7 @@ void store_leases_encode(const struct store *store, struct buffer *out)
 
 enum error store_leases_decode(struct store *store, struct bytes payload)
 {
-    /* Keys attach themselves to existing leases, so the leases come first. */
+    /* Leases must be loaded before keys, because a loaded key is attached only to an existing lease. */
     if (payload.size % STORE_LEASE_ITEM_BYTES != 0 || store->index.keys > 0) return ERR_CORRUPT_FILE;
     struct reader reader = reader_of(payload);
     while (reader_left(&reader) > 0) {

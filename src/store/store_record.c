@@ -8,7 +8,8 @@
 _Static_assert(sizeof(struct store_record) == 24, "a key costs no more than it must");
 _Static_assert(_Alignof(max_align_t) >= STORE_RECORD_ALIGNMENT, "so malloc aligns records enough");
 
-/* The first version of a key needs no origin, since the key was created by this put. */
+/* Chooses which optional fields the record needs. A key's first version needs no origin: its version is 1, and its
+   create revision is its mod revision. */
 static void record_choose_layout(struct store_record *record, const struct store_record_numbers *numbers)
 {
     record->is_tombstone = numbers->version == 0;

@@ -1,16 +1,16 @@
 /*
- * store_record.h - one version of a key, in one allocation.
+ * store_record.h - one version of a key, in a single allocation.
  *
- * Most versions were put once, were the only change of their revision, and have no lease. For these, the fixed part of
- * 24 bytes is enough. Less common fields are stored in words of 4 bytes between the fixed part and the key, and only if
- * they are needed:
+ * Most records are a key's first version, the only change of their revision, and have no lease. They need only the
+ * fixed header of 24 bytes. Other fields are optional, and are stored in 4-byte words between the header and the key:
  *
- *     fixed part │ sub revision (1 word) │ origin (2 or 4 words) │ lease (2 words) │ key │ value
+ *     header │ sub revision (1 word) │ origin (2 or 4 words) │ lease (2 words) │ key │ value
  *
- * Once a record is made, only `previous` and `refs` change.
+ * The *origin* is the pair of version and create revision.
  *
- * Records have a reference count (`refs`), which only the core thread uses. The store holds one reference. A caller
- * that keeps a record after the call must take its own reference.
+ * A record is immutable, except for its link to the previous version and its reference count. The count isn't atomic:
+ * only the core thread may use it. The store holds one reference. A caller that keeps a record across changes of the
+ * store must take its own.
  */
 #ifndef CORACLE_STORE_STORE_RECORD_H
 #define CORACLE_STORE_STORE_RECORD_H
@@ -24,9 +24,9 @@
 #define STORE_RECORD_ALIGNMENT 16u
 
 /*
- * The bytes that a record counts for in addition to its key and value, in the history budget and in the limits of a
- * transaction. All members must count alike, whatever their release is, so this number doesn't depend on the struct. It
- * covers the struct, the numbers behind it, and the allocator's overhead.
+ * The accounted overhead of a record, in the history budget and in transaction limits. It approximates the header, the
+ * optional fields and the allocator's overhead. It is a constant rather than a sizeof, because members of all releases
+ * must compute the same totals.
  */
 #define STORE_RECORD_COST_BYTES 56u
 
@@ -36,16 +36,16 @@ struct store_record {
     store_revision mod_revision;
     uint32_t value_bytes;
     uint32_t refs : 24;
-    uint32_t number_words : 3; /* words of 4 bytes before the key */
+    uint32_t number_words : 3; /* number of 4-byte words before the key */
     uint32_t is_tombstone : 1;
     uint32_t has_sub_revision : 1; /* otherwise the sub revision is 0 */
-    /* The tail has the version, and the difference between mod_revision and create_revision. If neither this nor
-       has_long_origin is set, this is the key's first version. */
+    /* The tail has a u32 version and a u32 mod_revision - create_revision. Without this flag or has_long_origin, the
+       record is a first version or a tombstone. */
     uint32_t has_origin : 1;
-    /* The tail has version and create_revision with 8 bytes each, since they don't fit into 4. */
+    /* The tail has a 64-bit version and create_revision, because 32 bits aren't enough. */
     uint32_t has_long_origin : 1;
     uint32_t has_lease : 1;
-    uint8_t tail[]; /* the numbers, the key, and the value */
+    uint8_t tail[]; /* optional fields, key, value */
 };
 
 /* ---- fields ---- */
@@ -71,7 +71,7 @@ static inline uint32_t store_record_sub_revision(const struct store_record *reco
     return record->has_sub_revision ? get_u32(record->tail) : 0;
 }
 
-/* Returns 1 for the first put after the key was created, and 0 for a tombstone. */
+/* Returns the number of puts since the key was created, including this one. Returns 0 for a tombstone. */
 static inline int64_t store_record_version(const struct store_record *record)
 {
     const uint8_t *origin = record->tail + 4u * record->has_sub_revision;
@@ -95,14 +95,13 @@ static inline uint64_t store_record_lease(const struct store_record *record)
     return record->has_lease ? get_u64(record->tail + 4u * record->number_words - 8) : 0;
 }
 
-/* Returns the key's older version, or NULL. The link belongs to the store, which cuts it when the older version is
-   freed. */
+/* Returns the key's previous version, or NULL. The store owns the link, and clears it when it frees that version. */
 static inline struct store_record *store_record_previous(const struct store_record *record)
 {
     return (struct store_record *)((uintptr_t)record->previous_address * STORE_RECORD_ALIGNMENT);
 }
 
-/* Returns the bytes that the record counts for. */
+/* Returns the record's accounted size, including STORE_RECORD_COST_BYTES. */
 static inline uint64_t store_record_bytes(const struct store_record *record)
 {
     return (uint64_t)STORE_RECORD_COST_BYTES + record->key_bytes + record->value_bytes;
@@ -121,22 +120,22 @@ static inline bool store_record_is_older(const struct store_record *a, const str
                                               : store_record_sub_revision(a) < store_record_sub_revision(b);
 }
 
-/* ---- life ---- */
+/* ---- allocation and references ---- */
 
 struct store_record_numbers {
     store_revision create_revision; /* 0 in a tombstone */
     store_revision mod_revision;
-    int64_t version; /* 0 makes a tombstone */
+    int64_t version; /* 0 for a tombstone */
     uint64_t lease;  /* 0 if there is none */
     uint32_t sub_revision;
 };
 
-/* Copies key and value. The caller gets the only reference. */
+/* Allocates a record with copies of key and value. The caller owns the only reference. */
 struct store_record *store_record_alloc(struct bytes key, struct bytes value,
                                         const struct store_record_numbers *numbers);
 void store_record_set_previous(struct store_record *record, struct store_record *previous);
 
-/* Takes a reference. A record with more than 16 million references is never freed. */
+/* Takes a reference. The count saturates at 2^24 - 1, after which the record is never freed. */
 struct store_record *store_record_ref(struct store_record *record);
 void store_record_unref(struct store_record *record);
 

@@ -27,8 +27,8 @@ static inline void range_append_prefix_end(struct bytes prefix, struct buffer *o
     out->data[out->size - 1]++;
 }
 
-/* Returns true if a range with this range_end has no end. In that case the range_end is exactly "\0"; a longer text
-   that begins with a zero byte is a normal end. */
+/* Returns true if range_end is exactly "\0", which means unbounded. A longer key that starts with a zero byte is an
+   ordinary end. */
 static inline bool range_is_endless(struct bytes range_end)
 {
     return range_end.size == 1 && range_end.data[0] == 0;
@@ -46,12 +46,12 @@ enum range_target {
 
 struct range_request {
     struct bytes key, range_end;
-    store_revision revision; /* 0 for the present state */
+    store_revision revision; /* 0 for the current revision */
     int64_t limit;           /* 0 or less if there is none */
     enum range_order order;
     enum range_target target;
     bool keys_only, count_only;
-    bool serializable; /* any member may answer from its own state; only the API uses this */
+    bool serializable; /* may be served from local, possibly stale state; only the API reads this */
     store_revision mod_min, mod_max, create_min, create_max; /* 0 if there is no bound */
 };
 
@@ -107,8 +107,8 @@ struct txn_op {
     };
 };
 
-/* The largest depth of nested transactions, including the outermost one. etcd's limit on operations has the same
-   effect. */
+/* The maximum nesting depth of transactions, including the outermost one. etcd's limit on operations implies a similar
+   bound. */
 #define TXN_DEPTH_MAX 130u
 
 #endif

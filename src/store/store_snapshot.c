@@ -4,8 +4,8 @@
 #include "base/mem.h"
 #include "store/store_internal.h"
 
-/* A slice looks at one key for every TARGET_BYTES_PER_KEY of its target size, plus KEYS_MIN keys, since some keys yield
-   nothing. */
+/* Some keys yield no item, so a step also limits the keys that it visits: KEYS_MIN, plus one per TARGET_BYTES_PER_KEY
+   of its target size. */
 #define TARGET_BYTES_PER_KEY 64u
 #define KEYS_MIN 64u
 
@@ -34,7 +34,7 @@ bool snapshot_item_next(struct reader *chunk, struct snapshot_item *out)
     out->sub_revision = reader_u32(chunk);
     out->key = reader_bytes(chunk, key_bytes);
     out->value = reader_bytes(chunk, value_bytes);
-    /* A store treats an item without a version as a deletion. */
+    /* Version 0 denotes a tombstone in the store, so it is invalid in a put. */
     bool valid = (flags & ~(FLAG_SAME_KEY | FLAG_DELETION)) == 0 && (out->is_deletion || out->version != 0);
     chunk->failed = chunk->failed || !valid;
     out->bytes = bytes_of(begin, (size_t)(chunk->at - begin));
@@ -69,8 +69,8 @@ void snapshot_item_append(struct buffer *chunk, const struct snapshot_item *item
     buffer_append(chunk, item->value.data, item->value.size);
 }
 
-/* Returns the key with this number. The order of the keys is that of their numbers. The keys are short, since there may
-   be a million. */
+/* Builds the placeholder key with this number. It is big-endian, so that keys sort by number, and short, because a
+   snapshot may have a million of them. */
 static struct bytes absent_key(uint32_t number, uint8_t key[static ABSENT_KEY_BYTES])
 {
     key[0] = 0;
@@ -106,8 +106,7 @@ void store_snapshot_begin(struct store *store, struct store_snapshot_writer *wri
     *writer = (struct store_snapshot_writer){
         .revision = store->revision,
         .compacted_revision = store->compacted_revision,
-        /* Don't pin `revision`: the versions that were superseded between the two revisions are part of the
-           snapshot. */
+        /* Pin the compacted revision, not the current one: the snapshot includes the history between the two. */
         .pin = store_pin(store, store->compacted_revision),
     };
 }
@@ -136,28 +135,28 @@ static void snapshot_append_record(struct buffer *out, const struct store_record
     snapshot_item_append(out, &item);
 }
 
-/* Returns true if the snapshot contains this version, if that is the newest one it may contain. A deletion before the
-   compacted revision leaves nothing that can be read. */
+/* Returns false for a tombstone below the compacted revision, which leaves nothing readable. */
 static bool snapshot_includes(const struct store_snapshot_writer *writer, const struct store_record *record)
 {
     return !store_record_is_tombstone(record) || record->mod_revision >= writer->compacted_revision;
 }
 
-/* Returns the version to write after `record`, or NULL. The older end of the chain may be compacted, but not freed
+/* Returns the version to write after `record`, or NULL. Skips the end of the chain that is compacted but not freed
    yet. */
 static const struct store_record *snapshot_next_version(const struct store_snapshot_writer *writer,
                                                         const struct store_record *record)
 {
     const struct store_record *previous = store_record_previous(record);
     if (!previous) return NULL;
-    /* A version that was superseded at the compacted revision is kept only if it is of that revision, too. */
+    /* A version that was superseded at or before the compacted revision is included only if it belongs to that
+       revision. */
     if (record->mod_revision <= writer->compacted_revision && previous->mod_revision < writer->compacted_revision) {
         return NULL;
     }
     return snapshot_includes(writer, previous) ? previous : NULL;
 }
 
-/* Continues writer->version's chain until `out` has `limit_bytes`. */
+/* Appends versions, starting at writer->version, until the chain ends or `out` reaches `limit_bytes`. */
 static void snapshot_append_versions(struct store_snapshot_writer *writer, bool same_key, size_t limit_bytes,
                                      struct buffer *out)
 {
@@ -194,7 +193,7 @@ void store_snapshot_next(struct store *store, struct store_snapshot_writer *writ
     if (!writer->version && !index_path_record(&store->index, &path)) {
         writer->done = true;
     } else if (last) {
-        /* Continue with the successor of this key. The key itself may be gone by then, or may be the last one. */
+        /* Resume at the smallest key after this one. This works even if the key is removed before the next step. */
         buffer_clear(&writer->next_key);
         struct bytes key = store_record_key(last);
         buffer_append(&writer->next_key, key.data, key.size);
@@ -208,8 +207,8 @@ struct store_loader {
     struct store *store;
     store_revision revision;
     store_revision compacted_revision;
-    struct store_record *last; /* record of the item before, which is the end of its chain so far; or NULL */
-    uint64_t slots;            /* number of records so far that belong into the history */
+    struct store_record *last; /* the previous item's record, which is the tail of its chain so far; or NULL */
+    uint64_t slots;            /* number of loaded records that need a history slot */
     bool failed;
 };
 
@@ -231,8 +230,8 @@ void store_loader_free(struct store_loader *loader)
     mem_free(loader);
 }
 
-/* Returns true if the chain may end with this record: the version that it superseded must be compacted or a tombstone,
-   or must never have existed. */
+/* Returns true if a version chain may end with this record: it is the key's first version, or its predecessor is
+   compacted. */
 static bool loader_chain_may_end(const struct store_loader *loader, const struct store_record *record)
 {
     return record->mod_revision <= loader->compacted_revision || store_record_version(record) == 1;
@@ -247,7 +246,7 @@ static bool record_may_supersede(const struct store_record *newer, const struct 
            store_record_create_revision(newer) == store_record_create_revision(older);
 }
 
-/* Returns true if a version is valid by itself. */
+/* Validates an item on its own, without regard to its neighbors. */
 static bool loader_item_is_valid(const struct store_loader *loader, const struct snapshot_item *item)
 {
     if (item->mod_revision < 2 || item->mod_revision > loader->revision) return false;
@@ -257,7 +256,8 @@ static bool loader_item_is_valid(const struct store_loader *loader, const struct
                               : item->create_revision <= item->mod_revision;
 }
 
-/* Adds an item's record to the index, or to the chain of the item before. Returns false if the item doesn't fit. */
+/* Adds an item to the index, or to the previous item's version chain. Returns false if it is invalid or out of
+   order. */
 static bool loader_add_item(struct store_loader *loader, const struct snapshot_item *item)
 {
     struct store *store = loader->store;
@@ -275,11 +275,11 @@ static bool loader_add_item(struct store_loader *loader, const struct snapshot_i
                                            .sub_revision = item->sub_revision};
     struct store_record *record = store_record_new(store, key, item->value, &numbers);
     if (item->same_key) {
-        /* If a version was superseded at or before the compacted revision, it is left only if it is of that revision
-           itself. */
+        /* A version that was superseded at or before the compacted revision is valid only if it belongs to that
+           revision. */
         bool is_retained =
             last->mod_revision > loader->compacted_revision || record->mod_revision >= loader->compacted_revision;
-        store_record_set_previous(last, record); /* so that it is freed with the store */
+        store_record_set_previous(last, record); /* link it first, so that store_free frees it on error */
         if (!is_retained || !record_may_supersede(last, record)) return false;
     } else {
         index_append(&store->index, record);
@@ -300,12 +300,12 @@ enum error store_loader_feed(struct store_loader *loader, struct bytes payload)
     return loader->failed ? ERR_CORRUPT_FILE : ERR_OK;
 }
 
-/* A walk over all changes since a revision, key by key. */
+/* Iterates over all changes from revision `first` on, in key order. */
 struct change_iterator {
     const struct store *store;
     store_revision first;
     struct index_path path;
-    struct store_record *next; /* in the chain of the key */
+    struct store_record *next; /* next version of the current key */
 };
 
 static struct change_iterator change_iterator_of(const struct store *store, store_revision first)
@@ -315,8 +315,8 @@ static struct change_iterator change_iterator_of(const struct store *store, stor
     return changes;
 }
 
-/* The number of changes in a group. A caller that looks something up for each change does so for a whole group, so that
-   the look-ups wait for memory at the same time. */
+/* Changes are returned in groups of this size, so that the caller can prefetch for a group and overlap its cache
+   misses. */
 #define CHANGES_GROUP 32u
 
 /* Returns the number of changes in `out`, or 0 at the end. */
@@ -336,7 +336,7 @@ static uint32_t change_iterator_next(struct change_iterator *changes, struct sto
     return count;
 }
 
-/* Counts the changes of each revision: those of `first` in ends[1], and so on. */
+/* Counts the changes of revision `first` + i in ends[i + 1]. */
 static void loader_count_changes(const struct store *store, store_revision first, uint64_t *ends)
 {
     struct store_record *group[CHANGES_GROUP];
@@ -347,8 +347,8 @@ static void loader_count_changes(const struct store *store, store_revision first
     }
 }
 
-/* Puts the records into the history. `ends` begins with a 0, followed by the end of each revision's slots. Returns
-   false if the changes of a revision aren't numbered without a gap. */
+/* Stores each record in its history slot. Revision `first` + i has the slots [ends[i], ends[i + 1]). Returns false if a
+   revision's sub revisions have a gap or a duplicate. */
 static bool loader_fill_history(struct store *store, store_revision first, const uint64_t *ends)
 {
     struct store_record *group[CHANGES_GROUP];
@@ -368,16 +368,16 @@ static bool loader_fill_history(struct store *store, store_revision first, const
 }
 
 /*
- * Puts the records into revision order. The revisions from `first` on have no gaps, and neither do the sub revisions
- * within a revision. So the number of changes in each revision determines each record's slot. Returns false if there is
- * a gap, or if a change exists twice.
+ * Builds the history with a counting sort. Revisions from `first` on are consecutive, and so are the sub revisions of
+ * each, so the number of changes per revision determines every record's slot. Returns false if there is a gap or a
+ * duplicate.
  */
 static bool loader_build_history(struct store_loader *loader, store_revision first)
 {
     struct store *store = loader->store;
     if (loader->revision < first) return loader->slots == 0;
     uint64_t revisions = (uint64_t)(loader->revision - first) + 1;
-    /* This also limits the array to the size of the records that it is for. */
+    /* Every revision has at least one change. This check also bounds the allocation below for corrupt input. */
     if (revisions > loader->slots) return false;
     uint64_t *ends = mem_alloc_zero((revisions + 1) * sizeof ends[0]);
     loader_count_changes(store, first, ends);

@@ -1,16 +1,14 @@
 /*
- * treap.h - an intrusive ordered tree, balanced by random priorities.
+ * treap.h - an intrusive binary search tree, balanced by random priorities.
  *
- * The links are part of the ordered elements, which the caller owns. The treap allocates nothing. The caller's compare
- * function defines the order. A tree must not have two equal links. To search, the caller follows `left` and `right`
- * itself.
+ * Links are embedded in the caller's elements, so the treap allocates nothing. The caller's compare function defines
+ * the order, and no two links may be equal. To search, the caller follows `left` and `right` itself.
  *
- * A caller may keep data about whole subtrees in its nodes, such as the greatest end of an interval. Then it gives an
- * `update` function, which is called for each link whose subtree changed, children first.
+ * To augment the tree with per-subtree data, such as the greatest end of an interval, supply an `update` function. It
+ * is called bottom-up for each link whose subtree changed.
  *
- * The caller chooses the priorities. If they are drawn from a seed that clients don't know, the expected depth is about
- * 2 × log2(n) for any order of insertion. The recursion is as deep as the tree. The order of the links doesn't depend
- * on the priorities.
+ * The caller chooses the priorities. If clients can't predict them, the expected depth is about 2 × log2(n) for any
+ * insertion order. Recursion is as deep as the tree.
  */
 #ifndef CORACLE_STORE_TREAP_H
 #define CORACLE_STORE_TREAP_H

@@ -11,12 +11,12 @@
 #define DELETED_KEYS_PER_VISIT 8u
 #define LEASED_KEY_VISITS 4u
 
-/* The transaction's own puts, in both branches. Its ranges may find them, although the store doesn't have them yet. */
+/* The puts in both branches of the transaction. Its ranges may return them, although they aren't in the store yet. */
 struct own_puts {
     const struct put_request **puts; /* sorted by key */
     struct own_sum {
         uint64_t without_values, values;
-    } * sums; /* sums[N] is the sum over the first N puts, so there is one more sum than puts */
+    } * sums; /* prefix sums: sums[i] covers the first i puts */
     uint32_t count, capacity;
     bool indexed;
 };
@@ -25,7 +25,7 @@ struct txn_cost {
     const struct store *store;
     const struct txn *root;
     struct own_puts own;
-    uint64_t visits; /* number of looks at keys and changes so far */
+    uint64_t visits; /* key visits so far */
 };
 
 /* Charges the cost of sorting by value. It depends on the values' common prefixes, so it is measured by a trial run. */
@@ -57,7 +57,7 @@ static uint64_t response_record_bytes(const struct store_record *record, bool wi
            (with_value ? txn_response_value_bytes(record->value_bytes) : 0);
 }
 
-/* Looks at the range as range_collect would, but stops where a limit is passed. */
+/* Estimates the size of a range's response, and charges its key visits. Stops early once a limit is exceeded. */
 static uint64_t range_response_bytes(struct txn_cost *cost, const struct range_request *request)
 {
     const struct store *store = cost->store;
@@ -71,7 +71,7 @@ static uint64_t range_response_bytes(struct txn_cost *cost, const struct range_r
                    ? response_record_bytes(record, with_values)
                    : 0;
     }
-    if (range_check_revision(store, request->revision) != ERR_OK) return 0; /* the transaction will be refused */
+    if (range_check_revision(store, request->revision) != ERR_OK) return 0; /* the transaction will fail */
     if (range_span_is_empty(&span)) return 0;
     uint64_t changes = range_count_changes(store, request->revision);
     bool counted = changes != UINT64_MAX;
@@ -84,7 +84,7 @@ static uint64_t range_response_bytes(struct txn_cost *cost, const struct range_r
         const struct store_record *batch[64];
         size_t max = left < ARRAY_COUNT(batch) ? (size_t)left : ARRAY_COUNT(batch);
         size_t count = store_cursor_next(store, &cursor, batch, max);
-        cost->visits += max; /* includes keys that were deleted since */
+        cost->visits += max; /* charge the full batch, because deleted keys are visited too */
         for (size_t i = 0; i < count && !request->count_only; i++)
             bytes += response_record_bytes(batch[i], with_values);
         left -= count;
@@ -94,7 +94,7 @@ static uint64_t range_response_bytes(struct txn_cost *cost, const struct range_r
     return bytes;
 }
 
-/* ---- the transaction's own puts in its ranges ---- */
+/* ---- ranges that read the transaction's own puts ---- */
 
 static void own_puts_gather(struct own_puts *own, const struct txn *txn);
 
@@ -152,8 +152,8 @@ static uint32_t own_puts_count_below(const struct own_puts *own, struct bytes ke
     return low;
 }
 
-/* Returns the most bytes that the transaction's own puts can add to the range. This includes puts that come after the
-   range, or that replace a version that was counted already. */
+/* Returns an upper bound on the bytes that the transaction's own puts add to the range's response. It includes puts
+   that are executed after the range, or that overwrite a key that was already counted. */
 static uint64_t own_puts_bytes(struct txn_cost *cost, const struct range_request *request)
 {
     if (request->count_only || request->revision != 0) return 0;
@@ -168,7 +168,7 @@ static uint64_t own_puts_bytes(struct txn_cost *cost, const struct range_request
     return request->keys_only ? bytes : bytes + own->sums[end].values - own->sums[first].values;
 }
 
-/* ---- the whole ---- */
+/* ---- response size ---- */
 
 static uint64_t txn_response_bytes(struct txn_cost *cost, const struct txn *txn);
 
@@ -219,9 +219,9 @@ bool txn_exceeds_limits(const struct store *store, const struct txn *txn)
     return cost_exceeds_limits(&cost, bytes);
 }
 
-/* ---- time ---- */
+/* ---- execution cost ---- */
 
-/* The keys of a range are deleted with whole leaves (key_index.h), but keys with a lease are detached one by one. */
+/* A range is deleted a leaf at a time (key_index.h), which is cheap, but leased keys are detached one by one. */
 static uint64_t deletion_visits(const struct store *store, const struct delete_request *request)
 {
     uint64_t keys = span_visits(store, request->key, request->range_end), leased = store_leased_key_count(store);

@@ -7,17 +7,17 @@
 
 struct txn_evaluation {
     const struct store *store;
-    struct store *writable;  /* NULL if this only reads */
-    struct arena *arena;     /* NULL if nothing is collected */
+    struct store *writable;  /* NULL for a read-only transaction */
+    struct arena *arena;     /* NULL if no response is built */
     uint64_t response_bytes; /* bytes collected so far, counted as in txn_exceeds_limits */
-    uint64_t work_end;       /* limit for work_done(); ranges that need more aren't answered either */
+    uint64_t work_end;       /* limit on work_done(); a range that exceeds it makes the response too large */
 };
 
-/* The branch that each transaction of the tree takes, in the order in which the transactions are visited. */
+/* The branch that each transaction in the tree selected, in preorder. */
 struct txn_branches {
     bool *succeeded;
     uint32_t count, next;
-    uint64_t visits; /* number of looks at keys by the compares */
+    uint64_t visits; /* key visits of the compares */
 };
 
 /* ---- compares ---- */
@@ -37,13 +37,13 @@ static bool compare_result_holds(enum compare_result wanted, int order)
     CHECK(false);
 }
 
-/* A key that doesn't exist compares as zeros. In that case `record` is NULL. */
+/* `record` is NULL for a missing key, whose numeric fields compare as 0. */
 static bool compare_record(const struct txn_compare *compare, const struct store_record *record)
 {
     int64_t number = 0;
     switch (compare->target) {
     case COMPARE_VALUE:
-        /* A key that doesn't exist has no value, not even an empty one. */
+        /* As in etcd, every value comparison fails for a missing key. */
         if (record == NULL) return false;
         return compare_result_holds(compare->result, bytes_compare(store_record_value(record), compare->value));
     case COMPARE_VERSION:
@@ -106,7 +106,7 @@ static const struct txn_op *txn_branch(const struct txn *txn, bool succeeded, ui
     return succeeded ? txn->success : txn->failure;
 }
 
-/* Evaluates the compares, and continues only in the selected branches. Ends early after too many looks. */
+/* Evaluates the compares, descending only into selected branches. Stops early once TXN_VISITS_MAX is exceeded. */
 static void txn_select_branches(const struct store *store, const struct txn *txn, struct txn_branches *branches)
 {
     bool succeeded = true;
@@ -134,7 +134,8 @@ static enum error txn_check_put(const struct store *store, const struct put_requ
     return store_get(store, put->key, 0, &record) == ERR_OK ? ERR_OK : ERR_KEY_MISSING;
 }
 
-/* In a transaction, a negative revision doesn't mean the present state, but one that was compacted long ago. */
+/* Within a transaction, only revision 0 means the current one. A negative revision is treated as compacted, except for
+   -1 before the first compaction. */
 static enum error txn_check_range(const struct store *store, const struct range_request *range)
 {
     store_revision first = store->compacted_revision > 0 ? store->compacted_revision : -1;
@@ -158,13 +159,14 @@ static enum error txn_check_selected(const struct store *store, const struct txn
 
 /* ---- operations ---- */
 
-/* Returns the revision that a reader of the present state sees. */
+/* Returns the current revision, counting the open transaction if it has changed anything. */
 static store_revision txn_visible_revision(const struct store *store)
 {
     return store->revision + (store->in_transaction && store->sub_revision > 0 ? 1 : 0);
 }
 
-/* A member that collects nothing must make the same changes. So the size of the answer must not affect the changes. */
+/* Returns true while records are added to the response. Only the proposing member builds a response, so this must never
+   affect what the transaction writes. */
 static bool txn_is_collecting(const struct txn_evaluation *evaluation)
 {
     return evaluation->arena != NULL && evaluation->response_bytes <= TXN_RESPONSE_BYTES_MAX;
@@ -203,7 +205,7 @@ static void txn_execute_range(struct txn_evaluation *evaluation, const struct ra
     struct range_result result;
     uint64_t now = work_done(), work_left = now < evaluation->work_end ? evaluation->work_end - now : 0;
     enum error error = range_collect_limited(evaluation->store, range, work_left, &result);
-    CHECK(error == ERR_OK || error == ERR_TOO_LARGE); /* checked before, with no compaction in between */
+    CHECK(error == ERR_OK || error == ERR_TOO_LARGE); /* the revision was validated earlier */
     if (error == ERR_TOO_LARGE) {
         evaluation->response_bytes = TXN_RESPONSE_BYTES_MAX + 1ull;
         return;
@@ -299,9 +301,9 @@ static void txn_execute_branch(struct txn_evaluation *evaluation, const struct t
     }
 }
 
-/* ---- the whole ---- */
+/* ---- entry points ---- */
 
-/* `changing` is the store, or NULL for a transaction that only reads. */
+/* `writable` is the store, or NULL for a read-only transaction. */
 static struct txn_evaluation evaluation_of(const struct store *store, struct store *writable, struct arena *arena)
 {
     return (struct txn_evaluation){
@@ -408,11 +410,11 @@ bool txn_may_put(const struct txn *txn)
     return ops_may_put(txn->success, txn->success_count) || ops_may_put(txn->failure, txn->failure_count);
 }
 
-/* ---- keeping answers ---- */
+/* ---- references to a response's records ---- */
 
 void txn_response_ref(struct txn_response *response)
 {
-    /* Only the store may change its records. References are the exception. */
+    /* Records are const outside the store, except for their reference counts. */
     for (uint32_t i = 0; i < response->record_count; i++) store_record_ref((struct store_record *)response->records[i]);
     for (uint32_t i = 0; i < response->response_count; i++) txn_response_ref(&response->responses[i]);
 }

@@ -1,14 +1,12 @@
 /*
- * txn_evaluation.h - evaluates transactions (store/store_request.h) against the store, by etcd's rules, the same on
- * every member.
+ * txn_evaluation.h - executes transactions (store_request.h) deterministically, with the semantics of etcd's KV.Txn.
  *
- * The order is as follows. First all compares, also nested ones, look at the state before the transaction. Then the
- * operations that they select are checked: leases exist, kept values exist, revisions can be read. If a check fails,
- * nothing is changed and the error is the answer. Otherwise the operations are executed one after the other, and each
- * sees the changes of the earlier ones. All changes have the same revision.
+ * 1. All compares, including nested ones, are evaluated against the state before the transaction.
+ * 2. The selected operations are validated: leases exist, keys with keep_value or keep_lease exist, and revisions are
+ *    readable. On an error, nothing is changed.
+ * 3. The operations are executed in order. Each sees the changes of earlier ones, and all changes share one revision.
  *
- * The API checks the rules that concern only the request (limits, no key twice, nothing empty). This module doesn't
- * check them.
+ * Rules that depend only on the request (size limits, duplicate keys, empty keys) are checked by the API, not here.
  */
 #ifndef CORACLE_STORE_TXN_EVALUATION_H
 #define CORACLE_STORE_TXN_EVALUATION_H
@@ -17,17 +15,17 @@
 #include "store/range_evaluation.h"
 #include "store/txn_cost.h"
 
-/* The answer to one operation. Answers form a tree in an arena. The records are borrowed until the next change of the
-   store, unless txn_response_ref is called. */
+/* The response to one operation. Responses form a tree in an arena. Records are borrowed until the store changes,
+   unless txn_response_ref is called. */
 struct txn_response {
     enum txn_op_kind kind;
     store_revision revision; /* the store's revision after the operation */
     uint64_t count;          /* range: keys in the range; delete: deleted keys */
-    bool more;               /* range: the limit cut off at least one record */
+    bool more;               /* range: the limit dropped at least one record */
     bool keys_only;          /* range: values weren't requested */
     bool succeeded;          /* nested: its compares held */
-    /* Only in the outermost answer: the answer is larger than TXN_RESPONSE_BYTES_MAX, so records are missing. All changes
-       were made. */
+    /* Outermost response only: records are missing, because they exceed TXN_RESPONSE_BYTES_MAX or TXN_WORK_MAX. All
+       writes were still applied. */
     bool too_large;
     /* range: the requested records; put: the previous version, if there is one; delete: the deleted records */
     const struct store_record **records;
@@ -37,9 +35,11 @@ struct txn_response {
 };
 
 /*
- * Executes the transaction between its own store_begin and store_end. *out is then of kind TXN_NESTED. If `arena` is
- * NULL, nothing is collected and `out` isn't touched; members use this for requests of other members' clients. Errors,
- * with nothing changed: ERR_LEASE_NOT_FOUND, ERR_KEY_MISSING, ERR_COMPACTED, ERR_FUTURE_REVISION, ERR_TOO_LARGE.
+ * Executes the transaction within its own store_begin and store_end, and sets *out to a response of kind TXN_NESTED. If
+ * `arena` is NULL, no response is built and `out` is ignored; members do that for requests proposed elsewhere.
+ *
+ * Errors, with nothing changed: ERR_LEASE_NOT_FOUND, ERR_KEY_MISSING, ERR_COMPACTED, ERR_FUTURE_REVISION,
+ * ERR_TOO_LARGE.
  */
 enum error txn_apply(struct store *store, const struct txn *txn, struct arena *arena, struct txn_response *out);
 enum error txn_apply_put(struct store *store, const struct put_request *request, struct arena *arena,
@@ -47,18 +47,17 @@ enum error txn_apply_put(struct store *store, const struct put_request *request,
 enum error txn_apply_delete(struct store *store, const struct delete_request *request, struct arena *arena,
                             struct txn_response *out);
 
-/* Returns the answer to a single range. The records belong to `found`, so the answer is valid as long as that. */
+/* Wraps a range result as a response, which borrows the records array from `found`. */
 struct txn_response txn_response_of_range(const struct range_request *request, const struct range_result *found);
 
-/* Returns true if the transaction, with its nested ones, has only ranges. Such a transaction needs no place in the log,
-   and txn_read answers it. */
+/* Returns true if the transaction, including nested ones, contains only ranges. It then needs no log entry, and can be
+   executed by txn_read. */
 bool txn_is_read_only(const struct txn *txn);
 /* Returns true if there is a put in either branch, or in a nested transaction. */
 bool txn_may_put(const struct txn *txn);
 enum error txn_read(const struct store *store, const struct txn *txn, struct arena *arena, struct txn_response *out);
 
-/* txn_response_ref takes a reference to each record of the tree, so that the records stay valid when the store changes.
-   txn_response_unref gives the references back. */
+/* Take and drop a reference to every record in the response tree, so that it can outlive changes of the store. */
 void txn_response_ref(struct txn_response *response);
 void txn_response_unref(struct txn_response *response);
 

@@ -69,11 +69,11 @@ void watch_cursor_unlink(struct watch_registry *registry, struct watch_cursor *c
 
 /* ---- batches ---- */
 
-/* Arrays up to twice the limits are kept between batches. Only a single large revision needs more. */
+/* Arrays of up to twice the batch limits are reused. Larger ones, which only a huge revision needs, are freed. */
 #define KEPT_EVENTS (2 * WATCH_BATCH_EVENTS_MAX)
 #define KEPT_MATCHES (2 * WATCH_BATCH_MATCHES_MAX)
 
-/* The number of events that are cleared in a step. */
+/* The number of events that watch_batch_clear_step releases at a time. */
 #define CLEARED_EVENTS 16384u
 
 void watch_batch_free(struct watch_batch *batch)
@@ -118,8 +118,8 @@ static uint32_t watch_batch_group(struct watch_batch *batch, struct watch_target
     return target->group;
 }
 
-/* Returns the version before the record's revision. Returns NULL if there is none, or if the revision created the key
-   anew. */
+/* Returns the key's version before the record's revision. Returns NULL if there is none, or if this revision created
+   the key. */
 static struct store_record *watch_previous_version(const struct store_record *record)
 {
     if (store_record_create_revision(record) == record->mod_revision) return NULL;
@@ -128,8 +128,7 @@ static struct store_record *watch_previous_version(const struct store_record *re
     return previous && !store_record_is_tombstone(previous) ? previous : NULL;
 }
 
-/* Adds an event for these targets, of which there must be at least one. `has_previous` is true if record->previous may
-   be read. */
+/* Adds an event for one or more targets. `has_previous` is true if the record's previous version is readable. */
 static void watch_batch_add(struct watch_batch *batch, struct store_record *record, bool has_previous,
                             struct watch_target *const *targets, size_t target_count)
 {
@@ -190,10 +189,10 @@ uint64_t watch_batch_memory_bytes(const struct watch_batch *batch)
 
 /* ---- gathering a batch ---- */
 
-/* The work for each pair of an event and a target (base/work.h). */
+/* The cost of each match between an event and a target, in units of work (base/work.h). */
 #define MATCH_WORK 16u
 
-/* Adds the record to the batch for the matched targets that have a watcher to get it. */
+/* Adds the record to the batch, for those matched targets that have a watcher in this batch. */
 static void watch_add_matches(struct watch_registry *registry, struct store_record *record)
 {
     struct watch_matches *matches = &registry->matches;
@@ -236,8 +235,8 @@ void watch_batch_begin(struct watch_registry *registry, enum watch_phase phase, 
     registry->delivery_group = UINT32_MAX;
 }
 
-/* Adds the records of the batch's last revision from batch_sequence on. Returns false if there are too many for one
-   turn. */
+/* Gathers the records of batch_revision, starting at batch_sequence. Returns false if it stops after WORK_STEP_MAX, and
+   must be resumed. */
 static bool watch_gather_revision(struct watch_registry *registry)
 {
     const struct history *history = &registry->store->history;
@@ -261,7 +260,6 @@ static store_revision watch_peek_revision(const struct watch_registry *registry)
                                                    : 0;
 }
 
-/* Completes the batch. */
 void watch_gather_end(struct watch_registry *registry)
 {
     registry->gathering = false;
@@ -280,13 +278,13 @@ void watch_gather_end(struct watch_registry *registry)
 void watch_gather_live(struct watch_registry *registry)
 {
     watch_batch_begin(registry, WATCH_PHASE_LIVE, NULL);
-    /* Watchers that wait for a future revision can only join between two batches. */
+    /* End the batch before the next future cursor, because its watchers can go live only between batches. */
     store_revision last = store_current_revision(registry->store);
     const struct watch_cursor *future = watch_cursor_from(registry, registry->live_revision + 1);
     if (future && future->revision <= last) last = future->revision - 1;
 
     registry->targets.count = FEW_TARGETS + 1;
-    registry->has_previous = true; /* the versions that the changes replaced are pinned, too */
+    registry->has_previous = true; /* the registry's pin retains the superseded versions */
     registry->batch_sequence = registry->live_sequence;
     registry->gathering = true;
     store_revision revision = watch_peek_revision(registry);
@@ -299,7 +297,8 @@ void watch_gather_live(struct watch_registry *registry)
     watch_gather_end(registry);
 }
 
-/* Attaches the walk's watchers to their targets, for the following events. Returns the number of watchers. */
+/* Links the cursor's watchers into their targets' rings, so that they receive the events gathered from now on. Returns
+   their number. */
 static uint64_t watch_attach_cursor(struct watch_registry *registry, struct watch_cursor *cursor)
 {
     struct few_targets *few = &registry->targets;
@@ -311,7 +310,7 @@ static uint64_t watch_attach_cursor(struct watch_registry *registry, struct watc
             if (few->count < FEW_TARGETS) few->targets[few->count] = target;
             few->count++;
         }
-        /* target->slice is the last one in the ring. */
+        /* Append to the circular list, whose tail is target->catch_up_ring. */
         watcher->next_in_ring = target->catch_up_ring ? target->catch_up_ring->next_in_ring : watcher;
         if (target->catch_up_ring) target->catch_up_ring->next_in_ring = watcher;
         target->catch_up_ring = watcher;
@@ -328,7 +327,7 @@ static uint64_t catch_up_records_max(uint64_t watchers)
     return MIN(records, WATCH_CATCH_UP_RECORDS_MAX);
 }
 
-/* Adds the watchers of a walk that needs this revision next. */
+/* Merges a cursor that the batch has reached into the batch's cursor. */
 static void watch_merge_cursor(struct watch_registry *registry, struct watch_cursor *next)
 {
     watch_cursor_unlink(registry, next);
@@ -337,7 +336,6 @@ static void watch_merge_cursor(struct watch_registry *registry, struct watch_cur
     watch_cursor_free(registry, next);
 }
 
-/* Gathers a slice of history for a walk, and for the walks that it reaches. */
 void watch_gather_catch_up(struct watch_registry *registry, struct watch_cursor *cursor)
 {
     watch_cursor_unlink(registry, cursor);
@@ -370,7 +368,6 @@ void watch_gather_catch_up(struct watch_registry *registry, struct watch_cursor 
     watch_gather_end(registry);
 }
 
-/* Continues a revision that takes several turns. */
 bool watch_gather_resume(struct watch_registry *registry)
 {
     if (!watch_gather_revision(registry)) return false;

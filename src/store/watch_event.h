@@ -1,5 +1,6 @@
 /*
- * watch_event.h - what the registry of watchers hands out (watch_registry.h), and to whom.
+ * watch_event.h - the types that the watch registry shares with its callers: owners, events and deliveries. See
+ * watch_registry.h for the overview.
  */
 #ifndef CORACLE_STORE_WATCH_EVENT_H
 #define CORACLE_STORE_WATCH_EVENT_H
@@ -11,19 +12,19 @@
 struct watcher;
 TAILQ_HEAD(watcher_list, watcher);
 
-/* The owner of watchers: a stream. The struct is in the caller's memory, and must not move. Other modules may only read
-   `paused`. */
+/* The owner of a set of watchers, usually a client's stream. The caller allocates it, and must not move it. Other
+   modules may only read `paused`. */
 struct watch_owner {
     struct watcher_list parked; /* watchers that missed events while paused */
     uint32_t watcher_count;
-    uint32_t behind_count; /* watchers that haven't been handed everything up to the live revision */
+    uint32_t behind_count; /* watchers that are behind or parked */
     bool paused;
 };
 
 enum watch_class {
     WATCH_NO_PUT = 1,
     WATCH_NO_DELETE = 2,
-    WATCH_PREVIOUS = 4, /* wants the version that the event replaced */
+    WATCH_PREVIOUS = 4, /* include the previous version (etcd's prev_kv) */
 };
 #define WATCH_CLASS_COUNT 8u
 
@@ -36,20 +37,20 @@ struct watch_event {
 
 struct watch_delivery {
     struct watcher *watcher;
-    /* If this isn't 0, there are no events. History lacks what the watcher needs, so the watcher is cancelled: it gets
-       nothing more, and must be removed. */
+    /* If not 0, the watcher is canceled, because the history that it needs was compacted at this revision. The delivery
+       has no events, and the caller must remove the watcher. */
     store_revision compact_revision;
-    /* The following fields have the watcher's events in order: watch_event(hub, events[0]), and so on. The fields are
-       borrowed until the next call of watch_next. If consecutive deliveries have the same `batch` and `group`, their
-       events and classes are the same. So the encoding is the same too, except for the watcher's id. In each batch,
-       events are numbered from 0 without gaps, and an event has the same number in all groups. Batches are numbered
-       from 1. */
+    /* The watcher's events are watch_event(registry, events[i]), in order. They are borrowed until the next call of
+       watch_next. Consecutive deliveries with the same `batch` and `group` have the same events and classes, so the
+       caller can encode them once. Batches are numbered from 1. Events are numbered consecutively from 0 within a
+       batch, and have the same number in every group. */
     uint64_t batch;
     uint32_t group;
     uint32_t event_count;
     const uint32_t *events;
-    /* For a delivery in pieces: the number of events before this piece, and whether this is the last piece. If the next
-       piece is for another watcher, this watcher's delivery is incomplete, and will come again from its beginning. */
+    /* For a delivery that is split into pieces: the number of events in earlier pieces, and whether this is the last
+       piece. If the next piece is for another watcher, this delivery was interrupted, and will be repeated from its
+       start. */
     uint32_t events_before;
     bool is_last;
 };

@@ -14,7 +14,7 @@ static bool watcher_state_is_behind(enum watcher_state state)
     return state == WATCHER_BEHIND || state == WATCHER_PARKED;
 }
 
-/* Changes the state and the counts. The caller updates the lists. */
+/* Sets the state and updates the counters. The caller updates the lists. */
 static void watcher_set_state(struct watch_registry *registry, struct watcher *watcher, enum watcher_state state)
 {
     enum watcher_state before = watcher->state;
@@ -34,8 +34,7 @@ static void watch_unpin(struct watch_registry *registry)
     registry->pin = PIN_NONE;
 }
 
-/* Pins the next changes for the live watchers. These changes must stay readable even if they are compacted before they
-   were handed out. */
+/* Pins the live revision, so that changes survive a compaction until the live watchers have received them. */
 static void watch_update_pin(struct watch_registry *registry)
 {
     if (registry->live_count == 0) {
@@ -50,7 +49,7 @@ static void watch_update_pin(struct watch_registry *registry)
     registry->pin_revision = registry->live_revision;
 }
 
-/* ---- walks ---- */
+/* ---- cursors ---- */
 
 static void cursor_add_watcher(struct watch_cursor *cursor, struct watcher *watcher)
 {
@@ -58,7 +57,7 @@ static void cursor_add_watcher(struct watch_cursor *cursor, struct watcher *watc
     TAILQ_INSERT_TAIL(&cursor->watchers, watcher, in_list);
 }
 
-/* Moves all watchers of the list to the end of the walk. */
+/* Moves all watchers of the list to the end of the cursor's list. */
 static void cursor_add_watchers(struct watch_cursor *cursor, struct watcher_list *watchers)
 {
     struct watcher *watcher;
@@ -74,8 +73,8 @@ static void cursor_set_state(struct watch_registry *registry, struct watch_curso
     TAILQ_FOREACH (watcher, &cursor->watchers, in_list) watcher_set_state(registry, watcher, state);
 }
 
-/* Returns the revision up to which the live watchers count as served when other watchers get a position. A batch that
-   is being handed out already has its watchers, so its revisions are included. */
+/* Returns the last revision that a newly scheduled watcher can no longer receive as a live watcher. It includes a live
+   batch in progress, whose recipients are already fixed. */
 static store_revision watch_live_boundary(const struct watch_registry *registry)
 {
     return registry->phase == WATCH_PHASE_LIVE ? registry->batch_revision : registry->live_revision;
@@ -97,8 +96,8 @@ static void watcher_go_live(struct watch_registry *registry, struct watcher *wat
 
 static void watch_skip_to_current(struct watch_registry *registry);
 
-/* Gives a walk that isn't in the tree its position: it joins the live watchers or another walk, or stays a walk of its
-   own. */
+/* Reinserts an unlinked cursor. Its watchers go live if they have caught up, or merge into another cursor at the same
+   revision. In both cases the cursor is freed. */
 static void cursor_reinsert(struct watch_registry *registry, struct watch_cursor *cursor)
 {
     watch_skip_to_current(registry);
@@ -127,7 +126,8 @@ static void cursor_reinsert(struct watch_registry *registry, struct watch_cursor
     watch_cursor_link(registry, cursor);
 }
 
-/* Puts a watcher that is in no list with the other watchers that need `revision` next. */
+/* Schedules an unlinked watcher that needs `revision` next: makes it live, or adds it to the cursor for that
+   revision. */
 static void watcher_schedule(struct watch_registry *registry, struct watcher *watcher, store_revision revision)
 {
     watch_skip_to_current(registry);
@@ -147,7 +147,8 @@ static void watcher_schedule(struct watch_registry *registry, struct watcher *wa
     cursor_reinsert(registry, cursor);
 }
 
-/* Called when the live revision has moved. Future walks that it has reached become live, or are behind now. */
+/* Called after the live revision has advanced. Future cursors that it reached go live, and those that it passed are now
+   behind. */
 static void watch_activate_future_cursors(struct watch_registry *registry, store_revision live_revision_before)
 {
     CHECK(registry->phase != WATCH_PHASE_LIVE);
@@ -156,15 +157,15 @@ static void watch_activate_future_cursors(struct watch_registry *registry, store
         struct watch_cursor *cursor = watch_cursor_from(registry, from);
         if (!cursor || cursor->revision > registry->live_revision + 1) return;
         from = cursor->revision + 1;
-        /* A walk that was added while this part of history was being handed out takes turns already. */
+        /* A cursor that was created during the live batch is already in the catch-up queue. */
         if (cursor->state == WATCHER_BEHIND) continue;
         watch_cursor_unlink(registry, cursor);
         cursor_reinsert(registry, cursor);
     }
 }
 
-/* Moves the live revision to the current one if there are no live watchers. In that case nothing has to be handed out
-   on the way, and nothing is pinned. New live watchers begin at the current revision. */
+/* Without live watchers there is nothing to deliver or pin, so this advances the live revision directly to the current
+   one. */
 static void watch_skip_to_current(struct watch_registry *registry)
 {
     if (registry->live_count > 0 || registry->phase == WATCH_PHASE_LIVE) return;
@@ -175,7 +176,7 @@ static void watch_skip_to_current(struct watch_registry *registry)
     watch_activate_future_cursors(registry, before);
 }
 
-/* ---- life ---- */
+/* ---- creation and removal ---- */
 
 struct watch_registry *watch_registry_new(struct store *store, uint64_t seed)
 {
@@ -221,7 +222,7 @@ enum error watch_add(struct watch_registry *registry, const struct watch_options
         .target = watch_index_acquire(&registry->index, options->key, options->range_end, options->classes),
         .owner = options->owner,
         .user = options->user,
-        .state = WATCHER_CANCELED, /* this means that the watcher is in no list */
+        .state = WATCHER_CANCELED, /* the state of an unlinked watcher */
     };
     registry->watcher_count++;
     watcher->owner->watcher_count++;
@@ -231,8 +232,8 @@ enum error watch_add(struct watch_registry *registry, const struct watch_options
     return ERR_OK;
 }
 
-/* Removes the watcher from its list. Frees a walk that has lost its last watcher, unless the walk is being handed
-   out. */
+/* Removes the watcher from its list. Frees its cursor if that becomes empty, unless it is the current batch's
+   cursor. */
 static void watcher_unlink(struct watch_registry *registry, struct watcher *watcher)
 {
     if (watcher->state == WATCHER_LIVE) TAILQ_REMOVE(&watcher->target->live, watcher, in_list);
@@ -257,14 +258,14 @@ void watch_remove(struct watch_registry *registry, struct watcher *watcher)
     watcher->owner->watcher_count--;
     registry->watcher_count--;
     if (is_deferred) {
-        /* watch_next may be about to visit this watcher. */
+        /* Defer the unlinking and freeing, because the current batch may still refer to this watcher. */
         watcher->next_removed = registry->removed;
         registry->removed = watcher;
         return;
     }
     watch_index_release(&registry->index, watcher->target);
     mem_free(watcher);
-    /* While changes are gathered, the pin keeps them, even if no watcher is left to get them. */
+    /* A live batch in progress still needs the pin, even if its last watcher is gone. */
     if (registry->live_count == 0 && registry->phase != WATCH_PHASE_LIVE) watch_unpin(registry);
 }
 
@@ -282,8 +283,9 @@ static void watch_free_removed(struct watch_registry *registry)
 
 /* ---- batches ---- */
 
-/* Called when the batch hands out nothing more. Detaches the watchers of a slice from their targets, and restores
-   their `walk`, which unlinking needs. One pass does both, because such passes dominate the time of catching up. */
+/* Called after a batch's last delivery. Dissolves the rings of a catch-up batch and restores watcher->cursor, and then
+   frees the removed watchers. The first two share one pass, because passes over watchers dominate the cost of catching
+   up. */
 static void watch_release_batch_watchers(struct watch_registry *registry)
 {
     if (registry->phase == WATCH_PHASE_CATCH_UP) {
@@ -296,8 +298,8 @@ static void watch_release_batch_watchers(struct watch_registry *registry)
     watch_free_removed(registry);
 }
 
-/* Ends a batch that was handed out or given up. Its watchers have everything up to batch_revision. Returns false if the
-   batch is so large that this needs another turn. */
+/* Finishes the batch, and advances its watchers past batch_revision. Returns false if releasing a large batch needs
+   another loop iteration. */
 static bool watch_finish_batch(struct watch_registry *registry)
 {
     if (!watch_batch_clear_step(&registry->batch)) return false;
@@ -321,14 +323,14 @@ static bool watch_finish_batch(struct watch_registry *registry)
     return true;
 }
 
-/* Moves a watcher that the batch is for to `parked`. The watcher remembers only the revision that it needs next. */
+/* Moves a watcher of the current batch to the list `parked`. The watcher keeps only the revision that it needs next. */
 static void watcher_park(struct watch_registry *registry, struct watcher *watcher, store_revision next_revision,
                          struct watcher_list *parked)
 {
     struct watcher_list *from =
         registry->phase == WATCH_PHASE_LIVE ? &watcher->target->live : &registry->cursor->watchers;
     TAILQ_REMOVE(from, watcher, in_list);
-    watcher->target->catch_up_ring = NULL; /* watch_release_batch_watchers may not reach this target any more */
+    watcher->target->catch_up_ring = NULL; /* the target may have no watcher left in the cursor to clear this */
     watcher_set_state(registry, watcher, WATCHER_PARKED);
     watcher->next_revision = next_revision;
     TAILQ_INSERT_TAIL(parked, watcher, in_list);
@@ -349,7 +351,7 @@ static struct watcher *watch_next_in_group(struct watch_registry *registry, cons
     return watcher;
 }
 
-/* Returns the events of the batch for the next watcher, whether it is paused or not. Returns false at the end of the
+/* Returns the delivery for the batch's next watcher, even if its owner is paused. Returns false at the end of the
    batch. */
 static bool watch_next_in_batch(struct watch_registry *registry, struct watch_delivery *delivery)
 {
@@ -384,7 +386,7 @@ static store_revision delivery_first_revision(const struct watch_registry *regis
     return registry->batch.events[delivery->events[0]].record->mod_revision;
 }
 
-/* Returns the next piece of the delivery that is being handed out. */
+/* Returns the next piece of the current delivery. */
 static void watch_deliver_piece(struct watch_registry *registry, struct watch_delivery *delivery)
 {
     *delivery = registry->delivery;
@@ -442,7 +444,7 @@ static bool watch_deliver_cancellation(struct watch_registry *registry, struct w
     return false;
 }
 
-/* ---- turns ---- */
+/* ---- loop iterations ---- */
 
 void watch_iteration_begin(struct watch_registry *registry)
 {
@@ -451,7 +453,7 @@ void watch_iteration_begin(struct watch_registry *registry)
     registry->bytes_budget = WATCH_ITERATION_BYTES_MAX;
 }
 
-/* Returns the walk that history can't serve any more, or NULL if there is none. */
+/* Returns the oldest cursor if the revision that it needs is compacted, and otherwise NULL. */
 static struct watch_cursor *watch_compacted_cursor(const struct watch_registry *registry)
 {
     struct watch_cursor *cursor = watch_cursor_from(registry, 0);
@@ -460,7 +462,7 @@ static struct watch_cursor *watch_compacted_cursor(const struct watch_registry *
     return is_compacted ? cursor : NULL;
 }
 
-/* Begins the next batch. Returns false if this turn has nothing more to hand out. */
+/* Begins the next batch. Returns false if there is nothing more to deliver in this loop iteration. */
 static bool watch_begin_next_batch(struct watch_registry *registry)
 {
     watch_skip_to_current(registry);
@@ -512,7 +514,7 @@ void watch_owner_pause(struct watch_owner *owner)
     owner->paused = true;
 }
 
-/* Puts all watchers of the list into their positions. */
+/* Reschedules all watchers of the list at the revisions that they need next. */
 static void watch_schedule_parked(struct watch_registry *registry, struct watcher_list *parked)
 {
     while (!TAILQ_EMPTY(parked)) {
@@ -529,14 +531,14 @@ void watch_owner_resume(struct watch_registry *registry, struct watch_owner *own
     watch_schedule_parked(registry, &owner->parked);
 }
 
-/* ---- another store ---- */
+/* ---- replacing the store ---- */
 
-/* Gives up the rest of the batch. Watchers that should have got it go to `missed`, with their own next event. The walk
-   of the batch, if there is one, goes to `walks`. */
+/* Aborts the current batch. Watchers that still had events in it are parked in `missed`. The batch's cursor, if any, is
+   appended to `cursors`. */
 static void watch_abort_batch(struct watch_registry *registry, struct watcher_list *missed,
                               struct watch_cursor_list *cursors)
 {
-    /* A revision that wasn't gathered completely is missed as a whole. */
+    /* A partially gathered revision counts as not delivered. */
     store_revision last_complete = registry->gathering ? registry->batch_revision - 1 : registry->batch_revision;
     registry->gathering_pin = PIN_NONE;
     if (registry->gathering) watch_gather_end(registry);
@@ -561,7 +563,7 @@ static void watch_abort_batch(struct watch_registry *registry, struct watcher_li
 
 void watch_registry_store_replaced(struct watch_registry *registry, struct store *store)
 {
-    /* Take all walks out of the order of the old store. The live watchers make one walk… */
+    /* Unlink all cursors, and turn the live watchers into one more cursor. */
     if (registry->watcher_count > 0) PROBE(WATCHERS_OVER_SNAPSHOT);
     struct watcher_list missed = TAILQ_HEAD_INITIALIZER(missed);
     struct watch_cursor_list all = TAILQ_HEAD_INITIALIZER(all);
@@ -580,7 +582,7 @@ void watch_registry_store_replaced(struct watch_registry *registry, struct store
     }
     TAILQ_INSERT_TAIL(&all, cursor, in_queue);
 
-    /* …and put them into the order of the new store. */
+    /* Reinsert the cursors relative to the new store's revision. Their cached history positions are no longer valid. */
     registry->store = store;
     registry->pin = PIN_NONE;
     registry->live_revision = store_current_revision(store);

@@ -1,42 +1,84 @@
 /*
- * watch_registry.h - the registry of watchers over one store, which decides who gets which changes.
+ * watch_registry.h - decides which watcher receives which changes of the store, and when.
  *
- * Pure and deterministic: the registry uses no clock and no socket, and its results don't depend on pointers or hash
- * order. The registry neither encodes events nor queues them, but hands records of the store's history to watchers, one
- * turn at a time.
+ * The registry implements the guarantees of etcd's Watch API: a watcher receives every matching change from its start
+ * revision on, in revision order, exactly once, or else is canceled because of a compaction. It doesn't encode, queue
+ * or send events; api/etcd/watch.c and api/rest/watch.c do. It is deterministic: no result depends on a clock, an
+ * address or hash order. Watchers are local to a member, and aren't replicated.
  *
- * Positions of watchers: all watchers that need the same revision next are in the same *walk*. The live watchers are
- * the walk that has reached the store's current revision. If a walk reaches another one, the two are joined.
+ * ---- Terms ----
  *
- *     history:  … 5 ─ 6 ─ 7 ─ 8 ─ 9 ─ 10 ─ 11          (live_revision: 11)
- *                     ^       ^               ^       ^
- *                  a walk   a walk          live    future: starts at 15, and is ignored until then
- *                  (both behind: they take turns)
+ *     watcher        a subscription to a key or range, from a start revision on
+ *     owner          a set of watchers that is paused and resumed together, usually a client's stream
+ *     target         a key or range with a set of filters; equal watchers share one (watched_ranges.h)
+ *     live revision  the last revision that has been delivered to all live watchers
+ *     cursor         a position in the history, shared by all watchers that need the same revision next
+ *     batch          the events of some consecutive revisions, grouped by target (watch_cursor.h)
+ *     delivery       one watcher's part of a batch
  *
- * This is a turn:
+ * ---- States ----
  *
- *     watch_iteration_begin(hub);
+ *     history:  … 5 ─ 6 ─ 7 ─ 8 ─ 9 ─ 10 ─ 11            live revision: 11
+ *                     ^       ^                ^        ^
+ *                     two catch-up cursors     live     a future cursor, at 15
+ *
+ *                       the live revision reaches it
+ *         FUTURE ─────────────────────────────────────> LIVE ────────┐
+ *                                                        ^           │ has events while
+ *         BEHIND ────────────────────────────────────────┘           │ its owner is paused
+ *         │ │  ^               catches up                            v
+ *         │ │  └─────────────────────────────────────────────────  PARKED
+ *         │ │                  its owner is resumed                  ^
+ *         │ └────────────────────────────────────────────────────────┘
+ *         v        has events while its owner is paused
+ *         CANCELED  (the revision that it needs is compacted)
+ *
+ * A new watcher is BEHIND, LIVE or FUTURE, depending on its start revision. LIVE corresponds to etcd's "synced"
+ * watchers, BEHIND to "unsynced", and PARKED to "victims".
+ *
+ * ---- Algorithm ----
+ *
+ * The caller drives the registry at the end of each loop iteration:
+ *
+ *     watch_iteration_begin(registry);
  *     struct watch_delivery delivery;
- *     while (watch_next(hub, &delivery)) {
- *         if (delivery.batch != batch) …forget the encodings of the previous batch…
- *         if (delivery.group != group) …encode delivery.events; otherwise use the same bytes again…
- *         …send to delivery.watcher…
+ *     while (watch_next(registry, &delivery)) {
+ *         if (delivery.batch != batch) …discard the encodings of the previous batch…
+ *         if (delivery.group != group) …encode delivery.events; otherwise reuse the encoding…
+ *         …send it to delivery.watcher…
  *     }
- *     if (watch_has_work(hub)) …take another turn soon, even without new changes…
+ *     if (watch_has_work(registry)) …schedule another iteration, even without new changes…
  *
- * First the live watchers get all new changes. Then walks that are behind get slices of history in turn, within the
- * budget of the turn. The events of one revision are never split between deliveries, and a delivery may have many
- * revisions. If a revision has very many changes, its delivery is gathered over several turns, and handed out in
- * pieces.
+ * watch_next has one batch in progress at a time, and chooses the next one by priority:
  *
- * Back-pressure: watchers of a paused owner are handed nothing. Each of them remembers only the first revision that it
- * missed. Once the owner is resumed, the watcher is behind, and catches up from history. If that history was compacted,
- * the watcher is cancelled.
+ * 1. New changes, for the live watchers. Each change is matched against the targets once, however many watchers share
+ *    them.
+ * 2. Cancellations, for a cursor whose revision is compacted.
+ * 3. A catch-up batch, for the cursor at the head of a round-robin queue, as long as the iteration's budget lasts. The
+ *    batch absorbs every cursor that it reaches, so watchers that reconnect together share one pass over the history.
  *
- * Memory: a watcher with a key or range of its own needs less than 300 bytes if the key has 64 bytes, and less if
- * several watchers have the same key or range. While there are live watchers, the hub pins the store at the live
- * revision. So after each turn with changes, call watch_next until it returns false, or superseded versions pile up. A
- * compaction between two turns loses no event of a live watcher.
+ * A delivery may span many revisions, but a revision is never split between deliveries. A huge revision is gathered
+ * over several iterations, and its delivery is returned in consecutive *pieces*.
+ *
+ * Backpressure: nothing is buffered for a slow client. The caller pauses the owner. Each of its watchers is parked when
+ * its first event can't be delivered, and keeps only that event's revision. Once resumed, it catches up from the
+ * history.
+ *
+ * ---- Why no event is lost or repeated ----
+ *
+ * - Each watcher's position is a single revision: the live revision + 1, its cursor's, or its own if it is parked. The
+ *   position only advances past revisions whose matching events the watcher has received.
+ * - A watcher goes live only between live batches, and only if its position is exactly the live revision + 1.
+ * - While there are live watchers, the registry pins the live revision, so a compaction can't remove their events.
+ *   Other watchers pin nothing between batches; they are canceled instead, so a slow client can't retain history.
+ * - A batch holds references to its records, and a watcher that is removed during a batch is freed only after it. The
+ *   store and the set of watchers may therefore change between calls of watch_next.
+ * - Positions are revisions rather than pointers, so they stay meaningful when a snapshot replaces the store.
+ *
+ * ---- Memory ----
+ *
+ * A watcher with a 64-byte key needs less than 300 bytes, and less if it shares its target. Because of the pin, the
+ * caller must drain watch_next after every iteration with changes, or superseded versions accumulate.
  */
 #ifndef CORACLE_STORE_WATCH_REGISTRY_H
 #define CORACLE_STORE_WATCH_REGISTRY_H
@@ -46,11 +88,11 @@
 
 #define WATCH_WATCHERS_MAX (1u << 24)
 
-/* A delivery with more events than this comes in pieces. */
+/* A delivery with more events than this is split into pieces. */
 #define WATCH_PIECE_EVENTS_MAX 8192u
 
-/* A turn begins new slices until the slices have looked at this number of records, or handed out this number of bytes,
-   in total. */
+/* The catch-up budget of one loop iteration. No further catch-up batch begins once this many records have been scanned,
+   or this many bytes gathered. */
 #define WATCH_ITERATION_RECORDS_MAX 4096u
 #define WATCH_ITERATION_BYTES_MAX ((uint64_t)4 << 20)
 
@@ -61,73 +103,71 @@ struct watch_options {
     /* Borrowed. As in etcd, an empty range_end means only `key`, and one zero byte means every key from `key` on. */
     struct bytes range_end;
     store_revision start_revision; /* 0: from the next change on; otherwise at least 1 */
-    unsigned classes;              /* values of enum watch_class */
+    unsigned classes;              /* a bit mask of enum watch_class */
     struct watch_owner *owner;
-    void *user; /* belongs to the caller */
+    void *user; /* opaque to the registry */
 };
 
-/* `seed` prevents clients from choosing keys that collide. The seed doesn't affect any result. The store is
-   borrowed. */
+/* Creates a registry. The store is borrowed. `seed` keys the hash table against collision attacks, and affects no
+   result. */
 struct watch_registry *watch_registry_new(struct store *store, uint64_t seed);
-/* All watchers must have been removed before. Don't call this after the store is gone. */
+/* Frees the registry (may be NULL). All watchers must have been removed, and the store must still exist. */
 void watch_registry_free(struct watch_registry *registry);
 
 void watch_owner_init(struct watch_owner *owner);
 
 /*
- * Adds a watcher, which lives until watch_remove. The watcher begins at options->start_revision, which may be in the
- * past or in the future. If this revision is below the compacted one, that isn't an error here, but the watcher is
- * cancelled at the next turn. Errors: ERR_BAD_REQUEST if no key can be in the range; ERR_OVERLOADED if there are
- * WATCH_WATCHERS_MAX watchers.
+ * Adds a watcher, which the registry owns until watch_remove. Its start revision may be in the past or the future. A
+ * compacted start revision isn't an error here: watch_next cancels the watcher.
+ *
+ * Errors: ERR_BAD_REQUEST if the range is empty; ERR_OVERLOADED if there are already WATCH_WATCHERS_MAX watchers.
  */
 enum error watch_add(struct watch_registry *registry, const struct watch_options *options, struct watcher **out);
-/* Removes a watcher, also during a turn. No later delivery is for this watcher. */
+/* Removes a watcher, which receives no further deliveries. May be called between calls of watch_next. */
 void watch_remove(struct watch_registry *registry, struct watcher *watcher);
 
 struct watch_owner *watcher_owner(const struct watcher *watcher);
 void *watcher_user(const struct watcher *watcher);
 unsigned watcher_classes(const struct watcher *watcher);
-/* Returns the keys that the watcher watches, as in store/store_request.h. Both are valid as long as the watcher. */
+/* Returns the watched range, in the form of store_request.h. The views are valid until the watcher is removed. */
 void watcher_range(const struct watcher *watcher, struct bytes *key, struct bytes *range_end);
 
-/* Pauses the owner: from now on its watchers are handed nothing, also during a turn. Events that weren't delivered yet
-   count as missed. */
+/* Stops deliveries to the owner's watchers immediately, even within a batch. They catch up after watch_owner_resume. */
 void watch_owner_pause(struct watch_owner *owner);
 void watch_owner_resume(struct watch_registry *registry, struct watch_owner *owner);
 
-/* Gives the turn its budget for walks that are behind. No transaction may be open. */
+/* Resets the catch-up budget for a new loop iteration. No transaction may be open. */
 void watch_iteration_begin(struct watch_registry *registry);
-/* Returns the next delivery of this turn. Returns false if there are no more, or if a revision with very many changes
-   needs another turn. A turn may be interrupted and continued later, even if the store has changed: events stay valid,
-   since the hub holds references to their records until the batch ends. No transaction may be open. */
+/* Sets *delivery to the next delivery. Returns false if there is none in this loop iteration; watch_has_work reports
+   whether more remain. The caller may stop early and resume later, even after the store has changed. No transaction may
+   be open. */
 bool watch_next(struct watch_registry *registry, struct watch_delivery *delivery);
 /* Returns an event of the current batch. */
 const struct watch_event *watch_event(const struct watch_registry *registry, uint32_t number);
-/* Returns true if another turn would have something to do now, even if only for paused owners. */
+/* Returns true if watch_next has work left, even if it is only for paused owners. */
 bool watch_has_work(const struct watch_registry *registry);
 
-/* Returns the revision up to which all live watchers were handed everything. */
+/* Returns the last revision that has been delivered to all live watchers. */
 store_revision watch_live_revision(const struct watch_registry *registry);
-/* Returns true if all of the owner's watchers were handed everything that they ask for, up to watch_live_revision.
-   Cancelled watchers don't count. */
+/* Returns true if all of the owner's watchers have received their events up to watch_live_revision. Ignores canceled
+   watchers. */
 bool watch_owner_is_synced(const struct watch_owner *owner);
 bool watcher_is_synced(const struct watcher *watcher);
 
-/* Continues with another store, after a snapshot was installed. The hub doesn't touch the old store, which may be gone
-   already. Each watcher continues after the last events that it was handed. If a turn was interrupted, its rest counts
-   as missed. */
+/* Switches to a new store after a snapshot was installed. The old store isn't accessed, and may already be freed. A
+   batch in progress is aborted, and each watcher resumes after its last complete delivery. */
 void watch_registry_store_replaced(struct watch_registry *registry, struct store *store);
 
 uint32_t watch_watcher_count(const struct watch_registry *registry);
-/* Returns the number of watchers that are behind, or that missed events while paused. etcd calls these 'slow'. */
+/* Returns the number of watchers that are behind or parked. etcd calls them slow watchers. */
 uint32_t watch_behind_count(const struct watch_registry *registry);
-/* Returns true if a live watcher keeps compacted data in the store. store_compact_step has more to do once this watcher
-   was handed the new events. */
+/* Returns true if one of the registry's pins retains compacted data. Once it no longer does, store_compact_step has
+   more to free. */
 bool watch_holds_compacted(const struct watch_registry *registry);
 /* Returns an estimate of the memory that the hub has allocated. */
 uint64_t watch_memory_bytes(const struct watch_registry *registry);
 
-/* Walks through everything and CHECKs the invariants. For tests. O(n). */
+/* CHECKs all invariants. For tests. O(n). */
 void watch_verify(const struct watch_registry *registry);
 
 #endif

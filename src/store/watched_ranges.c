@@ -140,7 +140,7 @@ static void target_match_keys(const struct watch_index *index, struct bytes key,
                               struct watch_matches *matches)
 {
     if (index->keys.count == 0) return;
-    /* Sort the targets by class, since their order in the chain depends on when they were created. */
+    /* Order the matches by class, because the order of a hash chain depends on the table's history. */
     struct watch_target *found[WATCH_CLASS_COUNT] = {NULL};
     bool any = false;
     for (struct hash_link *link = hash_table_chain(&index->keys, bytes_hash(key, index->seed)); link;

@@ -1,23 +1,21 @@
 /*
- * watched_ranges.h - the watched keys and ranges, found by a key that changed.
+ * watched_ranges.h - an index of the watched keys and ranges, which finds those that a changed key matches.
  *
- * A target is one key or one range, with one set of classes (watch_registry.h). Watchers that agree in all of these
- * share a target, since they get the same events. Targets with one key are in a hash table, and targets with a range
- * are in an interval tree:
+ * A *target* is a key or a range with a set of classes (watch_event.h). Watchers that agree in these receive the same
+ * events, and share a target. Single keys are in a hash table, and ranges in an interval tree:
  *
- *     treap by (first key, end, classes); each link knows the greatest end in its subtree
+ *     a treap ordered by (first key, end, classes); each node stores the greatest end in its subtree
  *
  *                       [f, k)  ..m
  *                      /          \
- *             [b, m)  ..m        [h, i)  ..k     key "g": left, since its ends reach to m; not right of "h"
+ *             [b, m)  ..m        [h, i)  ..k     key "g": descend left, whose ends reach "m"; stop at "h"
  *                                    \
  *                                   [h, k)  ..k
  *
- * A match costs O(log n + targets found), or O(1) for targets with one key. The hash table grows by one bucket at a
- * time, so that no watcher has to wait while a table is rebuilt. The order of the results depends neither on the table
- * nor on the tree.
+ * Matching costs O(1) for single keys, and O(log n + matches) for ranges. The hash table grows one bucket at a time, so
+ * there are no rehashing pauses. The order of the matches depends on neither the hash seed nor the shape of the tree.
  *
- * The index doesn't know watchers. watch_registry.c attaches them to a target.
+ * The index only counts watchers. watch_registry.c links them to their targets.
  */
 #ifndef CORACLE_STORE_WATCHED_RANGES_H
 #define CORACLE_STORE_WATCHED_RANGES_H
@@ -26,26 +24,26 @@
 #include "store/treap.h"
 #include "store/watch_event.h"
 
-/* The bytes that the allocator is assumed to add to an allocation, in watch_memory_bytes. */
+/* Estimated allocator overhead per allocation, for watch_memory_bytes. */
 #define WATCH_ALLOCATION_OVERHEAD_BYTES 16u
 
 #define WATCH_GROUP_NONE UINT32_MAX
 
 struct watch_target {
-    struct watcher_list live; /* watchers that have been handed everything, in the order in which they got there */
+    struct watcher_list live;           /* its live watchers, in the order in which they went live */
     TAILQ_ENTRY(watch_target) in_index; /* in the list of all targets, in order of creation */
     struct hash_link in_keys;           /* unused for ranges */
-    /* During the slice of a walk: the last one in the ring of this target's watchers. */
+    /* During a catch-up batch: the tail of the circular list of this target's watchers in that batch. */
     struct watcher *catch_up_ring;
     uint32_t watcher_count; /* in any state */
-    /* While a batch is gathered: the number of the target's group in the batch, plus 1. Otherwise 0. */
+    /* While a batch is gathered: the index of the target's group in it. Otherwise WATCH_GROUP_NONE. */
     uint32_t group;
     uint32_t key_bytes;
     uint32_t end_bytes;
     uint8_t classes;
     bool is_range;
     bool is_unbounded; /* a range without an end */
-    /* The key and the end follow, after the struct for ranges if this is one. */
+    /* The bytes of key and end follow this struct, or struct watch_range_target for a range. */
 };
 
 struct watch_range_target {
@@ -63,7 +61,7 @@ struct watch_index {
     uint64_t memory_bytes;
 };
 
-/* A growing array. */
+/* A growable array of matched targets. */
 struct watch_matches {
     struct watch_target **targets;
     size_t count;
@@ -76,25 +74,24 @@ void watch_index_init(struct watch_index *index, uint64_t seed);
 /* The index must be empty. */
 void watch_index_free(struct watch_index *index);
 
-/* Returns the target of this key or range, with one more watcher. Creates the target if needed. Both arguments are as
-   in watch_options. The range must not be empty. */
+/* Finds or creates the target, and increments its watcher count. `key` and `range_end` are as in watch_options, and are
+   copied. The range must not be empty. */
 struct watch_target *watch_index_acquire(struct watch_index *index, struct bytes key, struct bytes range_end,
                                          unsigned classes);
-/* Removes one watcher from the target. Frees the target with its last watcher. */
+/* Decrements the target's watcher count, and frees the target when it reaches 0. */
 void watch_index_release(struct watch_index *index, struct watch_target *target);
 /* Returns key and range_end as they were given. Both are valid as long as the target. */
 void watch_target_range(const struct watch_target *target, struct bytes *key, struct bytes *range_end);
 /* Returns true if no key can be in the range. */
 bool watch_range_is_empty(struct bytes key, struct bytes range_end);
 
-/* Appends the targets that a change of this key concerns, except those of the class `unwanted`. */
+/* Appends the targets that contain `key`, except those with a class in `unwanted`. */
 void watch_index_match(const struct watch_index *index, struct bytes key, unsigned unwanted,
                        struct watch_matches *matches);
-/* Returns true if a change of this key concerns the target, and the target isn't of the class `unwanted`. */
+/* Returns true if the target contains `key`, and has no class in `unwanted`. */
 bool watch_target_matches(const struct watch_target *target, struct bytes key, unsigned unwanted);
 
-/* CHECKs the order of the tree, the data about subtrees in its links, that every target can be found, and the counts.
-   O(n). */
+/* CHECKs the tree's order and subtree data, the counts, and that every target can be found. O(n). */
 void watch_index_verify(const struct watch_index *index);
 
 #endif

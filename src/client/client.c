@@ -21,9 +21,9 @@
 
 /* A connection to one endpoint. New calls use the client's `current` connection. Other connections are draining: they
    stay open until their last call finishes. */
-struct client_connection {
+struct endpoint_connection {
     struct client *client;
-    LIST_ENTRY(client_connection) in_draining;
+    LIST_ENTRY(endpoint_connection) in_draining;
     struct http2 *http2;
     struct net_stream *stream;
     uint32_t endpoint;
@@ -44,7 +44,7 @@ struct client_call {
     const char *path;   /* owned for a plain request, static for a gRPC call */
     time_ns deadline;
     uint32_t failures_max;                       /* fail when the client's consecutive failures reach this */
-    struct client_connection *connection;        /* NULL while the call is waiting */
+    struct endpoint_connection *connection;      /* NULL while the call is waiting */
     struct http2_stream *http2;                  /* NULL while the call is waiting */
     const struct client_endpoint *last_endpoint; /* NULL until the call is first sent */
     struct buffer messages;                      /* length-prefixed copies for retries, until a response arrives */
@@ -71,9 +71,9 @@ struct client {
     struct net *net;
     struct loop *loop;
     struct client_endpoints endpoints;
-    struct client_connection *current;
-    LIST_HEAD(, client_connection) draining; /* connections that get no new calls */
-    struct call_list timed;                  /* by deadline */
+    struct endpoint_connection *current;
+    LIST_HEAD(, endpoint_connection) draining; /* connections that get no new calls */
+    struct call_list timed;                    /* by deadline */
     struct call_list untimed;
     struct call_list waiting;
     struct buffer out;
@@ -149,7 +149,7 @@ static void wait_for_connection(struct client_call *call)
     call->client->due = true;
 }
 
-static void record_endpoint_failure(const struct client_connection *connection, enum client_failure trouble)
+static void record_endpoint_failure(const struct endpoint_connection *connection, enum client_failure trouble)
 {
     client_endpoints_record_failure(&connection->client->endpoints, connection->endpoint, trouble);
 }
@@ -177,7 +177,7 @@ static void time_out_call(struct client_call *call)
 {
     struct client *client = call->client;
     inherit_login_error(call);
-    struct client_connection *current = client->current;
+    struct endpoint_connection *current = client->current;
     if (current != NULL && !current->got_preface) {
         record_endpoint_failure(current, current->connected ? CLIENT_SILENT : CLIENT_UNREACHABLE);
     }
@@ -362,7 +362,7 @@ static void fail_endpoint(struct client *client)
         drain_current_connection(client);
 }
 
-static void unlink_connection(struct client_connection *connection)
+static void unlink_connection(struct endpoint_connection *connection)
 {
     struct client *client = connection->client;
     if (client->current == connection) {
@@ -374,7 +374,7 @@ static void unlink_connection(struct client_connection *connection)
 
 /* Closes a connection. Its calls are retried on another connection, or fail. An endpoint that never sent its HTTP/2
    preface counts as failed, even if no calls remain. A server that closes an idle connection doesn't. */
-static void client_close_connection(struct client_connection *connection)
+static void client_close_connection(struct endpoint_connection *connection)
 {
     struct client *client = connection->client;
     bool was_idle = TAILQ_EMPTY(&client->waiting) && http2_stream_count(connection->http2) == 0;
@@ -414,7 +414,7 @@ static void record_attempt(struct client_call *call, enum error error, enum grpc
 }
 
 /* Returns the outcome of an attempt. For a plain request, `message` receives the error message. */
-static struct client_outcome attempt_outcome(const struct client_connection *connection,
+static struct client_outcome attempt_outcome(const struct endpoint_connection *connection,
                                              const struct http2_client_outcome *http2, struct buffer *message)
 {
     struct client_outcome outcome = {
@@ -435,7 +435,7 @@ static struct client_outcome attempt_outcome(const struct client_connection *con
 
 static void client_call_closed(void *user, struct http2_stream *http2_call, const struct http2_client_outcome *http2)
 {
-    struct client_connection *connection = user;
+    struct endpoint_connection *connection = user;
     struct client *client = connection->client;
     struct client_call *call = http2_stream_user(http2_call);
     if (http2->http_status == 200) client_call_message(user, http2_call, http2->text);
@@ -476,7 +476,7 @@ static const struct http2_client_handler http2_handler = {
 
 static void client_stream_received(void *user, struct bytes bytes)
 {
-    struct client_connection *connection = user;
+    struct endpoint_connection *connection = user;
     /* An HTTP/2 server begins with SETTINGS (RFC 9113 §3.4, §4.1). */
     if (!connection->got_preface && bytes.size > 3 && bytes.data[3] != 4) {
         record_endpoint_failure(connection, client_failure_of_bytes(bytes));
@@ -493,7 +493,7 @@ static void client_stream_received(void *user, struct bytes bytes)
 
 static void client_stream_closed(void *user, enum net_close_reason reason)
 {
-    struct client_connection *connection = user;
+    struct endpoint_connection *connection = user;
     connection->stream = NULL;
     struct client *client = connection->client;
     if (!connection->got_preface)
@@ -504,7 +504,7 @@ static void client_stream_closed(void *user, enum net_close_reason reason)
 /* client_process does the rest at the end of the loop iteration. */
 static void client_stream_connected(void *user)
 {
-    struct client_connection *connection = user;
+    struct endpoint_connection *connection = user;
     connection->connected = true;
 }
 
@@ -527,7 +527,7 @@ static void connect_current(struct client *client)
     const struct client_endpoint *endpoint = &client->endpoints.list[client->endpoints.current];
     char authority[CLIENT_ENDPOINT_TEXT_BYTES];
     client_endpoint_authority(endpoint, authority);
-    struct client_connection *connection = mem_alloc_zero(sizeof *connection);
+    struct endpoint_connection *connection = mem_alloc_zero(sizeof *connection);
     connection->client = client;
     connection->endpoint = client->endpoints.current;
     connection->last_received_at = loop_now(client->loop);
@@ -539,7 +539,7 @@ static void connect_current(struct client *client)
     connection->stream = net_connect(client->net, endpoint->host, endpoint->port, &stream_handler, connection);
 }
 
-static void send_call(struct client_call *call, struct client_connection *connection)
+static void send_call(struct client_call *call, struct endpoint_connection *connection)
 {
     struct client *client = call->client;
     struct reader messages = reader_of(buffer_bytes(&call->messages));
@@ -576,7 +576,7 @@ static void send_call(struct client_call *call, struct client_connection *connec
 /* Returns true if the call can be sent now. Calls normally wait for the server's HTTP/2 preface. A node that is still
    waiting for its peers sends the preface only in response to a plain request, so a GET, which is harmless, is sent
    first. */
-static bool may_send_call(const struct client_call *call, const struct client_connection *connection)
+static bool may_send_call(const struct client_call *call, const struct endpoint_connection *connection)
 {
     const struct client *client = call->client;
     bool changes_nothing = call->method != NULL && strcmp(call->method, "GET") == 0;
@@ -601,7 +601,7 @@ static void send_waiting_calls(struct client *client)
     }
 }
 
-static void flush_client_connection(struct client_connection *connection)
+static void flush_client_connection(struct endpoint_connection *connection)
 {
     struct client *client = connection->client;
     for (bool more = true; more && net_queued_bytes(client->net, connection->stream) < OUT_BYTES_MAX;) {
@@ -614,7 +614,7 @@ static void flush_client_connection(struct client_connection *connection)
 }
 
 /* Returns the time of the connection's next connect timeout, keep-alive ping or ping timeout. */
-static time_ns connection_deadline(const struct client_connection *connection)
+static time_ns connection_deadline(const struct endpoint_connection *connection)
 {
     const struct client *client = connection->client;
     if (client->paused) return TIME_NS_NEVER;
@@ -629,7 +629,7 @@ static time_ns connection_deadline(const struct client_connection *connection)
 }
 
 /* Flushes pending output, and pings a silent server. Returns false if the connection must be closed. */
-static bool service_connection(struct client_connection *connection)
+static bool service_connection(struct endpoint_connection *connection)
 {
     struct client *client = connection->client;
     flush_client_connection(connection);
@@ -658,7 +658,7 @@ time_ns client_process(struct client *client)
         time_out_calls(client);
         send_waiting_calls(client);
         if (client->current != NULL && !service_connection(client->current)) client_close_connection(client->current);
-        for (struct client_connection *connection = LIST_FIRST(&client->draining), *next; connection != NULL;
+        for (struct endpoint_connection *connection = LIST_FIRST(&client->draining), *next; connection != NULL;
              connection = next) {
             next = LIST_NEXT(connection, in_draining);
             if (!service_connection(connection)) client_close_connection(connection);
@@ -670,7 +670,7 @@ time_ns client_process(struct client *client)
         deadline = earlier(deadline, client->resume_at);
     }
     if (client->current != NULL) deadline = earlier(deadline, connection_deadline(client->current));
-    const struct client_connection *connection;
+    const struct endpoint_connection *connection;
     LIST_FOREACH (connection, &client->draining, in_draining) {
         deadline = earlier(deadline, connection_deadline(connection));
     }
@@ -764,7 +764,7 @@ void client_next_endpoint(struct client *client)
     client->due = true;
 }
 
-static void apply_pause(struct client_connection *connection)
+static void apply_pause(struct endpoint_connection *connection)
 {
     struct client *client = connection->client;
     if (connection->stream != NULL) net_pause(client->net, connection->stream, client->paused);
@@ -776,7 +776,7 @@ void client_pause(struct client *client, bool paused)
 {
     client->paused = paused;
     if (client->current != NULL) apply_pause(client->current);
-    struct client_connection *draining;
+    struct endpoint_connection *draining;
     LIST_FOREACH (draining, &client->draining, in_draining) apply_pause(draining);
 }
 

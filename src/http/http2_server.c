@@ -197,7 +197,7 @@ bool http2_stream_set_buffered(struct http2_stream *stream, size_t bytes)
  *
  * nghttp2 checks the syntax of each field, but the rules for a request as a whole (RFC 9113 §8.2, §8.3) are checked
  * here. Its own check can't be used, because it rejects etcd's Go client 3.5.0, whose :authority is like
- * "#initially=[https://db:2379]" (etcd issue 13192). Nothing is routed by the authority.
+ * "#initially=[https://db:2379]" (etcd issue 13192). Nothing is routed by :authority.
  */
 
 static enum http2_field_kind classify_field(struct bytes name, struct bytes value)

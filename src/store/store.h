@@ -109,8 +109,8 @@ size_t store_history_next(const struct store *store, store_revision revision, ui
    position to continue. */
 uint64_t store_history_end(const struct store *store, store_revision revision);
 const struct store_record *store_history_before(const struct store *store, uint64_t position);
-/* Returns the key's last change up to `revision`, which must be readable: a version or a tombstone, borrowed. Returns NULL if
-   there is none. */
+/* Returns the key's last change at or before `revision`, which must be readable. The record is borrowed, and may be a
+   tombstone. Returns NULL if there is none. */
 const struct store_record *store_last_change(const struct store *store, struct bytes key, store_revision revision);
 
 /*

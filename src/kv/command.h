@@ -147,8 +147,8 @@ struct bytes command_first_key(const struct entry *entry);
 size_t txn_format_bytes(const struct txn *txn);
 /* Writes exactly txn_format_bytes(txn) bytes to `out`. The transaction must be valid. */
 void txn_format_encode(const struct txn *txn, uint8_t *out);
-/* The keys and values are views into `bytes`; the arrays are allocated in the arena. Returns ERR_CORRUPT_FILE if `bytes`
-   isn't valid. */
+/* The keys and values are views into `bytes`; the arrays are allocated in the arena. Returns ERR_CORRUPT_FILE if
+   `bytes` isn't valid. */
 enum error txn_format_decode(struct bytes bytes, struct arena *arena, struct txn *out);
 
 #endif

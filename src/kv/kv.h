@@ -151,7 +151,8 @@ struct users *kv_users(const struct kv *kv);
 /* Checks whether the caller may propose the entry, and stamps the caller's user ID into it, which may replace *entry.
    Sets *work to its estimated cost in key visits. Errors: those of users_check and quota_admit, and ERR_TOO_LARGE. */
 enum error kv_admit(const struct kv *kv, const struct caller *caller, struct entry **entry, uint64_t *work);
-/* Returns the requester for an event (replog/replog.h): the caller's user ID, or REPLOG_ANONYMOUS if it is anonymous. */
+/* Returns the requester for an event (replog/replog.h): the caller's user ID, or REPLOG_ANONYMOUS if it is
+   anonymous. */
 uint64_t kv_requester(const struct caller *caller);
 /* The inverse of kv_requester. Denials of the returned caller aren't logged. */
 struct caller kv_caller_of(uint64_t requester);

@@ -179,8 +179,9 @@ static inline uint64_t caller_owner(const struct caller *caller)
 
 /*
  * users_identify and the users_check functions return ERR_OK while authentication is disabled. Otherwise their errors
- * are: caller->problem if it is set; ERR_ANONYMOUS without credentials; ERR_BAD_AUTH_TOKEN if the user no longer exists;
- * ERR_STALE_AUTH_TOKEN if keys are accessed with a stale JSON Web Token; ERR_DENIED if the user lacks the permission.
+ * are: caller->problem if it is set; ERR_ANONYMOUS without credentials; ERR_BAD_AUTH_TOKEN if the user no longer
+ * exists; ERR_STALE_AUTH_TOKEN if keys are accessed with a stale JSON Web Token; ERR_DENIED if the user lacks the
+ * permission.
  */
 enum error users_identify(const struct users *users, const struct caller *caller);
 /* Returns true if users or roles have changed since the caller's JSON Web Token was issued. */

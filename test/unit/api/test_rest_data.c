@@ -389,7 +389,8 @@ static void test_a_long_separator_ends_the_page_early(void **state)
         json_t *page = json_loads(fixture_body(&fixture), 0, NULL);
         json_t *items = json_object_get(page, "data");
         uint64_t compared_bytes = json_array_size(items) * (sizeof key - SEPARATOR_BYTES) * SEPARATOR_BYTES;
-        assert_in_range(work, compared_bytes / WORK_BYTES_PER_UNIT / 2, 8 * WORK_STEP_MAX);
+        /* A page may search for 4 steps. The key that exceeds this, and the page's two boundaries, add 2 steps each. */
+        assert_in_range(work, compared_bytes / WORK_BYTES_PER_UNIT / 2, 10 * WORK_STEP_MAX);
         for (size_t i = 0; i < json_array_size(items); i++) {
             assert_int_equal(json_string_value(json_object_get(json_array_get(items, i), "k"))[0], 'A' + listed++);
         }

@@ -27,7 +27,7 @@ api_handler api_history;                              /* rest/rest_history.c */
 api_handler api_txn;                                  /* rest/rest_txn.c */
 api_handler api_audit;                                /* rest/rest_history.c */
 api_handler api_watch;                                /* rest/rest_watch.c */
-api_handler api_cluster, api_version;                 /* cluster.c */
+api_handler api_cluster, api_version;                 /* cluster_status.c */
 api_handler api_members, api_member_add;              /* rest/rest_members.c: /v1/cluster/members */
 api_handler api_member_change;                        /* rest/rest_members.c: /v1/cluster/members/{member} */
 api_handler api_upgrade;                              /* rest/rest_members.c: /v1/cluster/upgrade */
@@ -35,7 +35,7 @@ api_handler api_snapshot;                             /* rest/rest_backups.c */
 api_handler api_backups, api_backups_forget;          /* rest/rest_backups.c */
 api_handler api_health, api_livez, api_readyz;        /* health.c */
 api_handler api_diagnostics;                          /* cluster_status.c */
-api_handler api_usage;                                /* usage.c */
+api_handler api_usage;                                /* usage_report.c */
 api_handler api_console, api_root;                    /* routes.c: /console/ and / */
 api_handler api_metrics;                              /* metrics.c */
 

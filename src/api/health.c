@@ -162,8 +162,8 @@ static enum api_wait reply_checks(const struct api_call *call, enum error read)
     return API_DONE;
 }
 
-/* Returns the checks that `name`, the path below the root, and ?exclude= select. If it names an unknown check, returns 0
-   and sets *known to false. */
+/* Returns the checks that `name`, the path below the root, and ?exclude= select. If it names an unknown check, returns
+   0 and sets *known to false. */
 static uint32_t chosen_checks(const struct http1_request *request, struct bytes name, uint32_t all, bool *known)
 {
     uint32_t chosen = 0;

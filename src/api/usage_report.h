@@ -1,6 +1,6 @@
 /*
- * usage_report.h - store usage by key prefix (store/folder_usage.h), for GET /v1/usage and for the metrics of the largest
- * prefixes.
+ * usage_report.h - store usage by key prefix (store/prefix_usage.h), for GET /v1/usage and for the metrics of the
+ * largest prefixes.
  *
  * /metrics never waits for a scan. It shows the last result, and starts a new scan if that result is old. The server
  * advances the scan by one step per loop iteration. So a node whose metrics aren't scraped never scans.

@@ -1,5 +1,5 @@
-/* connection_http1.c - an HTTP/1.1 client connection. It runs one call at a time. Pipelined requests wait in the parser's
-   bounded buffer, and are executed in order. */
+/* connection_http1.c - an HTTP/1.1 client connection. It runs one call at a time. Pipelined requests wait in the
+   parser's bounded buffer, and are executed in order. */
 #include "api/routes.h"
 #include "base/mem.h"
 #include "server/connection.h"

@@ -36,7 +36,8 @@ struct server *server_new(const struct server_config *config, const struct serve
                           const struct server_handler *handler, void *user);
 
 /* Recovers the node and starts listening. If this fails, nothing is left running, and `text` says what happened, where,
-   and what to do. Errors: ERR_LOCKED, ERR_CORRUPT_FILE, ERR_BAD_VERSION, ERR_IO, ERR_NO_PERMISSION, ERR_ADDRESS_IN_USE, … */
+   and what to do. Errors: ERR_LOCKED, ERR_CORRUPT_FILE, ERR_BAD_VERSION, ERR_IO, ERR_NO_PERMISSION, ERR_ADDRESS_IN_USE,
+   … */
 enum error server_start(struct server *server, char text[static ERROR_TEXT_BYTES]);
 
 /* Starts a graceful shutdown: transfers leadership, finishes the requests in flight, notifies the peers, syncs the

@@ -1,5 +1,6 @@
 /*
- * health_service.c - the gRPC health checking service. The only known service name is "", which means the entire server.
+ * health_service.c - the gRPC health checking service. The only known service name is "", which means the entire
+ * server.
  *
  * As in etcd, a node without a leader reports SERVING, because requests wait for the next leader. Clients avoid servers
  * that are NOT_SERVING, so otherwise they would drop all nodes at each election, and requests would fail instead of

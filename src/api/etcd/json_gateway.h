@@ -1,6 +1,6 @@
 /*
- * json_gateway.h - the JSON gateway: etcd's methods as POST requests with JSON bodies under /v3/. codec/transcode.h converts
- * the messages.
+ * json_gateway.h - the JSON gateway: etcd's methods as POST requests with JSON bodies under /v3/. codec/transcode.h
+ * converts the messages.
  *
  * If the body isn't valid JSON for the request's type, or if the method fails, the response is {"code","message"}, with
  * the HTTP status that corresponds to the gRPC code.

@@ -1,5 +1,6 @@
 /*
- * lock_election_service.c - the Lock and Election services. Both use a wait queue of keys, compatible with etcd's Go package `concurrency`.
+ * lock_election_service.c - the Lock and Election services. Both use a wait queue of keys, compatible with etcd's Go
+ * package `concurrency`.
  *
  *      name/7f01   created at 5    the first waiter: holds the lock, or is the leader
  *      name/7f09   created at 8    waits until its predecessor is deleted

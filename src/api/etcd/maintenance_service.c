@@ -1,4 +1,5 @@
-/* maintenance_service.c - the Maintenance service: alarms, status, hashes, snapshot downloads and leadership transfer. */
+/* maintenance_service.c - the Maintenance service: alarms, status, hashes, snapshot downloads and leadership
+   transfer. */
 #include "api/cluster_status.h"
 
 #include <inttypes.h>

@@ -1,6 +1,6 @@
 /*
- * query_parameters.c - parses query parameters and conditional headers. Unknown parameters are rejected, because a typo could
- * do harm: a misspelled ttl would create a key that never expires, and a misspelled prefix would list all keys.
+ * query_parameters.c - parses query parameters and conditional headers. Unknown parameters are rejected, because a typo
+ * could do harm: a misspelled ttl would create a key that never expires, and a misspelled prefix would list all keys.
  */
 #include "api/handlers.h"
 

@@ -1,6 +1,6 @@
 /*
- * rest_members.c - /v1/cluster/members: lists and changes the membership. A member is identified by its node_id, or by its
- * ID in hexadecimal.
+ * rest_members.c - /v1/cluster/members: lists and changes the membership. A member is identified by its node_id, or by
+ * its ID in hexadecimal.
  */
 #include <inttypes.h>
 

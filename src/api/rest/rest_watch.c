@@ -1,10 +1,10 @@
 /*
  * rest_watch.c - GET /v1/watch: streams changes as server-sent events (WHATWG HTML, 'Server-sent events').
  *
- * This is an etcd watch (etcd/watch_service.h) with a different output format. A client resumes by sending the last ID that it
- * received as Last-Event-ID, as a browser's EventSource does. An ID follows the last event of each revision. An ID is
- * also sent without an event at the start, and after IDLE_INTERVAL without events. If the missed events were compacted,
- * the stream closes with the event `compacted`, which has an ID to resume from.
+ * This is an etcd watch (etcd/watch_service.h) with a different output format. A client resumes by sending the last ID
+ * that it received as Last-Event-ID, as a browser's EventSource does. An ID follows the last event of each revision. An
+ * ID is also sent without an event at the start, and after IDLE_INTERVAL without events. If the missed events were
+ * compacted, the stream closes with the event `compacted`, which has an ID to resume from.
  *
  * An EventSource reconnects when a stream closes, but never after a status other than 200. So transient errors also
  * have status 200.

@@ -31,7 +31,7 @@
  *   last index.
  * - u64 incarnation below which all of this member's own incarnations are handled, u8 count of its past incarnations,
  *   and a u64 for each, newest first.
- * - The member's private key (port/keys.h).
+ * - The member's private key (port/crypto.h).
  * - Only for a witness that has discarded entries, its base (replog/witness_files.h): u64 index, u64 term, u32 chain.
  */
 #ifndef CORACLE_REPLOG_FILES_RAFT_STATE_H

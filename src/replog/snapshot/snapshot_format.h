@@ -66,7 +66,7 @@
 enum snapshot_chunk_type {
     SNAPSHOT_CHUNK_HEADER = 1,
     SNAPSHOT_CHUNK_SESSIONS = 2,
-    /* The state machine defines types 3 to 254 (kv/kv_chunks.h). */
+    /* The state machine defines types 3 to 254 (kv/kv_snapshot.h). */
     SNAPSHOT_CHUNK_END = 255,
 };
 

@@ -56,7 +56,6 @@
 #include "port/disk.h"
 #include "replog/files/raft_state.h"
 #include "replog/files/slot_file.h"
-#include "replog/log/wal_scan.c"
 #include "replog/log/wal_scan.h"
 #include "replog/replog.h"
 

@@ -3,13 +3,13 @@
  * the ports. The server and the simulator run the same code. It builds on:
  *
  *      member_config.h               settings and ports
- *      recovery/startup_recovery.h   recovers the Raft state, the snapshot and the WAL at startup
+ *      recovery/recovery.h           recovers the Raft state, the snapshot and the WAL at startup
  *      cluster/membership.h          bootstraps or joins a cluster
  *      cluster/membership_change.h   membership changes, which clients propose like commands
  *      peers/peer_connections.h      connections to the other members
- *      log/log_manager.h             the write-ahead log (WAL)
- *      snapshot/snapshot_handler.h   creates, sends, receives and installs snapshots
- *      recovery/file_scrub.h         detects corrupt files while serving
+ *      log/wal.h                     the write-ahead log (WAL)
+ *      snapshot/snapshot_store.h     creates, sends, receives and installs snapshots
+ *      recovery/corruption.h         detects and repairs corrupt files while serving
  *
  * Everything runs on the core thread, except the `run` functions of disk jobs. During a loop iteration, port callbacks
  * and the owner step the log. At its end, the owner calls member_prepare once, member_flush until it returns false, and

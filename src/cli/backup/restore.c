@@ -204,11 +204,10 @@ int restore_command(int argument_count, char **arguments)
     } else if (!config.help) {
         join_resolve(&config, &cluster, listen_host, &problems);
         if (cluster.joins) {
-            config_problem(
-                &config, &problems, SETTING_CLUSTER_CONFIG_PATH,
-                "must name this node and all other members of the new cluster",
-                "give it in location of join; or restore only the others, and start this node without data: it "
-                "joins them");
+            config_problem(&config, &problems, SETTING_CLUSTER_CONFIG_PATH,
+                           "must name this node and all other members of the new cluster",
+                           "give it in place of join; or restore only the others, and start this node without data: it "
+                           "joins them");
         }
         check_data_directory(&config, &problems);
         config_check_paths(&config, &problems);

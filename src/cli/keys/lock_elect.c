@@ -36,7 +36,7 @@ enum keep_alive_state {
 /* The delay before reopening a stream that the server closed. */
 #define RETRY_PAUSE (100 * TIME_NS_PER_MS)
 
-struct keep_alive {
+struct lease_keep_alive {
     struct session *session;
     struct session_stream *stream; /* NULL while no stream is open */
     int64_t id;
@@ -48,21 +48,21 @@ struct keep_alive {
 };
 
 /* The state only advances. A change wakes the session, and abandons the request that it is waiting for. */
-static void keep_alive_set_state(struct keep_alive *keep_alive, enum keep_alive_state state)
+static void keep_alive_set_state(struct lease_keep_alive *keep_alive, enum keep_alive_state state)
 {
     if (state <= keep_alive->state) return;
     keep_alive->state = state;
     session_abort_call(keep_alive->session, ERR_LEASE_NOT_FOUND);
 }
 
-static void keep_alive_close_stream(struct keep_alive *keep_alive)
+static void keep_alive_close_stream(struct lease_keep_alive *keep_alive)
 {
     session_stream_free(keep_alive->stream);
     keep_alive->stream = NULL;
     keep_alive->requested_at = 0;
 }
 
-static void keep_alive_read_responses(struct keep_alive *keep_alive)
+static void keep_alive_read_responses(struct lease_keep_alive *keep_alive)
 {
     Etcdserverpb__LeaseKeepAliveResponse *response;
     while (keep_alive->stream != NULL && (response = session_stream_poll(keep_alive->stream)) != NULL) {
@@ -81,7 +81,7 @@ static void keep_alive_read_responses(struct keep_alive *keep_alive)
     }
 }
 
-static void keep_alive_send_renewal(struct keep_alive *keep_alive, time_ns now)
+static void keep_alive_send_renewal(struct lease_keep_alive *keep_alive, time_ns now)
 {
     Etcdserverpb__LeaseKeepAliveRequest request = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
     request.id = keep_alive->id;
@@ -95,7 +95,7 @@ static void keep_alive_send_renewal(struct keep_alive *keep_alive, time_ns now)
 
 static time_ns keep_alive_tick(void *user)
 {
-    struct keep_alive *keep_alive = user;
+    struct lease_keep_alive *keep_alive = user;
     time_ns now = session_now(keep_alive->session);
     keep_alive_read_responses(keep_alive);
     if (now >= keep_alive->renewed_at + keep_alive->ttl) keep_alive_set_state(keep_alive, LEASE_LOST);
@@ -130,7 +130,7 @@ static void *retry_while_outcome_unknown(struct session *session, enum client_me
 
 /* Grants a lease of at least `ttl_s` seconds, and starts renewing it. Returns NULL on failure, or if `until` passes
    first; remote_fail prints the reason. */
-static struct keep_alive *keep_alive_new(struct session *session, uint64_t ttl_s, time_ns until)
+static struct lease_keep_alive *keep_alive_new(struct session *session, uint64_t ttl_s, time_ns until)
 {
     Etcdserverpb__LeaseGrantRequest request = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     request.ttl = (int64_t)ttl_s;
@@ -138,7 +138,7 @@ static struct keep_alive *keep_alive_new(struct session *session, uint64_t ttl_s
     Etcdserverpb__LeaseGrantResponse *response =
         retry_while_outcome_unknown(session, ETCD_LEASE_GRANT, &request.base, until);
     if (response == NULL) return NULL;
-    struct keep_alive *keep_alive = mem_alloc_zero(sizeof *keep_alive);
+    struct lease_keep_alive *keep_alive = mem_alloc_zero(sizeof *keep_alive);
     keep_alive->session = session;
     keep_alive->id = response->id;
     keep_alive->ttl = (time_ns)response->ttl * TIME_NS_PER_S;
@@ -150,12 +150,12 @@ static struct keep_alive *keep_alive_new(struct session *session, uint64_t ttl_s
 
 /* The time at which the holder must begin to stop unless the lease is renewed. It must have exited by
    keep_alive_kill_at. */
-static time_ns keep_alive_stop_at(const struct keep_alive *keep_alive)
+static time_ns keep_alive_stop_at(const struct lease_keep_alive *keep_alive)
 {
     return keep_alive->renewed_at + STOP_AFTER(keep_alive->ttl);
 }
 
-static time_ns keep_alive_kill_at(const struct keep_alive *keep_alive)
+static time_ns keep_alive_kill_at(const struct lease_keep_alive *keep_alive)
 {
     return keep_alive->renewed_at + KILL_AFTER(keep_alive->ttl);
 }
@@ -170,7 +170,7 @@ static bool keep_alive_revoke_lease(struct session *session, int64_t id)
 
 /* Revokes the lease, which deletes its keys, and frees the keep-alive. Returns false if the revoke failed; the lease
    then expires. */
-static bool keep_alive_free(struct keep_alive *keep_alive)
+static bool keep_alive_free(struct lease_keep_alive *keep_alive)
 {
     if (keep_alive == NULL) return true;
     session_set_background_work(keep_alive->session, NULL, NULL);
@@ -190,7 +190,7 @@ static bool keep_alive_free(struct keep_alive *keep_alive)
 
 struct holding {
     struct session *session;
-    struct keep_alive *keep_alive;
+    struct lease_keep_alive *keep_alive;
     const char *what; /* for messages: "the lock" or "the leadership" */
     struct bytes key; /* borrowed */
     /* The key's create revision, which serves as a fencing token: every later holder has a larger one, so the protected
@@ -319,7 +319,7 @@ struct campaign {
     /* Internal state; the caller zeroes it. */
     time_ns until; /* the deadline for acquiring the key */
     struct session *session;
-    struct keep_alive *keep_alive;
+    struct lease_keep_alive *keep_alive;
     struct buffer key; /* the acquired key */
     int64_t revision;  /* the revision at which the key was created */
 };

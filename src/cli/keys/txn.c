@@ -16,7 +16,7 @@
 
 /* ==== the text format ==== */
 
-struct txn_parser {
+struct txn_text_parser {
     struct arena *arena;
     struct buffer *problem;
 };
@@ -71,7 +71,7 @@ static bool txn_parse_escape(const char **at, struct buffer *out)
 
 /* Returns the word at *at, and advances *at past it. An unquoted word ends at whitespace or at a character in `ends`.
    Returns NULL on a syntax error. */
-static char *txn_next_word(struct txn_parser *parser, const char **at, const char *ends)
+static char *txn_next_word(struct txn_text_parser *parser, const char **at, const char *ends)
 {
     /* An escape is never shorter than the bytes it stands for, so the buffer never has to grow. */
     size_t size = strlen(*at) + 1;
@@ -136,7 +136,7 @@ static bool txn_find_name(const char *word, const char *const names[][2], int co
 }
 
 /* Reads a comparison such as mod("key") = "17". */
-static Etcdserverpb__Compare *txn_parse_compare(struct txn_parser *parser, const char *at)
+static Etcdserverpb__Compare *txn_parse_compare(struct txn_text_parser *parser, const char *at)
 {
     /* Indexed by the values of etcd's protobuf enum. */
     static const char *const targets[][2] = {
@@ -187,8 +187,8 @@ static Etcdserverpb__Compare *txn_parse_compare(struct txn_parser *parser, const
 /* ---- operations ---- */
 
 /* Parses an operation's flags and arguments like the command of the same name. */
-static bool txn_parse_flags(struct txn_parser *parser, const struct option_row *rows, size_t row_count, int word_count,
-                            char **words, const char **keys, size_t *key_count)
+static bool txn_parse_flags(struct txn_text_parser *parser, const struct option_row *rows, size_t row_count,
+                            int word_count, char **words, const char **keys, size_t *key_count)
 {
     const struct option_table table = {
         .usage = "put KEY VALUE, get KEY [END], del KEY [END], with the flags of the commands",
@@ -208,7 +208,7 @@ static bool txn_parse_flags(struct txn_parser *parser, const struct option_row *
 
 int txn_text_words(const char *line, char *words[TXN_TEXT_WORDS_MAX + 1], struct arena *arena, struct buffer *problem)
 {
-    struct txn_parser parser = {.arena = arena, .problem = problem};
+    struct txn_text_parser parser = {.arena = arena, .problem = problem};
     int count = 0;
     for (const char *at = skip_spaces(line); *at != '\0'; at = skip_spaces(at)) {
         if (count == TXN_TEXT_WORDS_MAX) {
@@ -221,7 +221,7 @@ int txn_text_words(const char *line, char *words[TXN_TEXT_WORDS_MAX + 1], struct
     return count;
 }
 
-static Etcdserverpb__RequestOp *txn_parse_operation(struct txn_parser *parser, const char *line)
+static Etcdserverpb__RequestOp *txn_parse_operation(struct txn_text_parser *parser, const char *line)
 {
     char *words[TXN_TEXT_WORDS_MAX + 1];
     int count = txn_text_words(line, words, parser->arena, parser->problem);
@@ -263,12 +263,12 @@ static Etcdserverpb__RequestOp *txn_parse_operation(struct txn_parser *parser, c
 /* ---- the lists ---- */
 
 /* The parsed conditions or operations of one section. */
-struct txn_list {
+struct txn_text_section {
     void **items;
     size_t count, capacity;
 };
 
-static void txn_list_append(struct txn_parser *parser, struct txn_list *list, void *item)
+static void txn_list_append(struct txn_text_parser *parser, struct txn_text_section *list, void *item)
 {
     if (list->count == list->capacity) {
         size_t capacity = list->capacity == 0 ? 8 : list->capacity * 2;
@@ -281,7 +281,7 @@ static void txn_list_append(struct txn_parser *parser, struct txn_list *list, vo
 }
 
 /* Returns the next line of *text, trimmed of whitespace, and advances *text past it. */
-static char *txn_next_line(struct txn_parser *parser, struct bytes *text)
+static char *txn_next_line(struct txn_text_parser *parser, struct bytes *text)
 {
     const uint8_t *end = memchr(text->data, '\n', text->size);
     size_t size = end != NULL ? (size_t)(end - text->data) : text->size;
@@ -300,8 +300,8 @@ Etcdserverpb__TxnRequest *txn_text_read(struct bytes text, struct arena *arena, 
 {
     enum { COMPARES, SUCCESS, FAILURE, LIST_COUNT };
     struct buffer found = {0};
-    struct txn_parser parser = {.arena = arena, .problem = &found};
-    struct txn_list lists[LIST_COUNT] = {0};
+    struct txn_text_parser parser = {.arena = arena, .problem = &found};
+    struct txn_text_section lists[LIST_COUNT] = {0};
     int current = COMPARES;
     for (unsigned number = 1; text.size > 0; number++) {
         const char *line = txn_next_line(&parser, &text);
@@ -460,7 +460,7 @@ static void print_txn(const struct call_run *run, const Etcdserverpb__TxnRequest
 
 /* ---- flags and help ---- */
 
-static int run_txn(struct call_run *run)
+static int run_txn_command(struct call_run *run)
 {
     struct buffer text = {0};
     Etcdserverpb__TxnRequest *request = NULL;
@@ -498,6 +498,6 @@ const struct call txn_calls[] = {
      .examples = "  coracle txn change.txt\n"
                  "  printf 'version(\"owner\") = \"0\"\\n\\nput owner me\\n' | coracle txn\n",
      .ctl_flags = CALL_FLAGS(ctl_txn_flags),
-     .run = run_txn},
+     .run = run_txn_command},
     {0},
 };

@@ -1,5 +1,8 @@
 #include "base/error.h"
 
+#include <stdarg.h>
+#include <stdio.h>
+
 #include "base/check.h"
 
 struct error_row {
@@ -49,4 +52,13 @@ bool error_may_retry(enum error error)
 enum error_scope error_scope_of(enum error error)
 {
     return error_row_of(error)->scope;
+}
+
+enum error error_format(char text[static ERROR_TEXT_BYTES], enum error error, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, ERROR_TEXT_BYTES, format, arguments);
+    va_end(arguments);
+    return error;
 }

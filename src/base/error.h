@@ -132,4 +132,8 @@ int error_grpc_code(enum error error);
 bool error_may_retry(enum error error);
 enum error_scope error_scope_of(enum error error);
 
+/* Formats a message into `text`, truncating it if necessary, and returns `error`. */
+enum error error_format(char text[static ERROR_TEXT_BYTES], enum error error, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
 #endif

@@ -47,9 +47,19 @@ ALLOWED = [
     r"(?i:connection[ _]?refused)|ECONNREFUSED|REFUSED_STREAM|RefusedStream",
     r"ZooKeeper",
     r":authority|(?i:certificate[ _-]authority|unknown authority|authority_?key)",
+    r"ENHANCE_YOUR_CALM|endpoint_authority",
+    # Our flags, routes, file suffixes, metrics, error codes and log fields.
+    r"--damaged|\.damaged-|/v1/findings|findings\.json|\.findings\b",
+    r"coracle_(?:damage_found|damage_repaired|certificates_refused|logins_refused|audit_refusals_left_out)_total",
+    r"bad_change_of_rights|refusals_left_out|full_copies|founding_nonce|room_bytes|damaged_blocks|refused_(?:from|by)|damage=",
+    # Our JSON fields and values, if they stand alone in quotes.
+    r"""["'`](?:answers|authority|damaged?|findings|refused)\\?["'`]""",
 ]
 
-# Licenses and recorded data aren't ours to reword, and the changelog quotes old releases.
+# In HTTP, the authority is the host and port of a URI (RFC 3986, section 3.2).
+SPEAKS_HTTP = re.compile(r"^(?:src|test/unit)/(?:http|client)/")
+
+# The license and recorded data aren't ours to reword.
 SKIPPED = re.compile(r"^(?:LICENSE|tools/vocabulary\.py)$|/corpus/|\.(?:png|xz|sum|lock)$|-lock\.json$")
 
 RETIRED_PATTERN = re.compile(r"\b(?:" + "|".join(f"({pattern})" for pattern in RETIRED) + r")\b")
@@ -70,6 +80,8 @@ def main(paths):
             continue
         for number, line in enumerate([name, *(ROOT / name).read_text(errors="replace").split("\n")]):  # line 0 is the path
             for word, replacement in retired_words(line):
+                if word == "authority" and SPEAKS_HTTP.match(name):
+                    continue
                 print(f'{name}:{number}: "{word}" is retired; write {replacement}')
                 count += 1
     return 1 if count else 0

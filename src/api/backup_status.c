@@ -58,7 +58,7 @@ struct backup_event backup_event_of(const struct backup_registry *registry, cons
 
     event.kind = BACKUP_EVENT_STANDBY;
     if (report->kind == BACKUP_REPORT_UNRESTORABLE && event.problem.size == 0) {
-        event.problem = bytes_of_string("a standby archiver can't restore from it");
+        event.problem = bytes_of_string("a standby archiver can't restore from this archive");
     }
     return event;
 }

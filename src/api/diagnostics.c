@@ -58,7 +58,7 @@ static struct diagnostic *add_diagnostic(struct diagnostics *out, enum diagnosti
 
 static const char *member_label(const struct member_state *state)
 {
-    return state->member->node_id[0] != '\0' ? state->member->node_id : "the member that hasn't started yet";
+    return state->member->node_id[0] != '\0' ? state->member->node_id : "an unstarted member";
 }
 
 /* Returns true if the name is safe to use unquoted in a shell command. An unstarted member has no name, and release 0.4
@@ -96,25 +96,25 @@ static void check_reachability(const struct member_state *state, struct diagnost
 {
     if (!state->is_reachable) {
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s can't be reached", member_label(state));
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s is unreachable", member_label(state));
         WHY(diagnostic,
-            "Start it, or repair its network. It catches up by itself. If its disk is lost, start it with an "
-            "empty data directory. It may then need the cluster secret, or a token from `coracle member replace`.");
+            "Start it or fix its network; it will catch up automatically. If its disk is lost, start it with an empty "
+            "data directory. It may then need the cluster secret, or a join token from `coracle member replace`.");
         COMMAND(diagnostic, "systemctl status coracle");
     } else if (state->entries_behind != UINT64_MAX && state->entries_behind >= ENTRIES_BEHIND) {
         struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "%s is %" PRIu64 " entries behind",
                                                        member_label(state), state->entries_behind);
-        WHY(diagnostic, "It is catching up. If the number doesn't fall, its disk or its network is too slow.");
+        WHY(diagnostic, "It is catching up. If the lag doesn't shrink, its disk or network is too slow.");
     }
     /* A learner that serves clients is meant to remain a learner. */
     bool stays_learner =
         state->member->role == MEMBER_LEARNER && state->report != NULL && state->report->serves_as_learner != 0;
     if (!state_is_voter(state) && !stays_learner) {
-        struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_NOTE, "%s doesn't vote", member_label(state));
+        struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_NOTE, "%s is not a voter", member_label(state));
         if (state->member->role == MEMBER_JOINING) {
-            WHY(diagnostic, "It gets its vote by itself once it has caught up.");
+            WHY(diagnostic, "It will be promoted automatically once it has caught up.");
         } else {
-            WHY(diagnostic, "It is a learner, until somebody promotes it.");
+            WHY(diagnostic, "It remains a learner until you promote it.");
             COMMAND(diagnostic, "coracle member promote %016" PRIx64, state->member->id);
             if (has_plain_name(state)) COMMAND(diagnostic, "coracle member promote %s", state->member->node_id);
         }
@@ -127,32 +127,31 @@ static void check_disk(const struct member_state *state, struct diagnostics *out
     if (report->is_disk_full != 0) {
         struct diagnostic *diagnostic =
             add_diagnostic(out, DIAGNOSTIC_BAD, "The disk of %s is full", member_label(state));
-        WHY(diagnostic, "The member can't store writes until there is room. In its data directory you may only delete "
-                        "*.damaged-<n>.");
+        WHY(diagnostic, "The member can't store writes until you free disk space. In its data directory, only "
+                        "*.damaged-<n> is safe to delete.");
     } else if (report->disk_free_bytes < report->disk_needed_bytes) {
         struct diagnostic *diagnostic = add_diagnostic(
             out, DIAGNOSTIC_WARNING, "The disk of %s has %" PRIu64 " MB free, and the member needs %" PRIu64 " MB",
             member_label(state), report->disk_free_bytes / 1000000, report->disk_needed_bytes / 1000000 + 1);
         WHY(diagnostic,
-            "%s Remove files of other programs, enlarge the disk, or delete keys. In its data directory you may only "
-            "delete *.damaged-<n>.",
-            state->member->witness
-                ? "While another member is away, the witness keeps a long log and two snapshots of the cluster's data. "
-                  "If they don't fit, writes stop."
-                : "Its log and two snapshots of its state must fit, or it will stop storing writes.");
+            "%s Remove unrelated files, enlarge the disk, or delete keys. In its data directory, only *.damaged-<n> is "
+            "safe to delete.",
+            state->member->witness ? "While another member is down, the witness keeps a long log and two snapshots of "
+                                     "the cluster's data. If they don't fit, writes stop."
+                                   : "Its log and two snapshots must fit on the disk, or it will stop storing writes.");
         COMMAND(diagnostic, "df -h");
     }
     if (report->log_sync_us >= SLOW_SYNC_US) {
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "The disk of %s is slow: a sync takes %" PRIu64 " ms",
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "The disk of %s is slow: an fsync takes %" PRIu64 " ms",
                            member_label(state), report->log_sync_us / 1000);
-        WHY(diagnostic, "Each write waits for the disks of a majority. Look for other programs that use this disk.");
+        WHY(diagnostic, "Every write waits for the disks of a majority. Check for other processes that use this disk.");
     }
     if (report->is_recovering != 0) {
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s is recovering, and doesn't vote", member_label(state));
-        WHY(diagnostic, "It may have lost data, and takes part again once it has everything. Keep the other members "
-                        "running.");
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s is recovering and doesn't vote", member_label(state));
+        WHY(diagnostic,
+            "It may have lost data, and will vote again once it has caught up. Keep the other members running.");
     }
 }
 
@@ -160,12 +159,11 @@ static void check_audit(const struct cluster_state *cluster, const struct member
 {
     const struct member_report *report = state->report;
     if (report->audit_lines_missing > 0) {
-        struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "The audit log of %s lacks %" PRIu64 " line%s", member_label(state),
-                           report->audit_lines_missing, plural_suffix(report->audit_lines_missing));
-        WHY(diagnostic,
-            "Its disk was full or too slow; the node's log has the cause. Lines with the action lines_missing mark "
-            "the gaps. This finding stays until the node is restarted.");
+        struct diagnostic *diagnostic = add_diagnostic(
+            out, DIAGNOSTIC_WARNING, "The audit log of %s is missing %" PRIu64 " line%s", member_label(state),
+            report->audit_lines_missing, plural_suffix(report->audit_lines_missing));
+        WHY(diagnostic, "Its disk was full or too slow; the node's log has the cause. Lines with the action "
+                        "lines_missing show the gaps. This warning remains until the node is restarted.");
         COMMAND(diagnostic, "journalctl -u coracle -g 'audit log'");
     }
     if (report->audit_gap_count > 0) {
@@ -173,8 +171,8 @@ static void check_audit(const struct cluster_state *cluster, const struct member
             add_diagnostic(out, DIAGNOSTIC_WARNING, "The audit log of %s has %" PRIu64 " gap%s", member_label(state),
                            report->audit_gap_count, plural_suffix(report->audit_gap_count));
         WHY(diagnostic,
-            "Its file was deleted, moved or truncated, or the node crashed or ran without the log. Lines with "
-            "the action lines_missing have the reason. This finding stays until the node is restarted.");
+            "The file was deleted, moved or truncated, or the node crashed or ran without an audit log. Lines with the "
+            "action lines_missing give the reason. This warning remains until the node is restarted.");
         COMMAND(diagnostic, "journalctl -u coracle -g 'audit log'");
     }
 
@@ -185,8 +183,8 @@ static void check_audit(const struct cluster_state *cluster, const struct member
         struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "%s runs without %s, unlike %s",
                                                        member_label(state), flag, member_label(other));
         WHY(diagnostic,
-            "Each node logs only the requests that it gets, so a client can avoid the audit log by using "
-            "this one. Restart it with %s.",
+            "Each node audits only the requests that it receives, so a client can bypass the audit log by using this "
+            "node. Restart it with %s.",
             flag);
         return;
     }
@@ -199,29 +197,30 @@ static void check_limits(const struct member_state *state, struct diagnostics *o
         struct diagnostic *diagnostic =
             add_diagnostic(out, DIAGNOSTIC_WARNING, "%s has used %" PRIu64 " %% of its quota", member_label(state),
                            percent_of(report->quota_used_bytes, report->quota_bytes));
-        WHY(diagnostic, "When it is used up, puts are refused. Delete keys, or raise --quota-bytes on all nodes.");
+        WHY(diagnostic,
+            "Once the quota is exceeded, puts are rejected. Delete keys, or raise --quota-bytes on all nodes.");
     }
     if (report->open_files_max > 0 && report->open_files > report->open_files_max / 5 * 4) {
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s has %" PRIu64 " open files, and may have %" PRIu64,
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s has %" PRIu64 " open files, and its limit is %" PRIu64,
                            member_label(state), report->open_files, report->open_files_max);
-        WHY(diagnostic, "Raise LimitNOFILE= of the service, or let fewer clients connect.");
+        WHY(diagnostic, "Raise LimitNOFILE= for the service, or reduce the number of client connections.");
         COMMAND(diagnostic, "systemctl edit coracle");
     }
     if (report->thread_headroom > 0 && report->thread_headroom <= THREADS_NEEDED) {
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s may start only %" PRIu64 " more thread%s", member_label(state),
+            add_diagnostic(out, DIAGNOSTIC_WARNING, "%s can start only %" PRIu64 " more thread%s", member_label(state),
                            report->thread_headroom - 1, plural_suffix(report->thread_headroom - 1));
-        WHY(diagnostic, "Without threads it can't check passwords or look up names, and may fail to start again. Raise "
-                        "TasksMax= or LimitNPROC= of the service, or the container's limit of pids.");
+        WHY(diagnostic, "Without new threads it can't verify passwords or resolve host names, and may fail to restart. "
+                        "Raise TasksMax= or LimitNPROC= for the service, or the container's PID limit.");
         COMMAND(diagnostic, "systemctl edit coracle");
     }
     if (report->early_compactions > 0) {
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_NOTE, "%s has shortened the history %" PRIu64 " time%s", member_label(state),
-                           report->early_compactions, plural_suffix(report->early_compactions));
-        WHY(diagnostic, "It took too much memory. Clients that read old revisions may find them compacted. Give the "
-                        "nodes more memory or a larger --history-bytes.");
+            add_diagnostic(out, DIAGNOSTIC_NOTE, "%s has compacted the history early %" PRIu64 " time%s",
+                           member_label(state), report->early_compactions, plural_suffix(report->early_compactions));
+        WHY(diagnostic, "The history exceeded its memory budget. Clients that read old revisions may find them "
+                        "compacted. Give the nodes more memory or a larger --history-bytes.");
     }
 }
 
@@ -230,11 +229,11 @@ static void diagnostics_check_certificate(const struct member_state *state, stru
     uint64_t days = state->report->certificate_days;
     if (days == 0 || days > CERTIFICATE_DAYS) return;
     struct diagnostic *diagnostic =
-        days == 1 ? add_diagnostic(out, DIAGNOSTIC_BAD, "A certificate of %s ends within a day, or has ended",
+        days == 1 ? add_diagnostic(out, DIAGNOSTIC_BAD, "A certificate of %s has expired, or expires within a day",
                                    member_label(state))
-                  : add_diagnostic(out, DIAGNOSTIC_WARNING, "A certificate of %s ends in %" PRIu64 " day%s",
+                  : add_diagnostic(out, DIAGNOSTIC_WARNING, "A certificate of %s expires in %" PRIu64 " day%s",
                                    member_label(state), days - 1, plural_suffix(days - 1));
-    WHY(diagnostic, "Renew it, and copy it to the node, which reads it without a restart.");
+    WHY(diagnostic, "Renew it and copy it to the node, which reloads it without a restart.");
     if (has_plain_name(state)) COMMAND(diagnostic, "coracle cert node %s --renew", state->member->node_id);
 }
 
@@ -245,13 +244,13 @@ static void check_access(const struct cluster_state *cluster, const struct membe
     struct diagnostic *diagnostic;
     if (cluster->has_authentication) {
         if (!is_plain) return;
-        diagnostic = add_diagnostic(out, DIAGNOSTIC_NOTE, "%s talks to clients without TLS", member_label(state));
-        WHY(diagnostic, "Passwords and data cross the network as plain text.");
+        diagnostic = add_diagnostic(out, DIAGNOSTIC_NOTE, "%s serves clients without TLS", member_label(state));
+        WHY(diagnostic, "Passwords and data cross the network in plaintext.");
     } else if (is_plain || (state->report->unguarded_ports & 1) != 0) {
-        diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "Everybody who reaches %s may read and change all keys",
+        diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "Anyone who can reach %s can read and change all keys",
                                     member_label(state));
-        WHY(diagnostic, "Its port for clients is open to other machines, without %s and without users.",
-            is_plain ? "TLS" : "certificates for clients");
+        WHY(diagnostic, "Its client port is open to other hosts, without %s and without authentication.",
+            is_plain ? "TLS" : "client certificates");
         COMMAND(diagnostic, "coracle auth enable");
     }
 }
@@ -260,7 +259,7 @@ static void check_secret(const struct member_state *state, struct diagnostics *o
 {
     if (state->report->has_other_secret == 0) return;
     struct diagnostic *diagnostic = add_diagnostic(
-        out, DIAGNOSTIC_WARNING, "The cluster secret of %s isn't the one in effect", member_label(state));
+        out, DIAGNOSTIC_WARNING, "The cluster secret configured on %s differs from the cluster's", member_label(state));
     WHY(diagnostic,
         "If it loses its disk, it can't rejoin with that secret. Correct its --cluster-secret-file. If you are "
         "rotating the secret, restart the other members with the new one, too.");
@@ -273,9 +272,9 @@ static void check_clock(const struct cluster_state *cluster, const struct member
     uint64_t difference_ms = is_ahead ? there_ms - here_ms : here_ms - there_ms;
     if (difference_ms < CLOCK_DIFFERENCE_MS + (is_ahead ? 0 : cluster->report_interval_ms)) return;
     struct diagnostic *diagnostic =
-        add_diagnostic(out, DIAGNOSTIC_WARNING, "The clock of %s is %" PRIu64 " s %s the one here", member_label(state),
-                       difference_ms / 1000, is_ahead ? "ahead of" : "behind");
-    WHY(diagnostic, "Certificates, tokens and times in logs depend on it.");
+        add_diagnostic(out, DIAGNOSTIC_WARNING, "The clock of %s is %" PRIu64 " s %s this node's clock",
+                       member_label(state), difference_ms / 1000, is_ahead ? "ahead of" : "behind");
+    WHY(diagnostic, "Certificates, auth tokens and log timestamps depend on synchronized clocks.");
     COMMAND(diagnostic, "timedatectl status");
 }
 
@@ -291,11 +290,10 @@ static void check_admission(const struct cluster_state *cluster, struct diagnost
         is_exposed |= report != NULL && (report->unguarded_ports & 2) != 0;
     }
     struct diagnostic *diagnostic = add_diagnostic(out, is_exposed ? DIAGNOSTIC_WARNING : DIAGNOSTIC_NOTE,
-                                                   "The cluster admits new nodes by their address");
-    WHY(diagnostic,
-        "Whoever takes over the address of a stopped member, or the name of a pod in k8s mode, becomes a member "
-        "and gets all data. To require credentials, restart the nodes one by one with the same "
-        "--cluster-secret-file, or enable authentication. This prints a secret:");
+                                                   "The cluster admits new nodes by address alone");
+    WHY(diagnostic, "Anyone who takes over the address of a stopped member, or the name of a pod in k8s mode, becomes "
+                    "a member and receives all data. To require credentials, restart the nodes one by one with the "
+                    "same --cluster-secret-file, or enable authentication. This command generates a secret:");
     COMMAND(diagnostic, "openssl rand -hex 32");
 }
 
@@ -308,8 +306,8 @@ static void check_versions(const struct cluster_state *cluster, struct diagnosti
         if (first[0] == '\0') first = version;
         if (strcmp(first, version) == 0) continue;
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_NOTE, "The members run %s and %s", first, version);
-        WHY(diagnostic, "Upgrade the others, too. The upgrade finishes by itself a day later.");
+            add_diagnostic(out, DIAGNOSTIC_NOTE, "The members run different versions: %s and %s", first, version);
+        WHY(diagnostic, "Upgrade the remaining members. The upgrade is finalized automatically a day later.");
         return;
     }
 }
@@ -319,8 +317,9 @@ static void check_size(const struct cluster_state *cluster, struct diagnostics *
     unsigned voters = 0;
     for (uint32_t i = 0; i < cluster->member_count; i++) voters += state_is_voter(&cluster->members[i]);
     if (voters >= 3) return;
-    struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_NOTE, "The cluster can't lose any member");
-    WHY(diagnostic, "Three members go on without one of them. Add members on other machines.");
+    struct diagnostic *diagnostic =
+        add_diagnostic(out, DIAGNOSTIC_NOTE, "The cluster can't tolerate the failure of a member");
+    WHY(diagnostic, "A cluster of three voters tolerates one failure. Add members on other hosts.");
     COMMAND(diagnostic, "coracle member add");
 }
 
@@ -334,9 +333,9 @@ static void check_shared_hosts(const struct cluster_state *cluster, struct diagn
             bool same = a->report != NULL && b->report != NULL && a->report->machine != 0 &&
                         a->report->machine == b->report->machine && state_is_voter(a) && state_is_voter(b);
             if (!same) continue;
-            struct diagnostic *diagnostic =
-                add_diagnostic(out, DIAGNOSTIC_NOTE, "%s and %s run on one machine", member_label(b), member_label(a));
-            WHY(diagnostic, "They are lost together. That is fine for a trial.");
+            struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_NOTE, "%s and %s run on the same host",
+                                                           member_label(b), member_label(a));
+            WHY(diagnostic, "A failure of that host takes down both. That is fine for testing.");
             return;
         }
     }
@@ -345,7 +344,7 @@ static void check_shared_hosts(const struct cluster_state *cluster, struct diagn
 /* ---- rules for archives and backups ---- */
 
 #define FORGET_ADVICE "If this archive is no longer in use, run `coracle archive forget` with its name."
-#define FUTURE_ADVICE "The clock of this member, or of the one that recorded it, is or was wrong."
+#define FUTURE_ADVICE "This member's clock is wrong, or the clock of the member that recorded the time was."
 
 static void check_archive(const struct archive_status *archive, struct diagnostics *out)
 {
@@ -358,14 +357,14 @@ static void check_archive(const struct archive_status *archive, struct diagnosti
     } else if (record->state == ARCHIVE_UNVERIFIED) {
         bool is_trouble = archive->is_behind || archive->problem[0] != '\0';
         diagnostic = add_diagnostic(out, is_trouble ? DIAGNOSTIC_WARNING : DIAGNOSTIC_NOTE,
-                                    "The archive has no full copy yet (%s)", target);
+                                    "The archive has no base backup yet (%s)", target);
     } else if (age_s == BACKUP_AGE_UNKNOWN) {
         diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING,
                                     "The last report of the archive is dated in the future (%s)", target);
     } else if (archive->is_behind) {
         diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_WARNING, "The archive lacks the changes of the last %" PRIu64 " min (%s)",
-                           age_s / 60, target);
+            add_diagnostic(out, DIAGNOSTIC_WARNING,
+                           "The archive is missing the changes of the last %" PRIu64 " min (%s)", age_s / 60, target);
     } else if (archive->problem[0] != '\0') {
         diagnostic =
             add_diagnostic(out, DIAGNOSTIC_WARNING, "The archiver reports a problem with the archive (%s)", target);
@@ -376,18 +375,19 @@ static void check_archive(const struct archive_status *archive, struct diagnosti
 
     if (diagnostic->level != DIAGNOSTIC_NOTE) COMMAND(diagnostic, "journalctl -u coracle-archive");
     if (archive->problem[0] != '\0') {
-        WHY(diagnostic, "Its archiver says: \"%s\". %s", archive->problem,
-            archive->is_silent ? "No archiver writes to it now. " FORGET_ADVICE : "Its log has the details.");
+        WHY(diagnostic, "The archiver reports: \"%s\". %s", archive->problem,
+            archive->is_silent ? "No archiver is writing to the archive now. " FORGET_ADVICE
+                               : "See the archiver's log for details.");
         return;
     }
-    WHY(diagnostic, "Its size is %" PRIu64 " MB. Errors of the archiver since its start: %" PRIu64 ". %s",
+    WHY(diagnostic, "Archive size: %" PRIu64 " MB. Errors since the archiver started: %" PRIu64 ". %s",
         record->size_bytes / 1000000, record->error_count,
         diagnostic->level == DIAGNOSTIC_NOTE ? record->drill_s == 0
-                                                   ? "Rehearse a restore with `coracle archive check --restore`."
-                                                   : "It has had a restore drill."
+                                                   ? "Test a restore with `coracle archive check --restore`."
+                                                   : "A restore drill has been run."
         : age_s == BACKUP_AGE_UNKNOWN        ? FUTURE_ADVICE " Check that its archiver runs."
-        : archive->is_silent                 ? "No archiver reaches the cluster; start one. " FORGET_ADVICE
-                                             : "Its log says what is in the way.");
+        : archive->is_silent                 ? "No archiver is reporting to the cluster; start one. " FORGET_ADVICE
+                                             : "See the archiver's log for the cause.");
 }
 
 static void check_drill(const struct archive_status *archive, struct diagnostics *out)
@@ -397,7 +397,8 @@ static void check_drill(const struct archive_status *archive, struct diagnostics
     if (record->drill_failed) {
         diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "The last restore drill of the archive failed (%s)",
                                     record->target);
-        WHY(diagnostic, "The drill says: \"%s\". This warning stays until `coracle archive check --restore` passes. %s",
+        WHY(diagnostic,
+            "The drill reported: \"%s\". This warning remains until `coracle archive check --restore` passes. %s",
             record->drill_problem[0] != '\0' ? record->drill_problem : "failed", FORGET_ADVICE);
     } else if (archive->drill_age_s == BACKUP_AGE_UNKNOWN) {
         diagnostic = add_diagnostic(
@@ -426,23 +427,23 @@ static void check_backups(const struct backup_status *backups, struct diagnostic
     struct diagnostic *diagnostic;
     if (registry->has_overflowed) {
         diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING,
-                                    "An archive isn't monitored, since the cluster remembers at most %u",
+                                    "An archive isn't monitored, because the cluster tracks at most %u archives",
                                     BACKUP_REGISTRY_TARGETS_MAX);
-        WHY(diagnostic, "Run `coracle archive forget` for those that are no longer in use.");
+        WHY(diagnostic, "Run `coracle archive forget` for the archives that are no longer in use.");
         COMMAND(diagnostic, "coracle archive list");
     }
 
     if (registry->backup_s == 0) {
         if (has_good_archive) return;
-        diagnostic = add_diagnostic(out, DIAGNOSTIC_NOTE, "Nobody has made a backup of this cluster");
-        WHY(diagnostic, "Make one each night, and try once to restore it.");
+        diagnostic = add_diagnostic(out, DIAGNOSTIC_NOTE, "This cluster has never been backed up");
+        WHY(diagnostic, "Schedule a nightly backup, and test restoring it.");
     } else if (backups->backup_age_s == BACKUP_AGE_UNKNOWN) {
         diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "The last backup is dated in the future");
-        WHY(diagnostic, FUTURE_ADVICE " Make a new backup.");
+        WHY(diagnostic, FUTURE_ADVICE " Take a new backup.");
     } else if (backups->backup_age_s >= BACKUP_OVERDUE_S) {
         diagnostic = add_diagnostic(out, DIAGNOSTIC_WARNING, "The last backup is %" PRIu64 " days old",
                                     backups->backup_age_s / 86400);
-        WHY(diagnostic, "Make one each night, and try once to restore it. If you rely on an archive instead, run "
+        WHY(diagnostic, "Schedule a nightly backup, and test restoring it. If you rely on an archive instead, run "
                         "`coracle archive forget --last-backup`.");
     } else {
         return;
@@ -456,13 +457,13 @@ static void check_alarms(const struct cluster_state *cluster, struct diagnostics
 {
     if (cluster->is_over_quota) {
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_BAD, "The quota was used up, so puts are refused");
+            add_diagnostic(out, DIAGNOSTIC_BAD, "The storage quota was exceeded, so puts are rejected");
         WHY(diagnostic, "Delete keys, or raise --quota-bytes on all nodes. Then disarm the alarm.");
         COMMAND(diagnostic, "coracle alarm disarm");
     }
     if (cluster->is_corrupt) {
         struct diagnostic *diagnostic =
-            add_diagnostic(out, DIAGNOSTIC_BAD, "The contents of the members differ, so writes are refused");
+            add_diagnostic(out, DIAGNOSTIC_BAD, "The members' data has diverged, so writes are rejected");
         WHY(diagnostic, "Keep the data of all nodes, and read 'A node has diverged' in OPERATIONS.md.");
         COMMAND(diagnostic, "coracle hashkv");
     }
@@ -485,11 +486,11 @@ static void summarize_missing_voters(const struct cluster_state *cluster, unsign
     }
     buffer_append_byte(&names, '\0');
     if (away > 0 && (needs_all || missing >= away)) {
-        format_into(out->sentence, sizeof out->sentence, "Nothing is written. The cluster waits for %s.",
+        format_into(out->sentence, sizeof out->sentence, "Writes are unavailable. The cluster is waiting for %s.",
                     (char *)names.data);
     } else if (away > 0) {
-        format_into(out->sentence, sizeof out->sentence, "Nothing is written. The cluster waits for %u of these: %s.",
-                    missing, (char *)names.data);
+        format_into(out->sentence, sizeof out->sentence,
+                    "Writes are unavailable. The cluster is waiting for %u of these: %s.", missing, (char *)names.data);
     }
     buffer_free(&names);
 }
@@ -531,19 +532,19 @@ static void diagnostics_summarize(const struct cluster_state *cluster, struct di
         if (serving < quorum) {
             unsigned missing = quorum - serving;
             struct diagnostic *diagnostic = add_diagnostic(out, DIAGNOSTIC_BAD, "The quorum is lost");
-            WHY(diagnostic, "Bring members back with their data: then nothing is lost. If they are gone for good, this "
-                            "command shows the way back. It changes nothing by itself.");
+            WHY(diagnostic, "Restart the missing members with their data, and nothing is lost. If they are gone for "
+                            "good, this command shows how to recover. It changes nothing by itself.");
             COMMAND(diagnostic, "coracle recover");
             format_into(sentence, size, "Only %u of %u members %s up. The cluster serves again once %u more %s back.",
                         serving, voters, serving == 1 ? "is" : "are", missing, missing == 1 ? "is" : "are");
             if (witnesses > 0) summarize_missing_voters(cluster, missing, out);
         } else {
-            format_into(sentence, size, "The members are electing a leader. Until then, nothing is written.");
+            format_into(sentence, size, "The members are electing a leader. Writes are unavailable until then.");
         }
         return;
     }
     out->level = out->count == 0 ? DIAGNOSTIC_NOTE : out->items[0].level;
-    const char *rejected = cluster->is_over_quota || cluster->is_corrupt ? " Writes are refused." : "";
+    const char *rejected = cluster->is_over_quota || cluster->is_corrupt ? " Writes are rejected." : "";
     unsigned spare = serving - quorum;
     if (witnesses > 0) {
         summarize_with_witness(voters - witnesses, serving - witnesses_up, witnesses_up > 0, spare, rejected, out);

@@ -109,7 +109,7 @@ const char *api_vote_problem(const struct replog_status *log)
 {
     const struct configured_member *self = configuration_find(log->members, log->self);
     if (self != NULL && self->role == MEMBER_LEARNER) return "the node is a learner";
-    if (self != NULL && self->role == MEMBER_JOINING) return "the node doesn't vote yet";
+    if (self != NULL && self->role == MEMBER_JOINING) return "the node is not a voter yet";
     if (self != NULL && self->replaces != 0) return "the member that this node replaces hasn't left yet";
     return log->raft.recovering ? "the node lost data, and doesn't vote until it has caught up" : NULL;
 }
@@ -131,7 +131,7 @@ static const char *check_problem(const struct api *api, enum check check, bool l
         if (api->host->serves_as_learner && configuration_is_learner(log->members, log->self)) return NULL;
         return api_vote_problem(log);
     default:
-        return live || api->caught_up ? NULL : "the node hasn't caught up since its start";
+        return live || api->caught_up ? NULL : "the node hasn't caught up since it started";
     }
 }
 

@@ -104,25 +104,24 @@ static void write_consensus(struct buffer *out, const struct replog_status *stat
     metric_gauge(out, "coracle_raft_last_term", "Term of the last entry of the log.", raft->last_term);
     metric_gauge(out, "coracle_raft_durable_index", "Index up to which this member's log is durable.",
                  raft->durable_index);
-    metric_gauge(out, "coracle_raft_first_index", "Index of the first entry that the log still has.",
-                 raft->first_index);
+    metric_gauge(out, "coracle_raft_first_index", "Index of the oldest entry still in the log.", raft->first_index);
     metric_gauge(out, "coracle_raft_snapshot_index", "Index of this member's last snapshot.", status->snapshot_index);
     metric_gauge(out, "coracle_raft_unapplied_bytes", "Bytes of log entries that are not applied yet.",
                  raft->unapplied_bytes);
     metric_gauge(out, "coracle_raft_cached_bytes", "Bytes of log entries kept in memory for peers.",
                  raft->cached_bytes);
     metric_gauge(out, "coracle_raft_recovering",
-                 "1 while this member doesn't count for a quorum, because its log was damaged or lost.",
+                 "1 while this member doesn't count toward a quorum, because its log was corrupt or lost.",
                  raft->recovering);
     metric_gauge(out, "coracle_diverged", "1 when this member's state differs from the majority's.", status->diverged);
     metric_gauge(out, "coracle_disk_full",
-                 "1 while this member refuses writes as the leader, because its disk is full.", status->disk_full);
+                 "1 while this member rejects writes as the leader, because its disk is full.", status->disk_full);
     metric_counter(out, "coracle_commands_applied_total", "Commands applied by this member since it started.",
                    status->proposals_applied);
     metric_counter(out, "coracle_log_entries_skipped_total",
                    "Unreadable log entries that this member has skipped since it started.", status->entries_skipped);
     metric_counter(out, "coracle_reads_total", "Linearizable reads served.", status->reads);
-    metric_counter(out, "coracle_read_rounds_total", "Rounds of messages that confirmed leadership for these reads.",
+    metric_counter(out, "coracle_read_rounds_total", "Message rounds that confirmed leadership for linearizable reads.",
                    status->read_rounds);
 }
 
@@ -133,7 +132,8 @@ static void metrics_write_alarms(struct buffer *out, const struct api *api)
     static const char *const types[] = {[ALARM_NO_SPACE] = "NOSPACE", [ALARM_CORRUPT] = "CORRUPT"};
     struct alarms alarms;
     api_alarms(api, &alarms);
-    metric_header(out, name, "gauge", "Members that have the alarm. NOSPACE refuses puts, CORRUPT all changes.");
+    metric_header(out, name, "gauge",
+                  "Number of members with the alarm raised. NOSPACE blocks puts; CORRUPT blocks all writes.");
     for (uint64_t type = ALARM_NO_SPACE; type < ARRAY_COUNT(types); type++) {
         unsigned count = 0;
         for (uint32_t i = 0; i < alarms.count; i++) count += alarms.items[i].type == type;
@@ -160,8 +160,7 @@ static void write_store(struct buffer *out, const struct store *store)
     metric_gauge(out, "etcd_mvcc_db_total_size_in_use_in_bytes",
                  "Total size of live keys and history in bytes, without compacted versions that are still in memory.",
                  store_used_bytes(store));
-    metric_gauge(out, "coracle_store_live_bytes", "Bytes of the keys and values that are live.",
-                 store_live_bytes(store));
+    metric_gauge(out, "coracle_store_live_bytes", "Bytes of live keys and values.", store_live_bytes(store));
     metric_counter(out, "etcd_mvcc_put_total", "Total number of puts seen by this member.", store_put_count(store));
     metric_counter(out, "etcd_mvcc_delete_total", "Total number of deletes seen by this member.",
                    store_delete_count(store));
@@ -177,16 +176,16 @@ static void write_store(struct buffer *out, const struct store *store)
 static void write_limits(struct buffer *out, const struct kv_status *status, const struct api_host *host)
 {
     metric_gauge(out, "coracle_history_budget_bytes",
-                 "Limit for the history in bytes: the smallest one that any member offers. Part of the quota.",
+                 "Memory budget for the history in bytes: the smallest of all members' budgets. Part of the quota.",
                  status->history_bytes_budget);
     metric_counter(
         out, "coracle_history_early_compactions_total",
-        "Compactions that this member proposed early, as the leader, because the history took too much memory.",
+        "Compactions that this member proposed early, as the leader, because the history exceeded its budget.",
         status->early_compactions);
     metric_counter(out, "etcd_debugging_lease_renewed_total", "Leases that this member renewed as the leader.",
                    status->leases_renewed);
-    metric_counter(out, "etcd_debugging_server_lease_expired_total", "Leases that ended while this member led.",
-                   status->leases_expired);
+    metric_counter(out, "etcd_debugging_server_lease_expired_total",
+                   "Leases that expired while this member was the leader.", status->leases_expired);
     metric_gauge(out, "coracle_quota_lowered",
                  "1 if the configured quota doesn't fit into memory, so that a lower one is used.",
                  host->quota_is_lowered);
@@ -195,38 +194,42 @@ static void write_limits(struct buffer *out, const struct kv_status *status, con
 static void write_watches(struct buffer *out, const struct api *api)
 {
     const struct watch_registry *registry = kv_watch_registry(api->kv);
-    metric_gauge(out, "etcd_debugging_mvcc_watch_stream_total", "Open streams of watches.", api->host->watch_streams);
+    metric_gauge(out, "etcd_debugging_mvcc_watch_stream_total", "Open watch streams.", api->host->watch_streams);
     metric_gauge(out, "etcd_debugging_mvcc_watcher_total", "Watchers.", watch_watcher_count(registry));
     metric_gauge(out, "etcd_debugging_mvcc_slow_watcher_total", "Watchers that haven't received all events yet.",
                  watch_behind_count(registry));
     metric_counter(out, "etcd_debugging_mvcc_events_total",
                    "Events sent to watchers. An event counts once for each watcher.", api->host->watch_events);
-    metric_gauge(out, "coracle_watch_bytes", "Memory that watchers take, estimated.", etcd_watch_memory_bytes(api));
+    metric_gauge(out, "coracle_watch_bytes", "Estimated memory used by watchers, in bytes.",
+                 etcd_watch_memory_bytes(api));
 }
 
 static void write_disk(struct buffer *out, const struct api *api)
 {
     const struct api_host *host = api->host;
     /* A write is committed once it is in the WAL, so the WAL sync time serves as both of etcd's disk metrics. */
-    metric_histogram(out, "etcd_disk_wal_fsync_duration_seconds",
-                     "How long it took to write and sync a batch of the log.", &host->member.log_sync);
+    metric_histogram(out, "etcd_disk_wal_fsync_duration_seconds", "Time to write and fsync a batch of the WAL.",
+                     &host->member.log_sync);
     metric_histogram(out, "etcd_disk_backend_commit_duration_seconds",
                      "How long it took to commit a batch to disk. The same as etcd_disk_wal_fsync_duration_seconds.",
                      &host->member.log_sync);
-    metric_histogram(out, "coracle_state_sync_duration_seconds", "How long it took to make term and vote durable.",
+    metric_histogram(out, "coracle_state_sync_duration_seconds", "Time to persist the term and vote.",
                      &host->member.state_sync);
-    metric_gauge(out, "coracle_log_bytes", "Bytes of the log's files.", host->member.log_bytes);
+    metric_gauge(out, "coracle_log_bytes", "Size of the WAL files in bytes.", host->member.log_bytes);
     metric_gauge(out, "coracle_snapshot_bytes", "Bytes of the last snapshot.", host->member.snapshot_bytes);
     struct disk_headroom headroom = api_disk_headroom(api);
     if (headroom.needed_bytes > 0) {
         metric_gauge(out, "coracle_disk_free_bytes",
-                     "Free bytes on the disk of log or snapshots that has less to spare.", headroom.free_bytes);
-        metric_gauge(out, "coracle_disk_needed_bytes", "Free bytes that the log and two snapshots need on that disk.",
+                     "Free bytes on the WAL disk or the snapshot disk, whichever has less headroom.",
+                     headroom.free_bytes);
+        metric_gauge(out, "coracle_disk_needed_bytes",
+                     "Free bytes that the WAL and two snapshots need on the disk of coracle_disk_free_bytes.",
                      headroom.needed_bytes);
     }
-    metric_counter(out, "coracle_snapshots_made_total", "Snapshots that this member made.",
+    metric_counter(out, "coracle_snapshots_made_total", "Snapshots that this member created.",
                    host->member.snapshots_made);
-    metric_counter(out, "coracle_snapshots_installed_total", "Snapshots of a leader that this member installed.",
+    metric_counter(out, "coracle_snapshots_installed_total",
+                   "Snapshots that this member received from a leader and installed.",
                    host->member.snapshots_installed);
 }
 
@@ -235,26 +238,28 @@ static void write_corruption(struct buffer *out, const struct api_host *host)
     static const char found[] = "coracle_damage_found_total";
     static const char *const files[CORRUPT_FILE_COUNT] = {"state", "log_metadata", "snapshot_metadata", "log",
                                                           "snapshot"};
-    metric_header(out, found, "counter", "Slots, log segments and snapshots that were found damaged.");
+    metric_header(out, found, "counter", "Corrupt metadata slots, WAL segments and snapshots that were detected.");
     for (uint32_t i = 0; i < CORRUPT_FILE_COUNT; i++) {
         buffer_append_format(out, "%s{file=\"%s\"} %" PRIu64 "\n", found, files[i], host->member.corruption.found[i]);
     }
     metric_counter(out, "coracle_damage_repaired_total",
-                   "Damaged slots, log segments and snapshots that were repaired.", host->member.corruption.repaired);
-    metric_counter(out, "coracle_scrub_passes_total", "Passes of the scrub over all files.", host->member.scrub_passes);
+                   "Corrupt metadata slots, WAL segments and snapshots that were repaired.",
+                   host->member.corruption.repaired);
+    metric_counter(out, "coracle_scrub_passes_total", "Completed scrub passes over all files.",
+                   host->member.scrub_passes);
     metric_counter(out, "coracle_scrub_bytes_total", "Bytes that the scrub read.", host->member.scrub_bytes);
     metric_header(out, "coracle_scrub_last_pass_timestamp_seconds", "gauge",
-                  "Unix time in seconds when the last pass of the scrub ended. 0 if none has ended since the start.");
+                  "Unix time in seconds when the last scrub pass finished. 0 if none has finished since startup.");
     buffer_append_format(out, "coracle_scrub_last_pass_timestamp_seconds %.3f\n",
                          (double)host->member.last_scrub / (double)TIME_NS_PER_S);
 }
 
 static void write_busy(struct buffer *out, const struct api_host *host)
 {
-    metric_counter(out, "etcd_server_slow_apply_total", "How often applying entries took 100 ms or more in one turn.",
-                   host->member.slow_applies);
+    metric_counter(out, "etcd_server_slow_apply_total",
+                   "Loop iterations in which applying entries took 100 ms or more.", host->member.slow_applies);
     metric_counter(out, "etcd_server_heartbeat_send_failures_total",
-                   "Heartbeats that this member, as the leader, sent late since it was busy.",
+                   "Heartbeats that this member, as the leader, sent late because it was busy.",
                    host->member.late_heartbeats);
 }
 
@@ -269,7 +274,7 @@ static void peer_row(struct buffer *out, const char *name, const char *label, me
 static void write_connections(struct buffer *out, member_id self, const struct member_stats *member)
 {
     static const char *const names[] = {"etcd_network_known_peers", "etcd_network_active_peers"},
-                             *const helps[] = {"The members that this one knows.",
+                             *const helps[] = {"1 for each peer known to this member.",
                                                "1 while there is a connection to the peer."};
     for (size_t name = 0; name < ARRAY_COUNT(names); name++) {
         metric_header(out, names[name], "gauge", helps[name]);
@@ -338,9 +343,9 @@ static void write_calls(struct buffer *out, const struct api_method_calls *calls
         {"grpc_server_started_total", "counter", "Total number of RPCs started on the server."},
         {"grpc_server_msg_received_total", "counter", "Total number of RPC messages received on the server."},
         {"grpc_server_msg_sent_total", "counter", "Total number of RPC messages sent by the server."},
-        {"grpc_server_handled_total", "counter", "Total number of RPCs completed on the server, by how they ended."},
+        {"grpc_server_handled_total", "counter", "Total number of RPCs completed on the server, by status code."},
         {"grpc_server_handling_seconds", "histogram",
-         "How long RPCs took on the server, for methods that were called."},
+         "RPC handling time in seconds. Only methods that have been called are listed."},
     };
     for (size_t metric = 0; metric < ARRAY_COUNT(metrics); metric++) {
         const char *name = metrics[metric].name;
@@ -373,7 +378,8 @@ static void write_budgets(struct buffer *out, const struct api_host *host)
     static const char name[] = "coracle_over_budget_total";
     static const char *const budgets[] = {"connections", "memory", "requests", "watches", "leases", "logins", "quota"};
     _Static_assert(ARRAY_COUNT(budgets) == API_BUDGET_COUNT, "each budget has a name");
-    metric_header(out, name, "counter", "Requests refused and connections ended because a client's share was used up.");
+    metric_header(out, name, "counter",
+                  "Requests rejected and connections closed because a client exceeded its share of a budget.");
     for (unsigned i = 0; i < API_BUDGET_COUNT; i++) {
         buffer_append_format(out, "%s{budget=\"%s\"} %" PRIu64 "\n", name, budgets[i], host->over_budget[i]);
     }
@@ -381,17 +387,17 @@ static void write_budgets(struct buffer *out, const struct api_host *host)
 
 static void write_clients(struct buffer *out, const struct api_host *host)
 {
-    metric_counter(out, "etcd_mvcc_range_total", "Total number of ranges that this member was asked for.",
+    metric_counter(out, "etcd_mvcc_range_total", "Total number of range requests received by this member.",
                    started_count(host, "/etcdserverpb.KV/Range"));
-    metric_counter(out, "etcd_mvcc_txn_total", "Total number of transactions that this member was asked for.",
+    metric_counter(out, "etcd_mvcc_txn_total", "Total number of transaction requests received by this member.",
                    started_count(host, "/etcdserverpb.KV/Txn"));
     metric_counter(out, "etcd_network_client_grpc_sent_bytes_total", "The total number of bytes sent to clients.",
                    host->client_bytes_sent);
     metric_counter(out, "etcd_network_client_grpc_received_bytes_total",
                    "The total number of bytes received from clients.", host->client_bytes_received);
-    metric_gauge(out, "coracle_client_connections", "Open connections of clients.", host->open_connections);
-    metric_counter(out, "coracle_requests_total", "Requests of clients.", host->requests_total);
-    metric_counter(out, "coracle_requests_failed_total", "Requests that ended with an error.", host->requests_failed);
+    metric_gauge(out, "coracle_client_connections", "Open client connections.", host->open_connections);
+    metric_counter(out, "coracle_requests_total", "Client requests received.", host->requests_total);
+    metric_counter(out, "coracle_requests_failed_total", "Client requests that failed.", host->requests_failed);
 }
 
 static void write_encryption(struct buffer *out, const struct api_host *host)
@@ -399,7 +405,7 @@ static void write_encryption(struct buffer *out, const struct api_host *host)
     static const char *const ports[] = {[API_CLIENT_PORT] = "api_port", [API_MEMBER_PORT] = "rpc_port"};
     static const char exposed[] = "coracle_unencrypted_port", days[] = "coracle_certificate_days_left",
                       rejected[] = "coracle_certificates_refused_total";
-    metric_header(out, exposed, "gauge", "1 if other machines can connect to this port without TLS.");
+    metric_header(out, exposed, "gauge", "1 if other hosts can connect to this port without TLS.");
     for (unsigned i = 0; i < API_PORT_COUNT; i++) {
         buffer_append_format(out, "%s{port=\"%s\"} %d\n", exposed, ports[i], host->encryption[i].is_exposed);
     }
@@ -408,7 +414,7 @@ static void write_encryption(struct buffer *out, const struct api_host *host)
         if (!host->encryption[i].has_certificate) continue;
         buffer_append_format(out, "%s{port=\"%s\"} %.9g\n", days, ports[i], host->encryption[i].certificate_days_left);
     }
-    metric_header(out, rejected, "counter", "Changed certificates that were refused, because they were invalid.");
+    metric_header(out, rejected, "counter", "Certificate reloads that failed because the new files were invalid.");
     for (unsigned i = 0; i < API_PORT_COUNT; i++) {
         buffer_append_format(out, "%s{port=\"%s\"} %" PRIu64 "\n", rejected, ports[i],
                              host->encryption[i].certificates_rejected);
@@ -444,7 +450,7 @@ static void write_audit(struct buffer *body, const struct audit *audit)
         "Gaps of unknown size in the audit log: its file was deleted, moved or truncated, or the node crashed.",
         status.sink.gap_count);
     metric_counter(body, "coracle_audit_refusals_left_out_total",
-                   "Refused requests that the audit log only counted, because their sender made too many.",
+                   "Rejected requests omitted from the audit log because their sender exceeded its rate limit.",
                    status.rejections_left_out);
 }
 
@@ -463,9 +469,9 @@ static void write_archives(struct buffer *out, const struct backup_status *statu
     static const struct {
         const char *name, *help;
     } metrics[] = {
-        {"coracle_archive_target_restorable", "1 if the archiver has last found that a restore would work."},
+        {"coracle_archive_target_restorable", "1 if the archiver's latest check found the archive restorable."},
         {"coracle_archive_target_behind",
-         "1 if the archive lacks more than a minute beyond its interval, or its first copy is overdue."},
+         "1 if the archive lags by more than its interval plus a minute, or its first base backup is overdue."},
         {"coracle_archive_target_problem", "1 if an archiver reports a problem, or that a restore would fail."},
         {"coracle_archive_target_safe_age_seconds", "Age of the newest point in time that can be restored."},
         {"coracle_archive_target_safe_timestamp_seconds", "The newest point in time that can be restored."},
@@ -536,7 +542,8 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
         metrics_write_alarms(&body, api);
         write_store(&body, kv_store(api->kv));
         metric_gauge(&body, "etcd_debugging_auth_revision",
-                     "Number of changes of users, roles and authentication, plus 1.", kv_users(api->kv)->revision);
+                     "The auth revision, which increases with each change of users, roles or permissions.",
+                     kv_users(api->kv)->revision);
         metric_counter(&body, "coracle_logins_refused_total", "Logins with a wrong password or an unknown user.",
                        api->host->logins_rejected);
         struct kv_status kv;

@@ -37,33 +37,33 @@ static const char *advice_of(enum error error)
 {
     switch (error) {
     case ERR_BAD_REQUEST:
-        return "; see RFC 9112 for what an HTTP/1.1 request looks like";
+        return "; see RFC 9112 for the syntax of an HTTP/1.1 request";
     case ERR_HEADERS_TOO_LARGE:
         return ": 65536 bytes, 100 fields";
     case ERR_TOO_LARGE:
-        return ": a value may have 1572864 bytes, or what --max-request-bytes says";
+        return ": a value is limited by --max-request-bytes (default 1572864)";
     case ERR_URI_TOO_LONG:
         return ": 212992 bytes";
     case ERR_BAD_HTTP_VERSION:
         return "; use HTTP/1.0 or HTTP/1.1";
     case ERR_UNSUPPORTED:
-        return "; the only transfer coding that it supports is chunked";
+        return "; the only supported transfer coding is chunked";
     case ERR_NOT_READY:
-        return "; its log names them";
+        return "; see the node's log for details";
     case ERR_OVERLOADED:
     case ERR_NO_LEADER:
-        return "; try again in a moment, or ask another node";
+        return "; retry shortly, or try another node";
     case ERR_SHUTTING_DOWN:
-        return "; ask another node";
+        return "; try another node";
     case ERR_TIMEOUT:
     case ERR_LEADER_CHANGED:
-        return "; read the key back to see whether a write happened";
+        return "; read the key to check whether the write was applied";
     case ERR_QUOTA:
         return ": delete keys, or raise --quota-bytes on all nodes; then run `coracle alarm disarm`";
     case ERR_ANONYMOUS:
-        return "; give a user and password (HTTP Basic), or a token (Bearer)";
+        return "; send a user name and password (HTTP Basic), or an auth token (Bearer)";
     case ERR_DENIED:
-        return "; `coracle user get` and `coracle role get` show what it may do, and root can grant more";
+        return "; `coracle user get` and `coracle role get` show the user's permissions, and root can grant more";
     case ERR_CROSS_ORIGIN:
         return "; if this is the same origin, a proxy has changed the Host header";
     default:
@@ -108,7 +108,7 @@ enum api_wait api_fail(const struct api_call *call, enum error error, struct buf
 enum api_wait api_fail_method(const struct api_call *call, const char *allow)
 {
     struct buffer why = {0};
-    buffer_append_format(&why, "this path does not support this method; it supports %s", allow);
+    buffer_append_format(&why, "method not allowed; this path supports %s", allow);
     return write_error_response(call, ERR_BAD_METHOD, allow, &why);
 }
 

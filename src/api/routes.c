@@ -205,8 +205,7 @@ static enum api_wait reject_for_state(struct api_call *call, const struct route 
     struct buffer why = {0};
     if (call->api->kv != NULL && api_is_worth_waiting(call->api, API_NEEDS_CATCH_UP)) {
         buffer_append_format(&why,
-                             "%s, and serves no data until it has caught up after its start; retry, or ask "
-                             "another node",
+                             "%s, and serves no data until it has caught up after starting; retry, or try another node",
                              error_text(error));
     }
     return api_fail(call, error, &why);
@@ -237,8 +236,8 @@ enum api_wait api_reject_host(struct api *api, struct api_call *call, const stru
     init_call(api, call, request, out);
     buffer_append_string(&why, "the Host ");
     buffer_append_quoted(&why, http1_request_header(request, "host"));
-    buffer_append_string(&why, " is not allowed, as a protection against DNS rebinding; if this name is yours, list it "
-                               "without its port: --host-whitelist=localhost,127.0.0.1,NAME");
+    buffer_append_string(&why, " is not allowed, to prevent DNS rebinding; if this name is yours, list it without its "
+                               "port: --host-whitelist=localhost,127.0.0.1,NAME");
     return api_fail(call, ERR_HOST_NOT_ALLOWED, &why);
 }
 

@@ -201,13 +201,13 @@ enum error api_write_prefix_metrics(const struct api_call *call, const struct ht
     }
     const struct usage_scan *scan = &prefixes->shown;
     write_metric(scan, "coracle_folder_keys", offsetof(struct usage_counts, keys),
-                 "Keys in each of the largest folders.", out);
+                 "Keys under each of the largest prefixes.", out);
     write_metric(scan, "coracle_folder_bytes", offsetof(struct usage_counts, bytes),
-                 "Bytes of keys and values in each of the largest folders.", out);
+                 "Bytes of keys and values under each of the largest prefixes.", out);
     write_metric(scan, "coracle_folder_history_bytes", offsetof(struct usage_counts, history_bytes),
-                 "Bytes of old versions in each of the largest folders.", out);
+                 "Bytes of old versions under each of the largest prefixes.", out);
     write_metric(scan, "coracle_folder_recent_changes", offsetof(struct usage_counts, changes),
-                 "Changes within five minutes in each of the largest folders.", out);
+                 "Changes in the last five minutes under each of the largest prefixes.", out);
     return ERR_OK;
 }
 

@@ -61,7 +61,7 @@ static bool check_zone(struct buffer *problem)
     const char *zone = getenv("TZ");
     if (zone == NULL) {
         if (lstat(SYSTEM_ZONE, &link) != 0 || has_zone_file(SYSTEM_ZONE)) return true;
-        buffer_append_string(problem, "this machine's time zone can't be read from " SYSTEM_ZONE);
+        buffer_append_string(problem, "the local time zone can't be read from " SYSTEM_ZONE);
     } else {
         const char *name = zone + (zone[0] == ':');
         if (has_zone_file(name) || matches_regex("^((Etc/)?(UTC|GMT))?$", name, 0, NULL)) return true;
@@ -71,7 +71,7 @@ static bool check_zone(struct buffer *problem)
                                  NULL)) {
             return true;
         } else {
-            buffer_append_format(problem, "this machine doesn't know the time zone TZ=%s (is tzdata installed?)", zone);
+            buffer_append_format(problem, "unknown time zone TZ=%s (is tzdata installed?)", zone);
         }
     }
     buffer_append_string(problem, "; set TZ to a zone such as Europe/Berlin, or give an offset, as in 14:02+01:00");
@@ -155,7 +155,7 @@ static bool choose_day(struct typed_time *typed, int64_t now_s)
 
 static bool reject_timestamp(const char *text, struct buffer *problem)
 {
-    buffer_append_format(problem, "\"%s\" isn't a time; write it like " TIMESTAMP_EXAMPLES, text);
+    buffer_append_format(problem, "\"%s\" isn't a valid time; examples: " TIMESTAMP_EXAMPLES, text);
     return false;
 }
 
@@ -171,7 +171,7 @@ bool timestamp_parse(const char *text, int64_t now_s, int64_t *out, struct buffe
     struct candidates found = find_candidates(&typed);
     if (found.count == 0) {
         buffer_append_format(problem,
-                             "%s doesn't exist in this machine's time zone, whose clocks were set forward then; give "
+                             "%s doesn't exist in the local time zone, because clocks were set forward; give "
                              "another time, or an offset, as in 14:02+01:00",
                              text);
         return false;
@@ -182,13 +182,13 @@ bool timestamp_parse(const char *text, int64_t now_s, int64_t *out, struct buffe
     char one[CALENDAR_TEXT_BYTES], other[CALENDAR_TEXT_BYTES];
     if (found.count > 1) {
         buffer_append_format(problem,
-                             "%s is ambiguous: it exists twice in this machine's time zone, whose clocks were set back "
-                             "then; write %s for the first, or %s for the second",
+                             "%s is ambiguous: it occurs twice in the local time zone, because clocks were set back; "
+                             "write %s for the first, or %s for the second",
                              text, timestamp_format(first, one), timestamp_format(last, other));
         return false;
     }
     if (is_yesterday && first < now_s - DAY_S / 2) {
-        buffer_append_format(problem, "%s is still to come today; for yesterday, write %s", text,
+        buffer_append_format(problem, "%s is in the future today; for yesterday, write %s", text,
                              timestamp_format(first, one));
         return false;
     }

@@ -115,10 +115,10 @@ static void set_number_option(const struct option_row *row, const char *text, st
     uint64_t value;
     bool size = row->kind == OPTION_SIZE;
     if (!parse_option_number(text, size, &value)) {
-        buffer_append_format(problems, "--%s: is not a whole number (\"%s\"); give %s\n", row->name, text,
-                             size ? "bytes, or KiB, MiB, GiB" : "digits only");
+        buffer_append_format(problems, "--%s: invalid number \"%s\"; expected %s\n", row->name, text,
+                             size ? "a size in bytes, KiB, MiB or GiB" : "a nonnegative integer");
     } else if (value < row->low || (row->high != 0 && value > row->high)) {
-        buffer_append_format(problems, "--%s: is out of range (%s); give %llu", row->name, text,
+        buffer_append_format(problems, "--%s: %s is out of range; expected %llu", row->name, text,
                              (unsigned long long)row->low);
         if (row->high != 0) {
             buffer_append_format(problems, " to %llu\n", (unsigned long long)row->high);
@@ -137,7 +137,7 @@ static void set_switch_option(const struct option_row *row, const char *text, st
     } else if (strcmp(text, "false") == 0 || strcmp(text, "0") == 0) {
         *(bool *)row->value = false;
     } else {
-        buffer_append_format(problems, "--%s: is neither true nor false (\"%s\"); leave the value out\n", row->name,
+        buffer_append_format(problems, "--%s: invalid value \"%s\"; expected true, false or no value\n", row->name,
                              text);
     }
 }
@@ -209,13 +209,13 @@ static void parse_flag(const struct option_table *table, const struct parsed_fla
     if (row == NULL) {
         const char *nearest = nearest_flag(table, name, size);
         const char *argument = arguments[*i];
-        buffer_append_format(problems, "%.*s: there is no such flag; ", (int)(name + size - argument), argument);
+        buffer_append_format(problems, "%.*s: unknown flag; ", (int)(name + size - argument), argument);
         if (nearest != NULL) {
             buffer_append_format(problems, "did you mean --%s?\n", nearest);
         } else if (argument[1] != '-') {
-            buffer_append_string(problems, "if it isn't one, write -- before it\n");
+            buffer_append_string(problems, "if it is an argument, put -- before it\n");
         } else {
-            buffer_append_string(problems, "--help lists them\n");
+            buffer_append_string(problems, "see --help\n");
         }
         return;
     }
@@ -226,7 +226,7 @@ static void parse_flag(const struct option_table *table, const struct parsed_fla
     if (value == NULL) value = row->implied;
     if (value == NULL && (value = separate_value(flag, count, arguments, *i)) != NULL) ++*i;
     if (value == NULL) {
-        buffer_append_format(problems, "--%s: has no value; write --%s=%s\n", row->name, row->name, row->placeholder);
+        buffer_append_format(problems, "--%s: missing value; use --%s=%s\n", row->name, row->name, row->placeholder);
     } else if (row->kind == OPTION_TEXT) {
         *(const char **)row->value = value;
     } else {
@@ -312,7 +312,7 @@ static void set_child_command(const struct option_table *table, int count, char 
 {
     bool marked = count > 0 && strcmp(arguments[0], "--") == 0;
     *table->command = count > marked ? arguments + marked : NULL;
-    if (marked && count == 1) buffer_append_format(problems, "arguments: no command follows \"--\"\n");
+    if (marked && count == 1) buffer_append_format(problems, "arguments: missing command after \"--\"\n");
 }
 
 /* Returns the placeholder of a positional argument, such as "KEY" for argument 0 of "coracle put KEY [VALUE]". */
@@ -355,7 +355,7 @@ enum options_outcome options_parse(const struct option_table *table, int argumen
         } else if (*positional_count < table->positional_max) {
             positional[(*positional_count)++] = argument;
         } else {
-            buffer_append_format(problems, "arguments: there is one too many (\"%s\"); usage: %s\n", argument,
+            buffer_append_format(problems, "arguments: unexpected argument \"%s\"; usage: %s\n", argument,
                                  table->usage);
         }
     }

@@ -113,7 +113,7 @@ bool call_print_response(struct call_run *run, enum client_method method, const 
         if (client_to_json(client_method_row(method)->response, buffer_bytes(&packed), &out)) {
             buffer_append_byte(&out, '\n');
         } else {
-            run->exit_code = cli_fail(CLI_FAILED, "the server's response can't be printed as JSON");
+            run->exit_code = cli_fail(CLI_FAILED, "can't convert the server's response to JSON");
         }
         buffer_free(&packed);
     } else if (ctl_lacks_format(method, run->format)) {
@@ -250,7 +250,7 @@ bool call_read_arguments(struct call_run *run, const struct call *call, struct c
         .command = call->child != NULL ? &run->child : NULL,
     };
     if (run->as_etcdctl) {
-        table.environment = "Flags of all commands: etcdctl --help\n";
+        table.environment = "Global flags: etcdctl --help\n";
         /* check_argument_count enforces the limit */
         table.positional_max = call->child == NULL ? (size_t)count : most;
     } else {

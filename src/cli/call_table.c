@@ -18,23 +18,23 @@ static const struct call *const tables[] = {get_calls,    put_calls,    del_call
 static const struct call_group {
     const char *name, *summary, *about;
 } groups[] = {
-    {"lease", "leases, which delete their keys when they end: grant, revoke, keepalive, ttl, list",
-     "A lease ends unless it is renewed. Then the keys attached to it are deleted.\n"
+    {"lease", "manage leases, which delete their keys on expiry: grant, revoke, keepalive, ttl, list",
+     "A lease expires unless it is renewed. Its keys are then deleted.\n"
      "IDs are hexadecimal, but decimal in JSON, as in etcd. An ID of over 16 digits is read as decimal.\n"},
-    {"user", "users, their passwords and their roles",
-     "Once authentication is on (`coracle auth enable`), each request is made by a user, who\n"
-     "may do what the user's roles permit.\n"},
-    {"role", "roles, which permit users to read or write keys",
-     "A role says which keys its users may read and write. Only users with the role root may change\n"
-     "users, roles and members.\n"},
-    {"alarm", "list or disarm alarms, which refuse writes", "An alarm refuses writes until it is disarmed.\n"},
+    {"user", "manage users, their passwords and their roles",
+     "Once authentication is enabled (`coracle auth enable`), every request needs a user, and is\n"
+     "limited to the permissions of that user's roles.\n"},
+    {"role", "manage roles, which grant read or write access to keys",
+     "A role defines which keys its users may read and write. Changing users, roles or members\n"
+     "requires the root role.\n"},
+    {"alarm", "list or disarm alarms, which block writes", "While an alarm is active, the cluster rejects writes.\n"},
     {"member", "list, add, remove, replace or promote members",
-     "Members vote, and hold the data. A new node joins with the flags that `coracle member add` prints.\n"},
-    {"upgrade", "finish an upgrade: from then on there is no way back to the release before",
-     "To upgrade, replace the program of one node after the other. `coracle status` shows the progress.\n"},
-    {"auth", "turn authentication on or off, or see whether it is on",
-     "Without authentication, everybody who reaches the cluster may do everything. With it, each request\n"
-     "needs a user: `coracle user --help`, `coracle role --help`.\n"},
+     "Members vote and store the data. A new node joins with the flags that `coracle member add` prints.\n"},
+    {"upgrade", "finalize an upgrade, after which it can't be rolled back",
+     "To upgrade, replace the binary on one node at a time. `coracle status` shows the progress.\n"},
+    {"auth", "enable or disable authentication, or show its status",
+     "Without authentication, every client that can connect has full access. With it, every request\n"
+     "needs a user: see `coracle user --help` and `coracle role --help`.\n"},
 };
 
 static bool usage_has_name(const char *usage, const char *name)

@@ -137,7 +137,7 @@ bool cli_flush(void)
 {
     errno = 0;
     if (fflush(stdout) == 0 && !ferror(stdout)) return true;
-    cli_fail(CLI_FAILED, "writing to stdout: %s", errno != 0 ? strerror(errno) : "it failed");
+    cli_fail(CLI_FAILED, "can't write to stdout: %s", errno != 0 ? strerror(errno) : "unknown error");
     return false;
 }
 
@@ -187,7 +187,7 @@ int cli_run_subcommand(const char *command, const char *about, const struct cli_
     FILE *out = help ? stdout : stderr;
     bool unknown = argument_count > 0 && !help;
     if (unknown) {
-        fprintf(out, "%sthere is no command \"%s %s\"; there are ", failure_prefix, command, arguments[0]);
+        fprintf(out, "%sunknown command \"%s %s\"; available commands: ", failure_prefix, command, arguments[0]);
     } else {
         fprintf(out, "Usage: coracle %s ", command);
     }

@@ -20,8 +20,8 @@ enum cli_exit {
 };
 /* The text in `coracle help` and in the help of the commands. */
 #define CLI_EXIT_TEXT                                                                                                  \
-    "Exit codes: 0 success; 1 failure; 2 wrong arguments; 3 no such key, lease, member, user or role;\n"               \
-    "4 no node could answer in time (stderr says whether the request may have taken effect).\n"
+    "Exit codes: 0 success; 1 failure; 2 usage error; 3 no such key, lease, member, user or role;\n"                   \
+    "4 no node responded in time (stderr says whether the request may have taken effect).\n"
 
 /* Returns the exit code for a failure, never CLI_OK. */
 enum cli_exit cli_exit_of(enum error error);

@@ -18,8 +18,7 @@ int completion_command(int argument_count, char **arguments)
 {
     const struct option_table table = {
         .usage = "coracle completion bash|zsh|fish",
-        .description =
-            "Prints a script that lets a shell complete commands and flags. Installed packages bring it along.\n",
+        .description = "Prints a shell completion script for commands and flags. The packages already install it.\n",
         .examples = "  source <(coracle completion bash)      in ~/.bashrc\n"
                     "  source <(coracle completion zsh)       in ~/.zshrc, after compinit\n"
                     "  coracle completion fish | source       in ~/.config/fish/config.fish\n",
@@ -34,5 +33,5 @@ int completion_command(int argument_count, char **arguments)
         fputs(scripts[i].script, stdout);
         return CLI_OK;
     }
-    return cli_fail(CLI_USAGE, "completion: \"%s\" isn't one of bash, zsh, fish", shell);
+    return cli_fail(CLI_USAGE, "completion: unsupported shell \"%s\"; use bash, zsh or fish", shell);
 }

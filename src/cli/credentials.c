@@ -72,14 +72,14 @@ static bool prompt_for_new_password(int terminal, const char *user, struct buffe
 {
     char prompt[512];
     struct buffer again = {0};
-    snprintf(prompt, sizeof prompt, "New password of %s: ", user);
+    snprintf(prompt, sizeof prompt, "New password for %s: ", user);
     bool good = read_without_echo(terminal, prompt, out) && out->size > 0 &&
                 read_without_echo(terminal, "Repeat the password: ", &again);
     if (!good) {
         cli_fail(CLI_USAGE, "no password was given for %s", user);
     } else if (!bytes_equal(buffer_bytes(out), buffer_bytes(&again))) {
         good = false;
-        cli_fail(CLI_USAGE, "the two passwords differ; try again");
+        cli_fail(CLI_USAGE, "the passwords don't match; try again");
     }
     buffer_free(&again);
     return good;
@@ -89,11 +89,11 @@ bool password_prompt(const char *user, bool is_new, const char *instead, struct 
 {
     int terminal = open("/dev/tty", O_RDWR | O_NOCTTY | O_CLOEXEC);
     if (terminal < 0) {
-        cli_fail(CLI_USAGE, "there is no terminal to ask for the password of %s; give it by %s", user, instead);
+        cli_fail(CLI_USAGE, "can't prompt for the password of %s without a terminal; use %s", user, instead);
         return false;
     }
     char prompt[512];
-    snprintf(prompt, sizeof prompt, "Password of %s: ", user);
+    snprintf(prompt, sizeof prompt, "Password for %s: ", user);
     bool good = is_new ? prompt_for_new_password(terminal, user, out) : read_without_echo(terminal, prompt, out);
     if (!good && !is_new) cli_fail(CLI_USAGE, "no password was given for %s", user);
     close(terminal);
@@ -112,16 +112,15 @@ bool password_read(const char *path, struct buffer *out)
     out->size = size;
     buffer_append_byte(out, '\0');
     if (size > 0) return true;
-    cli_fail(CLI_USAGE, "%s: the first line is empty; it must have the password",
+    cli_fail(CLI_USAGE, "%s: the first line is empty; it must contain the password",
              strcmp(path, "-") == 0 ? "stdin" : path);
     return false;
 }
 
 void password_warn(const char *flag, const char *instead)
 {
-    fprintf(stderr,
-            "coracle: warning: %s: other users of this machine can see it in the list of processes; use %s instead\n",
-            flag, instead);
+    fprintf(stderr, "coracle: warning: %s is visible to other users in the process list; use %s instead\n", flag,
+            instead);
 }
 
 /* ==== choosing credentials ==== */
@@ -157,7 +156,7 @@ static const char *credential_source_name(int source, const char *flag, const ch
 static bool reject_conflicting_credentials(int source, const char *flag, const char *variable_end,
                                            const char *other_flag, const char *other_end, struct buffer *problem)
 {
-    buffer_append_format(problem, "give only one of %s%s and %s%s", prefixes[source],
+    buffer_append_format(problem, "%s%s and %s%s are mutually exclusive", prefixes[source],
                          credential_source_name(source, flag, variable_end), prefixes[source],
                          credential_source_name(source, other_flag, other_end));
     return false;
@@ -178,7 +177,7 @@ bool credentials_choose(const struct credentials_options *options, struct creden
     if (user != NULL && token != NULL)
         return reject_conflicting_credentials(who, "user", "USER", "auth-jwt-token", "AUTH_JWT_TOKEN", problem);
     if (secret == CREDENTIALS_FLAGS && user == NULL) {
-        buffer_append_string(problem, "--password and --password-file belong to --user, which is missing");
+        buffer_append_string(problem, "--password and --password-file require --user");
         return false;
     }
     if (token != NULL) {
@@ -194,7 +193,7 @@ bool credentials_choose(const struct credentials_options *options, struct creden
         out->password = colon + 1;
         if (who == CREDENTIALS_FLAGS) out->exposed = "--user";
         if (out->user.size > 0) return true;
-        buffer_append_format(problem, "%s%s: there is no name before the colon", prefixes[who],
+        buffer_append_format(problem, "%s%s: the user name before the colon is empty", prefixes[who],
                              credential_source_name(who, "user", "USER"));
         return false;
     }

@@ -22,16 +22,14 @@ struct credentials_options {
 };
 
 #define CREDENTIALS_ROWS(options)                                                                                      \
-    OPT_TEXT(                                                                                                          \
-        "user", &(options)->from[CREDENTIALS_FLAGS].user, "NAME[:PASSWORD]",                                           \
-        "Act as this user, if the cluster has authentication on. If you give no password, the command asks for it.",   \
-        .is_common = true),                                                                                            \
+    OPT_TEXT("user", &(options)->from[CREDENTIALS_FLAGS].user, "NAME[:PASSWORD]",                                      \
+             "User name for authentication. Prompts for the password if none is given.", .is_common = true),           \
         OPT_TEXT("password", &(options)->from[CREDENTIALS_FLAGS].password, "PASSWORD",                                 \
-                 "The password of --user. Others can see it in the list of processes.", .is_common = true),            \
+                 "Password for --user. It is visible to others in the process list.", .is_common = true),              \
         OPT_TEXT("password-file", &(options)->from[CREDENTIALS_FLAGS].password_file, "FILE",                           \
-                 "Take the password of --user from the first line of a file; \"-\" is stdin.", .is_common = true),     \
+                 "Read the password for --user from the first line of a file; \"-\" is stdin.", .is_common = true),    \
         OPT_TEXT("auth-jwt-token", &(options)->from[CREDENTIALS_FLAGS].token, "TOKEN",                                 \
-                 "Act as the user of this token, instead of --user.", .is_common = true)
+                 "Authenticate with this token instead of --user.", .is_common = true)
 
 /* Returns the options that the environment variables set. */
 struct credentials_options credentials_options_default(void);

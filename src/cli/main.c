@@ -26,9 +26,9 @@ static const char rarely_needed[] = "Rarely needed";
 static const struct cli_subcommand commands[] = {
     {"", NULL, "Run"},
     {"serve", serve_command, "run one node (the default if there are only flags)"},
-    {"cluster", cluster_command, "make and run a cluster on this machine: init, up, kill, cut, start, down, status"},
-    {"cert", cert_command, "make and check certificates for nodes and clients: init, node, client, show"},
-    {"etcd", etcd_command, "run one node with etcd's flags, in the place of an etcd"},
+    {"cluster", cluster_command, "create and run a local cluster: init, up, kill, cut, start, down, status"},
+    {"cert", cert_command, "create and inspect TLS certificates: init, node, client, show"},
+    {"etcd", etcd_command, "run one node with etcd's flags, as a drop-in replacement for etcd"},
     {"", NULL, "Keys"},
     {.name = "put"},
     {.name = "get"},
@@ -38,7 +38,7 @@ static const struct cli_subcommand commands[] = {
     {.name = "lease"},
     {.name = "lock"},
     {.name = "elect"},
-    {"", NULL, "The past"},
+    {"", NULL, "History"},
     {.name = "history"},
     {.name = "undo"},
     {"", NULL, "Cluster"},
@@ -51,25 +51,25 @@ static const struct cli_subcommand commands[] = {
     {.name = "user"},
     {.name = "role"},
     {.name = "auth"},
-    {"", NULL, "Copies"},
+    {"", NULL, "Backups"},
     {.name = "backup"},
-    {"archive", archive_command, "keep a backup that loses seconds, in a directory or in S3; check it"},
-    {"restore", restore_command, "make a node's data from a backup, an archive, or those of an etcd"},
+    {"archive", archive_command, "back up continuously to a directory or S3, and check such an archive"},
+    {"restore", restore_command, "restore a node from a backup, an archive or etcd's data"},
     {.name = "recover"},
     {.name = "mirror"},
     {.name = "compare"},
     {"", NULL, "Tools"},
-    {"bench", bench_command, "measure puts and gets"},
+    {"bench", bench_command, "measure throughput and latency"},
     {"", NULL, rarely_needed},
     {.name = "compact"},
     {.name = "move-leader"},
     {.name = "hashkv"},
     {.name = "upgrade"},
-    {"debug", debug_command, "print a log segment, a snapshot or a state file as text"},
-    {"etcdctl", etcdctl_command, "etcdctl's commands, for scripts that were written for it"},
-    {"etcdutl", etcdutl_command, "etcdutl's commands, for scripts that were written for it"},
-    {"connection", connection_command, "explain the flags for nodes, users and TLS, which most commands have"},
-    {"completion", completion_command, "print a script that lets a shell complete commands and flags"},
+    {"debug", debug_command, "dump a WAL segment, a snapshot or a state file as text"},
+    {"etcdctl", etcdctl_command, "run etcdctl's commands, for existing scripts"},
+    {"etcdutl", etcdutl_command, "run etcdutl's commands, for existing scripts"},
+    {"connection", connection_command, "describe the connection flags: endpoints, authentication and TLS"},
+    {"completion", completion_command, "print a shell completion script"},
     {"version", version_command, "print the version"},
     {"help", help_command, "show the list of commands, or a command's help: help COMMAND"},
 };
@@ -86,38 +86,38 @@ static const struct cli_subcommand *find_top_level_command(const char *name)
 static const struct {
     const char *name, *instead;
 } elsewhere[] = {
-    {"endpoint", "`coracle status` shows the cluster, and `coracle etcdctl endpoint` is etcdctl's"},
-    {"make-mirror", "`coracle mirror` copies keys to another cluster, and `coracle etcdctl make-mirror` is etcdctl's"},
-    {"compaction", "`coracle compact` drops old revisions"},
-    {"defrag", "there is no need to: memory is freed while the nodes serve"},
-    {"snapshot", "`coracle backup` saves the data and checks a backup, and `coracle restore` makes new nodes from it"},
+    {"endpoint", "use `coracle status`, or `coracle etcdctl endpoint`"},
+    {"make-mirror", "use `coracle mirror`, or `coracle etcdctl make-mirror`"},
+    {"compaction", "use `coracle compact`"},
+    {"defrag", "Coracle needs no defragmentation"},
+    {"snapshot", "use `coracle backup` to save or check a backup, and `coracle restore` to restore it"},
 };
 
 static int fail_unknown_command(const char *name)
 {
     for (size_t i = 0; i < ARRAY_COUNT(elsewhere); i++) {
         if (strcmp(elsewhere[i].name, name) != 0) continue;
-        return cli_fail(CLI_USAGE, "there is no command \"%s\"; %s", name, elsewhere[i].instead);
+        return cli_fail(CLI_USAGE, "unknown command \"%s\"; %s", name, elsewhere[i].instead);
     }
     struct nearest nearest = nearest_to(name, strlen(name));
     for (size_t i = 0; i < ARRAY_COUNT(commands); i++) {
         if (commands[i].name[0] != '\0') nearest_consider(&nearest, commands[i].name, commands[i].name);
     }
     if (nearest.best != NULL) {
-        return cli_fail(CLI_USAGE, "there is no command \"%s\"; did you mean \"%s\"?", name, nearest.best);
+        return cli_fail(CLI_USAGE, "unknown command \"%s\"; did you mean \"%s\"?", name, nearest.best);
     }
-    return cli_fail(CLI_USAGE, "there is no command \"%s\"; `coracle help` lists them", name);
+    return cli_fail(CLI_USAGE, "unknown command \"%s\"; see `coracle help`", name);
 }
 
 static int version_command(int argument_count, char **arguments)
 {
     bool json = false;
     const struct option_row rows[] = {
-        OPT_SWITCH("json", &json, "Print JSON, for programs."),
+        OPT_SWITCH("json", &json, "Print the output as JSON."),
     };
     const struct option_table table = {
         .usage = "coracle version [flags]",
-        .description = "Prints the program's version.\n",
+        .description = "Prints Coracle's version.\n",
         .rows = rows,
         .row_count = ARRAY_COUNT(rows),
     };
@@ -146,7 +146,7 @@ static int help_command(int argument_count, char **arguments)
     }
     bool all = argument_count > 0 && strcmp(arguments[0], "--all") == 0;
     puts("Usage: coracle COMMAND [arguments]\n\n"
-         "Coracle keeps a few gigabytes of keys and values consistent across several machines.");
+         "Coracle is a replicated, strongly consistent key-value store for up to a few gigabytes of data.");
     for (size_t i = 0; i < ARRAY_COUNT(commands) && (all || commands[i].summary != rarely_needed); i++) {
         if (commands[i].name[0] != '\0') {
             const char *summary = commands[i].run != NULL ? commands[i].summary : call_summary(commands[i].name);
@@ -157,10 +157,10 @@ static int help_command(int argument_count, char **arguments)
     }
     printf("\nDetails: coracle COMMAND --help%s\n\n", all ? "" : "; rarely needed commands: coracle help --all");
     puts(CLI_EXIT_TEXT "\n"
-                       "A first try:\n"
+                       "Quick start:\n"
                        "  coracle cluster init && coracle cluster up --detach\n"
-                       "  coracle put greeting hello\n"
-                       "  coracle get greeting\n"
+                       "  coracle put message hello\n"
+                       "  coracle get message\n"
                        "  coracle cluster down");
     return CLI_OK;
 }
@@ -194,8 +194,8 @@ static int dispatch_arguments(int argument_count, char **arguments)
     if (strcmp(first, "--version") == 0) return version_command(0, NULL);
     const char *late = first[0] == '-' ? find_late_command(argument_count, arguments) : NULL;
     if (late != NULL) {
-        return cli_fail(CLI_USAGE, "write the command first: coracle %s … %.*s%s", late, (int)strcspn(first, "="),
-                        first, strchr(first, '=') != NULL ? "=…" : " …");
+        return cli_fail(CLI_USAGE, "the command must come before its flags: coracle %s … %.*s%s", late,
+                        (int)strcspn(first, "="), first, strchr(first, '=') != NULL ? "=…" : " …");
     }
     bool serves = strncmp(first, "--", 2) == 0 || strcmp(first, "serve") == 0 || strcmp(first, "etcd") == 0;
     if (serves) os_prefer_huge_pages(arguments);

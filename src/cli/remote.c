@@ -111,7 +111,7 @@ bool remote_resolve(const struct remote_options *options, struct session_options
 {
     if (options->write_out != NULL && strcmp(options->write_out, "json") != 0 &&
         strcmp(options->write_out, "simple") != 0) {
-        cli_fail(CLI_USAGE, "--write-out: is neither \"json\" nor \"simple\" (\"%s\")", options->write_out);
+        cli_fail(CLI_USAGE, "--write-out: unknown format \"%s\"; use json or simple", options->write_out);
         return false;
     }
     *out = (struct session_options){
@@ -161,14 +161,14 @@ int connection_command(int argument_count, char **arguments)
     for (size_t i = 0; i < ARRAY_COUNT(rows); i++) rows[i].is_common = false;
     const struct option_table table = {
         .usage = "coracle COMMAND [flags]",
-        .description = "All commands that talk to nodes have these flags.\n",
+        .description = "All commands that connect to nodes accept these flags.\n",
         .environment =
-            "If a flag is missing, an environment variable counts: for --endpoints this is CORACLE_ENDPOINTS or\n"
-            "else ETCDCTL_ENDPOINTS, and so on with USER, PASSWORD, PASSWORD_FILE, AUTH_JWT_TOKEN, CACERT, CERT,\n"
-            "KEY and INSECURE_SKIP_TLS_VERIFY.\n\n"
-            "A connection uses TLS if its endpoint begins with https://, or if there is a flag for TLS.\n",
+            "A flag that isn't given is read from the environment: --endpoints from CORACLE_ENDPOINTS or else\n"
+            "ETCDCTL_ENDPOINTS, and likewise USER, PASSWORD, PASSWORD_FILE, AUTH_JWT_TOKEN, CACERT, CERT, KEY\n"
+            "and INSECURE_SKIP_TLS_VERIFY.\n\n"
+            "A connection uses TLS if its endpoint begins with https://, or if a TLS flag is set.\n",
         .examples = "  coracle status --endpoints=10.0.0.1:7777,10.0.0.2:7777\n"
-                    "  coracle get greeting --endpoints=https://db.example.org --cacert=ca.crt --user=alice\n",
+                    "  coracle get message --endpoints=https://db.example.org --cacert=ca.crt --user=alice\n",
         .rows = rows,
         .row_count = ARRAY_COUNT(rows),
     };

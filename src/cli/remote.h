@@ -34,32 +34,32 @@ struct remote_options {
 /* The flags for the endpoints, and for the user. */
 #define REMOTE_ENDPOINTS_ROW(options)                                                                                  \
     OPT_TEXT("endpoints", &(options)->endpoints, "HOST:PORT,…",                                                        \
-             "Nodes to ask. If one is down, the next one is tried. The default port is 7777.", .is_common = true),     \
+             "Nodes to connect to. If one is down, the next one is tried. The default port is 7777.",                  \
+             .is_common = true),                                                                                       \
         CREDENTIALS_ROWS(&(options)->credentials), REMOTE_TLS_ROWS(&(options)->tls)
 #define REMOTE_TLS_ROWS(tls)                                                                                           \
     OPT_TEXT("cacert", &(tls)->ca_file, "PATH",                                                                        \
-             "Use TLS, and accept nodes whose certificate is signed by an authority in this file.",                    \
-             .is_common = true),                                                                                       \
+             "Use TLS, and verify the nodes' certificates against the CAs in this file.", .is_common = true),          \
         OPT_TEXT("cert", &(tls)->certificate, "PATH", "Use TLS, and present this client certificate.",                 \
                  .is_common = true),                                                                                   \
         OPT_TEXT("key", &(tls)->key, "PATH", "The private key of --cert, unless it is in the same file.",              \
                  .is_common = true),                                                                                   \
         OPT_SWITCH("insecure-skip-verify", &(tls)->skips_verification,                                                 \
-                   "Use TLS, but don't check the certificates of the nodes.",                                          \
-                   .second_name = "insecure-skip-tls-verify", .is_common = true)
+                   "Use TLS, but don't verify the nodes' certificates.", .second_name = "insecure-skip-tls-verify",    \
+                   .is_common = true)
 #define REMOTE_TIMEOUT_ROW(options)                                                                                    \
     OPT_NUMBER("timeout", &(options)->timeout_ms, "MS",                                                                \
-               "Give up after this many milliseconds. Large writes get a second more for each 4 MiB.",                 \
-               .is_common = true, .low = 1, .high = 3600000)
-#define REMOTE_JSON_ROW(options) OPT_SWITCH("json", &(options)->json, "Print JSON, for programs.")
+               "Request timeout in milliseconds. Large writes get an extra second per 4 MiB.", .is_common = true,      \
+               .low = 1, .high = 3600000)
+#define REMOTE_JSON_ROW(options) OPT_SWITCH("json", &(options)->json, "Print the output as JSON.")
 
 #define REMOTE_WRITE_OUT_ROW(options)                                                                                  \
     OPT_TEXT("write-out", &(options)->write_out, "FORMAT",                                                             \
-             "\"json\": the whole answer as etcd's JSON, keys and values in base64; \"simple\": text.")
+             "\"json\": the full response in etcd's JSON format, with base64 keys and values; \"simple\": text.")
 
 #define REMOTE_ENVIRONMENT_TEXT CLI_EXIT_TEXT "\n" REMOTE_FLAGS_TEXT
 #define REMOTE_FLAGS_TEXT                                                                                              \
-    "`coracle connection` explains the flags for nodes, users and TLS, such as --endpoints and --user.\n"
+    "See `coracle connection` for the connection flags, such as --endpoints, --user and --cacert.\n"
 
 /* The defaults of --endpoints and --timeout. */
 #define REMOTE_DEFAULT_ENDPOINTS "127.0.0.1:7777"

@@ -199,7 +199,7 @@ static void time_out_call(struct client_call *call)
     if (is_call_in_flight(call)) {
         outcome.error = ERR_TIMEOUT;
         outcome.status = GRPC_DEADLINE_EXCEEDED;
-        outcome.text = bytes_of_string("no answer in time");
+        outcome.text = bytes_of_string("timed out waiting for a response");
     }
     call->text = (struct buffer){0};
     detach_call(call);
@@ -452,7 +452,7 @@ static void client_call_closed(void *user, struct http2_stream *http2_call, cons
     if ((again || new_token) && !call->responded) {
         if (new_token) {
             record_attempt(call, ERR_TIMEOUT, GRPC_DEADLINE_EXCEEDED,
-                           bytes_of_string("no answer to the login in time"));
+                           bytes_of_string("timed out waiting for the login response"));
         } else {
             record_attempt(call, outcome.error, outcome.status, outcome.text);
             call->in_doubt |= !error_may_retry(outcome.error);

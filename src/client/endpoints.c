@@ -96,29 +96,29 @@ uint32_t client_endpoints_parse(const char *text, uint16_t default_port, struct 
     uint32_t count = 0;
     struct bytes endpoint;
     if (client_endpoints_have_scheme(text, "http://") && client_endpoints_have_scheme(text, "https://")) {
-        buffer_append_string(problem, "some begin with http://, and some with https://; use one of them for all");
+        buffer_append_string(problem, "http:// and https:// endpoints are mixed; use the same scheme for all");
         return 0;
     }
     while (client_endpoints_split_next(&text, &endpoint)) {
         if (count == CLIENT_ENDPOINTS_MAX) {
-            buffer_append_format(problem, "there are more than %u endpoints", CLIENT_ENDPOINTS_MAX);
+            buffer_append_format(problem, "too many endpoints; the limit is %u", CLIENT_ENDPOINTS_MAX);
             return 0;
         }
         if (!parse_endpoint(endpoint, &out[count])) {
-            buffer_append_format(problem, "\"%.*s\" isn't a valid endpoint; write HOST:PORT", (int)endpoint.size,
+            buffer_append_format(problem, "\"%.*s\" isn't a valid endpoint; use HOST:PORT", (int)endpoint.size,
                                  (const char *)endpoint.data);
             return 0;
         }
         bool has_port = out[count].port != 0 || strchr(out[count].host, '/') != NULL;
         if (!has_port && default_port == 0) {
-            buffer_append_format(problem, "\"%.*s\" has no port; write HOST:PORT, such as 10.0.0.1:2379",
+            buffer_append_format(problem, "\"%.*s\" has no port; use HOST:PORT, such as 10.0.0.1:2379",
                                  (int)endpoint.size, (const char *)endpoint.data);
             return 0;
         }
         if (!has_port) out[count].port = default_port;
         count++;
     }
-    if (count == 0) buffer_append_string(problem, "no endpoint is given; write HOST:PORT");
+    if (count == 0) buffer_append_string(problem, "no endpoint is given; use HOST:PORT");
     return count;
 }
 
@@ -214,16 +214,17 @@ enum client_failure client_failure_of_bytes(struct bytes first)
 void client_endpoints_explain(const struct client_endpoints *endpoints, struct buffer *out)
 {
     static const char *const texts[] = {
-        [CLIENT_NO_ADDRESS] = "the name has no address; check how it is written, and DNS",
+        [CLIENT_NO_ADDRESS] = "cannot resolve the host name; check its spelling and DNS",
         [CLIENT_CONNECTION_REFUSED] =
-            "it refuses connections; is a node running there, and is that its port for clients?",
-        [CLIENT_UNREACHABLE] = "connections to it fail; the machine is down, or a firewall or route blocks them",
-        [CLIENT_SILENT] = "it takes connections but doesn't answer; it waits for a leader (see `coracle status`), "
-                          "hangs, or isn't a node",
-        [CLIENT_CLOSED_BY_PEER] = "it ends connections without an answer; is it a node, and not one that is stopping?",
-        [CLIENT_PEER_PORT] = "this port is for the other members (rpc_port); clients use api_port",
-        [CLIENT_UNKNOWN_PROTOCOL] = "another program answers there; check the port",
-        [CLIENT_TLS_REQUIRED] = "this port wants TLS; write https:// before the address",
+            "connection refused; check that a node is running there, and that this is its client port",
+        [CLIENT_UNREACHABLE] = "unreachable; the host is down, or a firewall or route blocks the connection",
+        [CLIENT_SILENT] = "connected, but no response; the node is waiting for a leader (see `coracle status`), is "
+                          "hung, or isn't Coracle",
+        [CLIENT_CLOSED_BY_PEER] =
+            "connection closed without a response; the node may be shutting down, or isn't Coracle",
+        [CLIENT_PEER_PORT] = "this is the peer port (rpc_port); clients must use api_port",
+        [CLIENT_UNKNOWN_PROTOCOL] = "another service is listening there; check the port",
+        [CLIENT_TLS_REQUIRED] = "this port requires TLS; prefix the address with https://",
     };
     const char *separator = "";
     for (uint32_t i = 0; i < endpoints->count; i++) {

@@ -85,7 +85,7 @@ enum error client_rest_error(struct bytes body, struct buffer *message)
     for (unsigned i = 0; i < ERROR_COUNT; i++) {
         if (strcmp(error_code((enum error)i), code) == 0) found = (enum error)i;
     }
-    if (text[0] == '\0') text = "the answer can't be read; another program may answer there, so check the port";
+    if (text[0] == '\0') text = "unrecognized response; another service may be listening there, so check the port";
     buffer_append_string(message, text);
     arena_free(&arena);
     return found;

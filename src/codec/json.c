@@ -180,12 +180,12 @@ static const char *check_json_limits(struct reader *reader, size_t *value_count)
         uint8_t byte = next_outside_strings(reader);
         *value_count += byte == '{' || byte == '[' || byte == ',';
         if (byte == '{' || byte == '[') {
-            if (depth == JSON_DEPTH_MAX) return "the JSON nests too deep";
+            if (depth == JSON_DEPTH_MAX) return "the JSON is nested too deeply";
             name_counts[depth++] = 0;
         } else if (byte == '}' || byte == ']') {
             if (depth-- <= 1) break;
         } else if (byte == ':' && depth > 0 && ++name_counts[depth - 1] > JSON_NAMES_MAX) {
-            return "an object has too many names";
+            return "an object has too many members";
         }
     }
     return NULL;
@@ -315,7 +315,7 @@ static json_t *parse_within_limits(struct bytes text, size_t flags, size_t value
     work_add(text.size * WORK_JSON_BYTE);
     if (value_count > values_max) rejection = "the JSON has too many values";
     /* jansson would overlook a zero byte that follows a number or a keyword. */
-    if (memchr(text.data, 0, text.size) != NULL) rejection = "the JSON contains a zero byte";
+    if (memchr(text.data, 0, text.size) != NULL) rejection = "the JSON contains a NUL byte";
     if (rejection != NULL) {
         if (problem != NULL) buffer_append_string(problem, rejection);
         return NULL;

@@ -43,20 +43,20 @@ static const char *check_protobuf_field(struct validator *validator, const Proto
     if (protobuf_field_type(read) == PROTOBUF_BYTES && repeated && protobuf_is_number(field)) {
         struct protobuf_reader packed = protobuf_reader_of(read->bytes);
         for (uint64_t n; protobuf_next_packed(&packed, &n);) validator->memory_bytes += protobuf_value_bytes(field);
-        return packed.failed ? "has malformed numbers" : NULL;
+        return packed.failed ? "has malformed packed numbers" : NULL;
     }
     if (protobuf_field_type(read) != (protobuf_is_number(field) ? PROTOBUF_VARINT : PROTOBUF_BYTES)) {
-        return "has another wire type";
+        return "has the wrong wire type";
     }
     if (repeated) validator->memory_bytes += protobuf_value_bytes(field);
-    if (field->type == PROTOBUF_C_TYPE_MESSAGE) return again && !repeated ? "comes twice" : NULL;
+    if (field->type == PROTOBUF_C_TYPE_MESSAGE) return again && !repeated ? "occurs twice" : NULL;
 
     bool is_string = field->type == PROTOBUF_C_TYPE_STRING;
     validator->memory_bytes += arena_rounded_size(read->bytes.size + is_string);
     if (!is_string || read->bytes.size == 0) return NULL;
     if (!utf8_valid(read->bytes)) return "is not valid UTF-8";
     bool is_truncated = !validator->allows_zero_bytes && memchr(read->bytes.data, 0, read->bytes.size) != NULL;
-    return is_truncated ? "has a zero byte in it" : NULL;
+    return is_truncated ? "contains a NUL byte" : NULL;
 }
 
 static enum protobuf_verdict check_protobuf_message(struct validator *validator, const ProtobufCMessageDescriptor *type,
@@ -64,7 +64,7 @@ static enum protobuf_verdict check_protobuf_message(struct validator *validator,
 {
     struct buffer *problem = validator->problem;
     if (depth > PROTOBUF_DEPTH_MAX) {
-        return reject_protobuf(problem, PROTOBUF_TOO_DEEP, "the message nests deeper than %u levels",
+        return reject_protobuf(problem, PROTOBUF_TOO_DEEP, "the message is nested deeper than %u levels",
                                PROTOBUF_DEPTH_MAX);
     }
     CHECK(type->n_fields <= 64);

@@ -75,13 +75,13 @@ static bool encode_json_value(struct json_transcoder *encoder, const ProtobufCFi
     if (field->type == PROTOBUF_C_TYPE_STRING) {
         if (text.data == NULL) return reject_json_field(encoder, field, "is not a string");
     } else if (field->type == PROTOBUF_C_TYPE_BYTES) {
-        if (text.data == NULL) return reject_json_field(encoder, field, "is not a string with base64");
+        if (text.data == NULL) return reject_json_field(encoder, field, "is not a base64 string");
         buffer_clear(&encoder->decoded);
         if (!base64_decode_any(text, &encoder->decoded))
             return reject_json_field(encoder, field, "is not valid base64");
         text = buffer_bytes(&encoder->decoded);
     } else if (field->type == PROTOBUF_C_TYPE_BOOL) {
-        if (!json_is_boolean(value)) return reject_json_field(encoder, field, "is neither true nor false");
+        if (!json_is_boolean(value)) return reject_json_field(encoder, field, "is not a boolean");
     } else if (field->type == PROTOBUF_C_TYPE_ENUM && text.data != NULL) {
         const ProtobufCEnumValue *named =
             protobuf_c_enum_descriptor_get_value_by_name(field->descriptor, json_text(value));
@@ -89,8 +89,9 @@ static bool encode_json_value(struct json_transcoder *encoder, const ProtobufCFi
         number = (uint64_t)(int64_t)named->value;
     } else if (!read_json_integer(field, value, &number)) {
         bool is_enum = field->type == PROTOBUF_C_TYPE_ENUM;
-        return reject_json_field(
-            encoder, field, is_enum ? "is neither a name nor a number of its enum" : "is not an integer of its size");
+        return reject_json_field(encoder, field,
+                                 is_enum ? "is not a valid enum name or number"
+                                         : "is not an integer in the range of its type");
     }
 
     bool keeps_default = protobuf_is_repeated(field) || protobuf_is_oneof(field);
@@ -126,10 +127,11 @@ static bool encode_json_object(struct json_transcoder *encoder, const ProtobufCM
         if (index == type->n_fields) continue;
 
         const ProtobufCFieldDescriptor *field = &type->fields[index];
-        if (seen >> index & 1) return reject_json_field(encoder, field, "comes twice");
+        if (seen >> index & 1) return reject_json_field(encoder, field, "occurs twice");
         seen |= (uint64_t)1 << index;
         if (json_is_null(value)) continue;
-        if (excluded >> index & 1) return reject_json_field(encoder, field, "excludes another one that is there");
+        if (excluded >> index & 1)
+            return reject_json_field(encoder, field, "conflicts with another field of the same oneof");
         excluded |= protobuf_oneof_members(type, field);
 
         if (!protobuf_is_repeated(field)) {
@@ -151,7 +153,7 @@ bool transcode_from_json(const ProtobufCMessageDescriptor *type, struct bytes te
     struct json_transcoder encoder = {.problem = problem};
     json_t *root = json_parse_request(text, used_bytes, &arena, problem);
     if (root != NULL && !json_is_object(root) && problem != NULL)
-        buffer_append_string(problem, "an object is expected");
+        buffer_append_string(problem, "expected a JSON object");
     bool good = json_is_object(root) && encode_json_object(&encoder, type, root);
     arena_free(&arena);
 

@@ -24,9 +24,10 @@
 #include "os/tls.h"
 #include "replog/running_member.h"
 
-_Static_assert(REPLOG_MEMBERS_MAX == VOTERS_MAX, "the public limit is the real one");
-_Static_assert(REPLOG_TEXT_BYTES >= ERROR_TEXT_BYTES, "a text has room");
-_Static_assert(REPLOG_COMMAND_BYTES_MAX + ENTRY_IDENTITY_BYTES <= ENTRY_PAYLOAD_BYTES_MAX, "an entry holds a command");
+_Static_assert(REPLOG_MEMBERS_MAX == VOTERS_MAX, "the public member limit must match the internal one");
+_Static_assert(REPLOG_TEXT_BYTES >= ERROR_TEXT_BYTES, "an error text must fit in the public buffer");
+_Static_assert(REPLOG_COMMAND_BYTES_MAX + ENTRY_IDENTITY_BYTES <= ENTRY_PAYLOAD_BYTES_MAX,
+               "the largest command must fit in an entry");
 
 /* The maximum number of flushes in one loop iteration. Otherwise an application that submits a new request from every
    callback would starve the network and the timers. */
@@ -96,19 +97,19 @@ const char *replog_result_text(enum replog_result result)
     case REPLOG_OK:
         return "done";
     case REPLOG_UNKNOWN:
-        return "nobody knows whether the command was applied";
+        return "outcome unknown: the command may or may not have been applied";
     case REPLOG_NO_LEADER:
-        return "there was no leader in time; nothing was applied";
+        return "timed out waiting for a leader; nothing was applied";
     case REPLOG_TOO_MANY:
-        return "too many requests are under way";
+        return "too many requests are in flight; retry later";
     case REPLOG_TOO_LARGE:
         return "the command is too large";
     case REPLOG_NO_SPACE:
         return "the disk is full";
     case REPLOG_STOPPED:
-        return "this member stops";
+        return "this member is stopping";
     case REPLOG_FAILED:
-        return "this member can't serve; the log says why";
+        return "this member cannot serve requests; see its log messages";
     }
     return "unknown result";
 }
@@ -437,7 +438,7 @@ static void embed_write_log(struct logger *logger, enum logger_level level, cons
 }
 _Static_assert((int)REPLOG_DEBUG + LOGGER_LEVEL_INFO == LOGGER_LEVEL_DEBUG &&
                    (int)REPLOG_ERROR + LOGGER_LEVEL_INFO == LOGGER_LEVEL_ERROR,
-               "the same levels, of which the public ones begin at INFO");
+               "the public log levels must match the internal ones, offset by INFO");
 
 /* Returns true if the text has 1 to `bytes_max` bytes. */
 static bool embed_is_text(const char *text, size_t bytes_max)
@@ -450,10 +451,10 @@ static const char *embed_find_missing_option(const struct replog_options *option
                                              const struct replog_functions *functions)
 {
     if (functions->apply == NULL || functions->save == NULL || functions->load == NULL)
-        return "give the functions apply, save and load";
-    if (options->members == NULL) return "give the members";
-    if (options->name == NULL) return "give the name of this member";
-    if (!embed_is_text(options->directory, SIZE_MAX)) return "give a directory for this member";
+        return "the apply, save and load functions are required";
+    if (options->members == NULL) return "the members option is required";
+    if (options->name == NULL) return "the name option is required";
+    if (!embed_is_text(options->directory, SIZE_MAX)) return "the directory option is required";
     return NULL;
 }
 
@@ -463,7 +464,7 @@ static bool embed_configure(struct replog_node *node, const struct replog_option
     member_config_defaults(config);
     config->version = "replog-" REPLOG_VERSION; /* a single word (peer_hello) that doesn't parse as a release */
     if (options->member_count == 0 || options->member_count > VOTERS_MAX) {
-        snprintf(text, REPLOG_TEXT_BYTES, "a cluster has 1 to %d members, and not %zu", VOTERS_MAX,
+        snprintf(text, REPLOG_TEXT_BYTES, "a cluster must have 1 to %d members, not %zu", VOTERS_MAX,
                  options->member_count);
         return false;
     }

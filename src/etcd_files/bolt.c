@@ -35,7 +35,7 @@ enum error bolt_open(struct bolt *bolt, struct bytes file)
 {
     *bolt = (struct bolt){.file = file};
     uint64_t transaction = 0;
-    if (!bolt_has_magic(file)) return bolt_set_corrupt(bolt, 0, "this isn't the database of an etcd");
+    if (!bolt_has_magic(file)) return bolt_set_corrupt(bolt, 0, "not an etcd database");
     if (get_u32(file.data + 20) != BOLT_VERSION) return ERR_BAD_VERSION;
     bolt_read_meta(bolt, 0, &transaction);
     /* The second meta page's offset is the page size. If the first meta page is invalid, try all plausible sizes. */
@@ -43,12 +43,12 @@ enum error bolt_open(struct bolt *bolt, struct bytes file)
         bolt_read_meta(bolt, size, &transaction);
         if (transaction > 0) break;
     }
-    if (transaction == 0) return bolt_set_corrupt(bolt, 0, "neither of the first two pages is good");
+    if (transaction == 0) return bolt_set_corrupt(bolt, 0, "both meta pages are invalid");
     if (bolt->page_bytes < BOLT_META_BYTES || bolt->page_bytes > 65536)
-        return bolt_set_corrupt(bolt, 0, "the page size is invalid");
+        return bolt_set_corrupt(bolt, 0, "invalid page size");
     if (bolt->page_count > file.size / bolt->page_bytes)
-        return bolt_set_corrupt(bolt, bolt->page_count - 1, "the file ends before this page: it was cut");
-    if (bolt->root == 0) return bolt_set_corrupt(bolt, 0, "there is no root page");
+        return bolt_set_corrupt(bolt, bolt->page_count - 1, "the file is truncated before this page");
+    if (bolt->root == 0) return bolt_set_corrupt(bolt, 0, "the root page is missing");
     return ERR_OK;
 }
 
@@ -60,12 +60,12 @@ struct bolt_bucket bolt_root(const struct bolt *bolt)
 /* Returns a page, including its overflow pages. */
 static enum error bolt_get_page(struct bolt *bolt, uint64_t number, struct bytes *out)
 {
-    if (number < 2 || number >= bolt->page_count) return bolt_set_corrupt(bolt, number, "there is no such page");
+    if (number < 2 || number >= bolt->page_count) return bolt_set_corrupt(bolt, number, "page id out of range");
     const uint8_t *page = bolt->file.data + number * bolt->page_bytes;
-    if (get_u64(page) != number) return bolt_set_corrupt(bolt, number, "this page has the number of another one");
+    if (get_u64(page) != number) return bolt_set_corrupt(bolt, number, "the page header has the wrong page id");
     uint32_t overflow = get_u32(page + 12);
     if (overflow >= bolt->page_count - number)
-        return bolt_set_corrupt(bolt, number, "this page is longer than the file");
+        return bolt_set_corrupt(bolt, number, "the page extends beyond the end of the file");
     *out = bytes_of(page, (overflow + (size_t)1) * bolt->page_bytes);
     return ERR_OK;
 }
@@ -89,13 +89,12 @@ static enum error bolt_cursor_descend(struct bolt_cursor *cursor, struct bytes p
 {
     struct bolt *bolt = cursor->bolt;
     bool known = bolt_page_kind_of(page) == BOLT_LEAF || bolt_page_kind_of(page) == BOLT_BRANCH;
-    if (!known) return bolt_set_corrupt(bolt, bolt_page_number(page), "this page has no keys");
+    if (!known) return bolt_set_corrupt(bolt, bolt_page_number(page), "the page is neither a branch nor a leaf");
     if (bolt_element_count(page) == 0 && (cursor->depth > 0 || bolt_page_kind_of(page) == BOLT_BRANCH))
-        return bolt_set_corrupt(bolt, bolt_page_number(page), "this page is empty");
+        return bolt_set_corrupt(bolt, bolt_page_number(page), "the page is empty");
     if (bolt_element_count(page) > (page.size - BOLT_PAGE_HEADER_BYTES) / BOLT_ELEMENT_BYTES)
-        return bolt_set_corrupt(bolt, bolt_page_number(page), "this page has more keys than room");
-    if (cursor->depth == BOLT_DEPTH_MAX)
-        return bolt_set_corrupt(bolt, bolt_page_number(page), "there are too many pages above this one");
+        return bolt_set_corrupt(bolt, bolt_page_number(page), "the element count exceeds the page size");
+    if (cursor->depth == BOLT_DEPTH_MAX) return bolt_set_corrupt(bolt, bolt_page_number(page), "the tree is too deep");
     cursor->path[cursor->depth].page = page;
     cursor->path[cursor->depth++].next = 0;
     return ERR_OK;
@@ -119,7 +118,7 @@ static enum error bolt_read_bucket(struct bolt_cursor *cursor, struct bytes page
     struct bytes value = item->value;
     bool has_leaf = value.size >= 2 * BOLT_PAGE_HEADER_BYTES && get_u64(value.data) == 0;
     if (value.size < BOLT_PAGE_HEADER_BYTES || (get_u64(value.data) == 0 && !has_leaf))
-        return bolt_set_corrupt(cursor->bolt, bolt_page_number(page), "a bucket is cut off");
+        return bolt_set_corrupt(cursor->bolt, bolt_page_number(page), "truncated bucket");
     item->is_bucket = true;
     item->bucket.root = get_u64(value.data);
     if (has_leaf)
@@ -134,7 +133,7 @@ static enum error bolt_read_leaf(struct bolt_cursor *cursor, struct bytes page, 
     *out = (struct bolt_item){.element = header};
     bool fits = bolt_page_range(page, element, offset, key_bytes, &out->key) &&
                 bolt_page_range(page, element + offset, key_bytes, value_bytes, &out->value);
-    if (!fits) return bolt_set_corrupt(cursor->bolt, bolt_page_number(page), "a key or value is cut off");
+    if (!fits) return bolt_set_corrupt(cursor->bolt, bolt_page_number(page), "truncated key or value");
     if (cursor->last_key.data != NULL && bytes_compare(cursor->last_key, out->key) >= 0)
         return bolt_set_corrupt(cursor->bolt, bolt_page_number(page), "the keys aren't in ascending order");
     cursor->last_key = out->key;

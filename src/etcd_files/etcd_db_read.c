@@ -91,7 +91,7 @@ static enum error import_open_bolt(struct etcd_db_importer *importer, struct byt
 {
     enum error error = bolt_open(&importer->bolt, file);
     if (error == ERR_CORRUPT_FILE) import_report_bolt_error(importer);
-    if (error == ERR_BAD_VERSION) import_set_corrupt(importer, "this version of the bbolt format isn't supported");
+    if (error == ERR_BAD_VERSION) import_set_corrupt(importer, "unsupported bbolt format version");
     return error;
 }
 
@@ -180,7 +180,9 @@ static enum error import_record_gaps(struct etcd_db_importer *importer, uint32_t
 {
     if (sub_revision - importer->next_at_floor > GAPS_MAX - importer->gaps.size / sizeof(uint32_t)) {
         return import_set_corrupt(
-            importer, "revision %" PRId64 " lacks more than %u changes. Compact a later one, and save again",
+            importer,
+            "revision %" PRId64
+            " is missing more than %u changes; compact to a later revision, and save a new snapshot",
             importer->header->floor, GAPS_MAX);
     }
     while (importer->next_at_floor < sub_revision) buffer_append_u32(&importer->gaps, importer->next_at_floor++);
@@ -192,13 +194,12 @@ static enum error import_version(struct etcd_db_importer *importer, const struct
 {
     struct snapshot_item version;
     if (item->is_bucket || !import_read_version(importer, item->element, &version)) {
-        return import_set_corrupt(importer, "version %zu of the keys is invalid", importer->version_count);
+        return import_set_corrupt(importer, "record %zu of the key bucket is invalid", importer->version_count);
     }
     if (version.key.size > STORE_KEY_BYTES_MAX) {
         import_set_corrupt(importer,
-                           "the key of revision %" PRId64
-                           " has %zu bytes; at most %u are possible here. Delete it, compact, and "
-                           "save again",
+                           "the key at revision %" PRId64
+                           " has %zu bytes, but the maximum is %u; delete the key, compact, and save a new snapshot",
                            version.mod_revision, version.key.size, STORE_KEY_BYTES_MAX);
         return ERR_TOO_LARGE;
     }
@@ -282,7 +283,7 @@ static enum error import_emit_keys(struct etcd_db_importer *importer)
     if (error == ERR_IO) return error;
     enum error loaded = store_loader_finish(importer->loader);
     importer->loader = NULL;
-    return loaded == ERR_OK ? error : import_set_corrupt(importer, "the versions of the keys contradict each other");
+    return loaded == ERR_OK ? error : import_set_corrupt(importer, "the key history is inconsistent");
 }
 
 /* ---- the other buckets ---- */
@@ -334,7 +335,7 @@ static enum error import_meta(struct etcd_db_importer *importer, const struct bo
 static enum error import_emit_leases(struct etcd_db_importer *importer)
 {
     enum error error = store_leases_decode(importer->store, buffer_bytes(&importer->payload));
-    if (error != ERR_OK) return import_set_corrupt(importer, "two leases have the same id, or one has none");
+    if (error != ERR_OK) return import_set_corrupt(importer, "duplicate or missing lease id");
     return import_emit_payload(importer, KV_CHUNK_LEASES);
 }
 
@@ -366,7 +367,7 @@ static enum error import_users_change(struct etcd_db_importer *importer, const s
 {
     enum error error = users_change(importer->users, change);
     if (error == ERR_OK) return ERR_OK;
-    return import_set_corrupt(importer, "users and roles, at \"%.*s\": %s", (int)change->name.size,
+    return import_set_corrupt(importer, "can't import the user or role \"%.*s\": %s", (int)change->name.size,
                               (const char *)change->name.data, error_text(error));
 }
 
@@ -452,8 +453,8 @@ enum error etcd_db_check_digest(struct bytes *file, uint8_t *digest, char text[s
     size_t over = file->size % SNAPSHOT_COPY_ALIGNMENT;
     bool has_digest = over == SHA256_BYTES;
     if (over != 0 && !has_digest && bolt_has_magic(*file)) {
-        snprintf(text, ERROR_TEXT_BYTES, "%zu bytes follow the last page, where a backup has its SHA-256: it was cut",
-                 over);
+        snprintf(text, ERROR_TEXT_BYTES,
+                 "the file is truncated: %zu bytes follow the last page, instead of a SHA-256 checksum", over);
         return ERR_CORRUPT_FILE;
     }
     if (has_digest) file->size -= SHA256_BYTES;

@@ -179,7 +179,7 @@ static enum error export_read_chunk(struct etcd_db_writer *writer, const struct 
     } else if (chunk->type == KV_CHUNK_KEYS) {
         good = export_index_keys(writer, chunk);
     }
-    return good ? ERR_OK : export_set_corrupt(writer, chunk->offset, "this part can't be read", text);
+    return good ? ERR_OK : export_set_corrupt(writer, chunk->offset, "invalid chunk", text);
 }
 
 static int export_compare_leases(const void *a, const void *b, const void *user)
@@ -218,13 +218,13 @@ static bool export_sort_step(struct etcd_db_writer *writer, struct pointer_array
 static enum error export_finish_reading(struct etcd_db_writer *writer, char *text)
 {
     if (!snapshot_reader_complete(writer->reader))
-        return export_set_corrupt(writer, writer->offset, "the file ends early", text);
+        return export_set_corrupt(writer, writer->offset, "the file is truncated", text);
     writer->header = mem_alloc(sizeof *writer->header);
     *writer->header = *snapshot_reader_header(writer->reader);
     writer->users = NULL;
     if (writer->users_payload.size > 0 &&
         users_decode(buffer_bytes(&writer->users_payload), &writer->users) != ERR_OK) {
-        return export_set_corrupt(writer, 0, "its users and roles can't be read", text);
+        return export_set_corrupt(writer, 0, "invalid users and roles", text);
     }
     for (size_t at = 0; at + STORE_LEASE_ITEM_BYTES <= writer->leases.size; at += STORE_LEASE_ITEM_BYTES) {
         append_pointer(&writer->sorted_leases, writer->leases.data + at);
@@ -428,7 +428,7 @@ static enum error export_version(struct etcd_db_writer *writer, const struct exp
     bool same = writer->item.size == (size_t)version->item_bytes + version->key_bytes &&
                 crc32c(0, writer->item.data, writer->item.size) == version->checksum &&
                 snapshot_item_next(&reader, &item);
-    if (!same) return export_set_corrupt(writer, version->item_at, "the file has changed since it was checked", text);
+    if (!same) return export_set_corrupt(writer, version->item_at, "the file has changed since it was verified", text);
     Mvccpb__KeyValue message =
         export_key_value(&item, bytes_of(writer->item.data + version->item_bytes, version->key_bytes));
     protobuf_c_message_pack(&message.base, at);

@@ -30,7 +30,7 @@ static const void *etcd_wal_unpack(const ProtobufCMessageDescriptor *type, struc
 
 static enum error etcd_wal_add_entry(struct etcd_wal *wal, const EtcdFiles__Entry *message, size_t offset, char *text)
 {
-    if (message == NULL) return etcd_wal_set_corrupt(offset, "an entry is invalid", text);
+    if (message == NULL) return etcd_wal_set_corrupt(offset, "invalid entry", text);
     uint8_t *data = arena_alloc(&wal->data, message->data.len);
     if (message->data.len > 0) memcpy(data, message->data.data, message->data.len);
     struct etcd_wal_entry entry = {
@@ -38,7 +38,7 @@ static enum error etcd_wal_add_entry(struct etcd_wal *wal, const EtcdFiles__Entr
 
     while (wal->count > 0 && wal->entries[wal->count - 1].index >= entry.index) wal->count--;
     if (wal->count > 0 && entry.index != wal->entries[wal->count - 1].index + 1) {
-        return etcd_wal_set_corrupt(offset, "entries are missing before this one", text);
+        return etcd_wal_set_corrupt(offset, "gap in the log before this entry", text);
     }
     MEM_GROW(wal->entries, wal->count, wal->capacity);
     wal->entries[wal->count++] = entry;
@@ -50,7 +50,7 @@ static enum error etcd_wal_add_entry(struct etcd_wal *wal, const EtcdFiles__Entr
 static enum error etcd_wal_add_snapshot(struct etcd_wal *wal, const EtcdFiles__Snapshot *message, size_t offset,
                                         char *text)
 {
-    if (message == NULL) return etcd_wal_set_corrupt(offset, "a snapshot is invalid", text);
+    if (message == NULL) return etcd_wal_set_corrupt(offset, "invalid snapshot record", text);
     uint64_t index = message->index;
     if (wal->count > 0 && index > wal->entries[wal->count - 1].index) wal->count = 0;
     if (index > wal->snapshot_index) wal->snapshot_index = index;
@@ -103,19 +103,19 @@ static enum error etcd_wal_read_record(struct etcd_wal *wal, struct bytes file, 
     size_t begin = *offset;
     struct bytes message;
     if (!etcd_wal_next_record(file, offset, &message))
-        return etcd_wal_set_corrupt(begin, "this record is longer than the file", text);
+        return etcd_wal_set_corrupt(begin, "the record extends beyond the end of the file", text);
 
     const EtcdFiles__Record *record = etcd_wal_unpack(&etcd_files__record__descriptor, message, scratch);
     if (record != NULL && record->type == CHECKSUM) {
         bool follows = wal->checksum == 0 || record->crc == wal->checksum;
-        if (!follows) return etcd_wal_set_corrupt(begin, "this file doesn't follow the one before it", text);
+        if (!follows) return etcd_wal_set_corrupt(begin, "checksum mismatch with the previous WAL file", text);
         wal->checksum = record->crc;
         return ERR_OK;
     }
     if (record != NULL) wal->checksum = crc32c(wal->checksum, record->data.data, record->data.len);
     if (record == NULL || wal->checksum != record->crc) {
         wal->torn = etcd_wal_is_torn(file, begin, *offset); /* a torn write was never acknowledged */
-        return wal->torn ? ERR_OK : etcd_wal_set_corrupt(begin, "this record is corrupt", text);
+        return wal->torn ? ERR_OK : etcd_wal_set_corrupt(begin, "corrupt record", text);
     }
 
     struct bytes data = proto_bytes(record->data);
@@ -127,7 +127,7 @@ static enum error etcd_wal_read_record(struct etcd_wal *wal, struct bytes file, 
 
 enum error etcd_wal_read(struct etcd_wal *wal, struct bytes file, char text[static ERROR_TEXT_BYTES])
 {
-    if (wal->torn) return etcd_wal_set_corrupt(0, "the file before this one ends in the middle of a record", text);
+    if (wal->torn) return etcd_wal_set_corrupt(0, "the previous WAL file ends with a torn record", text);
     struct arena scratch = {0};
     enum error error = ERR_OK;
     for (size_t offset = 0; error == ERR_OK && !wal->torn && etcd_wal_has_record(file, offset); arena_reset(&scratch)) {

@@ -153,7 +153,7 @@ static struct http2_client_outcome http2_call_outcome(const struct http2_client_
     } else if (closing) {
         outcome.status = GRPC_UNAVAILABLE;
         outcome.unprocessed = call->stream->queued;
-        outcome.text = bytes_of_string("the connection ended");
+        outcome.text = bytes_of_string("the connection was closed");
     } else if (error != NGHTTP2_NO_ERROR) {
         outcome.status = status_of_reset(error);
         outcome.unprocessed = error == NGHTTP2_REFUSED_STREAM;
@@ -173,7 +173,7 @@ static struct http2_client_outcome http2_call_outcome(const struct http2_client_
     if (outcome.status == GRPC_OK && grpc_frame_missing_bytes(&call->frame) > 0) {
         outcome.status = GRPC_INTERNAL;
         outcome.responded = false;
-        outcome.text = bytes_of_string("the response ended within a message");
+        outcome.text = bytes_of_string("the response ended in the middle of a message");
     }
     return outcome;
 }

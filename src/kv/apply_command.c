@@ -98,7 +98,7 @@ static void apply_alarm(struct kv *kv, struct alarm alarm, bool raised, struct k
     result->count = changed || (raised && alarms_has(&kv->alarms, alarm));
     if (!changed) return;
     if (!raised && alarm.type == ALARM_NO_SPACE) kv->disarmed_at = store_change_count(kv->store);
-    logger_warn(kv->logger, raised ? "an alarm was raised: changes are refused" : "an alarm was disarmed",
+    logger_warn(kv->logger, raised ? "alarm raised: writes are rejected until it is disarmed" : "alarm disarmed",
                 "type=%s member=%016" PRIx64, alarm.type == ALARM_NO_SPACE ? "NOSPACE" : "CORRUPT", alarm.member);
 }
 

@@ -25,7 +25,7 @@
 #define ALARM_BYTES 16u
 
 _Static_assert(COMMAND_HEADER_BYTES + STORE_KEY_BYTES_MAX + 1536u * 1024 <= ENTRY_PAYLOAD_BYTES_MAX,
-               "the largest key and etcd's largest request fit into one entry");
+               "the largest key and etcd's largest request must fit into one entry");
 
 /* ---- transactions ---- */
 

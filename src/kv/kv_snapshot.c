@@ -38,8 +38,10 @@ static bool kv_snapshot_write_leases(struct kv *kv, struct snapshot_writer *writ
     return true;
 }
 
-_Static_assert(SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET % REVISION_TIMES_MARKER_BYTES == 0, "no mark is split");
-_Static_assert(sizeof(struct backup_registry) <= SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET, "the registry is one chunk");
+_Static_assert(SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET % REVISION_TIMES_MARKER_BYTES == 0,
+               "a marker must not span two chunks");
+_Static_assert(sizeof(struct backup_registry) <= SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET,
+               "the backup registry must fit into one chunk");
 
 /* Writes one chunk from the front of `left`, and removes those bytes from it. Returns false if it is empty. */
 static bool kv_snapshot_write_part(struct snapshot_writer *writer, enum kv_chunk type, struct buffer *left,

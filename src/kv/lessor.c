@@ -13,13 +13,14 @@
 /* For an inherited lease, the checkpoint interval is at most 1/CHECKPOINT_PARTS_LED of the leader's tenure so far. */
 #define CHECKPOINT_PARTS_LED 3
 
-_Static_assert(LESSOR_BATCH_LEASES_MAX <= LESSOR_ITERATION_VISITS_MAX, "a turn can fill a batch");
+_Static_assert(LESSOR_BATCH_LEASES_MAX <= LESSOR_ITERATION_VISITS_MAX,
+               "one loop iteration must be able to fill a batch");
 _Static_assert(LESSOR_BATCH_LEASES_MAX *COMMAND_CHECKPOINT_ITEM_BYTES < ENTRY_PAYLOAD_BYTES_MAX / 2,
-               "one entry holds it");
+               "a batch of checkpoints must fit into one entry");
 _Static_assert(REPLOG_REQUESTS_LIMIT * 2 * COMMAND_CHECKPOINT_ITEM_BYTES < ENTRY_PAYLOAD_BYTES_MAX / 2,
-               "one entry holds all resets of a turn");
+               "all resets of a loop iteration must fit into one entry");
 _Static_assert(LESSOR_REVOKES_IN_FLIGHT_MAX < REPLOG_REQUESTS_LIMIT,
-               "a client's command isn't older than the window because of ours");
+               "revokes in flight must not push a client's command out of the deduplication window");
 
 int64_t lessor_ttl_min_s(time_ns election_timeout)
 {

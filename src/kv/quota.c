@@ -68,8 +68,8 @@ void quota_propose_alarm(struct kv *kv, struct replog_effects *effects)
     if (kv->disarmed_at == store_change_count(kv->store)) return;
     bool rejects = alarms_any(&kv->alarms, ALARM_NO_SPACE) || kv->alarms.count == ALARMS_MAX;
     if (kv->alarm_index > kv->time->applied || rejects) return;
-    logger_warn(kv->logger, "the store is over its quota", "bytes=%" PRIu64 " quota_bytes=%" PRIu64, used_bytes,
-                kv->config.quota_bytes);
+    logger_warn(kv->logger, "storage quota exceeded; raising the NOSPACE alarm",
+                "bytes=%" PRIu64 " quota_bytes=%" PRIu64, used_bytes, kv->config.quota_bytes);
     struct command command = {COMMAND_ALARM, .alarm_change = {alarm, .raised = true}};
     enum error error = kv_propose(kv, &command, effects);
     if (error == ERR_OK) kv->alarm_index = effects->raft.proposed_index;

@@ -72,7 +72,7 @@ static void retention_report_early(struct kv *kv, store_revision revision, uint6
     retention->early_count++;
     if (kv->time->now < retention->quiet_until) return;
     retention->quiet_until = kv->time->now + EARLY_LOG_INTERVAL;
-    logger_warn(kv->logger, "history is compacted early, because it takes too much memory",
+    logger_warn(kv->logger, "compacting history early because it exceeds its memory budget",
                 "revision=%" PRId64 " history_bytes=%" PRIu64 " room_bytes=%" PRIu64 " budget_bytes=%" PRIu64
                 " remedy=\"give the nodes more memory, "
                 "or compact more often\"",

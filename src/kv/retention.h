@@ -30,6 +30,6 @@
 #define RETENTION_REVISIONS_INTERVAL (300 * TIME_NS_PER_S)
 
 /* Appended to error messages about compacted revisions. */
-#define RETENTION_ADVICE "The settings --auto-compaction-retention and --history-bytes keep more"
+#define RETENTION_ADVICE "To keep more history, raise --auto-compaction-retention and --history-bytes"
 
 #endif

@@ -496,9 +496,9 @@ enum error audit_writer_open(const struct config *config, struct os_loop *loop, 
     struct audit_writer *writer = audit_writer_new(config, target);
     int error = audit_open_target(writer);
     if (error != 0) {
-        snprintf(text, ERROR_TEXT_BYTES, "the audit log can't be written to %s: %s; %s", writer->path, strerror(error),
-                 writer->is_syslog ? "start a syslog daemon, or give a file as --audit-log"
-                                   : "give --audit-log a file in a directory that this user may write to");
+        snprintf(text, ERROR_TEXT_BYTES, "can't write the audit log to %s: %s; %s", writer->path, strerror(error),
+                 writer->is_syslog ? "start a syslog daemon, or set --audit-log to a file"
+                                   : "set --audit-log to a file in a directory that this user can write to");
         audit_writer_free(writer);
         return ERR_CONFIG;
     }

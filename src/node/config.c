@@ -33,286 +33,259 @@
 const struct setting settings_table[SETTING_COUNT] = {
     [SETTING_NODE_ID] = {
         "node_id", "id", NULL, "NODE_ID", SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "The name of this node, one of those in the cluster configuration. By default the machine's name, but a node "
-        "that is alone needs one."},
+        "Name of this node, as listed in the cluster configuration. Defaults to the host name, but is " "required for a single-node cluster."},
     [SETTING_API_PORT] = {
         "api_port", "api-port", NULL, NULL, SETTING_IS_PORT, "7777", 1, 65535, NULL,
-        "Where clients connect."},
+        "Port for client connections."},
     [SETTING_RPC_PORT] = {
         "rpc_port", "rpc-port", NULL, NULL, SETTING_IS_PORT, "6666", 1, 65535, NULL,
-        "Where the other nodes connect."},
+        "Port for peer connections."},
     [SETTING_LISTEN_HOST] = {
         "listen_host", "listen-host", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "The address to listen on, for both ports. By default loopback, unless the cluster configuration names this "
-        "node by another address."},
+        "Address to listen on, for both ports. Defaults to loopback, unless the cluster configuration lists " "another address for this node."},
     [SETTING_LISTEN_METRICS_URLS] = {
         "listen_metrics_urls", "listen-metrics-urls", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "More addresses, which answer /metrics, /health, /livez and /readyz and nothing else: http://HOST:PORT, with commas between them. There "
-        "Prometheus and probes need no certificate."},
+        "Comma-separated list of additional URLs (http://HOST:PORT) that serve only /metrics, /health, /livez " "and /readyz, so that Prometheus and probes need no certificate."},
     [SETTING_HOST_WHITELIST] = {
         "host_whitelist", "host-whitelist", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "The only names that HTTP requests without TLS may have as Host, separated by commas; * allows all. By default, a loopback address "
-        "allows localhost, IP addresses and the node's own names, and other addresses allow all."},
+        "Comma-separated list of Host headers to accept in HTTP requests without TLS; * accepts all. By " "default, a loopback listener accepts localhost, IP addresses and the node's own names, and other " "listeners accept all."},
     [SETTING_CLUSTER_MODE] = {
         "cluster_mode", "join-mode", NULL, NULL, SETTING_IS_CHOICE, "static", 0, 0, "static|cluster-file|k8s",
-        "How the nodes find each other: a JSON file (static, also called cluster-file), or what Kubernetes' "
-        "downward API puts into a directory (k8s)."},
+        "How to discover the initial members: from a JSON file (static, or its alias cluster-file), or from " "Kubernetes downward API files (k8s)."},
     [SETTING_CLUSTER_CONFIG_PATH] = {
         "cluster_config_path", "cluster-config-path", NULL, "CLUSTER_CONFIG_PATH", SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "The file, or in mode k8s the directory, that lists the cluster's members. Without it this node is alone."},
+        "File (in mode k8s, directory) that lists the cluster's initial members. Without it or --join, this " "node forms a single-node cluster."},
     [SETTING_JOIN] = {
         "join", "join", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "HOST:PORT of any member's rpc_port, or several with commas. A new node asks there to be added to the cluster, with its join token or the "
-        "cluster secret. If a member with its name is gone, the new node replaces it. Keep this setting afterwards: "
-        "without it, a node listens on this machine only."},
+        "Join an existing cluster through these comma-separated peer addresses (HOST:PORT of a member's " "rpc_port). Requires a join token or the cluster secret. If a member with the same name is down, this " "node replaces it. Keep this setting after joining: without it, the node listens only on loopback."},
     [SETTING_JOIN_TOKEN] = {
         "join_token", "join-token", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "The token that `coracle member add` printed for this node. It admits one node, within an hour, and may stay in the settings afterwards. "
-        "A node with the cluster secret needs none."},
+        "Join token printed by `coracle member add`. It admits one node, expires after an hour, and may stay " "in the settings after use. Not needed with the cluster secret."},
     [SETTING_CLUSTER_SECRET_FILE] = {
         "cluster_secret_file", "cluster-secret-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "A file whose first line is a secret of at least 32 characters that all nodes share. It admits new and wiped nodes. A cluster with a "
-        "secret admits no node by its address alone."},
+        "File whose first line is a secret of at least 32 characters, shared by all nodes. The secret admits " "new and wiped nodes. A cluster with a secret never admits a node by its address alone."},
     [SETTING_DATA_DIR] = {
         "data_dir", "data-dir", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "The directory of the data, which are in its member/, as with etcd. The four paths below can put parts of "
-        "them elsewhere. By default <id>.coracle, or, if that doesn't exist, the StateDirectory= of a systemd service."},
+        "Data directory. As in etcd, the files are stored in its subdirectory member/; the next four settings " "can move them elsewhere. Defaults to <id>.coracle or, if that doesn't exist, the systemd service's " "StateDirectory=."},
     [SETTING_LOG_ENTRY_PATH] = {
         "write_ahead_log_entry_path", "log-entry-path", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "The directory of the write-ahead log's segments. By default DATA/member/log."},
+        "Directory for the write-ahead log's segments. Defaults to DATA/member/log."},
     [SETTING_LOG_METADATA_PATH] = {
         "write_ahead_log_metadata_path", "log-metadata-path", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "The file that lists the log's segments. By default DATA/member/log/metadata."},
+        "File that lists the write-ahead log's segments. Defaults to DATA/member/log/metadata."},
     [SETTING_RAFT_STATE_PATH] = {
         "raft_state_path", "raft-state-path", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "The file with term, vote and identity. By default DATA/member/state."},
+        "File that stores the term, the vote and the member's identity. Defaults to DATA/member/state."},
     [SETTING_SNAPSHOT_PATH] = {
         "snapshot_path", "snapshot-path", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "The directory of the snapshots. By default DATA/member/snapshot."},
+        "Directory for snapshots. Defaults to DATA/member/snapshot."},
     [SETTING_ELECTION_TIMEOUT] = {
         "election_timeout_in_millis", "election-timeout", NULL, NULL, SETTING_IS_MILLIS, "1000", 20, HOUR_MS, NULL,
-        "A follower that hears nothing from the leader for this long, or up to twice as long, starts an election."},
+        "A follower starts an election after receiving nothing from the leader for a random time between one " "and two times this timeout."},
     [SETTING_HEARTBEAT] = {
         "heartbeat_interval_in_millis", "heartbeat", "heartbeat-interval", NULL, SETTING_IS_MILLIS, "100", 5,
         HOUR_MS, NULL,
-        "How often an idle leader sends a heartbeat; at most a third of the election timeout."},
+        "Interval between an idle leader's heartbeats; at most a third of the election timeout."},
     [SETTING_RPC_TIMEOUT] = {
         "rpc_timeout_in_millis", "rpc-timeout", NULL, NULL, SETTING_IS_MILLIS, "1000", 10, HOUR_MS, NULL,
-        "How long to wait for the first message of a node after connecting, and how long a node may be silent before "
-        "the connection is closed."},
+        "Timeout for the peer handshake, and for closing a peer connection that receives nothing."},
     [SETTING_API_TIMEOUT] = {
         "api_timeout_in_millis", "api-timeout", NULL, NULL, SETTING_IS_MILLIS, NULL, 10, HOUR_MS, NULL,
-        "A request that lasts longer is answered with 504, or with 503 if there was no leader. By default, as in etcd, 5 s and two election "
-        "timeouts, or as long as the client itself says."},
+        "Request timeout. A request that exceeds it fails with 504, or with 503 if there was no leader. " "Defaults to the client's own timeout or, as in etcd, to 5 s plus two election timeouts."},
     [SETTING_API_FWD_TIMEOUT] = {
         "api_fwd_timeout_in_millis", "api-fwd-timeout", NULL, NULL, SETTING_IS_MILLIS, NULL, 10, HOUR_MS, NULL,
-        "How long a follower waits for the leader that it forwarded a request to. By default as long as for any request."},
+        "How long a follower waits for the leader's response to a forwarded request. Defaults to the request " "timeout."},
     [SETTING_CONN_RETRY_ATTEMPTS] = {
         "max_conn_retry_attempts", "max-conn-retry-attempts", NULL, NULL, SETTING_IS_NUMBER, "5", 1, 1000, NULL,
-        "Attempts before a node counts as unreachable. After that, attempts go on, less and less often."},
+        "Failed connection attempts before a peer is reported as unreachable. Attempts continue afterward, " "with backoff."},
     [SETTING_MAX_REQUEST_BYTES] = {
         "max_request_bytes", "max-request-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, KIB, REQUEST_BYTES_HIGH, NULL,
-        "The largest request, and so the largest value. Larger ones are answered with 413. Use the same limit on all nodes."},
+        "Maximum size of a request, and therefore of a value. Larger requests are rejected with 413. Use the " "same value on all nodes."},
     [SETTING_MAX_TXN_OPS] = {
         "max_txn_ops", "max-txn-ops", NULL, NULL, SETTING_IS_NUMBER, NULL, 1, UINT16_MAX, NULL,
-        "How many operations, and how many conditions, a transaction may have."},
+        "Maximum number of operations, and of comparisons, in a transaction."},
     [SETTING_MAX_STREAMS] = {
         "max_concurrent_streams", "max-concurrent-streams", NULL, NULL, SETTING_IS_NUMBER, NULL, 1, 1000000, NULL,
-        "Requests and watches that a client may have under way on one HTTP/2 connection."},
+        "Maximum number of concurrent requests and watches on one HTTP/2 connection."},
     [SETTING_SEGMENT_BYTES] = {
         "log_segment_bytes", "log-segment-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, 4 * MIB, 4 * GIB, NULL,
-        "The size of a full segment of the log. The first ones are smaller."},
+        "Size of a write-ahead log segment. The first few segments are smaller."},
     [SETTING_SNAPSHOT_LOG_BYTES] = {
         "snapshot_log_bytes", "snapshot-log-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, 64 * KIB, 1024 * GIB, NULL,
-        "A snapshot is made when this much log was written since the last one, and more than snapshot_state_percent "
-        "of the state's size."},
+        "Take a snapshot once the log written since the last one exceeds both this size and " "snapshot_state_percent of the state's size."},
     [SETTING_SNAPSHOT_STATE_PERCENT] = {
         "snapshot_state_percent", "snapshot-state-percent", NULL, NULL, SETTING_IS_PERCENT, NULL, 1, 10000, NULL,
-        "See snapshot_log_bytes. With a lower value, a start is faster, but more is written."},
+        "See snapshot_log_bytes. A lower value makes restarts faster, but causes more disk writes."},
     [SETTING_CACHE_BYTES] = {
         "log_cache_bytes", "log-cache-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, 64 * KIB, 64 * GIB, NULL,
-        "How much of the log a leader keeps in memory for nodes that are behind."},
+        "How much of the log the leader caches in memory for lagging followers."},
     [SETTING_LOG_TAIL_BYTES] = {
         "log_tail_bytes", "log-tail-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, 0, 1024 * GIB, NULL,
-        "How much of the log is kept although a snapshot covers it, so that nodes that were away need no snapshot."},
+        "How much of the log to retain after a snapshot, so that lagging followers can catch up without one."},
     [SETTING_SCRUB_INTERVAL] = {
         "scrub_interval_in_millis", "scrub-interval", NULL, NULL, SETTING_IS_MILLIS, NULL, 0, 90 * 24 * HOUR_MS, NULL,
-        "How often all files are read again to find damage early. 0 means never."},
+        "Interval between scrubs, which reread all files to detect corruption early. 0 disables scrubbing."},
     [SETTING_SCRUB_RATE] = {
         "scrub_bytes_per_second", "scrub-bytes-per-second", NULL, NULL, SETTING_IS_BYTES, NULL, 64 * KIB, 64 * GIB, NULL,
-        "The rate at which files are read again to find damage."},
+        "Maximum read rate of a scrub."},
     [SETTING_QUOTA] = {
         "quota_bytes", "quota-bytes", "quota-backend-bytes", NULL, SETTING_IS_BYTES, NULL, 0, 1024 * GIB, NULL,
-        "If keys, values and history take more memory than this, the alarm NOSPACE refuses puts until it is disarmed. 0 means "
-        "no quota. At most a third of the memory that the process may use; a higher value is lowered."},
+        "Raise the NOSPACE alarm, and reject puts until it is disarmed, when keys, values and history use " "more memory than this. 0 disables the quota. Capped at a third of the process's memory limit."},
     [SETTING_HISTORY] = {
         "history_bytes", "history-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, MIB, 1024 * GIB, NULL,
-        "How much history this node can keep, as part of the quota; the node with the smallest limit decides for the cluster. Unless set, at "
-        "most a quarter of the memory that the process may use."},
+        "Maximum size of the history, which counts toward the quota. The smallest value among the members " "applies to the whole cluster. Unless set, capped at a quarter of the process's memory limit."},
     [SETTING_COMPACTION_MODE] = {
         "auto_compaction_mode", "auto-compaction-mode", NULL, NULL, SETTING_IS_CHOICE, "periodic", 0, 0, "periodic|revision",
-        "Whether auto_compaction_retention is a time or a number of revisions."},
+        "Whether auto_compaction_retention is a duration (periodic) or a number of revisions."},
     [SETTING_COMPACTION_RETENTION] = {
         "auto_compaction_retention", "auto-compaction-retention", NULL, NULL, SETTING_IS_TEXT, "0", 0, 0, NULL,
-        "How long history is kept, in hours or as 30m; or how many revisions are kept. 0 means that "
-        "clients compact it; if none does, at least the last ten minutes are kept."},
+        "How much history to retain: hours, a duration such as 30m, or a number of revisions. 0 leaves " "compaction to clients; if none compacts, at least the last ten minutes are retained."},
     [SETTING_MAX_CONNECTIONS] = {
         "max_connections", "max-connections", NULL, NULL, SETTING_IS_NUMBER, NULL, 1, 1000000, NULL,
-        "How many connections clients may have. Above that, those without credentials are closed first, then one of the user or machine that has the most."},
+        "Maximum number of client connections. At the limit, unauthenticated connections are closed first, " "then those of the user or host that has the most."},
     [SETTING_CONNECTION_MEMORY] = {
         "connection_memory_bytes", "connection-memory-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, 4 * MIB,
         1024 * GIB, NULL,
-        "Memory for all client connections together. Above it, the largest connection without credentials is closed first, then the largest one of the user or machine that uses the most. Unless set, at most an "
-        "eighth of the memory limit."},
+        "Memory limit for all client connections together. At the limit, the largest unauthenticated " "connection is closed first, then the largest one of the user or host that uses the most. Unless set, " "capped at an eighth of the process's memory limit."},
     [SETTING_IDLE_TIMEOUT] = {
         "idle_timeout_in_millis", "idle-timeout", NULL, NULL, SETTING_IS_MILLIS, NULL, 100, 24 * HOUR_MS, NULL,
-        "A client's connection without a request for this long is closed."},
+        "Close a client connection that has been idle for this long."},
     [SETTING_WATCH_PROGRESS] = {
         "watch_progress_notify_interval_in_millis", "watch-progress-notify-interval", NULL, NULL, SETTING_IS_MILLIS, NULL,
         10, 24 * HOUR_MS, NULL,
-        "How often a watcher without events is told the current revision, if it asked for that. With less "
-        "than a second, the node checks all its connections that often."},
+        "Interval between progress notifications to idle watchers that requested them. Below one second, the " "node scans all connections at this interval."},
     [SETTING_SLOW_CALL] = {
         "slow_request_in_millis", "slow-request", NULL, NULL, SETTING_IS_MILLIS, NULL, 0, HOUR_MS, NULL,
-        "A gRPC call that takes this long is logged as `request stats`, but at most one each second. 0 means that none is."},
+        "Log gRPC calls that take at least this long as `request stats`, at most one per second. 0 disables this."},
     [SETTING_CONSOLE] = {
         "console", "console", NULL, NULL, SETTING_IS_SWITCH, "true", 0, 1, NULL,
-        "Show the cluster and its keys to browsers, at /console/ on api_port. The pages have the rights of the user who signs in."},
+        "Serve the web console at /console/ on api_port. It has the permissions of the signed-in user."},
     [SETTING_CERT_FILE] = {
         "cert_file", "cert-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "The certificate that this node shows to clients, and after it those of its issuers, as PEM. With it, clients connect by https:// only."},
+        "TLS certificate for client connections, followed by its intermediate certificates (PEM). If set, " "clients must use https://."},
     [SETTING_KEY_FILE] = {
         "key_file", "key-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "The private key of cert_file."},
+        "Private key for cert_file."},
     [SETTING_CLIENT_CERT_AUTH] = {
         "client_cert_auth", "client-cert-auth", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Refuse clients without a certificate of an authority in trusted_ca_file. With authentication on, a client is the user whom its certificate names."},
+        "Require client certificates issued by a CA in trusted_ca_file. With authentication enabled, the " "certificate's common name is the user name."},
     [SETTING_TRUSTED_CA_FILE] = {
         "trusted_ca_file", "trusted-ca-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "The authorities whose certificates clients need. If it is given, all clients need one."},
+        "CA certificates for verifying clients. If set, all clients must present a certificate."},
     [SETTING_CLIENT_CRL_FILE] = {
         "client_crl_file", "client-crl-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "A list of certificates that were revoked, as PEM or DER."},
+        "Certificate revocation list for client certificates (PEM or DER)."},
     [SETTING_CLIENT_CERT_ALLOWED_HOSTNAME] = {
         "client_cert_allowed_hostname", "client-cert-allowed-hostname", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "Accept only clients whose certificate is for one of these hosts, with commas between them."},
+        "Accept only client certificates that are valid for one of these comma-separated hosts."},
     [SETTING_PEER_CERT_FILE] = {
         "peer_cert_file", "peer-cert-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "The certificate that this node shows to the other nodes, also when it connects to them, unless peer_client_cert_file is given. Without "
-        "one, nodes use TLS with a self-signed certificate."},
+        "TLS certificate for peer connections, including outgoing ones unless peer_client_cert_file is set. " "Without it, peers use TLS with a self-signed certificate."},
     [SETTING_PEER_KEY_FILE] = {
         "peer_key_file", "peer-key-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "The private key of peer_cert_file."},
+        "Private key for peer_cert_file."},
     [SETTING_PEER_CLIENT_CERT_FILE] = {
         "peer_client_cert_file", "peer-client-cert-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "Another certificate for the connections that this node makes, where an authority issues certificates for one purpose only. It needs the "
-        "same hosts."},
+        "Separate TLS certificate for outgoing peer connections, for CAs that issue single-purpose " "certificates. It must be valid for the same hosts as peer_cert_file."},
     [SETTING_PEER_CLIENT_KEY_FILE] = {
         "peer_client_key_file", "peer-client-key-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "The private key of peer_client_cert_file."},
+        "Private key for peer_client_cert_file."},
     [SETTING_PEER_CLIENT_CERT_AUTH] = {
         "peer_client_cert_auth", "peer-client-cert-auth", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Refuse nodes without a certificate of an authority in peer_trusted_ca_file."},
+        "Require peer certificates issued by a CA in peer_trusted_ca_file."},
     [SETTING_PEER_TRUSTED_CA_FILE] = {
         "peer_trusted_ca_file", "peer-trusted-ca-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "The authorities whose certificates the other nodes need. If it is given, all nodes need one."},
+        "CA certificates for verifying peers. If set, all peers must present a certificate."},
     [SETTING_PEER_CRL_FILE] = {
         "peer_crl_file", "peer-crl-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "The same as client_crl_file, for the other nodes."},
+        "Certificate revocation list for peer certificates (PEM or DER)."},
     [SETTING_PEER_CERT_ALLOWED_CN] = {
         "peer_cert_allowed_cn", "peer-cert-allowed-cn", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "Accept only nodes whose certificate has one of these common names, with commas between them."},
+        "Accept only peer certificates with one of these comma-separated common names."},
     [SETTING_PEER_CERT_ALLOWED_HOSTNAME] = {
         "peer_cert_allowed_hostname", "peer-cert-allowed-hostname", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "Accept only nodes whose certificate is for one of these hosts, with commas between them."},
+        "Accept only peer certificates that are valid for one of these comma-separated hosts."},
     [SETTING_PEER_SKIP_SAN] = {
         "peer_skip_client_san_verification", "peer-skip-client-san-verification", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Also accept nodes that connect from an address that their certificate doesn't cover."},
+        "Don't verify that a peer's certificate is valid for its address."},
     [SETTING_PEER_TLS_OPTIONAL] = {
         "peer_tls_optional", "peer-tls-optional", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Also accept nodes with a self-signed certificate: only while a running cluster moves to certificates of a CA."},
+        "Also accept peers with self-signed certificates. Use only while migrating a running cluster to " "CA-issued certificates."},
     [SETTING_AUTO_TLS] = {
         "auto_tls", "auto-tls", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Encrypt clients' connections with a certificate that the node makes and signs itself, unless cert_file is given. Clients can't verify it."},
+        "Use TLS for clients with a generated self-signed certificate, unless cert_file is set. Clients can't " "verify it."},
     [SETTING_PEER_AUTO_TLS] = {
         "peer_auto_tls", "peer-auto-tls", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Allow https:// peer URLs without peer_cert_file. Nodes then use a self-signed certificate, as they do with http://."},
+        "Allow https:// peer URLs without peer_cert_file. Peers then use self-signed certificates, as they do " "with http:// URLs."},
     [SETTING_SELF_SIGNED_CERT_VALIDITY] = {
         "self_signed_cert_validity", "self-signed-cert-validity", NULL, NULL, SETTING_IS_NUMBER, "1", 1, 99, NULL,
-        "How many years the certificate of auto_tls is valid. One that has less than 30 days left is replaced at the start."},
+        "Validity of the auto_tls certificate, in years. It is regenerated at startup if it expires within 30 " "days."},
     [SETTING_TLS_MIN_VERSION] = {
         "tls_min_version", "tls-min-version", NULL, NULL, SETTING_IS_CHOICE, "TLS1.2", 0, 0, "TLS1.2|TLS1.3",
-        "The lowest version of TLS for clients. Members always use TLS 1.3."},
+        "Minimum TLS version for clients. Peers always use TLS 1.3."},
     [SETTING_TLS_MAX_VERSION] = {
         "tls_max_version", "tls-max-version", NULL, NULL, SETTING_IS_CHOICE, "TLS1.3", 0, 0, "TLS1.2|TLS1.3",
-        "The highest version of TLS for clients. Members always use TLS 1.3."},
+        "Maximum TLS version for clients. Peers always use TLS 1.3."},
     [SETTING_CIPHER_SUITES] = {
         "cipher_suites", "cipher-suites", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "The cipher suites to choose from for clients: names such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, with commas between them."},
+        "Comma-separated list of TLS cipher suites for clients, such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256."},
     [SETTING_CLUSTER_TOKEN] = {
         "initial_cluster_token", "initial-cluster-token", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "A name for a new cluster, the same for all of its nodes. A node that was emptied and started with another one "
-        "doesn't join the old cluster. No effect on a node that has data."},
+        "Cluster token: a name that all initial members of a new cluster share. It keeps a wiped node with a " "different cluster token from rejoining the old cluster. Ignored if the node has data."},
     [SETTING_FORCE_START] = {
         "force_start", "force-start", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Don't wait for the other nodes if this node has lost its data. Writes that only it had are gone. Takes "
-        "effect once, and again only after a start without it; see docs/OPERATIONS.md."},
+        "Vote without waiting for the other members, even if this node has lost data. Writes that only this " "node stored are lost. Takes effect once, and again only after a start without it; see " "docs/OPERATIONS.md."},
     [SETTING_FORCE_NEW_CLUSTER] = {
         "force_new_cluster", "force-new-cluster", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Go on alone with the data of this node, because most of the others are gone for good. Start only one "
-        "node with this. Takes effect once, and again only after a start without it; see docs/OPERATIONS.md."},
+        "Form a new single-member cluster from this node's data, after a majority is permanently lost. Use it " "on only one node. Takes effect once, and again only after a start without it; see " "docs/OPERATIONS.md."},
     [SETTING_LEARNER] = {
         "learner", "learner", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Join as a learner, which gets all data but no vote until `coracle member promote`. No effect on a node that is a member already."},
+        "Join as a learner, which replicates all data but doesn't vote until `coracle member promote`. " "Ignored if the node is already a member."},
     [SETTING_SERVE_CLIENTS] = {
         "serve_clients", "serve-clients", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Serve clients also as a learner: answer serializable reads and watches from this node's copy, and pass all else on to the "
-        "leader. See docs/SECOND-SITE.md."},
+        "Serve clients even as a learner: serializable reads and watches are served locally, and other " "requests are forwarded to the leader. See docs/SECOND-SITE.md."},
     [SETTING_PRIORITY] = {
         "priority", "priority", NULL, NULL, SETTING_IS_NUMBER, "0", 0, 100, NULL,
-        "Who should lead, from 0 to 100. Leadership moves to the healthy voter with the highest priority, at most once a minute."},
+        "Leader priority, from 0 to 100. Leadership moves to the healthy voter with the highest priority, at " "most once a minute."},
     [SETTING_WITNESS] = {
         "witness", "witness", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Be the third vote beside two members, or the fifth beside four, on a small machine: keep the newest entries of the log, but no data, "
-        "and serve no clients. Among founders, write \"witness\": true into the list instead."},
+        "Join as a witness: a lightweight tiebreaker for two or four data members that votes and keeps recent " "log entries, but stores no data and serves no clients. For an initial member, set \"witness\": true " "in the cluster configuration instead."},
     [SETTING_MAX_LEARNERS] = {
         "max_learners", "max-learners", NULL, NULL, SETTING_IS_NUMBER, "1", 0, 2, NULL,
-        "How many learners the cluster may have. Set it on all nodes alike."},
+        "Maximum number of learners in the cluster. Use the same value on all nodes."},
     [SETTING_STRICT_CHANGES] = {
         "strict_reconfig_check", "strict-reconfig-check", NULL, NULL, SETTING_IS_SWITCH, "true", 0, 1, NULL,
-        "Refuse changes of the members unless a majority has been connected for 5 s. Set it on all nodes alike."},
+        "Reject membership changes unless a majority of the resulting voters has been connected for 5 s. Use " "the same value on all nodes."},
     [SETTING_UPGRADE_WAIT] = {
         "upgrade_wait_in_millis", "upgrade-wait", NULL, NULL, SETTING_IS_MILLIS, NULL, 0, 365 * 24 * HOUR_MS, NULL,
-        "How long all nodes must have run a new release before the cluster uses what is new in it. From then on, no node can go back. 0 means "
-        "that it waits for `coracle upgrade finish`. Set it on all nodes alike."},
+        "How long all members must run a new release before the upgrade is finalized, which enables its new " "formats and prevents downgrades. 0 waits for `coracle upgrade finish`. Use the same value on all " "nodes."},
     [SETTING_AUTH_TOKEN] = {
         "auth_token", "auth-token", NULL, NULL, SETTING_IS_TEXT, "simple", 0, 0, NULL,
-        "The kind of tokens that users get: simple, or jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=10m. Set it on all nodes alike."},
+        "Type of auth tokens: simple, or jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=10m. Use the " "same value on all nodes."},
     [SETTING_AUTH_TOKEN_TTL] = {
         "auth_token_ttl_in_seconds", "auth-token-ttl", NULL, NULL, SETTING_IS_NUMBER, "300", 1, 86400 * 365, NULL,
-        "How long a simple token is good if nobody uses it, in seconds."},
+        "Seconds after its last use until a simple auth token expires."},
     [SETTING_BCRYPT_COST] = {
         "bcrypt_cost", "bcrypt-cost", NULL, NULL, SETTING_IS_NUMBER, "10", PASSWORDS_COST_MIN, PASSWORDS_COST_MAX, NULL,
-        "The cost of hashing a password. Each increase by 1 doubles the work."},
+        "bcrypt cost factor for hashing passwords. Each increment doubles the work."},
     [SETTING_AUDIT_LOG] = {
         "audit_log", "audit-log", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "Write a line of JSON for each change and each refused request that this node gets: who, from where, and which key, but no value. "
-        "A file, or syslog, or syslog:SOCKET. Set it on all nodes. SIGUSR1 opens the file again."},
+        "Audit log destination: a file, syslog, or syslog:SOCKET. Records one JSON line per change and per " "denied request that this node receives, with user, client address and key, but no values. Set it on " "all nodes. SIGUSR1 reopens the file."},
     [SETTING_AUDIT_READS] = {
         "audit_reads", "audit-reads", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "The audit log also has reads, watches, logins, and other requests that change nothing."},
+        "Also audit reads, watches, logins and other read-only requests."},
     [SETTING_AUDIT_LOG_BYTES] = {
         "audit_log_bytes", "audit-log-bytes", NULL, NULL, SETTING_IS_BYTES, "100MiB", 0, 1024 * GIB, NULL,
-        "At this size the audit log becomes FILE.1, and a new file begins. 0 means never."},
+        "Rotate the audit log to FILE.1 at this size. 0 disables rotation."},
     [SETTING_AUDIT_LOG_KEEP] = {
         "audit_log_keep", "audit-log-keep", NULL, NULL, SETTING_IS_NUMBER, "9", 1, 1000, NULL,
-        "How many old files of the audit log are kept."},
+        "Number of rotated audit log files to keep."},
     [SETTING_LOG_LEVEL] = {
         "log_level", "log-level", NULL, NULL, SETTING_IS_CHOICE, "info", 0, 0, "debug|info|warn|error",
-        "The lowest level that is logged to stderr."},
+        "Minimum level of the messages logged to stderr."},
     [SETTING_LOG_FORMAT] = {
         "log_format", "log-format", NULL, NULL, SETTING_IS_CHOICE, "text", 0, 0, "text|json|etcd|etcd-console",
-        "Lines for people, or one JSON object a line; or what an etcd writes with --log-format=json or console."},
+        "Log format: plain text, one JSON object per line, or etcd's json or console format."},
 };
 /* clang-format on */
 
@@ -466,7 +439,7 @@ static const char *parse_setting_choice(const char *choices, const char *text, u
             *number = i;
             return NULL;
         }
-        if (*end == '\0') return "is not one of its values";
+        if (*end == '\0') return "is not a valid choice";
         at = end + 1;
     }
 }
@@ -489,7 +462,7 @@ const char *settings_parse(enum setting_id id, const char *text, uint64_t *numbe
     case SETTING_IS_PERCENT:
     case SETTING_IS_BYTES:
         if (!parse_setting_number(text, setting->kind == SETTING_IS_BYTES, number, &overflow))
-            return "is not a whole number";
+            return "is not an integer";
         if (overflow || *number < setting->low || *number > setting->high) return "is out of range";
         return NULL;
     }
@@ -516,7 +489,7 @@ void settings_remedy(enum setting_id id, struct buffer *out)
     const unsigned long long high = setting->high;
     switch (setting->kind) {
     case SETTING_IS_TEXT:
-        buffer_append_string(out, "give a text");
+        buffer_append_string(out, "give a nonempty string");
         break;
     case SETTING_IS_PATH:
         buffer_append_string(out, "give a path");
@@ -531,7 +504,7 @@ void settings_remedy(enum setting_id id, struct buffer *out)
         buffer_append_format(out, "give a number from %llu to %llu", low, high);
         break;
     case SETTING_IS_PERCENT:
-        buffer_append_format(out, "give per cent from %llu to %llu, without a sign", low, high);
+        buffer_append_format(out, "give a percentage from %llu to %llu, without a percent sign", low, high);
         break;
     case SETTING_IS_BYTES:
         buffer_append_string(out, "give bytes, KiB, MiB or GiB, from ");

@@ -117,10 +117,11 @@ static void build_flag_rows(struct config *config, struct flag_values *flags, st
 {
     const struct option_row requests[REQUEST_COUNT] = {
         OPT_TEXT("config-file", &flags->config_file, "PATH",
-                 "A JSON object of settings: {\"node_id\": \"node-1\", \"api_port\": 7777}"),
+                 "Read settings from a JSON file, such as {\"node_id\": \"node-1\", \"api_port\": 7777}"),
         OPT_SWITCH("print-config", &config->print_config,
-                   "Print the effective settings as JSON, and where each comes from; don't run."),
-        OPT_SWITCH("check", &config->check, "Only check whether settings, cluster configuration and paths are good."),
+                   "Print the effective settings and their sources as JSON, and exit."),
+        OPT_SWITCH("check", &config->check,
+                   "Validate the settings, the cluster configuration and the paths, and exit."),
         OPT_SWITCH("version", &config->version, NULL),
     };
     memcpy(rows, requests, sizeof requests);
@@ -180,7 +181,8 @@ static const char *environment_get(char *const *environment, const char *name)
 static bool is_service_link(struct config *config, enum setting_id id, const char *name, const char *value)
 {
     if (settings_table[id].kind != SETTING_IS_PORT || strstr(value, "://") == NULL) return false;
-    config_warn(config, "%s: ignored %s=%s, which describes a service of that name; set enableServiceLinks: false",
+    config_warn(config,
+                "%s: ignored %s=%s, which is a Kubernetes or Docker service link; set enableServiceLinks: false",
                 config_field(id), name, value);
     return true;
 }
@@ -249,18 +251,18 @@ static const char *expected_json_type(enum setting_kind kind)
     case SETTING_IS_TEXT:
     case SETTING_IS_PATH:
     case SETTING_IS_CHOICE:
-        return "a text in quotes";
+        return "a string";
     case SETTING_IS_SWITCH:
         return "true or false, without quotes";
     case SETTING_IS_BYTES:
-        return "a whole number, or a text such as \"64MiB\"";
+        return "an integer, or a string such as \"64MiB\"";
     case SETTING_IS_PORT:
     case SETTING_IS_MILLIS:
     case SETTING_IS_NUMBER:
     case SETTING_IS_PERCENT:
         break;
     }
-    return "a whole number, without quotes";
+    return "an integer, without quotes";
 }
 
 static void config_apply_field(struct config *config, const char *file, const char *field, const json_t *value,
@@ -269,7 +271,7 @@ static void config_apply_field(struct config *config, const char *file, const ch
     enum setting_id id = settings_find_field(field);
     if (id == SETTING_COUNT) {
         const char *nearest = settings_nearest_field(field);
-        config_add_problem(problems, "%s: there is no such field (in %s); %s%s%s", field, file,
+        config_add_problem(problems, "%s: unknown field (in %s); %s%s%s", field, file,
                            nearest != NULL ? "did you mean " : "`coracle serve --print-config` shows all fields",
                            nearest != NULL ? nearest : "", nearest != NULL ? "?" : "");
         return;
@@ -302,7 +304,7 @@ static void config_apply_file(struct config *config, const char *file, struct bu
         root = settings_file_parse(SETTINGS_FILE_CONFIG, file, buffer_bytes(&text), &arena, problems);
     }
     if (root != NULL && !json_is_object(root)) {
-        config_add_problem(problems, "config_file: isn't an object (\"%s\"); write {\"node_id\": …}", file);
+        config_add_problem(problems, "config_file: isn't a JSON object (\"%s\"); write {\"node_id\": …}", file);
     }
     json_object_foreach (root, field, value) config_apply_field(config, file, field, value, problems);
     arena_free(&arena);
@@ -335,14 +337,14 @@ static void validate_node_id(struct config *config, struct buffer *problems)
     bool has_others =
         config_text(config, SETTING_JOIN) != NULL || config_text(config, SETTING_CLUSTER_CONFIG_PATH) != NULL;
     if (value->text == NULL && has_others && gethostname(host, sizeof host - 1) == 0) {
-        config_set(config, SETTING_NODE_ID, host, CONFIG_DEFAULT, "this machine's name");
+        config_set(config, SETTING_NODE_ID, host, CONFIG_DEFAULT, "the host name");
         value->valid = true;
     }
     if (value->text == NULL) {
         config_problem(config, problems, SETTING_NODE_ID, "is required", "give --id or NODE_ID");
     } else if (value->valid && !node_id_is_valid(bytes_of_string(value->text))) {
         value->valid = false;
-        config_problem(config, problems, SETTING_NODE_ID, "is not a node's name",
+        config_problem(config, problems, SETTING_NODE_ID, "is not a valid node name",
                        "use at most 255 letters, digits, '-', '_' and '.', beginning with a letter or digit");
     }
 }
@@ -358,7 +360,7 @@ static void validate_retention(struct config *config, struct buffer *problems)
     if (value->valid) return;
     config_problem(config, problems, SETTING_COMPACTION_RETENTION,
                    by_revision ? "isn't a number of revisions" : "isn't a valid duration",
-                   by_revision ? "give a whole number; durations are for auto_compaction_mode periodic"
+                   by_revision ? "give an integer; durations require auto_compaction_mode periodic"
                                : "give hours as a number, or a duration such as 30m or 1h30m, of at most ten years");
 }
 
@@ -375,7 +377,7 @@ static void validate_related_settings(const struct config *config, struct buffer
         if (config_number(config, SETTING_HEARTBEAT) * HEARTBEATS_PER_ELECTION_TIMEOUT > timeout) {
             snprintf(what, sizeof what, "is more than a third of election_timeout_in_millis, %" PRIu64, timeout);
             config_problem(config, problems, SETTING_HEARTBEAT, what,
-                           "shorten it, or lengthen the election timeout; a tenth of it is usual");
+                           "shorten it, or increase the election timeout; a tenth of the timeout is typical");
         }
     }
     if (both_valid(config, SETTING_API_FWD_TIMEOUT, SETTING_API_TIMEOUT)) {
@@ -383,13 +385,13 @@ static void validate_related_settings(const struct config *config, struct buffer
         if (config_number(config, SETTING_API_FWD_TIMEOUT) > timeout) {
             snprintf(what, sizeof what, "is more than api_timeout_in_millis, %" PRIu64, timeout);
             config_problem(config, problems, SETTING_API_FWD_TIMEOUT, what,
-                           "shorten it; the request has been answered by then");
+                           "shorten it; the request would already have timed out");
         }
     }
     if (config->values[SETTING_CLUSTER_MODE].valid && config_number(config, SETTING_CLUSTER_MODE) == CLUSTER_MODE_K8S &&
         config_text(config, SETTING_CLUSTER_CONFIG_PATH) == NULL) {
         config_problem(config, problems, SETTING_CLUSTER_CONFIG_PATH, "is required in mode k8s",
-                       "give the directory that the downward API fills");
+                       "give the mount path of the downward API volume");
     }
 }
 
@@ -467,7 +469,7 @@ static void validate_distinct_paths(struct config *config, struct buffer *proble
             if (strcmp(paths[i].path, paths[j].path) != 0) continue;
             char what[160];
             snprintf(what, sizeof what, "has the same path as a file or directory of %s", config_field(paths[i].id));
-            config_problem(config, problems, paths[j].id, what, "give each its own path");
+            config_problem(config, problems, paths[j].id, what, "use a different path for each");
             config->values[paths[j].id].valid = false;
         }
     }
@@ -482,7 +484,7 @@ static void derive_api_timeouts(struct config *config)
     if (config->values[SETTING_API_TIMEOUT].text == NULL) {
         uint64_t election_ms = config_number(config, SETTING_ELECTION_TIMEOUT);
         config_derive_number(config, SETTING_API_TIMEOUT, REQUEST_MS + 2 * election_ms,
-                             "5 s and two election timeouts");
+                             "5 s plus two election timeouts");
     }
     if (config->values[SETTING_API_FWD_TIMEOUT].text == NULL) {
         uint64_t request_ms = config_number(config, SETTING_API_TIMEOUT);
@@ -514,9 +516,8 @@ bool config_load(struct config *config, int argument_count, char **arguments, ch
     record_given_settings(config);
     validate_distinct_paths(config, problems);
     if (data_dir_belongs_to_etcd(config)) {
-        config_problem(
-            config, problems, SETTING_DATA_DIR, "holds the data of an etcd",
-            "move that directory away, and make new data from it with `coracle restore`; or give another one");
+        config_problem(config, problems, SETTING_DATA_DIR, "contains etcd data",
+                       "move that directory away and import it with `coracle restore`, or use another directory");
     }
     return problems->size == problems_before;
 }
@@ -598,13 +599,13 @@ static const char *remedy_for_errno(int failure)
     switch (failure) {
     case EACCES:
     case EPERM:
-        return "let this user write there, or choose another path";
+        return "give this user write permission, or choose another path";
     case EROFS:
-        return "mount it writable, or choose another path";
+        return "mount the file system read-write, or choose another path";
     case ENOTDIR:
-        return "a part of the path is a file; choose another path";
+        return "a component of the path is not a directory; choose another path";
     case ENOSPC:
-        return "make room on that file system";
+        return "free some space on that file system";
     default:
         return "choose another path";
     }

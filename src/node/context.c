@@ -167,8 +167,8 @@ static void start_logging(struct context *context)
     };
     context->logger = os_logger_new(&options);
     logger_info(context->logger, "starting", "version=%s", context->server_config.member.version);
-    context_log_lines(context, LOGGER_LEVEL_INFO, "given settings", "", &context->config->given, "");
-    context_log_lines(context, LOGGER_LEVEL_WARN, "odd configuration", "what=\"", &context->config->warnings, "\"");
+    context_log_lines(context, LOGGER_LEVEL_INFO, "non-default settings", "", &context->config->given, "");
+    context_log_lines(context, LOGGER_LEVEL_WARN, "configuration warning", "what=\"", &context->config->warnings, "\"");
 }
 
 /* ---- resource limits ---- */
@@ -181,8 +181,8 @@ static enum error apply_open_files_limit(struct context *context, char text[stat
        can still close idle connections to accept new ones. */
     uint64_t limit = os_raise_open_files_limit(), reserve = 2 * OTHER_FILES_COUNT;
     if (limit < OTHER_FILES_COUNT) {
-        snprintf(text, ERROR_TEXT_BYTES, "a node needs at least %u open files, and its limit is %u; %s",
-                 OTHER_FILES_COUNT, (unsigned)limit, OS_OPEN_FILES_REMEDY);
+        snprintf(text, ERROR_TEXT_BYTES, "the open files limit must be at least %u, but is %u; %s", OTHER_FILES_COUNT,
+                 (unsigned)limit, OS_OPEN_FILES_REMEDY);
         return ERR_CONFIG;
     }
     if (limit >= server->connections_max + reserve) return ERR_OK;
@@ -190,7 +190,7 @@ static enum error apply_open_files_limit(struct context *context, char text[stat
     uint64_t wanted = chosen ? server->connections_max : CONNECTIONS_ADVISED_COUNT;
     server->connections_max = (uint32_t)capacity;
     if (capacity < wanted) {
-        logger_warn(context->logger, "limit of open files is low",
+        logger_warn(context->logger, "the open files limit is low",
                     "limit=%" PRIu64 " wanted=%" PRIu64 " connections=%" PRIu64
                     " remedy=\"%s; or lower max_connections\"",
                     limit, (wanted + reserve), capacity, OS_OPEN_FILES_REMEDY);
@@ -252,7 +252,7 @@ static void warn_about_missing_tls(struct context *context)
 {
     const struct config *config = context->config;
     if (is_exposed(&context->server_config.listen)) {
-        logger_warn(context->logger, "other machines can connect without TLS",
+        logger_warn(context->logger, "remote clients can connect without TLS",
                     "port=api_port remedy=\"give --cert-file and --key-file, or --auto-tls\"");
     }
     if (config_number(config, SETTING_PEER_TLS_OPTIONAL) != 0) {
@@ -334,7 +334,7 @@ static enum error context_start_disk(void *user, char text[static ERROR_TEXT_BYT
     char *marker = data_dir_failed_restore_marker(context->config);
     if (marker != NULL) {
         snprintf(text, ERROR_TEXT_BYTES,
-                 "making this node's data from a backup has failed: repeat it, or remove %s to begin without data",
+                 "a restore into this data directory did not complete; repeat it, or remove %s to start without data",
                  marker);
         mem_free(marker);
         return ERR_CONFIG;
@@ -390,14 +390,15 @@ static void partition_switch_on_signal(void *user, int signal_number)
     partition_switch->is_partitioned = partitioned;
     os_net_set_partitioned(partition_switch->members, partitioned);
     if (partitioned) {
-        logger_warn(partition_switch->logger, "cut off from the other members", "remedy=\"coracle cluster start\"");
+        logger_warn(partition_switch->logger, "partitioned from the other members", "remedy=\"coracle cluster start\"");
     } else {
-        logger_info(partition_switch->logger, "no longer cut off from the other members", "signal=%d", signal_number);
+        logger_info(partition_switch->logger, "no longer partitioned from the other members", "signal=%d",
+                    signal_number);
     }
     int result = partitioned ? open(partition_switch->file, O_WRONLY | O_CREAT | O_CLOEXEC, 0644)
                              : unlink(partition_switch->file);
     if (result < 0) {
-        logger_warn(partition_switch->logger, "can't note whether this node is cut off", "file=%s error=\"%s\"",
+        logger_warn(partition_switch->logger, "can't update the partition marker file", "file=%s error=\"%s\"",
                     partition_switch->file, strerror(errno));
     } else if (partitioned) {
         close(result);
@@ -511,8 +512,8 @@ static void warn_if_unreachable(const struct context *context)
         if (urls->count == 0 || join_host_is_loopback(urls->items[0].host)) continue;
         logger_warn(
             context->logger,
-            "this node listens on this machine only, but its cluster has members on others: start it again with "
-            "the same --join or --cluster-config-path as before",
+            "this node listens only on loopback, but its cluster has remote members; restart it with its original "
+            "--join or --cluster-config-path",
             "member=%s", members->items[i].node_id);
         return;
     }
@@ -525,14 +526,14 @@ static void context_on_server_ready(void *user)
     char *directory = path_directory(context->config->raft_state_file);
     os_disk_watch_for_copies(&context->bootstrap_disk, directory);
     mem_free(directory);
-    os_notify(context_is_witness(context) ? "READY=1\nSTATUS=is a witness" : "READY=1\nSTATUS=serves clients");
+    os_notify(context_is_witness(context) ? "READY=1\nSTATUS=running as a witness" : "READY=1\nSTATUS=serving clients");
 }
 
 /* Reports readiness although there is no quorum yet, so that the service manager can start the next node. */
 static void context_on_server_waiting(void *user)
 {
     (void)user;
-    os_notify("READY=1\nSTATUS=waits for the other members");
+    os_notify("READY=1\nSTATUS=waiting for the other members");
 }
 
 /* In-flight jobs hold pointers into the server, so their threads must stop before the server is freed. */
@@ -546,7 +547,7 @@ static void context_free_server(struct context *context)
     server_free(context->server);
     context->server = NULL;
     if (!audit_writer_close(context->audit)) {
-        logger_warn(context->logger, "the audit log's last lines are missing, because writing hangs", "file=%s",
+        logger_warn(context->logger, "timed out flushing the audit log; its last lines are missing", "file=%s",
                     config_text(context->config, SETTING_AUDIT_LOG));
     }
     context->audit = NULL;
@@ -612,7 +613,7 @@ static enum error context_stop_server(void *user, char text[static ERROR_TEXT_BY
     }
     context_free_server(context);
     if (had_exited || context->exit_code == NODE_EXIT_OK) return ERR_OK;
-    snprintf(text, ERROR_TEXT_BYTES, "it ended with exit code %d; the log says why", context->exit_code);
+    snprintf(text, ERROR_TEXT_BYTES, "it exited with code %d; see the log for the cause", context->exit_code);
     return ERR_INTERNAL;
 }
 
@@ -626,7 +627,8 @@ static const struct lifecycle_component components[] = {
     {"network", context_start_net, context_stop_net},
     {"node", context_start_server, context_stop_server},
 };
-_Static_assert(ARRAY_COUNT(components) <= LIFECYCLE_COMPONENTS_MAX, "an error has room for every part");
+_Static_assert(ARRAY_COUNT(components) <= LIFECYCLE_COMPONENTS_MAX,
+               "a lifecycle_error must be able to hold every component");
 
 struct context *context_new(const struct config *config, const struct configuration *cluster,
                             const struct join_listen *listen, const char *version)

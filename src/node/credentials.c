@@ -56,11 +56,11 @@ static enum error load_cluster_secret(const struct config *config, struct node_c
     struct bytes secret = trim_credential(bytes_of(rest.data, line_bytes));
     if (secret.size < CLUSTER_SECRET_BYTES_MIN) {
         snprintf(text, ERROR_TEXT_BYTES,
-                 "cluster_secret_file: the secret in %.500s is shorter than %u characters, so it could be guessed; "
-                 "make one with `openssl rand -hex 32`, and give it to all nodes%s",
+                 "cluster_secret_file: the secret in %.500s is shorter than %u characters and could be guessed; "
+                 "generate one with `openssl rand -hex 32`, and give it to all nodes%s",
                  path, CLUSTER_SECRET_BYTES_MIN,
                  has_raft_state(config)
-                     ? ". Keep their data: members know each other by their keys, not by the old secret"
+                     ? ". Keep their data: existing members authenticate each other by key, not by the secret"
                      : "");
         return ERR_CONFIG;
     }
@@ -85,8 +85,9 @@ static enum error load_join_token(const struct config *config, struct node_crede
     if (is_of_0_4 && has_raft_state(config)) return ERR_OK;
 
     snprintf(text, ERROR_TEXT_BYTES,
-             "join_token: is incomplete, mistyped, or from another release; copy the whole word that `coracle member "
-             "add` printed, which begins with " JOIN_TOKEN_PREFIX ". A node that has joined needs no token");
+             "join_token: is truncated, mistyped, or from another release; copy the complete join token printed by "
+             "`coracle member add`, which begins with " JOIN_TOKEN_PREFIX
+             ". A node that has already joined needs no join token");
     return ERR_CONFIG;
 }
 
@@ -118,7 +119,8 @@ static bool parse_jwt_option(char *option, const char *values[OPTION_COUNT], cha
         return true;
     }
     snprintf(text, ERROR_TEXT_BYTES,
-             "auth_token: \"%.200s\" isn't one of sign-method=, priv-key=, pub-key= and ttl=, each of them once",
+             "auth_token: unknown or repeated option \"%.200s\"; the options are sign-method=, priv-key=, pub-key= "
+             "and ttl=",
              option);
     return false;
 }
@@ -132,7 +134,8 @@ static enum error open_jwt_signer(const char *const values[OPTION_COUNT], struct
         return ERR_CONFIG;
     }
     if (values[TTL] != NULL && !settings_parse_duration(values[TTL], TTL_MAX_MS, &ttl_ms)) {
-        snprintf(text, ERROR_TEXT_BYTES, "auth_token: ttl=%.100s isn't a valid duration; write it as 10m", values[TTL]);
+        snprintf(text, ERROR_TEXT_BYTES, "auth_token: ttl=%.100s isn't a valid duration; use a value such as 10m",
+                 values[TTL]);
         return ERR_CONFIG;
     }
     char why[ERROR_TEXT_BYTES] = "";

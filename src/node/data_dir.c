@@ -63,7 +63,7 @@ static char *restore_marker_path(const struct config *config)
 enum error data_dir_begin_restore(const struct config *config, struct disk *disk)
 {
     static const char text[] =
-        "The data here are being made from a backup. If no program is doing that now, it has failed.\n";
+        "A restore into this directory is in progress. If no restore is running, it has failed.\n";
     char *path = restore_marker_path(config);
     enum error error = create_marker_file(disk, config->snapshot_directory, path, text);
     mem_free(path);

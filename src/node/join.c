@@ -43,7 +43,7 @@ bool join_parse_metrics_urls(const struct config *config, struct member_urls *ou
         bool good = out->count < MEMBER_URLS_MAX && member_url_parse(bytes_of(text, (size_t)(end - text)), &url);
         if (!good || (url.https && !tls_config_is_enabled(config, TLS_CLIENT_PORT))) {
             config_problem(config, problems, SETTING_LISTEN_METRICS_URLS,
-                           good ? "has https:// without cert_file" : "isn't a list of one to four URLs",
+                           good ? "uses https://, but cert_file isn't set" : "isn't a list of one to four URLs",
                            "write http://HOST:PORT");
             return false;
         }
@@ -137,8 +137,8 @@ static bool list_join_contacts(const struct config *config, struct configuration
         bool good = out->count < MEMBERS_MAX &&
                     member_url_parse(bytes_of(text, (size_t)(end - text)), &other->peer_urls.items[0]);
         if (!good) {
-            config_problem(config, problems, SETTING_JOIN, "is not HOST:PORT, nor several of them",
-                           "give the address at which the other members find one of them (its rpc_port)");
+            config_problem(config, problems, SETTING_JOIN, "is not a comma-separated list of HOST:PORT",
+                           "give the peer address (host and rpc_port) of an existing member");
             return false;
         }
         other->peer_urls.count = 1;
@@ -185,8 +185,8 @@ static void adopt_listed_port(struct config *config, enum setting_id id, uint16_
         if (config_number(config, id) != listed) config_derive_number(config, id, listed, "cluster_config_path");
     } else if (config_number(config, id) != listed) {
         config_warn(config,
-                    "%s: differs from the cluster configuration, which the others use (%" PRIu64
-                    ", from %s; there it is %u)",
+                    "%s: differs from the cluster configuration, which the other members use (%" PRIu64
+                    ", from %s; the cluster configuration has %u)",
                     config_field(id), config_number(config, id), config->values[id].origin, listed);
     }
 }
@@ -196,7 +196,7 @@ static void warn_about_extra_ports(struct config *config, enum setting_id id, co
     for (uint32_t i = 1; i < urls->count; i++) {
         if (urls->items[i].port == config_number(config, id)) continue;
         config_warn(config,
-                    "%s: the cluster configuration also names port %u, where this node doesn't listen; forward that "
+                    "%s: the cluster configuration also lists port %u, on which this node doesn't listen; forward that "
                     "port, or remove it",
                     config_field(id), urls->items[i].port);
     }
@@ -227,7 +227,7 @@ void join_check_listen_host(const struct config *config, struct buffer *problems
     if (why == NULL) return;
     char what[128];
     snprintf(what, sizeof what, "can't be listened on: %s", why);
-    config_problem(config, problems, SETTING_LISTEN_HOST, what, "give an address or a name of this machine");
+    config_problem(config, problems, SETTING_LISTEN_HOST, what, "give an address or name of this host");
 }
 
 /* Returns true if all URLs are loopback addresses. Clears *same unless all of them have this host. */
@@ -317,8 +317,9 @@ static void check_https_peer_urls(const struct config *config, const struct conf
     for (uint32_t i = 0; i < members->count; i++) {
         for (uint32_t j = 0; j < members->items[i].peer_urls.count; j++) {
             if (!members->items[i].peer_urls.items[j].https) continue;
-            config_problem(config, problems, SETTING_PEER_CERT_FILE, "is needed, since members have https:// addresses",
-                           "give a certificate and peer_key_file, or write http://");
+            config_problem(config, problems, SETTING_PEER_CERT_FILE,
+                           "is required, because members have https:// peer URLs",
+                           "give a certificate and peer_key_file, or use http://");
             return;
         }
     }
@@ -341,14 +342,15 @@ static void apply_witness_setting(const struct config *config, const struct conf
     bool wanted = config_number(config, SETTING_WITNESS) != 0;
     if (members->joins) self->witness |= wanted;
     if (members->count == 1 && !members->joins && (wanted || self->witness)) {
-        config_problem(config, problems, SETTING_WITNESS, "needs members that have the data",
+        config_problem(config, problems, SETTING_WITNESS, "requires other members that store the data",
                        "add --join=HOST:PORT of one of them, with a join token or the cluster secret");
     } else if (wanted && !self->witness) {
-        config_problem(config, problems, SETTING_WITNESS, "is given, but the list of founders doesn't say so",
-                       "write \"witness\": true for this node, in the list on all machines");
+        config_problem(config, problems, SETTING_WITNESS,
+                       "is set, but the cluster configuration doesn't mark this node as a witness",
+                       "add \"witness\": true to this node's entry, on all hosts");
     } else if (self->witness && config_number(config, SETTING_LEARNER) != 0) {
-        config_problem(config, problems, SETTING_LEARNER, "can't be given for a witness, which is only there to vote",
-                       "leave it out");
+        config_problem(config, problems, SETTING_LEARNER, "can't be set for a witness, which always votes",
+                       "remove the setting");
     }
 }
 
@@ -362,13 +364,12 @@ bool join_resolve(struct config *config, struct configuration *out, char *listen
     listen_host[0] = '\0';
     const char *listen = config_text(config, SETTING_LISTEN_HOST);
     if (listen != NULL && strlen(listen) > ADDRESS_BYTES_MAX) {
-        config_problem(config, problems, SETTING_LISTEN_HOST, "is too long",
-                       "give an address or a name of this machine");
+        config_problem(config, problems, SETTING_LISTEN_HOST, "is too long", "give an address or name of this host");
         return false;
     }
     if (listed && joins) {
         config_problem(config, problems, SETTING_JOIN, "can't be used with cluster_config_path",
-                       "give cluster_config_path to the nodes that found a cluster, and join to those that come later");
+                       "use cluster_config_path for the initial members, and join for nodes that are added later");
         return false;
     }
     bool good = !listed || read_initial_members(config, out, problems);
@@ -395,7 +396,7 @@ bool join_resolve(struct config *config, struct configuration *out, char *listen
     join_parse_metrics_urls(config, &(struct member_urls){0}, problems);
     check_ports_differ(config, problems);
     if (out->count > 0 && out->count % 2 == 0 && !out->joins) {
-        config_warn(config, "cluster_config_path: %u members survive no more failures than %u; an odd number is better",
+        config_warn(config, "cluster_config_path: %u members tolerate no more failures than %u; use an odd number",
                     out->count, out->count - 1);
     }
     return problems->size == problems_before;
@@ -439,8 +440,8 @@ static const char *parse_member_string(struct cluster_file_parser *parser, size_
 {
     if (json_text(value) != NULL) return json_text(value);
     char what[64];
-    snprintf(what, sizeof what, value == NULL ? "%s is missing" : "%s isn't a text", field);
-    add_member_type_problem(parser, number, what, value, "write it as a text in quotes");
+    snprintf(what, sizeof what, value == NULL ? "%s is missing" : "%s isn't a string", field);
+    add_member_type_problem(parser, number, what, value, "write it as a quoted string");
     return NULL;
 }
 
@@ -488,7 +489,7 @@ static void parse_cluster_member(struct cluster_file_parser *parser, size_t numb
     if (node_id != NULL && node_id_is_valid(bytes_of_string(node_id))) {
         configured_member_set_name(member, node_id);
     } else if (node_id != NULL) {
-        add_member_problem(parser, number, "node_id is not a node's name", node_id,
+        add_member_problem(parser, number, "node_id is not a valid node name", node_id,
                            "use at most 255 letters, digits, '-', '_' and '.', beginning with a letter or digit");
     }
     parse_member_urls(parser, number, row, "rpc_url", &member->peer_urls);
@@ -505,7 +506,7 @@ static void parse_cluster_member(struct cluster_file_parser *parser, size_t numb
     json_object_foreach (row, field, value) {
         bool known = strcmp(field, "node_id") == 0 || strcmp(field, "rpc_url") == 0 || strcmp(field, "api_url") == 0 ||
                      strcmp(field, "witness") == 0;
-        if (!known) add_member_problem(parser, number, "there is no such field", field, "remove it");
+        if (!known) add_member_problem(parser, number, "unknown field", field, "remove it");
     }
 }
 
@@ -527,49 +528,50 @@ static void check_members_distinct(struct cluster_file_parser *parser, size_t i,
     char what[96];
     if (a->witness && b->witness) {
         snprintf(what, sizeof what, "is a witness, and so is member %zu", i + 1);
-        add_member_problem(parser, j + 1, what, b->node_id, "a cluster has at most one");
+        add_member_problem(parser, j + 1, what, b->node_id, "a cluster can have at most one witness");
     }
     if (a->node_id[0] != '\0' && strcmp(a->node_id, b->node_id) == 0) {
-        snprintf(what, sizeof what, "node_id is that of member %zu too", i + 1);
-        add_member_problem(parser, j + 1, what, b->node_id, "give each member its own");
+        snprintf(what, sizeof what, "node_id is also used by member %zu", i + 1);
+        add_member_problem(parser, j + 1, what, b->node_id, "give each member a unique node_id");
     } else if (a->node_id[0] != '\0' && b->node_id[0] != '\0' && a->id == b->id) {
         snprintf(what, sizeof what, "node_id has the same hash as that of member %zu", i + 1);
-        add_member_problem(parser, j + 1, what, b->node_id, "give one of them another name");
+        add_member_problem(parser, j + 1, what, b->node_id, "rename one of them");
     }
-    snprintf(what, sizeof what, "rpc_url is that of member %zu too", i + 1);
+    snprintf(what, sizeof what, "rpc_url is also used by member %zu", i + 1);
     check_urls_distinct(parser, j + 1, what, &a->peer_urls, &b->peer_urls, "give each member its own address");
-    snprintf(what, sizeof what, "api_url is that of member %zu too", i + 1);
+    snprintf(what, sizeof what, "api_url is also used by member %zu", i + 1);
     check_urls_distinct(parser, j + 1, what, &a->client_urls, &b->client_urls, "give each member its own address");
     snprintf(what, sizeof what, "api_url is the rpc_url of member %zu", i + 1);
-    check_urls_distinct(parser, j + 1, what, &a->peer_urls, &b->client_urls, "give each its own address");
+    check_urls_distinct(parser, j + 1, what, &a->peer_urls, &b->client_urls, "use different addresses");
     snprintf(what, sizeof what, "rpc_url is the api_url of member %zu", i + 1);
-    check_urls_distinct(parser, j + 1, what, &a->client_urls, &b->peer_urls, "give each its own address");
+    check_urls_distinct(parser, j + 1, what, &a->client_urls, &b->peer_urls, "use different addresses");
 }
 
 static void parse_cluster_members(struct cluster_file_parser *parser, const json_t *root)
 {
     size_t count = json_array_size(root);
     if (!json_is_array(root)) {
-        add_cluster_file_problem(parser, "isn't a list", "write [{\"node_id\": …, \"rpc_url\": …, \"api_url\": …}, …]");
+        add_cluster_file_problem(parser, "isn't a JSON array",
+                                 "write [{\"node_id\": …, \"rpc_url\": …, \"api_url\": …}, …]");
         return;
     }
     if (count == 0) {
-        add_cluster_file_problem(parser, "names no members",
-                                 "write one {\"node_id\": …, \"rpc_url\": …, \"api_url\": …} for each");
+        add_cluster_file_problem(parser, "lists no members",
+                                 "write one {\"node_id\": …, \"rpc_url\": …, \"api_url\": …} per member");
         return;
     }
     if (count > VOTERS_MAX) {
         char what[64];
-        snprintf(what, sizeof what, "names %zu members, more than %d", count, VOTERS_MAX);
-        add_cluster_file_problem(parser, what, "three or five are usual");
+        snprintf(what, sizeof what, "lists %zu members, but the maximum is %d", count, VOTERS_MAX);
+        add_cluster_file_problem(parser, what, "three or five members are typical");
         return;
     }
     parser->cluster->count = (uint32_t)count;
     for (size_t i = 0; i < count; i++) {
         struct configured_member *member = &parser->cluster->items[i];
         parse_cluster_member(parser, i + 1, json_array_get(root, i), member);
-        check_urls_distinct(parser, i + 1, "api_url is its rpc_url too", &member->peer_urls, &member->client_urls,
-                            "give each its own address");
+        check_urls_distinct(parser, i + 1, "api_url is the same as its rpc_url", &member->peer_urls,
+                            &member->client_urls, "use different addresses");
         for (size_t j = 0; j < i; j++) check_members_distinct(parser, j, i);
     }
 }

@@ -51,12 +51,11 @@ static void parse_label_line(struct bytes line, struct pod_labels *labels, struc
     for (unsigned i = 0; i < LABEL_COUNT; i++) {
         size_t size = strlen(label_names[i]);
         if (line.size <= size || memcmp(line.data, label_names[i], size) != 0 || line.data[size] != '=') continue;
-        if (labels->found[i])
-            add_k8s_problem(problems, "labels", "this label comes twice", label_names[i], "remove one");
+        if (labels->found[i]) add_k8s_problem(problems, "labels", "duplicate label", label_names[i], "remove one");
         labels->found[i] = true;
         labels->readable[i] = unquote_label(bytes_of(line.data + size + 1, line.size - size - 1), labels->values[i]);
         if (!labels->readable[i]) {
-            add_k8s_problem(problems, "labels", "this label's value is malformed", label_names[i],
+            add_k8s_problem(problems, "labels", "malformed label value", label_names[i],
                             "write key=\"value\", as the downward API does");
         }
     }
@@ -76,7 +75,7 @@ static void parse_labels(struct bytes text, struct pod_labels *labels, struct bu
     }
     for (unsigned i = 0; i < LABEL_COUNT; i++) {
         if (!labels->found[i]) {
-            add_k8s_problem(problems, "labels", "a label is missing", label_names[i], "add it to the pod's labels");
+            add_k8s_problem(problems, "labels", "missing label", label_names[i], "add it to the pod's labels");
         }
     }
 }
@@ -98,7 +97,7 @@ static uint32_t parse_cluster_size(const char *text, struct buffer *problems)
     if (text[0] >= '1' && text[0] <= '0' + VOTERS_MAX && text[1] == '\0') return (uint32_t)(text[0] - '0');
     char remedy[64];
     snprintf(remedy, sizeof remedy, "give a number from 1 to %d", VOTERS_MAX);
-    add_k8s_problem(problems, "labels", "raft-cluster/size isn't a valid size for a cluster", text, remedy);
+    add_k8s_problem(problems, "labels", "raft-cluster/size isn't a valid cluster size", text, remedy);
     return 0;
 }
 
@@ -109,7 +108,7 @@ static void check_namespace(struct bytes text, struct buffer *problems)
     if (text.size <= LABEL_BYTES_MAX && text.size > 0) memcpy(name, text.data, text.size);
     if (!is_rfc1123_name(name)) {
         add_k8s_problem(problems, "k8s-ns", "isn't a valid namespace", name,
-                        "let the downward API write metadata.namespace there");
+                        "expose metadata.namespace in that file through the downward API");
     }
 }
 
@@ -128,11 +127,11 @@ bool join_k8s_parse(struct bytes labels_text, struct bytes name_space, uint16_t 
     if (labels.readable[LABEL_SIZE]) size = parse_cluster_size(labels.values[LABEL_SIZE], problems);
     bool named = is_rfc1123_name(id) && strlen(id) + 2 <= POD_NAME_BYTES_MAX;
     if (labels.readable[LABEL_ID] && !named) {
-        add_k8s_problem(problems, "labels", "raft-cluster/id can't be part of a host name", id,
-                        "give the StatefulSet's name: lower-case letters, digits and '-', at most 61");
+        add_k8s_problem(problems, "labels", "raft-cluster/id isn't valid in a DNS name", id,
+                        "give the StatefulSet's name: at most 61 lowercase letters, digits and '-'");
     }
     if (labels.readable[LABEL_SERVICE] && !is_rfc1123_name(service)) {
-        add_k8s_problem(problems, "labels", "raft-cluster/svcName can't be part of a host name", service,
+        add_k8s_problem(problems, "labels", "raft-cluster/svcName isn't valid in a DNS name", service,
                         "give the headless service's name");
     }
     /* List the pods' names even if there are other problems. */

@@ -44,7 +44,7 @@ void memory_budget_apply(const struct config *config, uint64_t limit_bytes, stru
         return;
     }
     if (limit_bytes < LIMIT_BYTES_ADVISED) {
-        logger_warn(logger, "limit of memory is low",
+        logger_warn(logger, "the memory limit is low",
                     "limit_bytes=%" PRIu64 " advised_bytes=%" PRIu64 " remedy=\"raise the "
                     "container's limit; all keys and values are kept in memory\"",
                     limit_bytes, (uint64_t)LIMIT_BYTES_ADVISED);
@@ -53,10 +53,9 @@ void memory_budget_apply(const struct config *config, uint64_t limit_bytes, stru
     clamp_budget(&server->quota_bytes, limit_bytes / STORE_SHARE);
     server->quota_is_lowered = is_setting_given(config, SETTING_QUOTA) && server->quota_bytes < quota_bytes;
     if (server->quota_is_lowered) {
-        logger_warn(logger, "the quota doesn't fit into memory and was lowered",
+        logger_warn(logger, "lowered the quota to fit the memory limit",
                     "wanted_bytes=%" PRIu64 " quota_bytes=%" PRIu64 " limit_bytes=%" PRIu64
-                    " remedy=\"give the node three times the quota, or "
-                    "lower quota_bytes\"",
+                    " remedy=\"raise the memory limit to three times the quota, or lower quota_bytes\"",
                     quota_bytes, server->quota_bytes, limit_bytes);
     }
     if (!is_setting_given(config, SETTING_HISTORY))

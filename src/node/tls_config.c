@@ -91,7 +91,7 @@ static bool create_certificate_directory(char *file, char text[static ERROR_TEXT
         *slash = '\0';
         int outcome = mkdir(file, 0700), number = errno;
         if (outcome != 0 && number != EEXIST) {
-            snprintf(text, ERROR_TEXT_BYTES, "can't make the directory %s for this node's own certificate: %s", file,
+            snprintf(text, ERROR_TEXT_BYTES, "can't create the directory %s for the self-signed certificate: %s", file,
                      strerror(number));
         }
         *slash = '/';
@@ -189,12 +189,12 @@ static void check_rules_need_certificate(const struct config *config, const stru
         ids->key,           ids->ca,       ids->revocations,         ids->names,      ids->hosts,
         ids->requires_auth, ids->optional, ids->dialing_certificate, ids->dialing_key};
     char remedy[96];
-    snprintf(remedy, sizeof remedy, "give %s and %s, too", config_field(ids->certificate), config_field(ids->key));
+    snprintf(remedy, sizeof remedy, "also set %s and %s", config_field(ids->certificate), config_field(ids->key));
     for (size_t i = 0; i < ARRAY_COUNT(rules); i++) {
         if (rules[i] == SETTING_COUNT || config_text(config, rules[i]) == NULL) continue;
         bool is_switch = rules[i] == ids->requires_auth || rules[i] == ids->optional;
         if (is_switch && !tls_setting_is_on(config, rules[i])) continue;
-        config_problem(config, problems, rules[i], "needs a certificate for this node", remedy);
+        config_problem(config, problems, rules[i], "requires a certificate for this node", remedy);
     }
 }
 
@@ -205,10 +205,10 @@ static void check_rules_need_ca(const struct config *config, enum tls_port port,
     if (tls_config_requires_certificates(config, port)) return;
     const enum setting_id rules[] = {ids->names, ids->hosts, ids->revocations};
     char remedy[96];
-    snprintf(remedy, sizeof remedy, "give %s, too", config_field(ids->ca));
+    snprintf(remedy, sizeof remedy, "also set %s", config_field(ids->ca));
     for (size_t i = 0; i < ARRAY_COUNT(rules); i++) {
         if (tls_setting_text(config, rules[i]) == NULL) continue;
-        config_problem(config, problems, rules[i], "is a rule for certificates, but none is needed to connect", remedy);
+        config_problem(config, problems, rules[i], "has no effect, because certificates aren't required", remedy);
     }
 }
 
@@ -230,7 +230,7 @@ static void check_tls_port(const struct config *config, enum tls_port port, stru
          key = tls_setting_text(config, ids->dialing_key) != NULL;
     if (certificate != key) {
         config_problem(config, problems, certificate ? ids->dialing_key : ids->dialing_certificate, "is missing",
-                       "give both, the certificate and its private key");
+                       "give both the certificate and its private key");
         return;
     }
     struct os_tls *tls = tls_config_load(config, port, false, &logger_none, text);

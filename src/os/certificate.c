@@ -267,7 +267,7 @@ static enum error add_certificate(const struct pem_block *block, const char *pat
     X509_free(x509);
     if (certificate == NULL) {
         return certificate_error(text, ERR_CORRUPT_FILE,
-                                 "certificate %zu in %s is damaged; copy or make the file again",
+                                 "certificate %zu in %s is corrupt; copy or create the file again",
                                  file->certificate_count + 1, path);
     }
     MEM_GROW(file->certificates, file->certificate_count, *capacity);
@@ -281,15 +281,14 @@ static enum error add_pem_key(const struct pem_block *block, const char *path, s
     if (strcmp(block->name, PEM_STRING_PKCS8) == 0 || strstr(block->header, "ENCRYPTED") != NULL) {
         return certificate_error(
             text, ERR_CORRUPT_FILE,
-            "the key in %s is encrypted, and nobody is there to type its password; decrypt it with `openssl pkey "
-            "-in %s -out NEW_FILE`",
+            "the key in %s is encrypted, which isn't supported; decrypt it with `openssl pkey -in %s -out NEW_FILE`",
             path, path);
     }
     const unsigned char *at = block->data;
     EVP_PKEY *key = d2i_AutoPrivateKey(NULL, &at, block->size);
     if (key == NULL) {
         return certificate_error(text, ERR_CORRUPT_FILE,
-                                 "the key in %s is damaged, or of a kind that OpenSSL doesn't know", path);
+                                 "the key in %s is corrupt, or OpenSSL doesn't support its type", path);
     }
     if (file->key == NULL) {
         file->key = key;
@@ -305,7 +304,8 @@ static enum error add_revocation_list(const struct pem_block *block, const char 
     const unsigned char *at = block->data;
     X509_CRL *list = d2i_X509_CRL(NULL, &at, block->size);
     if (list == NULL)
-        return certificate_error(text, ERR_CORRUPT_FILE, "the revocation list in %s is damaged; fetch it again", path);
+        return certificate_error(text, ERR_CORRUPT_FILE, "the revocation list in %s is corrupt; download it again",
+                                 path);
     X509_CRL_free(list);
     file->revocation_list_count++;
     return ERR_OK;
@@ -342,8 +342,8 @@ static enum error explain_empty_pem(struct bytes pem, const char *path, char *te
             path, path);
     }
     if (memmem(pem.data, pem.size, PEM_STRING_X509_REQ "-----", strlen(PEM_STRING_X509_REQ "-----")) != NULL) {
-        return certificate_error(text, ERR_CORRUPT_FILE,
-                                 "%s is a request for a certificate; have an authority sign it first", path);
+        return certificate_error(text, ERR_CORRUPT_FILE, "%s is a certificate signing request; have a CA sign it first",
+                                 path);
     }
     return certificate_error(text, ERR_CORRUPT_FILE,
                              "%s has no certificate and no key in PEM form (\"-----BEGIN CERTIFICATE-----\")", path);
@@ -354,10 +354,11 @@ enum error certificate_file_parse(struct bytes pem, const char *path, struct cer
 {
     *out = (struct certificate_file){0};
     if (pem.size == 0)
-        return certificate_error(text, ERR_CORRUPT_FILE, "%s is empty; copy or make the file again", path);
+        return certificate_error(text, ERR_CORRUPT_FILE, "%s is empty; copy or create the file again", path);
     if (pem.size > CERTIFICATE_FILE_BYTES_MAX) {
-        return certificate_error(text, ERR_CORRUPT_FILE, "%s is larger than %u bytes; name a file of certificates",
-                                 path, CERTIFICATE_FILE_BYTES_MAX);
+        return certificate_error(text, ERR_CORRUPT_FILE,
+                                 "%s is larger than %u bytes; check that it is a certificate file", path,
+                                 CERTIFICATE_FILE_BYTES_MAX);
     }
     size_t capacity = 0;
     enum error error = ERR_OK;
@@ -370,7 +371,7 @@ enum error certificate_file_parse(struct bytes pem, const char *path, struct cer
     BIO_free(in);
     if (error == ERR_OK && ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE) {
         error = certificate_error(text, ERR_CORRUPT_FILE,
-                                  "%s is damaged: a block in it isn't whole; copy or make the file again", path);
+                                  "%s is corrupt: a PEM block is incomplete; copy or create the file again", path);
     }
     if (error == ERR_OK && out->certificate_count == 0 && out->key == NULL && out->revocation_list_count == 0) {
         error = explain_empty_pem(pem, path, text);
@@ -431,10 +432,9 @@ enum error certificate_pair_read(const char *certificate_path, const char *key_p
     } else if (error == ERR_OK && second.key == NULL) {
         error = certificate_error(text, ERR_CONFIG, "%s has no private key", key_path);
     } else if (error == ERR_OK && !certificate_has_key(first.certificates[0], second.key)) {
-        error = certificate_error(
-            text, ERR_CONFIG,
-            "the key in %s doesn't belong to the certificate in %s; name two files that were made together", key_path,
-            certificate_path);
+        error = certificate_error(text, ERR_CONFIG,
+                                  "the key in %s doesn't match the certificate in %s; specify a matching pair",
+                                  key_path, certificate_path);
     }
     if (error == ERR_OK) {
         *out = (struct certificate_pair){certificate_of_x509(first.certificates[0]->x509), second.key};
@@ -499,7 +499,8 @@ static enum error set_hosts(X509 *x509, const struct certificate_request *reques
     for (size_t i = 0; i < request->host_count; i++) {
         if (certificate_host_is_valid(request->hosts[i])) continue;
         return certificate_error(
-            text, ERR_CONFIG, "\"%.300s\" is neither a DNS name nor an IP address; name a host without scheme and port",
+            text, ERR_CONFIG,
+            "\"%.300s\" is neither a DNS name nor an IP address; specify a host without scheme or port",
             request->hosts[i]);
     }
     if (request->host_count == 0) return ERR_OK;
@@ -515,8 +516,8 @@ static enum error set_subject(X509 *x509, const struct certificate_request *requ
     const struct {
         int id;
         const char *value, *what;
-    } parts[] = {{NID_organizationName, request->organization, "an organisation"},
-                 {NID_commonName, request->common_name, "a common name"}};
+    } parts[] = {{NID_organizationName, request->organization, "the organization"},
+                 {NID_commonName, request->common_name, "the common name"}};
     X509_NAME *name = X509_get_subject_name(x509);
     for (size_t i = 0; i < 2; i++) {
         if (parts[i].value == NULL) continue;
@@ -525,8 +526,8 @@ static enum error set_subject(X509 *x509, const struct certificate_request *requ
             continue;
         }
         return certificate_error(text, ERR_CONFIG,
-                                 "\"%.300s\" can't be %s of a certificate, which has 1 to %u characters",
-                                 parts[i].value, parts[i].what, CERTIFICATE_NAME_CHARACTERS_MAX);
+                                 "\"%.300s\" is invalid as %s of a certificate; use 1 to %u characters", parts[i].value,
+                                 parts[i].what, CERTIFICATE_NAME_CHARACTERS_MAX);
     }
     return ERR_OK;
 }
@@ -536,12 +537,13 @@ static enum error set_times(X509 *x509, const struct certificate_request *reques
 {
     time_t now = request->now_s;
     if (request->days == 0 || request->days > CERTIFICATE_DAYS_MAX) {
-        return certificate_error(text, ERR_CONFIG, "a certificate is valid for 1 to %u days", CERTIFICATE_DAYS_MAX);
+        return certificate_error(text, ERR_CONFIG, "a certificate's validity must be 1 to %u days",
+                                 CERTIFICATE_DAYS_MAX);
     }
     if (ca != NULL && ca->end_s <= request->now_s) {
         char date[CERTIFICATE_DATE_BYTES];
         certificate_format_date(ca->end_s, date);
-        return certificate_error(text, ERR_CONFIG, "the authority %.300s ended on %s; renew its certificate first",
+        return certificate_error(text, ERR_CONFIG, "the CA %.300s expired on %s; renew its certificate first",
                                  ca->subject, date);
     }
     X509_time_adj_ex(X509_getm_notBefore(x509), 0, -CERTIFICATE_CLOCK_SKEW_S, &now);
@@ -602,11 +604,11 @@ static enum error check_ca_can_sign(const struct certificate_pair *ca, char *tex
 {
     const struct certificate *certificate = ca->certificate;
     if ((certificate->uses & CERTIFICATE_CA) == 0) {
-        return certificate_error(text, ERR_CONFIG, "%.300s is no certificate authority, so it can't sign",
+        return certificate_error(text, ERR_CONFIG, "%.300s is not a CA, so it can't sign certificates",
                                  certificate->subject);
     }
     if (!certificate_has_key(certificate, ca->key)) {
-        return certificate_error(text, ERR_CONFIG, "the key doesn't belong to the authority %.300s",
+        return certificate_error(text, ERR_CONFIG, "the key doesn't match the CA certificate %.300s",
                                  certificate->subject);
     }
     return ERR_OK;
@@ -628,7 +630,7 @@ static enum error fill_and_sign_certificate(X509 *x509, EVP_PKEY *key, const str
                 set_uses(x509, issuer_x509, request->uses) && sign_certificate(x509, ca != NULL ? ca->key : key);
     if (good) return ERR_OK;
     const char *reason = ERR_reason_error_string(ERR_peek_last_error());
-    return certificate_error(text, ERR_INTERNAL, "OpenSSL can't make the certificate of %.300s: %s",
+    return certificate_error(text, ERR_INTERNAL, "OpenSSL failed to create the certificate for %.300s: %s",
                              request->common_name, reason != NULL ? reason : "unknown reason");
 }
 
@@ -638,7 +640,7 @@ enum error certificate_create(const struct certificate_request *request, const s
     *out = (struct certificate_pair){0};
     EVP_PKEY *key = request->key != NULL ? request->key : EVP_EC_gen("P-256");
     if (key == NULL)
-        return certificate_error(text, ERR_INTERNAL, "OpenSSL can't make a key on P-256; check its configuration");
+        return certificate_error(text, ERR_INTERNAL, "OpenSSL failed to generate a P-256 key; check its configuration");
     if (request->key != NULL) EVP_PKEY_up_ref(key);
     X509 *x509 = X509_new();
     enum error error = fill_and_sign_certificate(x509, key, request, ca, text);
@@ -703,7 +705,7 @@ static enum error write_pem_file(struct bytes pem, const char *path, mode_t mode
     buffer_free(&name);
     if (failure == 0) return ERR_OK;
     if (failure == EEXIST)
-        return certificate_error(text, ERR_EXISTS, "%s is there already, and is left as it is", path);
+        return certificate_error(text, ERR_EXISTS, "%s already exists, and was not overwritten", path);
     return certificate_errno_error(text, path, "written", failure);
 }
 

@@ -265,8 +265,8 @@ static int open_waiting_for_fds(struct disk *port, const char *path, int flags)
     int fd = open_retrying(path, flags);
     for (unsigned i = 0; fd < 0 && disk->waits_for_files && (errno == EMFILE || errno == ENFILE); i++) {
         if (i % FILES_WARN_ROUNDS == 0) {
-            logger_warn(disk->logger, "too many open files, writes wait", "path=%s limit_of=%s remedy=\"%s\"", path,
-                        errno == EMFILE ? "process" : "system",
+            logger_warn(disk->logger, "too many open files, writes are blocked", "path=%s limit_of=%s remedy=\"%s\"",
+                        path, errno == EMFILE ? "process" : "system",
                         errno == EMFILE ? OS_OPEN_FILES_REMEDY : "raise fs.file-max with sysctl");
         }
         nanosleep(&(struct timespec){.tv_nsec = FILES_WAIT_MS * TIME_NS_PER_MS}, NULL);
@@ -674,7 +674,8 @@ static enum error posix_lock(struct disk *disk, const char *path, struct disk_lo
         result = name_fd = bind_lock_socket(fd);
         struct logger *logger = CONTAINER_OF(disk, struct os_disk, port)->logger;
         if (name_fd >= 0 && logger != NULL) {
-            logger_warn(logger, "the file system has no locks: never let a process on another machine use these data",
+            logger_warn(logger,
+                        "the file system doesn't support locks; never use this data directory from another host",
                         "path=%s", path);
         }
     }
@@ -775,8 +776,9 @@ void os_disk_watch_for_copies(struct os_disk *disk, const char *directory)
 {
     disk->listings = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
     if (disk->listings >= 0 && inotify_add_watch(disk->listings, directory, IN_ACCESS) >= 0) return;
-    logger_info(disk->logger, "files may disappear while another process copies them", "cause=\"inotify: %s\"",
-                strerror(errno));
+    logger_info(disk->logger,
+                "cannot detect file-level backups; files may be deleted while another process copies them",
+                "cause=\"inotify: %s\"", strerror(errno));
 }
 
 static const struct disk_operations operations = {

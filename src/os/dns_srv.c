@@ -44,10 +44,10 @@ size_t os_srv_lookup(const char *name, struct os_srv *out, size_t max, char text
     if (size < 0) {
         snprintf(text, ERROR_TEXT_BYTES, "%s: %s", name, hstrerror(h_errno));
     } else if (!os_srv_parse(bytes_of(response, (size_t)size), out, max, &count)) {
-        snprintf(text, ERROR_TEXT_BYTES, "%s: the answer is malformed", name);
+        snprintf(text, ERROR_TEXT_BYTES, "%s: the DNS response is malformed", name);
         count = 0;
     } else if (count == 0) {
-        snprintf(text, ERROR_TEXT_BYTES, "%s: there are no SRV records", name);
+        snprintf(text, ERROR_TEXT_BYTES, "%s: no SRV records found", name);
     }
     mem_free(response);
     return count;

@@ -96,7 +96,7 @@ static bool load_jwt_key(const struct algorithm *algorithm, const char *path, bo
     if (good) *out = parse_pem_key(&pem, is_private);
     if (good && (*out == NULL || !key_matches_algorithm(algorithm, *out))) {
         good = false;
-        snprintf(text, ERROR_TEXT_BYTES, "%s: there is no %s key for %s in this file, or it is encrypted", path,
+        snprintf(text, ERROR_TEXT_BYTES, "%s: found no unencrypted %s key for %s", path,
                  is_private ? "private" : "public", algorithm->name);
     }
     if (pem.size > 0) OPENSSL_cleanse(pem.data, pem.size);
@@ -109,8 +109,8 @@ static bool load_jwt_keys(struct os_signer *signer, const char *private_file, co
 {
     bool has_one = private_file != NULL || (public_file != NULL && signer->algorithm->family != FAMILY_HMAC);
     if (!has_one) {
-        snprintf(text, ERROR_TEXT_BYTES, "%s needs a key: give priv-key=FILE%s", signer->algorithm->name,
-                 signer->algorithm->family == FAMILY_HMAC ? "" : ", or pub-key=FILE to check tokens only");
+        snprintf(text, ERROR_TEXT_BYTES, "%s requires a key: specify priv-key=FILE%s", signer->algorithm->name,
+                 signer->algorithm->family == FAMILY_HMAC ? "" : ", or pub-key=FILE to only verify tokens");
         return false;
     }
     if (signer->algorithm->family == FAMILY_HMAC) return read_jwt_key_file(private_file, &signer->secret, text);
@@ -119,7 +119,8 @@ static bool load_jwt_keys(struct os_signer *signer, const char *private_file, co
     if (public_file != NULL && !load_jwt_key(signer->algorithm, public_file, false, &signer->public, text))
         return false;
     if (signer->private != NULL && signer->public != NULL && EVP_PKEY_eq(signer->private, signer->public) != 1) {
-        snprintf(text, ERROR_TEXT_BYTES, "%s and %s: the keys don't belong together", private_file, public_file);
+        snprintf(text, ERROR_TEXT_BYTES, "%s and %s: the private and public keys don't match", private_file,
+                 public_file);
         return false;
     }
     return true;
@@ -240,7 +241,7 @@ struct os_signer *os_signer_new(const char *algorithm, const char *private_file,
     }
     if (found == NULL) {
         snprintf(text, ERROR_TEXT_BYTES,
-                 "\"%s\" is no sign-method; there are HS, RS, PS and ES with 256, 384 or 512, and EdDSA", algorithm);
+                 "unknown sign-method \"%s\"; use HS, RS, PS or ES with 256, 384 or 512, or EdDSA", algorithm);
         return NULL;
     }
     struct os_signer *signer = mem_alloc_zero(sizeof *signer);

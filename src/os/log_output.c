@@ -337,7 +337,7 @@ static bool report_dropped_lines(struct os_logger *logger, time_ns at)
     if (logger->dropped == 0) return true;
     char fields[32];
     snprintf(fields, sizeof fields, "lines=%llu", (unsigned long long)logger->dropped);
-    format_log_line(logger, at, LOGGER_LEVEL_WARN, "the log is read too slowly, lines are missing", fields, 0);
+    format_log_line(logger, at, LOGGER_LEVEL_WARN, "dropped log lines because the log reader is too slow", fields, 0);
     if (!flush_log_line(logger)) return false;
     logger->dropped = 0;
     return true;

@@ -665,7 +665,7 @@ static void dialed_handshake_done(void *user, const struct handshake_outcome *ou
     }
     connect_attempt->failure = outcome->step == CONNECTION_FAILED ? NET_UNTRUSTED : NET_TLS_FAILED;
     snprintf(stream->port->error_text, sizeof stream->port->error_text, "%s",
-             outcome->why != NULL ? outcome->why : "the connection ended during the handshake");
+             outcome->why != NULL ? outcome->why : "the connection was closed during the TLS handshake");
     try_next_address(stream);
 }
 

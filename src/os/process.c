@@ -258,7 +258,7 @@ static void close_all_but(int command_fd)
 /* Renames the process, so that `killall coracle` spares the supervisor, which must then terminate the child. */
 static void set_process_name(void)
 {
-    static const char name[] = "guardian";
+    static const char name[] = "supervisor";
     prctl(PR_SET_NAME, name);
     size_t size = strlen(program_invocation_name);
     memset(program_invocation_name, 0, size);

@@ -308,7 +308,7 @@ static void pause_accepting(struct listeners *all, int number)
 {
     struct listener *listener;
     if (!all->pause_logged && number == EMFILE) {
-        logger_warn(all->logger, "too many open files, new connections wait", "limit=%d remedy=\"%s\"",
+        logger_warn(all->logger, "too many open files, paused accepting connections", "limit=%d remedy=\"%s\"",
                     open_files_max(), OS_OPEN_FILES_REMEDY);
     } else if (!all->pause_logged) {
         logger_warn(all->logger, "accepting connections failed", "error=\"%s\" retry_ms=%d", strerror(number),
@@ -332,7 +332,7 @@ static int files_end(uint32_t reserved_fds)
 static void reject_over_fd_limit(struct listener *listener, int fd)
 {
     int limit = open_files_max();
-    logger_warn(listener->all->logger, "too many open files, refusing connections",
+    logger_warn(listener->all->logger, "too many open files, rejecting connections",
                 "limit=%d reserved=%d remedy=\"%s\"", limit, limit - listener->files_end, OS_OPEN_FILES_REMEDY);
     connection_reset_when_closed(fd);
     close(fd);

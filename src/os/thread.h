@@ -11,7 +11,7 @@
 
 /* For errors and log messages if a thread can't be started. */
 #define OS_THREAD_START_FAILED                                                                                         \
-    "the system refuses a thread; raise TasksMax= of the systemd service, the container's limit of pids, or ulimit -u"
+    "cannot create a thread; raise TasksMax= of the systemd service, the container's pids limit, or ulimit -u"
 
 /*
  * Starts a thread with all signals blocked, so that signals interrupt only the core thread. `name` has at most 15

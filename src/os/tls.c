@@ -25,10 +25,10 @@
 #define SECONDS_PER_DAY 86400
 #define FILES_COUNT 6u
 
-#define NO_TLS_TEXT "the server doesn't speak TLS; connect without it, or give the server a certificate"
-#define NO_PEER_TLS_TEXT "the other end doesn't speak TLS; if it is a node of release 0.4 or older, upgrade it"
+#define NO_TLS_TEXT "the server doesn't use TLS; connect without TLS, or give the server a certificate"
+#define NO_PEER_TLS_TEXT "the peer doesn't use TLS; if it runs release 0.4 or older, upgrade it"
 #define NO_PEER_PROTOCOL_TEXT                                                                                          \
-    "the other end isn't a member: it lacks the ALPN protocol " OS_TLS_PEER_PROTOCOL                                   \
+    "the peer isn't a member: it didn't negotiate ALPN " OS_TLS_PEER_PROTOCOL                                          \
     "; members use rpc_port, clients use api_port"
 
 /* File metadata for detecting changes to the certificate files. */
@@ -207,30 +207,28 @@ static void explain_alert(struct tls_session *session, int alert)
         set_session_error(session, "%s",
                           settings->is_peer_port
                               ? NO_PEER_PROTOCOL_TEXT
-                              : "the server doesn't speak HTTP on this port; clients use api_port, not rpc_port");
+                              : "the server doesn't serve HTTP on this port; clients use api_port, not rpc_port");
         break;
     case SSL_AD_CERTIFICATE_REQUIRED:
-        set_session_error(session, "the server wants a certificate; give one with --cert and --key");
+        set_session_error(session, "the server requires a client certificate; specify --cert and --key");
         break;
     case SSL_AD_UNKNOWN_CA:
-        set_session_error(
-            session, "the %s doesn't know the authority that issued %s; add that authority to those that it trusts",
-            other, own);
+        set_session_error(session, "the %s doesn't trust the CA that issued %s; add that CA to its trusted CAs", other,
+                          own);
         break;
     case SSL_AD_CERTIFICATE_EXPIRED:
-        set_session_error(session, "the %s says that %s has ended; renew it, or correct the %s's clock", other, own,
-                          other);
+        set_session_error(session, "the %s reports that %s has expired; renew it, or correct the %s's clock", other,
+                          own, other);
         break;
     default:
         if (own == NULL) { /* only CLI clients have no certificate */
-            set_session_error(
-                session,
-                "the server refuses this connection (%s); if it wants a certificate, give one with --cert "
-                "and --key",
-                SSL_alert_desc_string_long(alert));
+            set_session_error(session,
+                              "the server rejected the connection (%s); if it requires a client certificate, specify "
+                              "--cert and --key",
+                              SSL_alert_desc_string_long(alert));
             break;
         }
-        set_session_error(session, "the %s refuses this connection or %s (%s); its own message says why", other, own,
+        set_session_error(session, "the %s rejected the connection or %s (%s); see its log for the reason", other, own,
                           SSL_alert_desc_string_long(alert));
     }
 }
@@ -240,8 +238,8 @@ static void respond_to_plain_http(struct tls_session *session)
 {
     /* client/endpoints.c recognizes these texts by "rpc_port" and "TLS". */
     const char *body = session->tls->settings.is_peer_port
-                           ? "This port is for the other members (rpc_port); clients use api_port\n"
-                           : "This port speaks TLS; write https:// instead of http:\n";
+                           ? "This is the peer port (rpc_port); clients must use api_port\n"
+                           : "This port requires TLS; use https:// instead of http:\n";
     char response[256];
     int size = snprintf(response, sizeof response,
                         "HTTP/1.1 400 Bad Request\r\n"
@@ -256,7 +254,7 @@ static void respond_to_plain_http(struct tls_session *session)
 
 static enum connection_step explain_missing_tls(struct tls_session *session)
 {
-    const char *text = session->dialed ? NO_TLS_TEXT : "the client doesn't speak TLS; let it use TLS";
+    const char *text = session->dialed ? NO_TLS_TEXT : "the client doesn't use TLS; enable TLS in the client";
     set_session_error(session, "%s", session->tls->settings.is_peer_port ? NO_PEER_TLS_TEXT : text);
     return CONNECTION_WRONG_PROTOCOL;
 }
@@ -280,7 +278,8 @@ static enum connection_step explain_handshake_failure(struct tls_session *sessio
            reports members that stay unreachable. */
         if (session->peer_ended_socket || ssl_error == SSL_ERROR_SYSCALL) return CONNECTION_WRONG_PROTOCOL;
         if (reason == SSL_R_UNSUPPORTED_PROTOCOL || reason == SSL_R_VERSION_TOO_LOW) {
-            set_session_error(session, "the other end lacks TLS 1.3, which members always use; clients use api_port");
+            set_session_error(session,
+                              "the peer doesn't support TLS 1.3, which members always use; clients use api_port");
             return CONNECTION_FAILED;
         }
         if (reason == SSL_R_NO_APPLICATION_PROTOCOL) {
@@ -296,18 +295,18 @@ static enum connection_step explain_handshake_failure(struct tls_session *sessio
         return explain_missing_tls(session);
     case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE:
         if (!settings->requires_certificates) {
-            set_session_error(session, "the client showed no certificate, so it isn't a member; clients use api_port");
+            set_session_error(session,
+                              "the client presented no certificate, so it isn't a member; clients use api_port");
             return CONNECTION_FAILED;
         }
-        set_session_error(session,
-                          "the client showed no certificate, which this port wants; give it one of an authority in %s",
-                          settings->ca_file != NULL ? settings->ca_file : "the system's list");
+        set_session_error(session, "the client presented no certificate; this port requires one issued by a CA in %s",
+                          settings->ca_file != NULL ? settings->ca_file : "the system trust store");
         return CONNECTION_FAILED;
     case SSL_R_UNSUPPORTED_PROTOCOL:
     case SSL_R_VERSION_TOO_LOW:
     case SSL_R_NO_SHARED_CIPHER:
-        set_session_error(session, "both ends have no %s in common; compare their settings",
-                          reason == SSL_R_NO_SHARED_CIPHER ? "cipher suite" : "version of TLS");
+        set_session_error(session, "the two sides have no %s in common; compare their TLS settings",
+                          reason == SSL_R_NO_SHARED_CIPHER ? "cipher suite" : "TLS version");
         return CONNECTION_FAILED;
     default:
         break;
@@ -319,12 +318,12 @@ static enum connection_step explain_handshake_failure(struct tls_session *sessio
         const char *text = ERR_reason_error_string(error);
         bool ended = session->peer_ended_socket;
         set_session_error(session, "%s",
-                          ended          ? "the other end hung up"
+                          ended          ? "the peer closed the connection"
                           : text != NULL ? text
                                          : "the received data isn't TLS");
         return ended ? CONNECTION_WRONG_PROTOCOL : CONNECTION_FAILED;
     }
-    set_session_error(session, "the other end hung up%s%s", session->peer_ended_socket ? "" : ": ",
+    set_session_error(session, "the peer closed the connection%s%s", session->peer_ended_socket ? "" : ": ",
                       session->peer_ended_socket ? "" : strerror(session->failure));
     return CONNECTION_WRONG_PROTOCOL;
 }
@@ -440,15 +439,17 @@ static enum connection_step tls_handshake(struct os_connection *connection)
         }
         if (first == FIRST_ARE_HTTP) {
             respond_to_plain_http(session);
-            set_session_error(session, "the client speaks HTTP without TLS; %s",
-                              is_peer_port ? "this port is for members, clients use api_port" : "let it use https://");
+            set_session_error(session, "the client sent plain HTTP to a TLS port; %s",
+                              is_peer_port ? "this is the peer port, clients use api_port"
+                                           : "use https:// in the client");
             return CONNECTION_WRONG_PROTOCOL;
         }
         if (first == FIRST_ARE_PLAIN && is_peer_port) return explain_missing_tls(session);
     }
     ERR_clear_error();
     if (session->ssl == NULL && !start_ssl(session)) {
-        set_session_error(session, "no certificate can be made for the name %s; use another name", session->host);
+        set_session_error(session, "%s is not a valid host name for certificate verification; use another name",
+                          session->host);
         return CONNECTION_FAILED;
     }
     ERR_clear_error();
@@ -776,10 +777,10 @@ static void warn_of_expiry(struct os_tls *tls)
     if (days >= OS_TLS_WARNING_DAYS || days >= tls->warned_days) return;
     tls->warned_days = days;
     if (days < 0) {
-        logger_error(tls->logger, "certificate has ended",
+        logger_error(tls->logger, "certificate has expired",
                      "file=%s remedy=\"replace it and its key; no restart is needed\"", tls->settings.certificate_file);
     } else {
-        logger_warn(tls->logger, "certificate ends soon",
+        logger_warn(tls->logger, "certificate expires soon",
                     "file=%s days_left=%lld remedy=\"replace it and its key; no restart is needed\"",
                     tls->settings.certificate_file, (long long)days);
     }
@@ -798,7 +799,7 @@ static void install_tls_context(struct os_tls *tls, bool should_log)
     tls->report.ends_at = tls->loaded.ends_at;
     tls->report.has_rejected = false;
     if (should_log && tls->loaded.warning[0] != '\0')
-        logger_warn(tls->logger, "key is open", "%s", tls->loaded.warning);
+        logger_warn(tls->logger, "private key file is world-readable", "%s", tls->loaded.warning);
 }
 
 static void use_changed_files(struct os_tls *tls)
@@ -808,7 +809,7 @@ static void use_changed_files(struct os_tls *tls)
         install_tls_context(tls, should_log);
         if (should_log) {
             const char *file = tls->settings.certificate_file;
-            logger_info(tls->logger, "certificates were renewed", "file=%s",
+            logger_info(tls->logger, "certificates were reloaded", "file=%s",
                         file != NULL ? file : tls->settings.ca_file);
         }
     } else if (tls->problem[0] != '\0' && tls->is_settled && !tls->is_reported) {

@@ -46,7 +46,7 @@ static bool next_list_item(const char **list, char *out, size_t capacity)
 
 static const char *ca_source_text(const struct os_tls_settings *settings)
 {
-    return settings->ca_file != NULL ? settings->ca_file : "the system's list of authorities";
+    return settings->ca_file != NULL ? settings->ca_file : "the system trust store";
 }
 
 /* Returns the hosts that the certificate covers, such as "a.example, 10.0.0.1". The caller frees the text. */
@@ -87,13 +87,15 @@ static void explain_time(struct tls_verdict *verdict, const struct certificate *
     certificate_format_date(has_expired ? certificate->end_s : certificate->begin_s, limit);
     certificate_format_date((int64_t)time(NULL), now);
     if (has_expired) {
-        set_verify_error(verdict,
-                         "the certificate of %s ended on %s, and it is %s here; renew it, or correct this clock",
-                         certificate->subject, limit, now);
+        set_verify_error(
+            verdict,
+            "the certificate of %s expired on %s, and the local time is %s; renew it, or correct this host's clock",
+            certificate->subject, limit, now);
     } else {
-        set_verify_error(verdict,
-                         "the certificate of %s begins on %s, and it is %s here; correct the clocks of both machines",
-                         certificate->subject, limit, now);
+        set_verify_error(
+            verdict,
+            "the certificate of %s is not valid until %s, and the local time is %s; check the clocks of both hosts",
+            certificate->subject, limit, now);
     }
 }
 
@@ -101,7 +103,7 @@ void tls_context_explain_host(const struct certificate *certificate, const char 
                               char text[static ERROR_TEXT_BYTES])
 {
     char *hosts = hosts_text(certificate);
-    snprintf(text, ERROR_TEXT_BYTES, "the certificate of %s is for %s, and not for %s", certificate->subject, hosts,
+    snprintf(text, ERROR_TEXT_BYTES, "the certificate of %s is valid for %s, not for %s", certificate->subject, hosts,
              host);
     replace_quotes(text);
     mem_free(hosts);
@@ -112,10 +114,10 @@ static void explain_host(struct tls_verdict *verdict, const struct certificate *
     char text[ERROR_TEXT_BYTES];
     if (certificate->host_count > 0) {
         tls_context_explain_host(certificate, verdict->host, text);
-        set_verify_error(verdict, "%s; use one of these names, or make a certificate that has this one, too", text);
+        set_verify_error(verdict, "%s; use one of these names, or issue a certificate that includes this one", text);
     } else {
         set_verify_error(verdict,
-                         "the certificate of %s names no host; make one with %s as subject alternative name (SAN)",
+                         "the certificate of %s lists no hosts; issue one with %s as a subject alternative name (SAN)",
                          certificate->subject, verdict->host);
     }
 }
@@ -148,25 +150,24 @@ static void explain_verify_error(struct tls_verdict *verdict, const struct certi
             break;
         }
         if (dialed && settings->ca_file == NULL) {
-            set_verify_error(
-                verdict,
-                "the certificate of %s was issued by %s, which this machine doesn't know; give the file with that "
-                "authority's certificate: --cacert of a command, --peer-trusted-ca-file of a node",
-                certificate->subject, certificate->issuer);
+            set_verify_error(verdict,
+                             "the certificate of %s was issued by %s, which this host doesn't trust; specify the CA "
+                             "file with --cacert for a command, or --peer-trusted-ca-file for a node",
+                             certificate->subject, certificate->issuer);
             break;
         }
-        set_verify_error(
-            verdict,
-            "the certificate of %s was issued by %s, which isn't in %s; add that authority there, or use a certificate "
-            "of one that is",
-            certificate->subject, certificate->issuer, ca_source_text(settings));
+        set_verify_error(verdict,
+                         "the certificate of %s was issued by %s, which isn't in %s; add that CA, or use a certificate "
+                         "from a trusted CA",
+                         certificate->subject, certificate->issuer, ca_source_text(settings));
         break;
     case X509_V_ERR_CERT_REVOKED:
-        set_verify_error(verdict, "the certificate of %s was revoked, says %s; make a new one", certificate->subject,
-                         settings->crl_file);
+        set_verify_error(verdict, "the certificate of %s is revoked according to %s; issue a new one",
+                         certificate->subject, settings->crl_file);
         break;
     case X509_V_ERR_INVALID_PURPOSE:
-        set_verify_error(verdict, "the certificate of %s isn't made for a %s; make one whose extended key usage has %s",
+        set_verify_error(verdict,
+                         "the certificate of %s isn't valid for a %s; issue one whose extended key usage includes %s",
                          certificate->subject, dialed ? "server" : "client", dialed ? "serverAuth" : "clientAuth");
         break;
     default:
@@ -208,11 +209,10 @@ static bool is_peer_allowed(struct tls_verdict *verdict, const struct certificat
     }
     if (settings->allowed_hosts == NULL || has_allowed_host(settings, certificate)) return true;
     char *hosts = hosts_text(certificate);
-    set_verify_error(
-        verdict,
-        "the certificate of %s is for %s, and only those for %s may connect; use another certificate, or allow this "
-        "host",
-        certificate->subject, hosts, settings->allowed_hosts);
+    set_verify_error(verdict,
+                     "the certificate of %s is for %s, but only certificates for %s may connect; use another "
+                     "certificate, or allow this host",
+                     certificate->subject, hosts, settings->allowed_hosts);
     mem_free(hosts);
     return false;
 }
@@ -234,7 +234,7 @@ static int verify_certificate(int good, X509_STORE_CTX *store)
     if (good && !is_own) return 1;
     struct certificate *certificate = x509 != NULL ? certificate_of_x509(x509) : NULL;
     if (certificate == NULL) {
-        set_verify_error(verdict, "the certificate can't be read; make a new one");
+        set_verify_error(verdict, "the certificate can't be parsed; issue a new one");
         good = 0;
     } else if (!good) {
         explain_verify_error(verdict, certificate, error);
@@ -294,7 +294,7 @@ bool tls_context_verify(SSL *ssl, struct tls_verdict *verdict)
 static const char *openssl_reason(void)
 {
     const char *text = ERR_reason_error_string(ERR_peek_last_error());
-    return text != NULL ? text : "it isn't as OpenSSL expects it";
+    return text != NULL ? text : "unknown OpenSSL error";
 }
 
 /* Generates a self-signed certificate and key. Its name and dates are constants, so that it reveals nothing to
@@ -309,7 +309,7 @@ static bool use_ephemeral_certificate(SSL_CTX *ssl, char text[static ERROR_TEXT_
     if (certificate_create(&request, NULL, &pair, text) != ERR_OK) return false;
     bool good = SSL_CTX_use_cert_and_key(ssl, pair.certificate->x509, pair.key, NULL, 1) == 1;
     if (!good)
-        snprintf(text, ERROR_TEXT_BYTES, "OpenSSL rejects a new certificate (%s); check its configuration",
+        snprintf(text, ERROR_TEXT_BYTES, "OpenSSL rejected the generated certificate (%s); check its configuration",
                  openssl_reason());
     certificate_pair_free(&pair);
     return good;
@@ -327,14 +327,14 @@ static bool load_own_certificate(struct tls_context *context, SSL_CTX *ssl, cons
     STACK_OF(X509) *issuers = sk_X509_new_null();
     for (size_t i = 1; good && i < file.certificate_count; i++) sk_X509_push(issuers, file.certificates[i]->x509);
     if (good && SSL_CTX_use_cert_and_key(ssl, pair.certificate->x509, pair.key, issuers, 1) != 1) {
-        snprintf(text, ERROR_TEXT_BYTES, "OpenSSL doesn't take the certificate in %s: %s; make a new one",
+        snprintf(text, ERROR_TEXT_BYTES, "OpenSSL rejected the certificate in %s: %s; issue a new one",
                  certificate_file, openssl_reason());
         good = false;
     }
     struct stat status;
     if (good && stat(key_file, &status) == 0 && (status.st_mode & S_IROTH) != 0) {
         snprintf(context->warning, sizeof context->warning,
-                 "file=%s what=\"every user of this machine can read the key\" remedy=\"chmod o-r %s\"", key_file,
+                 "file=%s what=\"every user on this host can read the key\" remedy=\"chmod o-r %s\"", key_file,
                  key_file);
     }
     if (context->ends_at == 0 || pair.certificate->end_s < context->ends_at) context->ends_at = pair.certificate->end_s;
@@ -377,7 +377,7 @@ static bool load_trusted_cas(SSL_CTX *ssl, const struct os_tls_settings *setting
     struct certificate_file file;
     if (certificate_file_read(settings->ca_file, &file, text) != ERR_OK) return false;
     if (file.certificate_count == 0) {
-        snprintf(text, ERROR_TEXT_BYTES, "%s has no certificate; name the file of the authority's certificate",
+        snprintf(text, ERROR_TEXT_BYTES, "%s contains no certificate; specify the CA's certificate file",
                  settings->ca_file);
     }
     for (size_t i = 0; i < file.certificate_count; i++) {
@@ -403,7 +403,7 @@ static bool load_revocations(SSL_CTX *ssl, const struct os_tls_settings *setting
     X509_LOOKUP *lookup = X509_STORE_add_lookup(store, X509_LOOKUP_file());
     if (lookup == NULL || (X509_load_crl_file(lookup, path, X509_FILETYPE_PEM) <= 0 &&
                            X509_load_crl_file(lookup, path, X509_FILETYPE_ASN1) <= 0)) {
-        snprintf(text, ERROR_TEXT_BYTES, "the revocation list can't be used (%s: %s); give one as PEM or DER", path,
+        snprintf(text, ERROR_TEXT_BYTES, "cannot load the revocation list (%s: %s); provide it as PEM or DER", path,
                  openssl_reason());
         return false;
     }
@@ -431,7 +431,7 @@ static bool set_ciphers(SSL_CTX *ssl, const struct os_tls_settings *settings, ch
         if (strcmp(own, "(NONE)") == 0) own = OPENSSL_cipher_name(longer);
         if (strcmp(own, "(NONE)") == 0) {
             snprintf(text, ERROR_TEXT_BYTES,
-                     "there is no cipher suite %s; give names as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", name);
+                     "unknown cipher suite %s; use IANA names such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", name);
             return false;
         }
         char *to = lists[strncmp(own, "TLS_", 4) == 0];
@@ -535,7 +535,7 @@ static bool apply_tls_settings(SSL_CTX *ssl, const struct os_tls_settings *setti
     enum os_tls_version lowest = settings->version_min != OS_TLS_ANY_VERSION ? settings->version_min : OS_TLS_1_2;
     if (SSL_CTX_set_min_proto_version(ssl, openssl_version(lowest)) != 1 ||
         SSL_CTX_set_max_proto_version(ssl, openssl_version(settings->version_max)) != 1) {
-        snprintf(text, ERROR_TEXT_BYTES, "OpenSSL takes no such versions of TLS (%s); use TLS1.2 or TLS1.3",
+        snprintf(text, ERROR_TEXT_BYTES, "OpenSSL doesn't support these TLS versions (%s); use TLS1.2 or TLS1.3",
                  openssl_reason());
         return false;
     }
@@ -554,8 +554,8 @@ static SSL_CTX *create_ssl_context(struct tls_context *context, const struct os_
 {
     SSL_CTX *ssl = SSL_CTX_new(TLS_method());
     if (ssl == NULL) {
-        snprintf(text, ERROR_TEXT_BYTES, "OpenSSL can't start (%s); check its configuration file and OPENSSL_CONF",
-                 openssl_reason());
+        snprintf(text, ERROR_TEXT_BYTES,
+                 "OpenSSL failed to initialize (%s); check its configuration file and OPENSSL_CONF", openssl_reason());
         ERR_clear_error();
         return NULL;
     }

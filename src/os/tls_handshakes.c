@@ -243,8 +243,7 @@ static void expire_handshakes(uv_timer_t *timer)
         if (handshake->state == QUEUED) TAILQ_REMOVE(&all->queue, handshake, in_queue);
         handshake->state = WAITING;
         uv_poll_stop(&handshake->poll);
-        fail_handshake(handshake, CONNECTION_FAILED,
-                       "it took longer than 10 s; the other end is too slow, or says nothing");
+        fail_handshake(handshake, CONNECTION_FAILED, "timed out after 10 s; the peer is too slow or sent nothing");
         if (handshake->state == REJECTED) close_handshake(handshake);
     }
     arm_handshake_timer(all);
@@ -423,7 +422,7 @@ static int evict_if_full(struct handshakes *all, int fd)
     struct tls_handshake *victim = choose_victim(all);
     if (victim->state != REJECTED) {
         struct handshake_outcome outcome = {.step = CONNECTION_FAILED, .peer = victim->peer};
-        log_handshake_failure(victim, "too many handshakes are in progress; closed this one for a new one");
+        log_handshake_failure(victim, "too many handshakes are in progress; evicted this one for a new connection");
         victim->done(victim->user, &outcome);
     }
     close_handshake(victim);

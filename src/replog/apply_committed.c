@@ -36,7 +36,7 @@ static bool apply_charge_budget(struct replog *replog, raft_index index, uint64_
 static void apply_skip_invalid(struct replog *replog, const struct entry *entry)
 {
     replog->entries_skipped++;
-    logger_error(replog->logger, "an entry of the log can't be read: it changes nothing, on any member",
+    logger_error(replog->logger, "skipping a log entry that cannot be decoded; all members skip it",
                  "index=%" PRIu64 " term=%" PRIu64 " advice=\"see 'An entry can't be read' in docs/OPERATIONS.md\"",
                  entry_index(entry), entry_term(entry));
 }

@@ -36,10 +36,11 @@ void divergence_annotate_messages(struct replog *replog, struct replog_effects *
 void divergence_stop_serving(struct replog *replog, raft_index index, struct replog_effects *effects)
 {
     if (replog->current.diverged) return;
-    logger_error(replog->logger, "this member's state differs from the others'; it no longer serves",
-                 "index=%" PRIu64
-                 " advice=\"back its data up, set them aside, and start it again: it catches up from the others\"",
-                 index);
+    logger_error(
+        replog->logger, "this member's state has diverged from the other members; it no longer serves requests",
+        "index=%" PRIu64
+        " advice=\"back up its data directory, move it aside, and restart the node; it will catch up from the others\"",
+        index);
     replog->current.diverged = true;
     proposals_abandon_all(replog, ERR_DIVERGED);
     proposals_reject_waiting(replog, ERR_DIVERGED);
@@ -101,7 +102,7 @@ static void divergence_notify_minority(struct replog *replog, struct replog_effe
         struct peer_view *peer_view = &replog->peer_views[i];
         raft_index since = peer_view->state.differs_since;
         if (since == 0 || peer_view->state.notified || !quorum_agrees(replog, since)) continue;
-        logger_error(replog->logger, "a member's state differs from the majority's",
+        logger_error(replog->logger, "a member's state has diverged from the majority",
                      "member=%016" PRIx64 " index=%" PRIu64, peer_view->id, since);
         divergence_notify(replog, peer_view, since, effects);
     }
@@ -122,7 +123,7 @@ static raft_index first_unnotified_difference(const struct replog *replog)
 static void divergence_notify_all(struct replog *replog, raft_index index, struct replog_effects *effects)
 {
     logger_error(replog->logger,
-                 "the members' states differ, and no majority has the same state: no member serves requests",
+                 "member states have diverged and no majority agrees; all members stop serving requests",
                  "index=%" PRIu64, index);
     for (uint32_t i = 0; i < replog->peer_view_count; i++) {
         if (!configuration_is_witness(raft_members(replog->raft), replog->peer_views[i].id))

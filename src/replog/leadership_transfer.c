@@ -170,12 +170,11 @@ void leadership_check_disk(struct replog *replog, struct replog_effects *effects
     if (target == 0) return;
     if (replog->current.disk_full) {
         PROBE(FULL_DISK_TRANSFER);
-        logger_info(replog->logger, "the disk is full: handing leadership to a member that has room",
+        logger_info(replog->logger, "the disk is full; transferring leadership to a member with free space",
                     "member=%016" PRIx64, target);
     } else {
         PROBE(SLOW_DISK_TRANSFER);
-        logger_warn(replog->logger,
-                    "the disk is much slower than those of the others: handing leadership to another member",
+        logger_warn(replog->logger, "the disk is much slower than the other members' disks; transferring leadership",
                     "member=%016" PRIx64, target);
     }
     replog->transfer_after = replog->current.now + TRANSFER_INTERVAL(replog);
@@ -228,7 +227,7 @@ void leadership_check_priorities(struct replog *replog, struct replog_effects *e
         !raft_may_change_members(replog->raft))
         return;
     PROBE(PRIORITY_FOLLOWED);
-    logger_info(replog->logger, "handing leadership to a member with a higher priority",
+    logger_info(replog->logger, "transferring leadership to a member with a higher priority",
                 "member=%016" PRIx64 " priority=%u own_priority=%u earlier_tries=%u", best->id, best->priority,
                 replog->config.priority, best->transfer_count);
     replog->priority_move_after = now + replog->config.priority_pause;

@@ -52,10 +52,11 @@ static void member_on_log_full(void *user, bool full)
     if (!full) PROBE(DISK_SPACE_RECOVERED);
     member->needs_space = full;
     if (full) {
-        logger_error(member->ports.logger, "the disk is full: this member can't lead writes until there is room",
-                     "path=%s", member->config->log_directory);
+        logger_error(member->ports.logger,
+                     "the disk is full; this member cannot accept writes as leader until space is freed", "path=%s",
+                     member->config->log_directory);
     } else {
-        logger_info(member->ports.logger, "there is room on the disk again", "path=%s", member->config->log_directory);
+        logger_info(member->ports.logger, "the disk has free space again", "path=%s", member->config->log_directory);
     }
     if (member->replog == NULL) return;
     member_step(member, &(struct replog_event){.type = REPLOG_DISK_FULL, .full = full});
@@ -215,8 +216,8 @@ static void member_on_snapshot_made(void *user, raft_index index, uint64_t size_
     member->stats.snapshots_made++;
     member_step(member, &(struct replog_event){.type = REPLOG_SNAPSHOT_SAVED, .snapshot_index = index});
     raft_index first = member_compact_log(member);
-    logger_info(member->ports.logger, "made a snapshot", "index=%" PRIu64 " bytes=%" PRIu64 " log_begins_at=%" PRIu64,
-                index, size_bytes, first);
+    logger_info(member->ports.logger, "created a snapshot",
+                "index=%" PRIu64 " bytes=%" PRIu64 " log_begins_at=%" PRIu64, index, size_bytes, first);
 }
 
 static void member_on_snapshot_aborted(void *user, const char *text)
@@ -224,7 +225,7 @@ static void member_on_snapshot_aborted(void *user, const char *text)
     struct member *member = user;
     PROBE(SNAPSHOT_ABORTED);
     wal_release_space(member->wal); /* a full disk may be the reason */
-    logger_warn(member->ports.logger, "a snapshot was given up", "cause=\"%s\"", text);
+    logger_warn(member->ports.logger, "aborted a snapshot", "cause=\"%s\"", text);
     repair_snapshot_failed(&member->repair, member_now(member));
     if (member->failed || member->replog == NULL) return;
     member_step(member, &(struct replog_event){.type = REPLOG_SNAPSHOT_FAILED});
@@ -259,7 +260,7 @@ static void member_on_log_reset(void *user)
     if (member->failed || member->replog == NULL) return;
     member->install_waits = false;
     if (replog_install_finish(member->replog, member_now(member), &member->effects) != ERR_OK) {
-        member_fail(member, "a snapshot that had been checked could not be loaded");
+        member_fail(member, "failed to load a snapshot that had passed verification");
         return;
     }
     member->stepped = true;
@@ -268,7 +269,7 @@ static void member_on_log_reset(void *user)
     snapshot_store_installed(member->snapshots, member_current_term(member));
     struct replog_status status;
     replog_status(member->replog, &status);
-    logger_info(member->ports.logger, "installed a leader's snapshot", "index=%" PRIu64, status.snapshot_index);
+    logger_info(member->ports.logger, "installed a snapshot from the leader", "index=%" PRIu64, status.snapshot_index);
 }
 
 /* Resets the WAL, unless a write is in flight. Raft issues no new writes while a snapshot is being installed. */

@@ -33,8 +33,8 @@ bool member_config_is_compatible(const struct member_config *config, const struc
     release_format(member_config_oldest_release(config), oldest);
     if (members->release > member_config_release(config)) {
         snprintf(text, ERROR_TEXT_BYTES,
-                 "the cluster was upgraded to release %s, and this program is %s, which can't read all of its data: "
-                 "start %s or a later release",
+                 "the cluster was upgraded to release %s, but this binary is version %s and cannot read all of its "
+                 "data: start %s or a later release",
                  release, config->version, release);
     } else if (members->release != 0 && members->release < member_config_oldest_release(config)) {
         snprintf(text, ERROR_TEXT_BYTES,
@@ -43,19 +43,18 @@ bool member_config_is_compatible(const struct member_config *config, const struc
                  release, config->version, oldest, oldest);
     } else if (listed != NULL && listed->witness && !is_witness) {
         snprintf(text, ERROR_TEXT_BYTES,
-                 "the cluster knows this node as its witness, which has no data: start it with --witness. To have a "
-                 "member with "
-                 "data in its place, run `coracle member replace %.100s`, and start a node with an empty directory",
+                 "this node is the cluster's witness and has no data: start it with --witness. To replace it with a "
+                 "data member, run `coracle member replace %.100s`, and start a node with an empty directory",
                  config->node_id);
     } else if (listed != NULL && !listed->witness && is_witness) {
+        snprintf(text, ERROR_TEXT_BYTES,
+                 "this node is a data member of the cluster: start it without --witness. To replace it with a witness, "
+                 "run `coracle member replace %.100s --witness`, and start a node with an empty directory",
+                 config->node_id);
+    } else if (is_witness && config->force_new_cluster) {
         snprintf(
             text, ERROR_TEXT_BYTES,
-            "the cluster knows this node as a member with data: start it without --witness. To have a witness in its "
-            "place, run `coracle member replace %.100s --witness`, and start a node with an empty directory",
-            config->node_id);
-    } else if (is_witness && config->force_new_cluster) {
-        snprintf(text, ERROR_TEXT_BYTES,
-                 "a witness has no data, so it can't go on alone: `coracle recover` shows what can be done");
+            "a witness has no data, so it cannot form a new cluster alone: run `coracle recover` to see the options");
     } else {
         return true;
     }

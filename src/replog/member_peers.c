@@ -51,7 +51,8 @@ static void remove_other_members(struct member *member)
     /* The effective configuration may have come from a peer, and be ahead of this log. */
     if (alone.index <= status.raft.last_index) alone.index = status.raft.last_index + 1;
 
-    logger_warn(member->ports.logger, "continuing alone, as the operator forced: all other members are removed",
+    logger_warn(member->ports.logger,
+                "force_new_cluster: removed all other members; continuing as a single-member cluster",
                 "last_index=%" PRIu64, status.raft.last_index);
     member->config->force_new_cluster = false;
     member->state.spent_settings |= SPENT_FORCE_NEW_CLUSTER;
@@ -107,7 +108,7 @@ static void member_forced_start_check_peer(struct member *member, uint64_t known
 
     forced_start_ignore(
         member->config, &member->state, member->ports.logger, settings,
-        "an earlier start has already used it, as another member reports; this disk was wiped or rolled back since");
+        "another member reports that an earlier start already used it; this disk has since been wiped or rolled back");
     if (member->replog != NULL) {
         forced_start_save(member);
         return;
@@ -204,7 +205,7 @@ static void member_add_joining_node(struct member *member, const struct peer_ide
     if (!membership_build_join_request(peer, member->replog, &change, &requester)) return;
     member->added_at = now;
     if (peer->hello.member != member->joining_member) {
-        logger_info(member->ports.logger, "a new node asks to join the cluster", "node=%s member=%016" PRIx64,
+        logger_info(member->ports.logger, "a new node requests to join the cluster", "node=%s member=%016" PRIx64,
                     peer->hello.node_id, peer->hello.member);
     }
     member->joining_member = peer->hello.member;
@@ -227,7 +228,7 @@ static void member_mark_removed(struct member *member)
     if (member->removed) return;
     PROBE(MEMBER_REMOVED);
     member->removed = true;
-    logger_warn(member->ports.logger, "this member was removed from the cluster, and stops", "node=%s",
+    logger_warn(member->ports.logger, "this member was removed from the cluster; stopping", "node=%s",
                 member->config->node_id);
 }
 
@@ -264,7 +265,7 @@ static bool member_peer_is_unverified(struct member *member, const struct peer_i
         member_now(member) >= member->verification.deadline + DISPUTE_TIMEOUTS * member->config->rpc_timeout;
     if (is_lasting && !member->verification.has_logged_dispute) {
         member->verification.has_logged_dispute = true;
-        logger_warn(member->ports.logger, "other members contradict a peer, so this node doesn't trust it",
+        logger_warn(member->ports.logger, "not trusting a peer, because other members contradict it",
                     "node=%s advice=\"check which process runs as that member, and start the members that are down\"",
                     peer->hello.node_id);
     }
@@ -400,10 +401,9 @@ void member_sync_membership(struct member *member)
         if (status.members->release > member->state.members.release) {
             char release[RELEASE_TEXT_BYTES];
             release_format(status.members->release, release);
-            logger_info(
-                member->ports.logger,
-                "the cluster now writes this release's data format, so older programs can't be started any more",
-                "release=%s", release);
+            logger_info(member->ports.logger,
+                        "the cluster now writes this release's data format; older binaries can no longer be started",
+                        "release=%s", release);
         }
         member->state.members = *status.members;
         wal_save_identity(member->wal);
@@ -430,7 +430,8 @@ static void member_begin_incarnation(struct member *member, const struct members
 {
     if (comparison->forgotten != NULL) {
         logger_error(member->ports.logger,
-                     "this member's files are older than what it has told others: it catches up before it votes again",
+                     "stale disk: this member's files lack state that other members have seen; it will not vote until "
+                     "it has caught up",
                      "missing=\"%s\"", comparison->forgotten);
     }
     uint64_t known = comparison->known_incarnation, now = member->state.incarnation, random;

@@ -18,7 +18,7 @@ void member_fail(struct member *member, const char *text)
     snprintf(member->failed_text, sizeof member->failed_text, "%s", text);
     snapshot_store_stop(member->snapshots); /* its disk jobs would delay the exit */
     if (!member->started) return;
-    logger_error(member->ports.logger, "stopping: this node can't go on", "cause=\"%s\"", text);
+    logger_error(member->ports.logger, "stopping after a fatal error", "cause=\"%s\"", text);
 }
 
 const char *member_failure(const struct member *member)

@@ -108,7 +108,7 @@ static enum error proposal_append(struct replog *replog, struct entry *entry, ui
         is_valid = replog->functions->commands.before_append(replog->machine, entry, effects);
     }
     if (!is_valid) {
-        logger_error(replog->logger, "refused a command that can't be read", "bytes=%zu",
+        logger_error(replog->logger, "rejected a command that cannot be decoded", "bytes=%zu",
                      entry_payload_bytes(entry).size);
         entry_unref(entry);
         return ERR_BAD_REQUEST;
@@ -332,7 +332,7 @@ void proposals_on_forward(struct replog *replog, const struct peer_message *mess
     }
     if (identity.origin == 0 || identity.origin != message->from || identity.sequence != message->context ||
         identity.incarnation != message->incarnation) {
-        logger_error(replog->logger, "refused an invalid forwarded command", "from=%016" PRIx64, message->from);
+        logger_error(replog->logger, "rejected an invalid forwarded command", "from=%016" PRIx64, message->from);
         proposal_reject_forward(replog, message, ERR_BAD_REQUEST, effects);
         return;
     }

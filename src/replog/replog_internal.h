@@ -27,7 +27,7 @@
 
 /* Slots for commands in flight, indexed by sequence number. At most half are in use, so a free one is quick to find. */
 #define REQUEST_SLOTS (2u * REPLOG_REQUESTS_LIMIT)
-_Static_assert(REQUEST_SLOTS <= SESSION_WINDOW, "a command under way is inside the window of repeats");
+_Static_assert(REQUEST_SLOTS <= SESSION_WINDOW, "commands in flight must fit in the deduplication window");
 
 /* A client's command. */
 struct proposal {

@@ -188,7 +188,7 @@ static void replog_tick(struct replog *replog, struct replog_effects *effects)
 static void replog_begin_incarnation(struct replog *replog, uint64_t incarnation, struct replog_effects *effects)
 {
     incarnation = incarnation_set_forced(incarnation, incarnation_is_forced(replog_incarnation(replog)));
-    logger_info(replog->logger, "this member's files lack its latest start; it continues with a new incarnation",
+    logger_info(replog->logger, "this member's files do not record its latest start; continuing with a new incarnation",
                 "incarnation=%016" PRIx64 " next=%016" PRIx64, replog_incarnation(replog), incarnation);
     replog->wanted_incarnation = incarnation;
     replog_step_raft(replog, &(struct raft_event){.type = RAFT_SAVE_STATE}, effects);

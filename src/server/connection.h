@@ -22,7 +22,7 @@
 
 /* Reading from a connection pauses while more than this many bytes are queued for it. */
 #define CLIENT_QUEUE_BYTES_MAX (256u * 1024)
-_Static_assert(CLIENT_QUEUE_BYTES_MAX > NET_DRAINED_BYTES_MIN, "a paused connection hears when its queue is empty");
+_Static_assert(CLIENT_QUEUE_BYTES_MAX > NET_DRAINED_BYTES_MIN, "a paused connection gets a drained event");
 
 struct client_connection;
 struct http_call;

@@ -91,7 +91,7 @@ static void drop_largest(struct connections *clients)
     }
     CHECK(largest != NULL);
     if (!clients->full_logged) {
-        logger_warn(clients->ports->logger, "clients need more memory than connection_memory_max, closing the largest",
+        logger_warn(clients->ports->logger, "client connections exceed connection_memory_max; closing the largest",
                     "bytes=%zu its_bytes=%zu", clients->memory_bytes, largest->memory_bytes);
     }
     clients->full_logged = true;
@@ -149,8 +149,8 @@ static void evict_connection(struct client_connection *client)
 {
     struct connections *clients = client->clients;
     if (!clients->full_logged) {
-        logger_warn(clients->ports->logger, "connections_max is reached, closing connections for new ones", "max=%u",
-                    clients->config->connections_max);
+        logger_warn(clients->ports->logger, "connections_max reached; closing old connections to accept new ones",
+                    "max=%u", clients->config->connections_max);
     }
     clients->full_logged = true;
     clients->api->host->over_budget[API_BUDGET_CONNECTIONS]++;

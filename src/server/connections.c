@@ -223,7 +223,8 @@ static void connections_on_accepted(void *user, struct net_stream *stream, const
     uint64_t origin = address_origin(address) | CALLER_ORIGIN_BIT;
     if (clients->open_count >= clients->config->connections_max && !connections_evict_one(clients, origin)) {
         if (!clients->full_logged) {
-            logger_warn(clients->ports->logger, "more busy clients than connections_max, refusing new ones", "max=%u",
+            logger_warn(clients->ports->logger,
+                        "connections_max reached and all connections are busy; rejecting new ones", "max=%u",
                         clients->config->connections_max);
         }
         clients->full_logged = true;

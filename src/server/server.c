@@ -381,7 +381,7 @@ static void log_rejections(struct server *server)
     if (denial->count + logins == 0 || now_of(server) < server->rejections_logged + REJECTIONS_LOG_INTERVAL) return;
     if (denial->count > 0) log_denial(server, denial);
     if (logins > 0) {
-        logger_warn(server->ports.logger, "logins with a wrong password or an unknown user", "logins=%" PRIu64, logins);
+        logger_warn(server->ports.logger, "failed logins: wrong password or unknown user", "logins=%" PRIu64, logins);
     }
     server->logins_logged = server->host.logins_rejected;
     server->rejections_logged = now_of(server);

@@ -76,7 +76,7 @@ static enum error download_read_file(struct snapshot_download *download, struct 
     buffer_reserve(&download->input, SNAPSHOT_DOWNLOAD_READ_BYTES);
     enum error error = disk_read_file(disk, download->path, download->file_offset, download->input.data, size, &got);
     if (error != ERR_OK) return disk_outcome_set(&download->outcome, error, disk);
-    if (got != size) return download_report_corruption(download, "it ends early");
+    if (got != size) return download_report_corruption(download, "unexpected end of file");
     snapshot_reader_feed(download->reader, bytes_of(download->input.data, size));
     struct snapshot_chunk chunk;
     while ((error = snapshot_reader_next(download->reader, &chunk)) == ERR_OK) {
@@ -88,7 +88,8 @@ static enum error download_read_file(struct snapshot_download *download, struct 
         return download_report_corruption(download, snapshot_reader_corruption(download->reader));
     download->file_offset += size;
     if (size < left) return ERR_OK;
-    if (!snapshot_reader_complete(download->reader)) return download_report_corruption(download, "it ends early");
+    if (!snapshot_reader_complete(download->reader))
+        return download_report_corruption(download, "unexpected end of file");
     while (download->offset + download->data.size < download->size_bytes) buffer_append_byte(&download->data, 0);
     return ERR_OK;
 }
@@ -134,7 +135,7 @@ static void snapshot_downloads_read_done(struct disk_job *job)
         return;
     }
     if (error != ERR_OK) {
-        logger_error(download->downloads->logger, "snapshot can't be read for a client", "cause=\"%s\"",
+        logger_error(download->downloads->logger, "failed to read the snapshot for a client download", "cause=\"%s\"",
                      download->outcome.text);
         snapshot_store_request_scrub(download->downloads->snapshots, download->pin.snapshot.epoch);
     }

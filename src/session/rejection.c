@@ -23,11 +23,11 @@ void rejection_append_range(struct bytes key, struct bytes end, struct buffer *o
     } else if (bytes_equal(end, zero) && (key.size == 0 || bytes_equal(key, zero))) {
         buffer_append_string(out, "all keys");
     } else if (bytes_equal(end, buffer_bytes(&after_prefix))) {
-        print_quoted("keys that begin with ", key, out);
+        print_quoted("keys with prefix ", key, out);
     } else {
         print_quoted("keys from ", key, out);
         if (!bytes_equal(end, zero)) print_quoted(" up to ", end, out);
-        buffer_append_string(out, bytes_equal(end, zero) ? " on" : ", without that one");
+        buffer_append_string(out, bytes_equal(end, zero) ? " onward" : " (exclusive)");
     }
     buffer_free(&after_prefix);
 }
@@ -52,7 +52,7 @@ static bool append_operation(enum client_method method, const ProtobufCMessage *
 {
     const void *message = request;
     if (method == ETCD_SNAPSHOT || method == ETCD_HASH_KV) {
-        buffer_append_string(out, "read all keys (an etcd wants the role root for this request)");
+        buffer_append_string(out, "read all keys (etcd requires the root role for this request)");
         return true;
     }
     if (message == NULL) return false;
@@ -84,10 +84,10 @@ static bool append_operation(enum client_method method, const ProtobufCMessage *
         return true;
     }
     case ETCD_TXN:
-        buffer_append_string(out, "do all that this transaction might do");
+        buffer_append_string(out, "perform all operations of this transaction");
         return true;
     case ETCD_LEASE_REVOKE:
-        buffer_append_string(out, "write all keys of this lease, which end with it");
+        buffer_append_string(out, "write all keys of this lease, which revoking it would delete");
         return true;
     case ETCD_LEASE_TIME_TO_LIVE:
         buffer_append_string(out, "read all keys of this lease");
@@ -112,9 +112,9 @@ static void append_denial(const struct session_credentials *who, enum client_met
         buffer_append_string(out, who->token != NULL ? "the user of this token may not " : "this client may not ");
     }
     if (!append_operation(method, request, out)) {
-        buffer_append_string(out, "do this; only users with the role root may");
+        buffer_append_string(out, "do this; it requires the root role");
     } else if (who->user != NULL) {
-        buffer_append_format(out, "; `coracle user get %s --detail` shows what it may do", who->user);
+        buffer_append_format(out, "; `coracle user get %s --detail` shows the user's permissions", who->user);
     }
 }
 
@@ -147,10 +147,10 @@ bool rejection_explain(enum error error, const struct session_credentials *who, 
                              who->user != NULL ? who->user : "");
         return true;
     case ERR_BAD_AUTH_TOKEN:
-        buffer_append_string(out, "the token is wrong, or it has expired; get another one");
+        buffer_append_string(out, "the auth token is invalid or has expired; request a new one");
         return true;
     case ERR_STALE_AUTH_TOKEN:
-        buffer_append_string(out, "users or roles have changed since the token was made; get another one");
+        buffer_append_string(out, "users or roles have changed since the auth token was issued; request a new one");
         return true;
     case ERR_USER_NOT_FOUND:
         buffer_append_format(out, "there is no user \"%s\"; `coracle user list` shows them", user);
@@ -159,31 +159,32 @@ bool rejection_explain(enum error error, const struct session_credentials *who, 
         buffer_append_format(out, "there is no role \"%s\"; `coracle role list` shows them", role);
         return true;
     case ERR_USER_EXISTS:
-        buffer_append_format(out, "there is a user \"%s\" already; `coracle user passwd` changes the password", user);
+        buffer_append_format(out, "user \"%s\" already exists; `coracle user passwd` changes the password", user);
         return true;
     case ERR_ROLE_EXISTS:
-        buffer_append_format(out, "there is a role \"%s\" already", role);
+        buffer_append_format(out, "role \"%s\" already exists", role);
         return true;
     case ERR_ROLE_NOT_GRANTED:
-        buffer_append_format(out, "user \"%s\" doesn't have the role \"%s\"; `coracle user get` shows which it has",
+        buffer_append_format(out, "user \"%s\" doesn't have the role \"%s\"; `coracle user get` lists the user's roles",
                              user, role);
         return true;
     case ERR_PERMISSION_NOT_GRANTED:
         buffer_append_format(
-            out, "role \"%s\" has no permission for exactly these keys; `coracle role get` shows what it has", role);
+            out, "role \"%s\" has no permission for exactly these keys; `coracle role get` lists its permissions",
+            role);
         return true;
     case ERR_INVALID_AUTH_CHANGE:
         if (method == ETCD_ROLE_GRANT_PERMISSION) {
-            buffer_append_string(out, "there are no keys in this range; its end has to come after its first key");
+            buffer_append_string(out, "the key range is empty; its end must sort after its first key");
             return true;
         }
-        buffer_append_string(out, "the user root and its role are needed while authentication is on; "
+        buffer_append_string(out, "the root user and its role are required while authentication is on; "
                                   "`coracle auth disable` turns it off");
         return true;
     case ERR_UNHEALTHY:
-        buffer_append_string(out,
-                             "too few members have been connected for 5 s; if they have just started, try again in "
-                             "a few seconds, otherwise start those that are down");
+        buffer_append_string(
+            out, "too few members have been connected for at least 5 s; if they have just started, retry in "
+                 "a few seconds, otherwise start the members that are down");
         return true;
     default:
         return false;

@@ -9,9 +9,9 @@
    smaller. */
 #define RESPONSE_VALUES_MAX (1024u * 1024)
 
-#define BAD_HEADER "its header is missing, or has an impossible revision"
+#define BAD_HEADER "its header is missing, or has an invalid revision"
 #define BAD_KEY "it has a key that wasn't requested"
-#define BAD_TTL "it has an impossible TTL"
+#define BAD_TTL "it has an invalid TTL"
 
 static bool is_revision(int64_t revision)
 {
@@ -35,7 +35,8 @@ static const char *check_range_response(const Etcdserverpb__RangeRequest *reques
                                         const Etcdserverpb__RangeResponse *response)
 {
     if (!is_header(response->header)) return BAD_HEADER;
-    if (response->more && response->n_kvs == 0 && !request->count_only) return "it announces more keys, but has none";
+    if (response->more && response->n_kvs == 0 && !request->count_only)
+        return "it indicates more keys, but contains none";
 
     bool ascends = request->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY &&
                    request->sort_order != ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND;
@@ -59,7 +60,7 @@ static const char *check_watch_response(const Etcdserverpb__WatchCreateRequest *
         if (event->kv == NULL) return "an event has no key";
         if (!is_in_range(event->kv->key, request->key, request->range_end)) return BAD_KEY;
         if (event->kv->mod_revision == 0 || !is_revision(event->kv->mod_revision))
-            return "an event has an impossible revision";
+            return "an event has an invalid revision";
         if (event->type != MVCCPB__EVENT__EVENT_TYPE__PUT && event->type != MVCCPB__EVENT__EVENT_TYPE__DELETE)
             return "an event has an unknown type";
     }
@@ -88,7 +89,8 @@ static const char *check_status_response(Etcdserverpb__StatusResponse *response)
     if (response->downgradeinfo != NULL) utf8_sanitize(response->downgradeinfo->targetversion);
 
     /* `endpoint status` multiplies this size by 100 to print a percentage. */
-    return response->dbsizeinuse >= 0 && response->dbsizeinuse <= INT64_MAX / 100 ? NULL : "it has an impossible size";
+    return response->dbsizeinuse >= 0 && response->dbsizeinuse <= INT64_MAX / 100 ? NULL
+                                                                                  : "it has an invalid database size";
 }
 
 const char *response_check(const ProtobufCMessage *request, ProtobufCMessage *response)

@@ -238,7 +238,7 @@ static void *unpack_checked_response(struct session *session, enum client_method
 {
     arena_reset(arena);
     ProtobufCMessage *response = client_unpack(client_method_row(method)->response, message, arena);
-    const char *problem = response != NULL ? response_check(request, response) : "it can't be read";
+    const char *problem = response != NULL ? response_check(request, response) : "it can't be decoded";
     if (problem == NULL) return response;
 
     record_invalid_response(session, problem);
@@ -461,7 +461,7 @@ const json_t *session_call_json(struct session *session, const char *method, con
 
     const json_t *root = response_parse_json(text, arena);
     if (json_object_get(root, required) != NULL) return root;
-    record_invalid_response(session, "it can't be read");
+    record_invalid_response(session, "it can't be decoded");
     return NULL;
 }
 

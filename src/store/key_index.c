@@ -11,8 +11,8 @@
 /* A node with fewer slots borrows from a sibling, or is merged with it. */
 #define LEAF_SLOTS_MIN (INDEX_LEAF_SLOTS / 4)
 #define INNER_SLOTS_MIN (INDEX_INNER_SLOTS / 4)
-_Static_assert(INNER_SLOTS_MIN >= 2, "an inner node must keep two children, so that each has a neighbour");
-_Static_assert(INDEX_LEAF_SLOTS <= UINT16_MAX && INDEX_INNER_SLOTS <= UINT16_MAX, "counts are 16 bits wide");
+_Static_assert(INNER_SLOTS_MIN >= 2, "an inner node must keep two children, so that each has a sibling");
+_Static_assert(INDEX_LEAF_SLOTS <= UINT16_MAX && INDEX_INNER_SLOTS <= UINT16_MAX, "slot counts must fit into 16 bits");
 
 /* Prefetch distance of a scan, in slots. */
 #define PREFETCH_SLOTS 8u

@@ -271,7 +271,7 @@ store_revision store_compacted_revision(const struct store *store)
     return store->compacted_revision;
 }
 
-_Static_assert(STORE_PREFETCH_MAX <= INDEX_PREFETCH_MAX, "the index takes as many keys");
+_Static_assert(STORE_PREFETCH_MAX <= INDEX_PREFETCH_MAX, "index_prefetch must accept as many keys as store_prefetch");
 
 void store_prefetch(const struct store *store, const struct bytes *keys, unsigned count)
 {

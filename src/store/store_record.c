@@ -5,8 +5,8 @@
 
 #define REFS_MAX ((1u << 24) - 1)
 
-_Static_assert(sizeof(struct store_record) == 24, "a key costs no more than it must");
-_Static_assert(_Alignof(max_align_t) >= STORE_RECORD_ALIGNMENT, "so malloc aligns records enough");
+_Static_assert(sizeof(struct store_record) == 24, "the record header must stay 24 bytes");
+_Static_assert(_Alignof(max_align_t) >= STORE_RECORD_ALIGNMENT, "malloc must align records to STORE_RECORD_ALIGNMENT");
 
 /* Chooses which optional fields the record needs. A key's first version needs no origin: its version is 1, and its
    create revision is its mod revision. */

@@ -725,11 +725,12 @@ static void warn_of_missing(struct audit *audit, time_ns now)
 {
     struct audit_sink_state state = audit->sink->state(audit->sink);
     if (state.gap_count != audit->gaps_logged) {
-        logger_warn(audit->logger, "the audit log lacks an unknown number of lines", "reason=%s", state.gap_reason);
+        logger_warn(audit->logger, "the audit log is missing an unknown number of lines", "reason=%s",
+                    state.gap_reason);
         audit->gaps_logged = state.gap_count;
     }
     if ((state.lines_missing == audit->missing_logged && state.problem[0] == '\0') || now < audit->warns_at) return;
-    logger_warn(audit->logger, "the audit log can't follow, and loses lines", "missing=%" PRIu64 " cause=\"%s\"",
+    logger_warn(audit->logger, "the audit log can't keep up and is dropping lines", "missing=%" PRIu64 " cause=\"%s\"",
                 state.lines_missing - audit->missing_logged,
                 state.problem[0] != '\0' ? state.problem : "writing is too slow");
     audit->missing_logged = state.lines_missing;
@@ -775,8 +776,8 @@ void audit_note_member(struct audit *audit, const struct configuration *members,
     if (logs_less) append_word(line, "lacks", setting);
     audit->sink->write(audit->sink, buffer_bytes(line), false);
     if (!logs_less) return;
-    logger_warn(audit->logger, "requests to another member are in no audit log", "node=%s lacks=%s", member->node_id,
-                setting);
+    logger_warn(audit->logger, "another member doesn't audit all requests that this one does", "node=%s lacks=%s",
+                member->node_id, setting);
 }
 
 struct audit_status audit_status(const struct audit *audit)

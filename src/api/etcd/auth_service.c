@@ -250,7 +250,7 @@ static bool record_backup_report(struct etcd_call *call, enum error proposal_err
     if (error == ERR_OK && is_drill) error = proposal_error;
     if (error == ERR_QUOTA) {
         etcd_fail_with(call, GRPC_RESOURCE_EXHAUSTED,
-                       "coracle: the cluster remembers too many archives; see `coracle archive forget --help`");
+                       "coracle: too many archives are registered; see `coracle archive forget --help`");
     } else if (error != ERR_OK) {
         etcd_fail(call, etcd_error_of(error));
     }

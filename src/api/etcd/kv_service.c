@@ -37,10 +37,9 @@ static bool is_too_large(const struct etcd_call *call, const struct command *com
 
 static enum api_wait reject_over_limits(struct etcd_call *call)
 {
-    return etcd_fail_with(
-        call, GRPC_RESOURCE_EXHAUSTED,
-        "coracle: the request would read more than 200000 keys, or its answer would have more than 16 MiB; read large "
-        "ranges in requests of their own");
+    return etcd_fail_with(call, GRPC_RESOURCE_EXHAUSTED,
+                          "coracle: the request would read more than 200000 keys, or its response would exceed 16 MiB; "
+                          "read large ranges in separate requests");
 }
 
 /* Enforces the transaction limits before proposing, because a committed transaction can't be rejected. Keys that other
@@ -124,8 +123,7 @@ static enum api_wait put_begin(struct etcd_call *call)
 static void respond_with_outcome(struct etcd_call *call, enum txn_op_kind kind, const struct kv_result *result)
 {
     if (result->outcome != NULL && result->outcome->response.too_large) {
-        etcd_fail_with(call, GRPC_UNKNOWN,
-                       "coracle: the request was executed, but its answer would have more than 16 MiB");
+        etcd_fail_with(call, GRPC_UNKNOWN, "coracle: the request was executed, but its response would exceed 16 MiB");
         return;
     }
     struct txn_response plain = {.kind = kind, .count = result->count};

@@ -362,7 +362,7 @@ static void snapshot_on_read(void *user, enum error error, struct bytes data, ui
     if (stream->finished) return;
     if (error != ERR_OK) {
         etcd_stream_finish(stream, GRPC_DATA_LOSS,
-                           "coracle: the snapshot can't be read; the node is making another one");
+                           "coracle: the snapshot can't be read; the node is creating a new one, so retry later");
         return;
     }
     if (call->is_complete) {

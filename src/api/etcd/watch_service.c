@@ -576,9 +576,8 @@ static size_t watch_stream_deliver(struct api *api, const struct watch_registry 
         cancel_compacted_watch(stream, watch, delivery->compact_revision, NULL);
     } else if (encode_delivery(api, registry, delivery, api->watch_message)) {
         if (api->watch_message->is_too_large) {
-            cancel_compacted_watch(
-                stream, watch, api->watch_message->revision + 1,
-                "coracle: the changes of one revision take more than a quarter of --connection-memory-bytes");
+            cancel_compacted_watch(stream, watch, api->watch_message->revision + 1,
+                                   "coracle: the events of one revision exceed a quarter of --connection-memory-bytes");
             return 0;
         }
         api->host->watch_events += api->watch_message->event_count;

@@ -46,7 +46,7 @@ enum error rest_body_reject(const char *name, const char *what, struct buffer *w
 enum error rest_body_number(const json_t *value, const char *name, int64_t *out, struct buffer *why)
 {
     *out = json_integer_value(value);
-    return json_is_integer(value) && *out >= 0 ? ERR_OK : rest_body_reject(name, "a number, at least 0", why);
+    return json_is_integer(value) && *out >= 0 ? ERR_OK : rest_body_reject(name, "a nonnegative integer", why);
 }
 
 enum error rest_body_item(json_t *object, const char *const *names, struct rest_item *out, struct buffer *why)
@@ -85,7 +85,7 @@ static enum error decoded_field_size(const struct rest_fields *fields, enum rest
 {
     struct bytes text = fields->texts[plain], base64 = fields->texts[plain + 1];
     if (text.data != NULL && base64.data != NULL) {
-        buffer_append_format(why, "\"%s\" and \"%s\" exclude each other", rest_field_names[plain],
+        buffer_append_format(why, "\"%s\" and \"%s\" are mutually exclusive", rest_field_names[plain],
                              rest_field_names[plain + 1]);
         return ERR_BAD_REQUEST;
     }
@@ -102,7 +102,7 @@ enum error rest_key_bytes(const struct rest_fields *fields, size_t *size, struct
 {
     enum error error = decoded_field_size(fields, REST_K, size, why);
     if (error == ERR_EMPTY_KEY || (error == ERR_OK && *size == 0)) {
-        buffer_append_string(why, "the key is missing or empty: give it as \"k\", a string");
+        buffer_append_string(why, "the key is missing or empty: set \"k\" to a string");
         return ERR_EMPTY_KEY;
     }
     if (error != ERR_OK || *size <= STORE_KEY_BYTES_MAX) return error;
@@ -114,7 +114,7 @@ enum error rest_value_bytes(const struct api *api, const struct rest_fields *fie
 {
     enum error error = decoded_field_size(fields, REST_V, size, why);
     if (error == ERR_EMPTY_KEY) {
-        buffer_append_string(why, "the value is missing: give it as \"v\", a string (it may be empty)");
+        buffer_append_string(why, "the value is missing: set \"v\" to a string (it may be empty)");
         return ERR_BAD_REQUEST;
     }
     return error == ERR_OK ? rest_check_value(api, *size, why) : error;

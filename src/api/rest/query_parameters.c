@@ -14,15 +14,15 @@
 void rest_explain_name(const char *noun, struct bytes name, const char *const *names, struct buffer *why)
 {
     struct nearest nearest = nearest_to((const char *)name.data, name.size);
-    buffer_append_format(why, "there is no %s ", noun);
+    buffer_append_format(why, "unknown %s ", noun);
     json_write_string(why, name);
     for (size_t i = 0; names[i] != NULL; i++) nearest_consider(&nearest, names[i], names[i]);
     if (nearest.best != NULL) {
-        buffer_append_format(why, " here; did you mean \"%s\"?", nearest.best);
+        buffer_append_format(why, "; did you mean \"%s\"?", nearest.best);
     } else if (names[0] == NULL) {
-        buffer_append_format(why, " here; this path and method take none");
+        buffer_append_format(why, "; this path and method accept none");
     } else {
-        buffer_append_string(why, " here; there is ");
+        buffer_append_string(why, "; valid names are ");
         for (size_t i = 0; names[i] != NULL; i++) {
             const char *before = i == 0 ? "" : names[i + 1] == NULL ? " and " : ", ";
             buffer_append_format(why, "%s\"%s\"", before, names[i]);
@@ -55,7 +55,7 @@ bool rest_check_parameters(const struct http1_request *request, const char *cons
             return false;
         }
         if ((seen & 1u << i) != 0 && !may_repeat(i, names)) {
-            buffer_append_format(why, "the parameter \"%s\" comes twice", names[i]);
+            buffer_append_format(why, "duplicate parameter \"%s\"", names[i]);
             return false;
         }
         seen |= 1u << i;
@@ -84,7 +84,8 @@ bool rest_read_text(struct bytes query, const char *name, struct buffer *out, st
     for (size_t i = 0; i < encoded.size; i++) buffer_append_byte(&text, encoded.data[i] == '+' ? ' ' : encoded.data[i]);
     bool good = http1_percent_decode(buffer_bytes(&text), out);
     if (!good) {
-        buffer_append_format(why, "the parameter \"%s\" has a '%%' that two hexadecimal digits don't follow", name);
+        buffer_append_format(why, "invalid percent-encoding in the parameter \"%s\"; write a literal '%%' as %%25",
+                             name);
     }
     buffer_free(&text);
     return good;

@@ -78,7 +78,7 @@ static enum api_wait finish_forget(struct api_call *call, const struct kv_result
 {
     if (result->error != ERR_NOT_FOUND) return reply_list(call, result);
     struct buffer why = {0};
-    buffer_append_string(&why, "the cluster remembers no such archive or backup; see `coracle archive list`");
+    buffer_append_string(&why, "no such archive or backup is registered; see `coracle archive list`");
     return api_fail(call, ERR_NOT_FOUND, &why);
 }
 
@@ -92,7 +92,7 @@ enum api_wait api_backups_forget(struct api_call *call, const struct http1_reque
     backup_report_escape(buffer_bytes(&given), target);
     buffer_free(&given);
     if (is_valid && (target[0] != '\0') == is_last_backup) {
-        buffer_append_string(&why, "give either target=NAME or last_backup=true");
+        buffer_append_string(&why, "specify either target=NAME or last_backup=true");
         is_valid = false;
     }
     if (!is_valid) return api_fail(call, ERR_BAD_REQUEST, &why);
@@ -111,7 +111,7 @@ static enum api_wait finish_snapshot_request(struct api_call *call, const struct
 {
     struct buffer why = {0}, body = {0};
     if (result->error == ERR_NOT_READY) {
-        buffer_append_string(&why, "the snapshot could not be completed; try again in a moment");
+        buffer_append_string(&why, "the snapshot could not be completed; retry shortly");
     }
     if (result->error != ERR_OK) return api_fail(call, result->error, &why);
     buffer_append_format(&body, "{\"index\":%" PRIu64 ",\"revision\":%" PRId64 "}", result->index, result->revision);

@@ -42,7 +42,7 @@ bool rest_parse_read_point(const struct api_call *call, struct bytes query, stru
     if (!out->has_time) return true;
     struct buffer text = {0};
     if (out->revision != 0) {
-        buffer_append_string(why, "give only one of the parameters \"at\" and \"revision\"");
+        buffer_append_string(why, "the parameters \"at\" and \"revision\" are mutually exclusive");
     } else if (rest_read_text(query, "at", &text, why) &&
                !calendar_parse(buffer_bytes(&text), now_s_of(call->api), &out->second)) {
         buffer_append_string(why, "the parameter \"at\" must be a time like 2026-12-25T14:02:00Z, or like -10m");
@@ -57,7 +57,7 @@ static void read_timeline(const struct api *api, struct timeline *out)
     kv_timeline(api->kv, api->host->wall_clock, out);
 }
 
-#define BY_REVISION "Give a revision instead (--rev=N, or ?revision=N); `coracle history` lists them"
+#define BY_REVISION "Specify a revision instead (--rev=N, or ?revision=N); `coracle history` lists them"
 
 static enum error find_second(const struct api *api, int64_t second, store_revision *out, struct buffer *why)
 {
@@ -68,7 +68,8 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
     /* A clock that was set back may still be behind. A slightly later time may then really be in the past, so allow
        less slack. */
     if (second > now + (timeline.went_back ? 1 : REVISION_TIMES_SLACK_S)) {
-        buffer_append_format(why, "this time is in the future; the node's clock says %s. Is that wrong? " BY_REVISION,
+        buffer_append_format(why,
+                             "this time is in the future; the node's clock says %s, which may be wrong. " BY_REVISION,
                              calendar_format(now, text));
         return ERR_FUTURE_REVISION;
     }
@@ -82,8 +83,8 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
         return ERR_FUTURE_REVISION;
     }
     if (reach == REVISION_TIMES_UNKNOWN) {
-        buffer_append_string(why, "the cluster has no times of its changes yet: they begin with the first change after "
-                                  "a restore, an upgrade, or a correction of the clock. " BY_REVISION);
+        buffer_append_string(why, "the cluster has not recorded any timestamps yet: recording starts with the first "
+                                  "change after a restore, an upgrade, or a clock correction. " BY_REVISION);
         return ERR_COMPACTED;
     }
     if (second < reach) {
@@ -133,7 +134,7 @@ static bool read_listing(const struct api_call *call, struct bytes query, struct
     out->is_prefix = http1_query_parameter(query, "key").data == NULL;
     if (!rest_read_text(query, out->is_prefix ? "prefix" : "key", &out->key, why)) return false;
     if (!out->is_prefix && (out->key.size == 0 || http1_query_parameter(query, "prefix").data != NULL)) {
-        buffer_append_string(why, "the parameter \"key\" may neither be empty nor stand beside \"prefix\"");
+        buffer_append_string(why, "the parameter \"key\" must not be empty or combined with \"prefix\"");
         return false;
     }
     return rest_read_number(query, "limit", REST_LIMIT_MAX, &out->limit, why) &&

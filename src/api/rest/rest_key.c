@@ -25,8 +25,7 @@ static bool key_read_key(struct api_call *call, const struct http1_request *requ
     enum error error = ERR_OK;
     buffer_clear(&call->key);
     if (!http1_percent_decode(api_path_below(request, "/v1/data/"), &call->key)) {
-        buffer_append_string(&why, "the key in the path has a '%' that two hexadecimal digits don't follow; "
-                                   "write a '%' itself as %25");
+        buffer_append_string(&why, "invalid percent-encoding in the key; write a literal '%' as %25");
         error = ERR_BAD_REQUEST;
     } else if (call->key.size == 0) {
         error = ERR_EMPTY_KEY;

@@ -235,7 +235,7 @@ enum api_wait api_delete_prefix(struct api_call *call, const struct http1_reques
         !rest_read_text(request->query, "prefix", &prefix, &why)) {
         error = ERR_BAD_REQUEST;
     } else if (rest_has_condition(&call->condition)) {
-        buffer_append_string(&why, "If-Match and If-None-Match are for one key, and a prefix may stand for many");
+        buffer_append_string(&why, "If-Match and If-None-Match apply to a single key, not to a prefix");
         error = ERR_BAD_REQUEST;
     } else if (prefix.size == 0) {
         /* Otherwise, a script with an empty variable would delete everything. */

@@ -33,7 +33,7 @@ static const struct configured_member *members_find_member(const struct api *api
 static enum error members_fail_unknown(const struct api *api, struct bytes name, struct buffer *why)
 {
     const struct configuration *members = api_log(api)->members;
-    buffer_append_format(why, "there is no member \"%.*s\"; there are ", (int)name.size, (const char *)name.data);
+    buffer_append_format(why, "unknown member \"%.*s\"; the members are ", (int)name.size, (const char *)name.data);
     for (uint32_t i = 0; i < members->count; i++) {
         const struct configured_member *member = &members->items[i];
         buffer_append_string(why, i == 0 ? "" : ", ");
@@ -117,7 +117,7 @@ static enum error members_read_change(const struct api *api, struct bytes text, 
         error = ERR_BAD_REQUEST;
     }
     if (error == ERR_OK && learner && change->member.witness) {
-        buffer_append_string(why, "a witness can't be a learner: it is only there to vote");
+        buffer_append_string(why, "a witness can't be a learner, because its only purpose is to vote");
         error = ERR_BAD_REQUEST;
     }
     change->member.role = learner ? MEMBER_LEARNER : MEMBER_JOINING;
@@ -170,7 +170,7 @@ static void explain_old_members(const struct api *api, struct buffer *why)
         bool reachable = self || (peer != NULL && peer->reachable);
         if (reachable && release_of(version) == newest) continue;
         buffer_append_format(why, "%s%s %s%s", why->size == 0 ? "" : ", ", member->node_id,
-                             reachable ? "runs " : "is away", reachable ? version : "");
+                             reachable ? "runs " : "is unreachable", reachable ? version : "");
     }
     if (why->size > 0) buffer_append_string(why, ": all members must be reachable and run the new release");
 }

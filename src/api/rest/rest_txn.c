@@ -57,7 +57,7 @@ static enum error rest_txn_read_compare(struct txn_parser *reading, const struct
     if (error != ERR_OK) return error;
     if (item->op.data != NULL || has_value(item) == item->has_revision) {
         return reject_txn_body(reading,
-                               "a condition has a key, and either a \"revision\" or a value that it must have");
+                               "a condition needs a key, and either a \"revision\" or a value to compare with");
     }
     if (item->has_revision) {
         compare->number = item->revision;
@@ -76,7 +76,8 @@ static enum error rest_txn_read_op(struct txn_parser *reading, const struct rest
     if (error == ERR_OK && puts) error = rest_txn_read_text(reading, item, REST_V, &value);
     if (error != ERR_OK) return error;
     if (item->has_revision || has_value(item) != puts) {
-        return reject_txn_body(reading, "an operation has a key, and a value if it is a put");
+        return reject_txn_body(reading,
+                               "an operation needs a key; a put also needs a value, and no other fields are allowed");
     }
     if (puts) {
         *op = (struct txn_op){.kind = TXN_PUT, .put = {.key = key, .value = value}};
@@ -145,9 +146,9 @@ static enum error rest_txn_read_txn(struct txn_parser *reading, struct bytes tex
                         .failure = failure.items,
                         .failure_count = failure.count};
     if (etcd_txn_keys(txn, &reading->arena) != ETCD_TXN_KEYS_DISTINCT)
-        return reject_txn_body(reading, "a key is changed twice");
+        return reject_txn_body(reading, "the transaction changes the same key twice");
     if (api_txn_exceeds_limits(reading->api, reading->caller, txn)) {
-        buffer_append_string(reading->why, "the answer would have more than 16 MiB");
+        buffer_append_string(reading->why, "the response would exceed 16 MiB");
         return ERR_TOO_LARGE;
     }
     struct command command = {COMMAND_TXN, .txn = *txn};
@@ -175,7 +176,7 @@ static enum api_wait rest_txn_finish(struct api_call *call, const struct kv_resu
     const struct txn_response *response = &result->outcome->response;
     struct buffer body = {0};
     if (response->too_large) {
-        buffer_append_string(&body, "the transaction was executed, but its answer would have more than 16 MiB");
+        buffer_append_string(&body, "the transaction was executed, but its response would exceed 16 MiB");
         return api_fail(call, ERR_INTERNAL, &body);
     }
     buffer_append_format(&body, "{\"succeeded\":%s,\"revision\":%" PRId64 ",\"results\":[",

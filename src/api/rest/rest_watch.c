@@ -139,9 +139,9 @@ static bool sse_read_request(const struct http1_request *http, struct watch_requ
     struct bytes from = http1_query_parameter(http->query, "from_revision");
     struct bytes last = http1_request_header(http, "last-event-id");
     if (key.data != NULL && prefix.data != NULL) {
-        buffer_append_string(why, "\"key\" and \"prefix\" exclude each other");
+        buffer_append_string(why, "\"key\" and \"prefix\" are mutually exclusive");
     } else if (last.size > 0 && !rest_parse_decimal(last, INT64_MAX - 1, &out->from)) {
-        buffer_append_string(why, "Last-Event-ID must be the id of an event from this interface");
+        buffer_append_string(why, "Last-Event-ID must be an event ID from /v1/watch");
     } else if (last.size == 0 && from.data != NULL && !rest_parse_decimal(from, INT64_MAX - 1, &out->from)) {
         buffer_append_string(why, "\"from_revision\" must be a number");
     } else {

@@ -62,7 +62,7 @@ struct archive *archive_open_to_read(const char *location, const char *key_file,
     if (archive_scan(archive) != ERR_OK) {
         snprintf(text, ERROR_TEXT_BYTES, "%s", archive->text);
     } else if (archive->last_number == 0) {
-        snprintf(text, ERROR_TEXT_BYTES, "%.200s has no archive; `coracle archive %.200s` makes one", location,
+        snprintf(text, ERROR_TEXT_BYTES, "%.200s has no archive; create one with `coracle archive %.200s`", location,
                  location);
     } else {
         return archive;
@@ -269,15 +269,15 @@ static const char *decode_object(struct archive *archive, struct archive_object 
     for (uint64_t number = object.first; number <= object.last; number++) {
         struct change_file *file = &cache->files[number - object.first];
         if ((problem = change_file_decode(&content, file)) != NULL) return problem;
-        if (file->head.number != number) return "it was replaced by another change file";
+        if (file->head.number != number) return "it contains the wrong change file, so it was replaced";
         cache->is_foreign = is_foreign(archive, &file->head);
         if (cache->is_foreign) return "it belongs to another archive";
         if (number > object.first && !header_follows(&file->head, file[-1].head.checksum) &&
             !starts_unlinked_chain(&file->head)) {
-            return "its change files don't follow each other";
+            return "its change files aren't linked by their checksums";
         }
     }
-    return reader_left(&content) == 0 ? NULL : "it has more change files than its name says";
+    return reader_left(&content) == 0 ? NULL : "it contains more change files than its name indicates";
 }
 
 static enum error load_object(struct archive *archive, struct archive_object object, uint64_t ahead_to)
@@ -340,8 +340,9 @@ enum error archive_read(struct archive *archive, uint64_t number, const uint8_t 
     if (previous == NULL || header_follows(&archive->file.head, previous) || starts_unlinked_chain(&archive->file.head))
         return ERR_OK;
     archive->has_changed = true;
-    return archive_fail_object(archive, cache->object,
-                               "it doesn't follow the file before it, so one of them was replaced");
+    return archive_fail_object(
+        archive, cache->object,
+        "it doesn't match the checksum of the previous change file, so one of the two was replaced");
 }
 
 /* ---- scanning ---- */
@@ -377,7 +378,8 @@ static void report_stray_object(struct archive *archive, struct archive_object o
 {
     char name[TARGET_NAME_BYTES];
     if (archive->stray_count++ > 0) return;
-    observer_warn(archive->observer, "%s/%s is no part of this archive, and is ignored; find out who has put it there",
+    observer_warn(archive->observer,
+                  "%s/%s doesn't belong to this archive, and is ignored; check what else writes to this target",
                   archive->location, archive_object_name(object, name));
 }
 
@@ -403,10 +405,10 @@ static enum error find_newest_of(struct archive *archive, enum object_kind kind)
         if (error != ERR_CORRUPT_FILE) return error;
         if (archive->missing.kind != OBJECT_UNKNOWN) return ERR_PRECONDITION;
         if (archive->cache->is_foreign) {
-            return archive_fail_object(
-                archive, object,
-                "it belongs to another archive than " ARCHIVE_ID_NAME " does, so it is unknown which "
-                "one is meant. Move the files of one archive elsewhere; each needs its own target");
+            return archive_fail_object(archive, object,
+                                       "it belongs to another archive than " ARCHIVE_ID_NAME
+                                       " does, so the target holds two archives. "
+                                       "Move the files of one archive elsewhere; each archive needs its own target");
         }
     }
     return ERR_OK;
@@ -472,7 +474,7 @@ static enum error check_target_is_empty(struct archive *archive)
             continue;
         return archive_fail_object(archive, object,
                                    "the target has this object, but no intact change file. Give the archiver another "
-                                   "target; an unencrypted copy-… can be restored as a backup after `zstd -dcf`");
+                                   "target; an unencrypted base backup (copy-…) can be restored after `zstd -dcf`");
     }
     return ERR_OK;
 }
@@ -496,7 +498,7 @@ static enum error archive_scan_once(struct archive *archive)
     }
     if (error == ERR_OK && archive->newest.number == 0) error = check_target_is_empty(archive);
     if (error == ERR_OK && archive->id_marker != ID_MARKER_INTACT && archive->newest.archive_id != 0) {
-        observer_warn(archive->observer, "%s/" ARCHIVE_ID_NAME " %s; the newest change file is trusted instead",
+        observer_warn(archive->observer, "%s/" ARCHIVE_ID_NAME " %s; using the archive id from the newest change file",
                       archive->location, archive_lacks_id_marker(archive) ? "is missing or corrupt" : "can't be read");
         archive->identity = (struct archive_marker){.archive_id = archive->newest.archive_id, .has_0_4_files = true};
     }

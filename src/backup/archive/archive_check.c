@@ -108,7 +108,7 @@ static enum error check_base_backups(struct archive_checker *archive_checker, ui
         if (archive_checker->extends == EXTENDS_SPAN) continue;
 
         begin_span(archive_checker, backup);
-        if (backup->kept_from == 0) end_span(archive_checker, "the changes are older than --keep says");
+        if (backup->kept_from == 0) end_span(archive_checker, "the changes have expired (--keep)");
     }
     return ERR_OK;
 }
@@ -161,7 +161,7 @@ static enum error check_objects(struct archive_checker *archive_checker)
     for (uint64_t number = catalog->count > 0 ? 1 : archive->newest.chain; number <= archive->last_number; number++) {
         if (catalog_next_kept(catalog, number) != number) {
             number = catalog_next_kept(catalog, number);
-            end_span(archive_checker, "the changes are older than --keep says");
+            end_span(archive_checker, "the changes have expired (--keep)");
             has_previous = false;
         }
         enum error error = archive_read(archive, number, has_previous ? previous : NULL);
@@ -215,7 +215,7 @@ enum error archive_check_run(struct archive *archive, struct archive_check *out)
     observer_progress_end(observer);
     if (error == ERR_COMPACTED) {
         snprintf(archive->text, sizeof archive->text,
-                 "%.200s: the archiver removes files before they are checked; let --keep keep more", archive->location);
+                 "%.200s: files expire faster than they can be checked; increase --keep", archive->location);
     }
     return error;
 }

@@ -35,7 +35,7 @@ static void begin_chain(struct archiver *archiver, enum chain_cause cause)
     const struct change_header *head = &archiver->archive->newest;
     struct archive_position position = cause == CHAIN_OTHER_CLUSTER ? (struct archive_position){0} : head->position;
     logger_line(archiver->logger, cause == CHAIN_FIRST ? LOGGER_LEVEL_INFO : LOGGER_LEVEL_WARN,
-                "the archive restarts with a full copy", "reason=\"%s\"", chain_cause_text(cause));
+                "starting a new chain, which needs a base backup", "reason=\"%s\"", chain_cause_text(cause));
     archiver->status.state = ARCHIVER_WRITING;
     archiver->begins_chain = true;
     archiver->cause = cause;
@@ -56,7 +56,7 @@ static void enter_verifying(struct archiver *archiver, bool takes_over)
 
 static void enter_standby(struct archiver *archiver)
 {
-    logger_info(archiver->logger, "another archiver writes; standing by", "target=%s", archiver->options->location);
+    logger_info(archiver->logger, "another archiver is writing; standing by", "target=%s", archiver->options->location);
     archiver->status.is_writer = archiver->has_backup = archiver->may_expire = false;
     archiver->missing_count = 0;
     archiver->backup_slot.generation = 0; /* discard a base backup that is in progress */
@@ -75,7 +75,7 @@ static void record_written_file(struct archiver *archiver)
                     head->timeline, head->number, head->position.revision);
     }
     if (archiver->write.lists_backup) {
-        logger_info(archiver->logger, "made a full copy", "revision=%" PRIu64 " bytes=%" PRIu64, backup->revision,
+        logger_info(archiver->logger, "base backup completed", "revision=%" PRIu64 " bytes=%" PRIu64, backup->revision,
                     backup->size_bytes);
     }
     if (!archiver->status.is_writer || archiver->write.lists_backup || archiver->write.expires)
@@ -146,7 +146,7 @@ static void step_opening(struct archiver *archiver)
     if (!is_same || archive->newest.number < before.number) {
         archiver->status.error_count++;
         logger_warn(archiver->logger,
-                    "files that were in the archive are gone; the target was emptied, replaced or mounted over",
+                    "files have disappeared from the archive; the target was emptied, replaced or mounted over",
                     "target=%s", archiver->options->location);
         archiver_clear_safe_point(archiver, BACKUP_REPORT_UNRESTORABLE);
     }
@@ -209,7 +209,8 @@ static void step_verifying(struct archiver *archiver, const struct feed_status *
     archiver->verified_ms = archiver->now.monotonic_ms;
     if (archiver->options->new_timeline > head->timeline && !archiver->has_unused_timeline) {
         archiver->has_unused_timeline = true;
-        logger_warn(archiver->logger, "--new-timeline is ignored, since the archive is this cluster's; remove the flag",
+        logger_warn(archiver->logger,
+                    "--new-timeline is ignored, since the archive already belongs to this cluster; remove the flag",
                     "timeline=%" PRIu64, head->timeline);
     }
     if (archiver->takes_over) {
@@ -229,13 +230,13 @@ static void reject_cluster(struct archiver *archiver, const struct feed_status *
     if (is_being_written) {
         archiver_fail(archiver,
                       "%.200s is being written by an archiver of another cluster (%016" PRIx64
-                      "); give this cluster a target of its own, or stop that archiver first",
+                      "); give this cluster its own target, or stop that archiver first",
                       archiver->options->location, head->position.cluster_id);
     } else {
         archiver_fail(archiver,
                       "%.200s is the archive of cluster %016" PRIx64
-                      ", %s. Give this cluster a target of its own. If it replaces that "
-                      "cluster for good, continue the archive with --new-timeline=%" PRIu64
+                      ", %s. Give this cluster its own target. If it permanently replaces "
+                      "that cluster, continue the archive with --new-timeline=%" PRIu64
                       "; the old timeline stays restorable",
                       archiver->options->location, head->position.cluster_id, other, head->timeline + 1);
     }
@@ -277,8 +278,8 @@ static void step_diverged(struct archiver *archiver, const struct feed_status *f
         begin_chain(archiver, is_other ? CHAIN_OTHER_CLUSTER : CHAIN_COMPACTED);
     } else {
         if (now_ms < archiver->head_seen_ms + head->interval_ms) {
-            logger_info(archiver->logger, "waiting to see whether another archiver still writes", "seconds=%" PRIu64,
-                        (head->heartbeat_ms + OVERDUE_MS) / 1000);
+            logger_info(archiver->logger, "waiting to see whether another archiver is still writing",
+                        "seconds=%" PRIu64, (head->heartbeat_ms + OVERDUE_MS) / 1000);
         }
         archiver->retry.at_ms = now_ms + head->interval_ms;
     }
@@ -458,7 +459,7 @@ static void create_identity(struct archiver *archiver)
     } else if (error == ERR_EXISTS || error == ERR_PRECONDITION) {
         archiver_reopen(archiver);
     } else {
-        archiver_record_target_failure(archiver, "changes can't be written, and wait", error);
+        archiver_record_target_failure(archiver, "can't write a change file; retrying", error);
     }
 }
 
@@ -479,7 +480,7 @@ static void write_end_marker(struct archiver *archiver)
     enum error error = create_marker(archive, name, (struct archive_marker){head->archive_id, head->number, false});
     if (error == ERR_OK || error == ERR_EXISTS) return;
     archiver->status.error_count++;
-    logger_warn(archiver->logger, "the end of the archive can't be marked", "reason=\"%s\"", archive->text);
+    logger_warn(archiver->logger, "can't write the archive's end marker", "reason=\"%s\"", archive->text);
 }
 
 /* A failed request may still have created the file. So every attempt sends the same bytes, and the read-back determines
@@ -501,7 +502,7 @@ static void write_change_file(struct archiver *archiver)
     if (error != ERR_OK && error != ERR_EXISTS) {
         /* Run maintenance now: it frees space, and shows whether a restore would fail too. */
         if (error != ERR_NETWORK && archiver->retry.error != error) archiver->audit_at_ms = 0;
-        archiver_record_target_failure(archiver, "changes can't be written, and wait", error);
+        archiver_record_target_failure(archiver, "can't write a change file; retrying", error);
         return;
     }
 
@@ -511,9 +512,9 @@ static void write_change_file(struct archiver *archiver)
         error = archive_read_object(archive, archive_object_of(OBJECT_CHANGES, archiver->write.head.number));
         bool is_lost = error == ERR_CORRUPT_FILE && archive->missing.kind != OBJECT_UNKNOWN;
         snprintf(archive->text, sizeof archive->text, "%.200s has accepted %s, but %s", archive->location, name,
-                 is_lost ? "has no such file; remove whatever else has that name, or use a new target"
+                 is_lost ? "doesn't have that file; remove any other entry with that name, or use a new target"
                          : "doesn't list it");
-        archiver_record_target_failure(archiver, "changes can't be written, and wait", is_lost ? ERR_CONFIG : ERR_IO);
+        archiver_record_target_failure(archiver, "can't write a change file; retrying", is_lost ? ERR_CONFIG : ERR_IO);
         return;
     }
     archiver_record_target_success(archiver);

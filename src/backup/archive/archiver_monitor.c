@@ -35,7 +35,7 @@ void archiver_read_clocks(struct archiver *archiver)
     int64_t offset_ms = (int64_t)now.wall_ms - (int64_t)now.monotonic_ms;
     int64_t step_ms = offset_ms - ((int64_t)before.wall_ms - (int64_t)before.monotonic_ms);
     if (before.monotonic_ms != 0 && llabs(step_ms) > CLOCK_STEP_MS) {
-        logger_warn(archiver->logger, "the clock was stepped; nothing expires because of that", "seconds=%+" PRId64,
+        logger_warn(archiver->logger, "the system clock was stepped; retention isn't affected", "seconds=%+" PRId64,
                     step_ms / 1000);
         archiver->has_clock_step =
             archiver->status.state == ARCHIVER_WRITING || archiver->status.state == ARCHIVER_VERIFYING;
@@ -207,13 +207,13 @@ void archiver_update_problem(struct archiver *archiver)
 
     const char *text = "";
     if (archiver->archive->catalog.count == CATALOG_BACKUPS_MAX) {
-        text = "the catalog is full, so no full copy is made; release old timelines with --expire-timeline, or lower "
-               "--keep";
+        text = "the catalog is full, so base backups are suspended; release old timelines with --expire-timeline, "
+               "or lower --keep";
     } else if (archiver->missing_count > 0) {
         text = "older files are missing; `coracle archive check` lists what can still be restored";
     } else if (archiver->now.monotonic_ms < archiver->clock_warning_until_ms) {
-        text = "its clock was stepped within the last hour, or is behind the archive's times; check it. Nothing "
-               "expires because of that";
+        text = "the archiver's clock was stepped within the last hour, or is behind the archive's timestamps; "
+               "check the clock. Retention isn't affected";
     }
     snprintf(problem, ERROR_TEXT_BYTES, "%s", text);
 }
@@ -247,8 +247,7 @@ static void start_job(struct archiver *archiver, struct job_slot *slot)
     slot->is_running = archiver->port->start_job(archiver->port, job);
     if (!slot->is_running) {
         archiver_record_failure(archiver, &slot->retry, JOB_RETRY_MS_MAX, "a background job can't be started",
-                                ERR_OVERLOADED,
-                                "the system refuses a thread; raise TasksMax= or the container's limit of pids");
+                                ERR_OVERLOADED, "can't create a thread; raise TasksMax= or the container's pids limit");
     }
 }
 
@@ -302,7 +301,7 @@ static void finish_base_backup(struct archiver *archiver)
         archiver->has_backup = slot->generation == archiver->generation;
         slot->retry.at_ms = 0;
     } else {
-        archiver_record_failure(archiver, &slot->retry, JOB_RETRY_MS_MAX, "a full copy failed, and is tried again",
+        archiver_record_failure(archiver, &slot->retry, JOB_RETRY_MS_MAX, "base backup failed; retrying",
                                 slot->job.error, slot->job.archive->text);
         fail_if_permanent(archiver, &slot->retry);
         if (slot->job.error == ERR_NO_SPACE) archiver->audit_at_ms = 0;
@@ -320,10 +319,10 @@ void archiver_reopen(struct archiver *archiver)
     if (++archiver->reopen_count <= REOPENS_MAX) return;
 
     snprintf(archiver->archive->text, ERROR_TEXT_BYTES,
-             "%.200s doesn't show what is written to it, or rejects the names of removed files; "
+             "%.200s doesn't list the files written to it, or rejects the names of removed files; "
              "give the archiver a new target",
              archiver->options->location);
-    archiver_record_failure(archiver, &archiver->reopen_retry, JOB_RETRY_MS_MAX, "changes can't be written, and wait",
+    archiver_record_failure(archiver, &archiver->reopen_retry, JOB_RETRY_MS_MAX, "can't write a change file; retrying",
                             ERR_IO, archiver->archive->text);
     archiver->retry.at_ms = archiver->reopen_retry.at_ms;
 }
@@ -355,8 +354,8 @@ static void handle_audit_result(struct archiver *archiver, const struct archive_
     case AUDIT_BROKEN:
         if (archiver->broken_backup != backup->first_file) {
             archiver->status.error_count++;
-            logger_warn(archiver->logger, "the archive can't be restored as it is; a new full copy is needed",
-                        "reason=\"%s\"", job->archive->text);
+            logger_warn(archiver->logger, "the archive can't be restored; a new base backup is needed", "reason=\"%s\"",
+                        job->archive->text);
         }
         archiver->broken_backup = backup->first_file;
         archiver->may_expire = false;
@@ -381,7 +380,8 @@ static void handle_audit_result(struct archiver *archiver, const struct archive_
     archiver->status.size_bytes = job->maintenance.size_bytes;
     if (!job->maintenance.is_writer) return;
     if (job->maintenance.missing_count > archiver->missing_count) {
-        logger_warn(archiver->logger, "older files are missing", "count=%" PRIu64, job->maintenance.missing_count);
+        logger_warn(archiver->logger, "older archive files are missing", "count=%" PRIu64,
+                    job->maintenance.missing_count);
     }
     archiver->missing_count = job->maintenance.missing_count;
     archiver->boundary = job->maintenance.boundary;
@@ -398,7 +398,7 @@ static void finish_maintenance(struct archiver *archiver)
     /* Credentials without delete permission are a common precaution, so a permanent error here isn't fatal. */
     if (job->error != ERR_OK) {
         archiver_record_failure(archiver, &slot->retry, AUDIT_PERIOD_MS_MAX / 10,
-                                "the archive's maintenance failed, and is tried again", job->error, job->archive->text);
+                                "archive maintenance failed; retrying", job->error, job->archive->text);
     } else {
         archiver_reset_retry(&slot->retry);
         slot->retry.at_ms = now_ms + RETRY_PAUSE_MS;

@@ -156,7 +156,7 @@ static void feed_client_probe_message(void *user, struct bytes message)
     clear_permanent_error(&feed_client->probe_rejection);
     if (revision == 0 || revision > ARCHIVE_REVISION_MAX) {
         feed_client_log_failure(feed_client, "the cluster can't be read",
-                                bytes_of_string("its response has an impossible revision"));
+                                bytes_of_string("the response has an invalid revision"));
     } else if (!feed_client->was_reset && feed_client->has_queried_users) {
         change_feed_end_probe(&feed_client->feed, feed_client->sent_probe, response->header->cluster_id, revision,
                               feed_client->users);
@@ -281,7 +281,7 @@ static void feed_client_users_closed(void *user, const struct client_outcome *ou
     if (!feed_client->has_queried_users) feed_client->probe_at = 0;
     feed_client->has_queried_users = true;
     if (outcome->error == ERR_DENIED)
-        feed_client_log_failure(feed_client, "changes of users can't be seen", outcome->text);
+        feed_client_log_failure(feed_client, "can't detect changes of users and roles", outcome->text);
     pthread_mutex_unlock(&feed_client->lock);
 }
 
@@ -358,7 +358,7 @@ static void handle_watch_message(struct feed_client *feed_client, struct bytes m
     collect_new_leases(feed_client);
     feed_client->watch_is_over = outcome != FEED_WATCH_CONTINUES || is_backlogged(feed_client);
     if (outcome == FEED_WATCH_MALFORMED) {
-        feed_client_log_failure(feed_client, "the watch ended", bytes_of_string("a message of the node is malformed"));
+        feed_client_log_failure(feed_client, "the watch ended", bytes_of_string("the node sent a malformed message"));
     } else if (outcome == FEED_WATCH_REJECTED) {
         const Etcdserverpb__WatchResponse *response = feed_client_unpack(feed_client, ETCD_WATCH, message);
         struct bytes reason = bytes_of_string(response != NULL ? response->cancel_reason : "");
@@ -437,8 +437,8 @@ static time_ns feed_client_tick(void *user)
     pthread_mutex_lock(&feed_client->lock);
     if (is_backlogged(feed_client)) feed_client->waits_since = 0;
     if (feed_client->waits_since != 0 && now > feed_client->waits_since + feed_client->silence_limit) {
-        feed_client_log_failure(feed_client, "the cluster doesn't respond; trying the next endpoint",
-                                bytes_of_string("silence"));
+        feed_client_log_failure(feed_client, "the node isn't responding; trying the next endpoint",
+                                bytes_of_string("timeout"));
         if (feed_client->silence_limit < SILENCE_LIMIT_MAX) feed_client->silence_limit *= 2;
         client_next_endpoint(feed_client->client);
         cancel_call(&feed_client->users_request);
@@ -760,13 +760,14 @@ static void write_archive_metrics(struct archiver_service *service, const struct
         double value;
     } rows[] = {
         {"safe_age_seconds", "Age of the newest point in time that can be restored.", age_s},
-        {"safe_timestamp_seconds", "That point, since 1970; 0 if there is none.",
+        {"safe_timestamp_seconds", "Unix time of the newest restorable point; 0 if there is none.",
          status->safe_revision != 0 ? (double)now.wall_ms / 1000 - age_s : 0},
         {"safe_revision", "The newest revision that can be restored; 0 if there is none.",
          (double)status->safe_revision},
-        {"copy_timestamp_seconds", "When the full copy for that revision was made.", (double)status->backup_ms / 1000},
-        {"size_bytes", "Size of all files.", (double)status->size_bytes},
-        {"writing", "1 if this archiver writes, 0 if it stands by.", status->is_writer},
+        {"copy_timestamp_seconds", "Unix time of the base backup for the newest restorable revision.",
+         (double)status->backup_ms / 1000},
+        {"size_bytes", "Total size of the archive's files.", (double)status->size_bytes},
+        {"writing", "1 if this archiver is the writer, 0 if it is a standby.", status->is_writer},
         {"errors_total", "Failed calls to the cluster and the target.", (double)status->error_count},
     };
     const char *path = service->options->metrics_file;
@@ -779,7 +780,7 @@ static void write_archive_metrics(struct archiver_service *service, const struct
                 rows[i].help, name, type, name, rows[i].value);
     }
     if (file == NULL || fclose(file) != 0 || rename(unfinished, path) != 0) {
-        logger_warn(service->options->logger, "the metrics can't be written", "file=%s reason=\"%s\"", path,
+        logger_warn(service->options->logger, "can't write the metrics file", "file=%s reason=\"%s\"", path,
                     strerror(errno));
     }
 }
@@ -834,7 +835,7 @@ static void run_threads(struct archiver_service *service, struct archiver_outcom
         pthread_detach(core);
         if (!out->has_failed)
             snprintf(out->text, sizeof out->text,
-                     "the last changes couldn't be written; the next archiver reads them again");
+                     "timed out writing the last changes; the next archiver will read them from the cluster again");
         out->has_failed = out->must_exit = true;
         return;
     }

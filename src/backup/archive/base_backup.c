@@ -14,7 +14,7 @@
 #include "base/check.h"
 #include "base/digest.h"
 
-#define SCRATCH_ADVICE "set TMPDIR to a directory with free space for a full copy"
+#define SCRATCH_ADVICE "set TMPDIR to a directory with enough free space for a base backup"
 
 enum error scratch_file_open(struct scratch_file *file, char text[static ERROR_TEXT_BYTES])
 {
@@ -28,7 +28,7 @@ enum error scratch_file_open(struct scratch_file *file, char text[static ERROR_T
     unlink(name);
     snprintf(file->path, sizeof file->path, "/proc/self/fd/%d", file->fd);
     if (access(file->path, R_OK | W_OK) == 0) return ERR_OK;
-    storage_fail(text, ERR_IO, "%s: %s; full copies need /proc, so mount it", file->path, strerror(errno));
+    storage_fail(text, ERR_IO, "%s: %s; base backups need /proc to be mounted", file->path, strerror(errno));
     close(file->fd);
     return ERR_IO;
 }

@@ -22,7 +22,7 @@
 /* etcd's maximum lease TTL. */
 #define LEASE_TTL_S_MAX UINT64_C(9000000000)
 
-const char change_file_unknown_format[] = "this version of Coracle doesn't know its format; use a newer one";
+const char change_file_unknown_format[] = "its format is too new for this version of Coracle; upgrade Coracle";
 
 enum { RECORD_TIMES = 1, RECORD_EVENT = 2, RECORD_LEASE = 3, RECORD_NONCE = 4 };
 
@@ -82,8 +82,8 @@ const char *chain_cause_text(enum chain_cause cause)
         [CHAIN_COMPACTED] = "the history was compacted before an archiver had read it",
         [CHAIN_OTHER_CLUSTER] = "a new timeline began: the cluster was restored or replaced",
         [CHAIN_CORRUPTION] = "the newest change file was corrupt or missing",
-        [CHAIN_CLOCK] = "the archiver's clock was stepped, so the times before or after that are wrong",
-        [CHAIN_DOWNTIME] = "no archiver was running, or its clock was stepped meanwhile",
+        [CHAIN_CLOCK] = "the archiver's clock was stepped, so the timestamps before or after the step are wrong",
+        [CHAIN_DOWNTIME] = "no archiver was running, or the clock was stepped during a restart",
     };
     return texts[cause];
 }
@@ -251,10 +251,10 @@ static const char *check_records(const struct change_header *head, struct bytes 
     while (change_next(&reader, &change)) {
         bool continues = change.revision == revision && revision > head->revision_before;
         if (!continues && change.revision != revision + 1) return "its revisions aren't consecutive";
-        if (change.after_ms > change.seen_ms || change.seen_ms > TIME_MS_MAX) return "its times make no sense";
+        if (change.after_ms > change.seen_ms || change.seen_ms > TIME_MS_MAX) return "its timestamps are invalid";
         revision = change.revision;
     }
-    return reader.failed || revision != head->position.revision ? "its changes can't be read" : NULL;
+    return reader.failed || revision != head->position.revision ? "its records are malformed or incomplete" : NULL;
 }
 
 /* Reads past the catalog. Returns false if it violates the invariants that readers of the catalog rely on. */

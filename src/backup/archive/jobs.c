@@ -45,11 +45,13 @@ static enum error fetch_snapshot(struct archive_job *job, struct scratch_file *s
     struct snapshot_summary summary;
     if (snapshot_file_read(snapshot->path, NULL, NULL, &summary, text) != ERR_OK) return ERR_IO;
     if (summary.lacks_users) {
-        logger_warn(job->logger, "the full copy has no users and roles", "remedy=\"give the archiver the role root\"");
+        logger_warn(job->logger, "the base backup has no users and roles",
+                    "remedy=\"grant the root role to the archiver's user\"");
     }
     job->backup.revision = (uint64_t)summary.header.position;
-    return job->backup.revision < head->position.revision ? storage_fail(text, ERR_NOT_READY, "the node is behind")
-                                                          : ERR_OK;
+    return job->backup.revision < head->position.revision
+               ? storage_fail(text, ERR_NOT_READY, "the node's snapshot is older than the archive's newest change file")
+               : ERR_OK;
 }
 
 /* Scans the pinned target. Returns ERR_PRECONDITION unless the core's newest file is part of the archive there. */
@@ -69,7 +71,9 @@ static enum error scan_own_archive(struct archive_job *job)
         is_own =
             error != ERR_OK || memcmp(archive->file.head.checksum, job->head.checksum, ARCHIVE_CHECKSUM_BYTES) == 0;
     }
-    return is_own ? ERR_OK : storage_fail(archive->text, ERR_PRECONDITION, "the target no longer has the same archive");
+    return is_own
+               ? ERR_OK
+               : storage_fail(archive->text, ERR_PRECONDITION, "the archive in the target was replaced or rolled back");
 }
 
 static enum error create_base_backup(struct archive_job *job)
@@ -202,7 +206,7 @@ static enum error find_verified_boundary(struct archive_job *job)
         enum error error = base_backup_verify(job->archive, backup);
         if (error == ERR_OK) job->maintenance.boundary = backup->first_file;
         if (error != ERR_CORRUPT_FILE) return error;
-        logger_warn(job->logger, "a full copy is corrupt, so an older one is kept", "reason=\"%s\"",
+        logger_warn(job->logger, "a base backup is corrupt, so an older one is kept", "reason=\"%s\"",
                     job->archive->text);
         job->maintenance.corrupt_backups[job->maintenance.corrupt_backup_count++ % JOB_CORRUPT_BACKUPS_MAX] =
             backup->first_file;
@@ -265,7 +269,7 @@ static void sweep_obsolete(struct archive_job *job)
         job->maintenance.size_bytes -= MIN(listed->size_bytes, job->maintenance.size_bytes);
         removed_count += listed->object.kind != OBJECT_END;
     }
-    if (removed_count > 0) logger_info(job->logger, "removed old files", "count=%" PRIu64, removed_count);
+    if (removed_count > 0) logger_info(job->logger, "removed expired files", "count=%" PRIu64, removed_count);
 }
 
 /* ---- merge ---- */
@@ -276,7 +280,7 @@ static enum error remove_merged_singles(struct archive_job *job, struct archive_
     struct archive *archive = job->archive;
     enum error error = archive_read_object(archive, merged);
     if (error == ERR_CORRUPT_FILE) {
-        logger_warn(job->logger, "a merged file is corrupt, so the single files are kept", "reason=\"%s\"",
+        logger_warn(job->logger, "a merged file is corrupt, so the original change files are kept", "reason=\"%s\"",
                     archive->text);
         return ERR_OK;
     }

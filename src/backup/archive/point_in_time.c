@@ -221,7 +221,8 @@ static enum error replay_changes(struct replay *replay, const struct base_backup
         if (head->chain == number && !enter_next_chain(replay)) break;
         if (!replay_change_file(replay)) {
             char problem[80];
-            snprintf(problem, sizeof problem, "revision %" PRIu64 " doesn't fit the full copy", replay->revision);
+            snprintf(problem, sizeof problem, "revision %" PRIu64 " is inconsistent with the base backup",
+                     replay->revision);
             return archive_fail_object(archive, archive_object_of(OBJECT_CHANGES, number), problem);
         }
         replay->state->cluster_id = head->position.cluster_id;
@@ -323,18 +324,17 @@ static bool choose_chain_by_time(struct replay *replay, struct buffer *problem)
     replay->chain = chosen->chain;
     if (chosen->ends_with_clock_step) {
         char step[CALENDAR_TEXT_BYTES];
-        observer_warn(
-            archive->observer,
-            "the archiver's clock was stepped when it showed %s. If it was wrong until then, this is the state "
-            "of another time; check the result, or choose a revision",
-            format_time_ms(chosen->until_ms, step));
+        observer_warn(archive->observer,
+                      "the archiver's clock was stepped at %s. If it was wrong before the step, the restored state is "
+                      "from a different time; check the result, or choose a revision",
+                      format_time_ms(chosen->until_ms, step));
         return true;
     }
     for (const struct base_backup *earlier = backups; earlier->chain != chosen->chain; earlier++) {
         if (earlier->until_ms <= replay->before_ms + ARCHIVE_UNOBSERVED_MS_MAX) continue;
         observer_warn(archive->observer,
-                      "older files of the archive have later times, so the archiver's clock was wrong, then or at this "
-                      "time; check the result, or choose a revision");
+                      "older change files have later timestamps, so the archiver's clock was wrong at some point; "
+                      "check the result, or choose a revision");
         break;
     }
     return true;
@@ -353,8 +353,8 @@ static uint64_t choose_timeline_by_revision(const struct replay *replay)
             continue;
         if (chosen != 0) {
             observer_warn(archive->observer,
-                          "timelines %" PRIu64 " and %" PRIu64 " both have that revision, and this is timeline %" PRIu64
-                          "'s; --timeline chooses",
+                          "timelines %" PRIu64 " and %" PRIu64 " both have that revision; using timeline %" PRIu64
+                          " (select one with --timeline)",
                           timeline, chosen, chosen);
             break;
         }
@@ -376,30 +376,33 @@ static bool check_target_reached(const struct replay *replay, struct buffer *pro
         buffer_append_format(problem, "%s\n", archive->text);
     } else if (replay->end == REPLAY_ARCHIVE_END &&
                (by_revision || (by_time && archive->newest.position.cutoff_ms < replay->before_ms))) {
-        buffer_append_format(problem, "%s ends before that point\n", archive->location);
+        buffer_append_format(problem, "%s ends before the recovery target\n", archive->location);
     } else if (by_time && unobserved_ms > ARCHIVE_UNOBSERVED_MS_MAX && replay->next_ms != 0) {
-        buffer_append_format(problem,
-                             "no archiver saw the cluster from %s to %s. The archive has the changes of that time, "
-                             "but not their times; choose a revision instead\n",
-                             good, format_time_ms(replay->next_ms, next));
+        buffer_append_format(
+            problem,
+            "no archiver was connected to the cluster from %s to %s. The archive has the changes of that period, "
+            "but not their times; choose a revision instead\n",
+            good, format_time_ms(replay->next_ms, next));
     } else if (by_time ? unobserved_ms > ARCHIVE_UNOBSERVED_MS_MAX : by_revision && replay->end != REPLAY_REACHED) {
-        buffer_append_format(problem, "%s has a gap at that point; `coracle archive check` lists what it has\n",
-                             archive->location);
+        buffer_append_format(
+            problem, "%s has a gap at the recovery target; `coracle archive check` lists the restorable ranges\n",
+            archive->location);
     } else if (!by_time && replay->end == REPLAY_GAP && replay->has_skipped_backup) {
         buffer_append_format(problem,
-                             "the newest changes in %s can't be restored, since they have no intact full copy\n",
+                             "the newest changes in %s can't be restored, since they have no intact base backup\n",
                              archive->location);
     } else {
         if (by_time && unobserved_ms > ARCHIVE_EXACT_MS) {
-            observer_warn(archive->observer, "no archiver saw the cluster after %s, so later changes may be missing",
-                          good);
+            observer_warn(archive->observer,
+                          "no archiver was connected to the cluster after %s, so later changes may be missing", good);
         } else if (!by_time && replay->end == REPLAY_GAP) {
             observer_warn(archive->observer,
-                          "the changes after %s can't be restored, since their full copy wasn't made yet", good);
+                          "the changes after %s can't be restored, since their base backup hasn't been taken yet",
+                          good);
         }
         return true;
     }
-    buffer_append_format(problem, "the newest intact point before it is %s, which is revision %" PRIu64 "\n", good,
+    buffer_append_format(problem, "the newest restorable point before it is %s, which is revision %" PRIu64 "\n", good,
                          replay->revision);
     return false;
 }
@@ -418,11 +421,13 @@ static bool replay_best_backup(struct replay *replay, struct buffer *problem)
             return false;
         }
         replay->has_skipped_backup = true;
-        observer_warn(archive->observer, "%s; looking for an older full copy, whose users may differ", archive->text);
+        observer_warn(archive->observer, "%s; looking for an older base backup, whose users and roles may differ",
+                      archive->text);
     }
-    buffer_append_format(
-        problem, "%s has no intact full copy from before that point; `coracle archive check` lists what it has\n",
-        archive->location);
+    buffer_append_format(problem,
+                         "%s has no intact base backup from before the recovery target; "
+                         "`coracle archive check` lists the restorable ranges\n",
+                         archive->location);
     return false;
 }
 
@@ -531,7 +536,7 @@ uint64_t archive_state_time_ms(const struct archive_state *state)
 void archive_state_warn(const struct archive_state *state, const struct observer *observer)
 {
     if (state->has_old_users) {
-        observer_warn(observer, "users or roles were changed after the full copy, and these changes are missing");
+        observer_warn(observer, "users or roles changed after the base backup; those changes aren't restored");
     }
     if (state->guessed_lease_count > 0) {
         observer_warn(observer, "the archive lacks the TTL of %" PRIu64 " lease%s with keys, so it is set to %d s",

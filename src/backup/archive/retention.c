@@ -46,18 +46,18 @@ static const char *parse_retention_spans(const char *text, uint64_t copy_interva
         if (text == NULL || (text[0] != ',' && text[0] != '\0')) break;
 
         if (span->unit_ms == MINUTE_MS && copy_interval_ms >= HOUR_MS) {
-            return "has the unit m, which means minutes, but full copies are hours apart; for six months, write 26w";
+            return "has the unit m, which means minutes, but base backups are hours apart; for six months, write 26w";
         }
         if (out->span_count > 1 && span_ms(span) <= span_ms(span - 1)) {
-            return "has a time that isn't longer than the one before it, and so would keep nothing. The first time "
-                   "keeps every change; put the shortest first, as in 7d,4w";
+            return "has a duration that isn't longer than the previous one, and so would retain nothing. The first "
+                   "duration retains every change; put the shortest first, as in 7d,4w";
         }
         if (out->span_count > 1 && (backup_count += span->count) > SPAN_BACKUPS_MAX) {
-            return "asks for more than 1024 full copies; use a larger unit";
+            return "would retain more than 1024 base backups; use a larger unit";
         }
         if (text[0] == '\0') return NULL;
     }
-    return "isn't a list of up to four times with the units s, m, h, d or w, such as 7d,4w";
+    return "isn't a list of up to four durations with the units s, m, h, d or w, such as 7d,4w";
 }
 
 bool retention_parse(const char *text, uint64_t copy_interval_ms, struct retention *out,

@@ -106,7 +106,7 @@ static const char *check_newest_key(struct evidence *evidence, const Mvccpb__Key
         if (original->create_revision == newest->keys[i].created) {
             evidence->reaches_newest_key |= newest->keys[i].created == newest->keys[0].created;
         } else if (original->create_revision <= position->from) {
-            return "was created at another revision than the one that was copied";
+            return "has a different create revision than the key that was copied";
         }
     }
     return NULL;
@@ -130,7 +130,7 @@ static const char *check_key_pair(struct evidence *evidence, const Mvccpb__KeyVa
 
     if (original->mod_revision <= position->from &&
         !bytes_equal(proto_bytes(original->value), proto_bytes(copy->value)))
-        return "hasn't changed since the mirror's position, but has another value in the destination";
+        return "hasn't changed since the mirror's position, but has a different value in the destination";
     if (original->mod_revision == position->to && mirror_fingerprint(original) == position->last_change)
         evidence->reaches_newest_key = true;
     return check_newest_key(evidence, original);
@@ -159,8 +159,8 @@ static struct session *compare_all_keys(struct session *source, store_revision r
         buffer_append_format(reason, " %s", contradiction);
     } else if (failed == NULL && evidence.missing_count > 0 && !evidence.reaches_newest_key) {
         buffer_append_format(reason,
-                             "it lacks %" PRIu64 " of the destination's keys, and nothing shows that they were deleted "
-                             "rather than lost",
+                             "it lacks %" PRIu64 " of the destination's keys, and there is no evidence that they were "
+                             "deleted rather than lost",
                              evidence.missing_count);
     }
     key_pages_free(&originals);
@@ -296,7 +296,7 @@ static bool check_other_writes(struct mirror_run_state *mirror)
 
         buffer_append_string(&mirror->outcome->text, "other clients have written to the destination, and the key ");
         buffer_append_quoted(&mirror->outcome->text, proto_bytes(kv->key));
-        return stop_mirror(mirror, MIRROR_OTHER_WRITER, " may have their value");
+        return stop_mirror(mirror, MIRROR_OTHER_WRITER, " may hold one of their writes");
     }
     return true;
 }
@@ -328,8 +328,8 @@ static bool mirror_write_batch(struct mirror_run_state *mirror)
     const Etcdserverpb__TxnResponse *response = session_call(mirror->destination, ETCD_TXN, &request.base, 0);
     if (response == NULL) return shrink_batches(mirror, count, bytes);
     if (!response->succeeded) {
-        logger_warn(mirror->options->logger, "somebody else has changed the position", "remedy=\"%s\"",
-                    "unless the destination was wiped or restored, look for a second mirror");
+        logger_warn(mirror->options->logger, "another writer has changed the mirror's position", "remedy=\"%s\"",
+                    "unless the destination was wiped or restored, check for a second mirror");
         return false;
     }
 
@@ -481,7 +481,7 @@ static const Etcdserverpb__WatchResponse *copy_stream(struct mirror_run_state *m
 static void follow_changes(struct mirror_run_state *mirror)
 {
     store_revision copied = mirror->status.position.from;
-    logger_info(mirror->options->logger, "following the changes", "after_revision=%" PRId64, copied);
+    logger_info(mirror->options->logger, "mirroring changes", "after_revision=%" PRId64, copied);
 
     /* Start one revision early, since older etcd versions omit the deletions of the compacted revision. */
     struct session_stream *stream = mirror_history_watch(mirror->source, copied);
@@ -495,7 +495,7 @@ static void follow_changes(struct mirror_run_state *mirror)
     }
 
     if (end != NULL && end->compact_revision != 0) {
-        logger_warn(mirror->options->logger, "the source has compacted changes that aren't copied yet",
+        logger_warn(mirror->options->logger, "the source has compacted changes that weren't copied yet",
                     "compact_revision=%" PRId64, end->compact_revision);
         mirror->must_copy = true;
     } else if (end != NULL && !session_record_cancellation(mirror->source, ETCD_WATCH, NULL, end->cancel_reason)) {
@@ -518,7 +518,8 @@ static bool check_destination(struct mirror_run_state *mirror)
         return stop_mirror(mirror, MIRROR_WRONG_DESTINATION,
                            "the source is a mirror of the destination, which is in use");
     if (has_other_writer && status->written_at == 0)
-        return stop_mirror(mirror, MIRROR_WRONG_DESTINATION, "the destination has been used, and isn't a mirror");
+        return stop_mirror(mirror, MIRROR_WRONG_DESTINATION,
+                           "the destination has already been written to, and isn't a mirror");
     return true;
 }
 
@@ -551,8 +552,9 @@ static bool check_source(struct mirror_run_state *mirror)
     if (mirror->accept_token == NULL || strcmp(mirror->accept_token, outcome->token) != 0)
         return stop_mirror(mirror, MIRROR_OTHER_HISTORY, "");
 
-    logger_warn(mirror->options->logger, "overwriting the destination with another history, as requested",
-                "source=%" PRIx64, mirror->status.source_id);
+    logger_warn(mirror->options->logger,
+                "overwriting the destination from a source with a different history, as requested", "source=%" PRIx64,
+                mirror->status.source_id);
     buffer_clear(&outcome->text);
     begin_first_copy(&mirror->status);
     mirror->discards_other_writes = true;

@@ -260,7 +260,7 @@ static bool compare_lease(struct drill_comparison *comparison, const struct snap
     range.keys_only = true;
     const Etcdserverpb__RangeResponse *now = session_call(comparison->session, ETCD_RANGE, &range.base, 0);
     if (now != NULL && now->n_kvs > 0 && now->kvs[0]->mod_revision == item->mod_revision) {
-        record_drill_difference(comparison, item->key, "its lease has another TTL");
+        record_drill_difference(comparison, item->key, "its lease has a different TTL");
     }
     return now != NULL;
 }
@@ -481,7 +481,8 @@ static bool worker_claim_resources(struct worker *worker, uint64_t input_bytes)
     drill_directory_remove(&worker->directory);
 
     if (os_limit_growth(budget.heap_max_bytes, budget.file_max_bytes)) return true;
-    return drill_stop(&worker->result, DRILL_INCOMPLETE, ERR_IO, "it can't limit its own memory: %s", strerror(errno));
+    return drill_stop(&worker->result, DRILL_INCOMPLETE, ERR_IO, "can't set the drill's memory limit: %s",
+                      strerror(errno));
 }
 
 /* Returns NULL on failure, with worker->result set. */
@@ -523,7 +524,7 @@ static bool worker_check_origin(struct worker *worker, const struct archive_stat
 
     if (archive_state_cluster_id(state) != live->cluster_id) {
         return drill_stop(result, DRILL_FAILED, ERR_WRONG_CLUSTER,
-                          "the archive is of cluster %016" PRIx64 ", but this is cluster %016" PRIx64
+                          "the archive belongs to cluster %016" PRIx64 ", but this is cluster %016" PRIx64
                           "; check the target and --endpoints",
                           archive_state_cluster_id(state), live->cluster_id);
     }
@@ -690,7 +691,7 @@ static bool supervisor_must_abort(struct drill_result *result)
     sigpending(&pending);
     for (size_t i = 0; i < ARRAY_COUNT(stop_signals); i++) {
         if (!sigismember(&pending, stop_signals[i])) continue;
-        drill_stop(result, DRILL_INCOMPLETE, ERR_SHUTTING_DOWN, "it was interrupted");
+        drill_stop(result, DRILL_INCOMPLETE, ERR_SHUTTING_DOWN, "the drill was interrupted");
         return true;
     }
 
@@ -701,8 +702,7 @@ static bool supervisor_must_abort(struct drill_result *result)
     const char *shortage = drill_resources_shortage(&resources);
     if (shortage != NULL) {
         drill_stop(result, DRILL_INCOMPLETE, ERR_NO_SPACE,
-                   "%s is running low, and a node on this machine may need it; run the drill on another machine",
-                   shortage);
+                   "%s is running low, and a node on this host may need it; run the drill on another host", shortage);
     }
     return shortage != NULL;
 }
@@ -734,13 +734,13 @@ static void explain_lost_worker(int status, struct drill_result *out)
     int signal_number = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
     if (signal_number == SIGABRT || signal_number == SIGKILL) {
         drill_stop(out, DRILL_INCOMPLETE, ERR_NO_SPACE,
-                   "its process was ended by signal %d, probably for lack of memory; run it on another machine",
+                   "the drill was killed by signal %d, probably because it ran out of memory; run it on another host",
                    signal_number);
     } else if (signal_number != 0) {
-        drill_stop(out, DRILL_INCOMPLETE, ERR_INTERNAL, "its process was ended by signal %d (%s)", signal_number,
+        drill_stop(out, DRILL_INCOMPLETE, ERR_INTERNAL, "the drill was killed by signal %d (%s)", signal_number,
                    strsignal(signal_number));
     } else {
-        drill_stop(out, DRILL_INCOMPLETE, ERR_INTERNAL, "its process exited without a result");
+        drill_stop(out, DRILL_INCOMPLETE, ERR_INTERNAL, "the drill's worker process exited without a result");
     }
 }
 
@@ -749,7 +749,7 @@ void drill_run(const struct drill_options *options, struct drill_result *out)
     *out = (struct drill_result){.outcome = DRILL_INCOMPLETE};
     int pipe_fds[2];
     if (pipe2(pipe_fds, O_CLOEXEC) != 0) {
-        drill_stop(out, DRILL_INCOMPLETE, ERR_IO, "it can't create a pipe: %s", strerror(errno));
+        drill_stop(out, DRILL_INCOMPLETE, ERR_IO, "can't create a pipe: %s", strerror(errno));
         return;
     }
 
@@ -761,7 +761,7 @@ void drill_run(const struct drill_options *options, struct drill_result *out)
         sigprocmask(SIG_SETMASK, &mask_before, NULL);
         worker_main(options, supervisor, pipe_fds[1]);
     }
-    if (worker < 0) drill_stop(out, DRILL_INCOMPLETE, ERR_IO, "it can't start a process: %s", strerror(errno));
+    if (worker < 0) drill_stop(out, DRILL_INCOMPLETE, ERR_IO, "can't start a process: %s", strerror(errno));
     close(pipe_fds[1]);
 
     if (worker > 0) {

@@ -79,16 +79,17 @@ bool drill_budget_plan(const struct drill_resources *resources, uint64_t input_b
     if (out->memory_needed_bytes > memory_usable) {
         struct drill_pool pool = of_cgroup < of_machine ? resources->cgroup : resources->machine;
         snprintf(text, ERROR_TEXT_BYTES,
-                 "not enough memory: it needs about %" PRIu64 " MB%s, and leaves %" PRIu64
-                 " MB for a node, but %s has %" PRIu64 " MB available; run it on another machine",
+                 "not enough memory: the drill needs about %" PRIu64 " MB%s, and reserves %" PRIu64
+                 " MB for a node, but %s has %" PRIu64 " MB available; run it on another host",
                  megabytes(out->memory_needed_bytes), files_in_memory > 0 ? " with its files in a tmpfs (TMPDIR)" : "",
-                 megabytes(pool_reserve_bytes(pool, input_bytes)),
-                 of_cgroup < of_machine ? "its cgroup" : "the machine", megabytes(pool.free_bytes));
+                 megabytes(pool_reserve_bytes(pool, input_bytes)), of_cgroup < of_machine ? "its cgroup" : "the host",
+                 megabytes(pool.free_bytes));
         return false;
     }
     if (heap_needed > resources->process_free_bytes) {
         snprintf(text, ERROR_TEXT_BYTES,
-                 "not enough memory: it needs about %" PRIu64 " MB, but ulimit -d or -v leaves it %" PRIu64 " MB",
+                 "not enough memory: the drill needs about %" PRIu64 " MB, but ulimit -d or -v allows only %" PRIu64
+                 " MB",
                  megabytes(heap_needed), megabytes(resources->process_free_bytes));
         return false;
     }
@@ -97,7 +98,7 @@ bool drill_budget_plan(const struct drill_resources *resources, uint64_t input_b
     out->file_max_bytes = pool_usable_bytes(resources->disk, input_bytes);
     if (disk_needed <= out->file_max_bytes && out->file_max_bytes > 0) return true;
     snprintf(text, ERROR_TEXT_BYTES,
-             "not enough disk space: it needs about %" PRIu64 " MB, and leaves %" PRIu64
+             "not enough disk space: the drill needs about %" PRIu64 " MB, and reserves %" PRIu64
              " MB for a node, but %.200s has %" PRIu64 " MB free; set TMPDIR to another directory",
              megabytes(disk_needed), megabytes(pool_reserve_bytes(resources->disk, input_bytes)), resources->directory,
              megabytes(resources->disk.free_bytes));

@@ -45,11 +45,10 @@ static struct bytes password_hash(struct etcd_data_reader *reading, struct bytes
 {
     struct bytes encoded = proto_bytes(hash);
     if (encoded.size == 0 && password.len > 0) {
-        snprintf(
-            reading->error_text, ERROR_TEXT_BYTES,
-            "it doesn't have the newest password of the user \"%.*s\". Start this etcd once more, and use the file "
-            "that `etcdctl snapshot save` makes",
-            (int)(user.size < 100 ? user.size : 100), (const char *)user.data);
+        snprintf(reading->error_text, ERROR_TEXT_BYTES,
+                 "the database lacks the newest password of the user \"%.*s\". Start this etcd again, and use a backup "
+                 "from `etcdctl snapshot save`",
+                 (int)(user.size < 100 ? user.size : 100), (const char *)user.data);
     }
     buffer_clear(&reading->text);
     return base64_decode_any(encoded, &reading->text) ? buffer_bytes(&reading->text) : encoded;
@@ -201,8 +200,8 @@ static void apply_etcd_entry(struct etcd_data_reader *reading, const struct etcd
             unpack_entry(reading, &etcd_files__request_with_header__descriptor, entry);
         if (other != NULL && other->header == NULL) return; /* a request for etcd's separate v2 store */
         snprintf(reading->error_text, ERROR_TEXT_BYTES,
-                 "entry %" PRIu64 " of its log can't be read. Start this etcd once more, and use the file that "
-                 "`etcdctl snapshot save` makes",
+                 "entry %" PRIu64 " of its WAL can't be decoded. Start this etcd again, and use a backup from "
+                 "`etcdctl snapshot save`",
                  entry->index);
         return;
     }
@@ -248,20 +247,19 @@ static enum error replay_etcd_wal(struct etcd_data_reader *reading, struct bytes
     /* The first entry adds a member, so a database with keys has an index above 1. Index 1 therefore means that the
        index is missing. */
     if (reading->header->index == 1 && reading->header->position > 1) {
-        snprintf(reading->error_text, ERROR_TEXT_BYTES,
-                 "it doesn't say which entries of the log it has: it is damaged");
+        snprintf(reading->error_text, ERROR_TEXT_BYTES, "the database is corrupt: it has no consistent index");
         return ERR_CORRUPT_FILE;
     }
     if (reading->next_index <= wal->snapshot_index) {
         snprintf(reading->error_text, ERROR_TEXT_BYTES,
-                 "it ends at entry %" PRIu64 ", but the log says that it has all entries up to %" PRIu64
-                 ": the member was stopped while it caught up. Use the data of another member",
+                 "the database ends at entry %" PRIu64 ", but the WAL records a snapshot at entry %" PRIu64
+                 ": the member was stopped while catching up. Use the data of another member",
                  reading->next_index - 1, wal->snapshot_index);
         return ERR_CORRUPT_FILE;
     }
     if (wal->count > 0 && wal->entries[0].index > reading->next_index) {
         snprintf(reading->error_text, ERROR_TEXT_BYTES,
-                 "its log begins at entry %" PRIu64 ", but the database needs entry %" PRIu64, wal->entries[0].index,
+                 "its WAL starts at entry %" PRIu64 ", but the database needs entry %" PRIu64, wal->entries[0].index,
                  reading->next_index);
         return ERR_CORRUPT_FILE;
     }
@@ -289,7 +287,7 @@ static enum error map_file(const char *path, struct mapped_file *out, char text[
     bool ok = file >= 0 && fstat(file, &status) == 0;
     if (ok && flock(file, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
         snprintf(text, ERROR_TEXT_BYTES,
-                 "%.500s is used by an etcd; stop it, or use the file that `etcdctl snapshot save` makes", path);
+                 "%.500s is in use by an etcd; stop it, or use a backup from `etcdctl snapshot save`", path);
         return ERR_LOCKED;
     }
     if (ok && status.st_size > 0) {
@@ -372,11 +370,11 @@ static enum error read_etcd_wal(const char *directory, struct mapped_file **file
     int count = scandir(directory, &names, is_wal_file, alphasort);
     enum error error = ERR_OK;
     if (count <= 0) {
-        snprintf(
-            text, ERROR_TEXT_BYTES,
-            "the etcd's log, which has its newest writes, can't be read: %.400s: %s. If the etcd ran with --wal-dir, "
-            "make a link at this path to that directory. If the log is lost, copy snap/db elsewhere, and use that file",
-            directory, count < 0 ? strerror(errno) : "there is no file of the log");
+        snprintf(text, ERROR_TEXT_BYTES,
+                 "etcd's WAL, which has its newest writes, can't be read: %.400s: %s. If etcd ran with --wal-dir, "
+                 "create a symlink from this path to that directory. If the WAL is lost, copy snap/db elsewhere, "
+                 "and use that file",
+                 directory, count < 0 ? strerror(errno) : "there are no WAL files");
         error = ERR_NO_FILE;
     }
     *files = mem_alloc_zero(((size_t)(count > 0 ? count : 0) + 1) * sizeof **files);

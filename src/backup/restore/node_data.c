@@ -517,7 +517,7 @@ static void find_segments(struct node_data_reader *reading)
     disk_list(reading->disk, reading->config->log_directory, visit_segment, reading);
     slots_file_read(reading->disk, reading->config->log_metadata_file, &file);
     if (wal_metadata_decode(buffer_bytes(&file), &metadata, &generation, corruption) != ERR_OK) {
-        buffer_append_string(missing, "log: its metadata, so newer segments may be missing, too\n");
+        buffer_append_string(missing, "log: the metadata can't be read, so newer segments may be missing, too\n");
         metadata = (struct wal_metadata){.last_segment = 0};
     } else if (reading->log_id == 0) {
         reading->identity = metadata.identity;
@@ -814,7 +814,7 @@ enum error node_data_read(const struct config *config, snapshot_chunk_consumer *
     enum error error = report->lacks_state ? ERR_WITNESS : replay_and_write(&reading, text);
     observer_progress_end(observer);
     if (report->lacks_state) {
-        disk_text_copy(text, "these are the files of a witness that has dropped a part of its log, so they don't hold "
+        disk_text_copy(text, "these are the files of a witness that has dropped part of its log, so they don't contain "
                              "the data. Use the files of a data member, a backup or an archive");
     }
     wal_salvage_free(reading.salvage);

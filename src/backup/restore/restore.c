@@ -149,7 +149,8 @@ static bool write_empty_sessions(struct restore *restore, struct bytes payload)
     reader_u32(&reader); /* the number of sessions */
     uint64_t history_bytes_budget = reader_u64(&reader);
     if (reader.failed || version != 1) {
-        disk_text_copy(restore->disk->error_text, "the backup has sessions in a format that this version doesn't know");
+        disk_text_copy(restore->disk->error_text,
+                       "the backup's command sessions have a format that this version doesn't support");
         return false;
     }
     buffer_append_u32(&kept, version);
@@ -325,7 +326,7 @@ enum error restore_check_destination(const struct config *config, char text[stat
     os_disk_destroy(&disk);
     if (!used) return ERR_OK;
 
-    disk_text_format(text, "there are data of a node already (%s, %s, %s); move them away, or give another --data-dir",
+    disk_text_format(text, "a node's data already exists (%s, %s, %s); move it away, or use another --data-dir",
                      config->raft_state_file, config->log_directory, config->snapshot_directory);
     return ERR_EXISTS;
 }
@@ -357,14 +358,15 @@ static enum error write_node_files(struct restore *restore, char text[static ERR
 static void warn_of_missing_data(const struct restore_request *request, const struct snapshot_summary *summary)
 {
     if (summary->lacks_users) {
-        observer_warn(request->observer,
-                      "%s has no users and roles, since a user without the role root saved it. Create them, and run "
-                      "`coracle auth enable`; until then, authentication is off",
-                      request->source);
+        observer_warn(
+            request->observer,
+            "%s has no users and roles, since it was saved by a user without the root role. Create them, and run "
+            "`coracle auth enable`; until then, authentication is off",
+            request->source);
     }
     if (summary->lacks_log) {
         observer_warn(request->observer,
-                      "%s isn't a backup, but a member's own file without its log, so the newest writes may be "
+                      "%s isn't a backup, but an etcd member's database without its WAL, so the newest writes may be "
                       "missing. If you still have that member's data directory, restore from that directory",
                       request->source);
     }

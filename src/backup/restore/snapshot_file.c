@@ -61,7 +61,7 @@ static enum error consume_file_chunks(struct snapshot_file_reader *reading)
     if (error == ERR_NOT_READY) return ERR_OK;
     if (error == ERR_CORRUPT_FILE && reading->summary->chunk_count == 0) {
         return fail_as_corrupt_at(reading, 0,
-                                  "this is neither a snapshot nor a backup of an etcd, or its beginning is damaged");
+                                  "this is neither a snapshot nor an etcd backup, or its header is corrupt");
     }
     fail_as_corrupt_at(reading, snapshot_reader_offset(reading->reader), snapshot_reader_corruption(reading->reader));
     return error;
@@ -74,14 +74,16 @@ static enum error check_backup_trailer(struct snapshot_file_reader *reading, uin
     uint64_t end = snapshot_reader_offset(reading->reader), sha_at = reading->size_bytes - SHA256_BYTES;
     if (end == reading->size_bytes) return ERR_OK;
     uint64_t aligned = (end + SNAPSHOT_COPY_ALIGNMENT - 1) / SNAPSHOT_COPY_ALIGNMENT * SNAPSHOT_COPY_ALIGNMENT;
-    if (!reading->is_backup || sha_at != aligned) return fail_as_corrupt_at(reading, end, "bytes follow the end");
+    if (!reading->is_backup || sha_at != aligned)
+        return fail_as_corrupt_at(reading, end, "unexpected data after the end of the snapshot");
     uint8_t digest[SHA256_BYTES];
     digest_get(reading->sha, digest, sizeof digest);
     for (size_t i = 0; i < block.size; i++) {
         uint64_t at = offset + i;
         if (at < end) continue;
         if (block.data[i] == (at < sha_at ? 0 : digest[at - sha_at])) continue;
-        return fail_as_corrupt_at(reading, at, at < sha_at ? "bytes follow the end" : "the SHA-256 doesn't match");
+        return fail_as_corrupt_at(
+            reading, at, at < sha_at ? "unexpected data after the end of the snapshot" : "the SHA-256 doesn't match");
     }
     return ERR_OK;
 }
@@ -121,7 +123,7 @@ static enum error read_file_blocks(struct snapshot_file_reader *reading, struct 
     }
     reading->summary->size_bytes = offset;
     reading->summary->snapshot_bytes = snapshot_reader_offset(reading->reader);
-    if (error == ERR_OK && !reading->ended) error = fail_as_corrupt_at(reading, offset, "the file ends early");
+    if (error == ERR_OK && !reading->ended) error = fail_as_corrupt_at(reading, offset, "the file is truncated");
     digest_free(reading->sha);
     mem_free(block);
     return error;

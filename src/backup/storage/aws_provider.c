@@ -241,8 +241,8 @@ enum error aws_provider_choose(const struct aws_config *config, struct aws_provi
     const char *imds_disabled = aws_variable("AWS_EC2_METADATA_DISABLED");
     if (imds_disabled != NULL && strcasecmp(imds_disabled, "false") == 0) return choose_imds(config, out, text);
     return storage_fail(text, ERR_CONFIG,
-                        "there are no credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, or "
-                        "for the role of an EC2 instance AWS_EC2_METADATA_DISABLED=false");
+                        "no AWS credentials found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, or "
+                        "AWS_EC2_METADATA_DISABLED=false to use an EC2 instance's role");
 }
 
 /* ---- parsing credentials ---- */
@@ -299,7 +299,7 @@ void aws_redact(char *message, size_t size, const char *secret)
     size_t secret_size = strlen(secret), part_size = MIN(secret_size, REDACTED_PART_BYTES);
     for (size_t at = 0; secret_size >= SECRET_BYTES_MIN && at + part_size <= strlen(message); at++) {
         if (memmem(secret, secret_size, message + at, part_size) == NULL) continue;
-        snprintf(message, size, "its message repeats a secret");
+        snprintf(message, size, "message redacted, since it contains a secret");
         return;
     }
 }

@@ -86,7 +86,7 @@ static enum error bucket_list(struct storage *storage, const char *prefix, const
         enum error error = send_with_query(bucket, &request, &query, text);
         if (error != ERR_OK || paging.token[0] == '\0') return error;
     }
-    return storage_fail(text, ERR_IO, "the listing doesn't end; give the archive a prefix of its own");
+    return storage_fail(text, ERR_IO, "the listing has too many objects; give the archive its own prefix");
 }
 
 static enum error bucket_read(struct storage *storage, const char *name, struct storage_sink *sink, char *text)
@@ -107,7 +107,7 @@ static enum error test_conditional_writes(struct bucket *bucket, char *text)
     if (error == ERR_OK) {
         return storage_fail(text, ERR_CONFIG,
                             "the server ignores If-None-Match, so archivers could overwrite each other's files; use a "
-                            "server that has conditional writes, or a directory");
+                            "server that supports conditional writes, or a directory");
     }
     bucket->is_tested = error == ERR_EXISTS;
     return bucket->is_tested ? ERR_OK : error;
@@ -242,7 +242,7 @@ enum error bucket_open(const char *path, struct storage **out, char *text)
     size_t prefix_size = strlen(prefix);
     if (!is_plain_path(path) || name_size >= sizeof name || prefix_size + 1 >= sizeof bucket.key_prefix) {
         return storage_fail(text, ERR_CONFIG,
-                            "the form is s3://BUCKET/PREFIX, with letters, digits, '-', '_' and '.' between slashes");
+                            "expected s3://BUCKET/PREFIX, with only letters, digits, '-', '_' and '.' between slashes");
     }
     snprintf(name, sizeof name, "%.*s", (int)name_size, path);
     memcpy(bucket.key_prefix, prefix, prefix_size);

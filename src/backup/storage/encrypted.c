@@ -145,7 +145,7 @@ struct opening {
 
 static enum error fail_as_corrupt(char *text)
 {
-    return storage_fail(text, ERR_CORRUPT_FILE, "the file was cut, changed or renamed after it was encrypted");
+    return storage_fail(text, ERR_CORRUPT_FILE, "the file was truncated, modified or renamed after it was encrypted");
 }
 
 static enum error check_header(struct opening *opening, char *text)
@@ -162,9 +162,10 @@ static enum error check_header(struct opening *opening, char *text)
         return fail_as_corrupt(text);
     }
     opening->is_foreign = true;
-    return storage_fail(text, ERR_CONFIG, "%s",
-                        has_magic ? "the file was encrypted with another key; give --key-file the archive's key"
-                                  : "the file isn't encrypted; leave out --key-file, or use a new target to encrypt");
+    return storage_fail(
+        text, ERR_CONFIG, "%s",
+        has_magic ? "the file was encrypted with another key; pass the archive's key with --key-file"
+                  : "the file isn't encrypted; omit --key-file, or use a new target for an encrypted archive");
 }
 
 static enum error open_chunk(struct opening *opening, char *text)
@@ -241,7 +242,7 @@ static enum error encrypted_read(struct storage *storage, const char *name, stru
     if (proof_error != ERR_OK) return proof_error;
     if (!encrypted->is_key_verified) return error;
     return storage_fail(text, ERR_CORRUPT_FILE,
-                        "the file isn't encrypted with this key, as others are; it was replaced");
+                        "unlike the archive's other files, this file isn't encrypted with this key; it was replaced");
 }
 
 static enum error encrypted_list(struct storage *storage, const char *prefix, const char *after,
@@ -278,9 +279,9 @@ static enum error read_archive_key(const char *path, uint8_t secret[static AEAD_
         if (!isspace((unsigned char)digits[i])) digits[digit_count++] = (char)tolower((unsigned char)digits[i]);
     }
     if (size == sizeof digits || !hex_decode(bytes_of(digits, digit_count), secret, AEAD_KEY_BYTES)) {
-        return storage_fail(text, ERR_CONFIG,
-                            "the key file %.200s must have 64 hexadecimal digits; `openssl rand -hex 32` makes a key",
-                            path);
+        return storage_fail(
+            text, ERR_CONFIG,
+            "the key file %.200s must have 64 hexadecimal digits; generate a key with `openssl rand -hex 32`", path);
     }
     return ERR_OK;
 }
@@ -296,9 +297,9 @@ static enum error check_key_file(const struct encrypted *encrypted, char *text)
     uint8_t secret[AEAD_KEY_BYTES];
     enum error error = read_archive_key(encrypted->key_file, secret, text);
     if (error == ERR_OK && memcmp(secret, encrypted->secret, sizeof secret) != 0) {
-        error = storage_fail(text, ERR_CONFIG,
-                             "the key file %.200s has another key now; put the old one back, or use a new target",
-                             encrypted->key_file);
+        error =
+            storage_fail(text, ERR_CONFIG, "the key in %.200s has changed; restore the old key, or use a new target",
+                         encrypted->key_file);
     }
     explicit_bzero(secret, sizeof secret);
     return error;

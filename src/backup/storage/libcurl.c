@@ -16,7 +16,7 @@ static char load_problem[256]; /* "" if the library is ready */
 static void *find_function(void *library, const char *name)
 {
     void *function = dlsym(library, name);
-    if (function == NULL) snprintf(load_problem, sizeof load_problem, "it has no %s", name);
+    if (function == NULL) snprintf(load_problem, sizeof load_problem, "it lacks %s", name);
     return function;
 }
 #endif
@@ -73,7 +73,8 @@ enum error libcurl_perform(CURL *curl, const char *server, const char *ca_bundle
 
     const char *cause = details[0] != '\0' ? details : libcurl.easy_strerror(code);
     if (code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE) {
-        return storage_fail(text, ERR_CONFIG, "%s: %s; name the server's CA in AWS_CA_BUNDLE", server, cause);
+        return storage_fail(text, ERR_CONFIG, "%s: %s; set AWS_CA_BUNDLE to the server's CA certificate", server,
+                            cause);
     }
     if (code == CURLE_URL_MALFORMAT) return storage_fail(text, ERR_CONFIG, "%s: %s; check the URL", server, cause);
     return storage_fail(text, ERR_NETWORK, "%s: %s; check the server and the network", server, cause);

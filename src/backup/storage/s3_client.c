@@ -418,8 +418,8 @@ static enum error exchange_perform(struct exchange *exchange)
     return error == ERR_OK ? ERR_OK : storage_fail(exchange->text, error, "%s", text);
 }
 
-#define REMEDY_SPACE "make room in the bucket, or keep less with --keep"
-#define REMEDY_LOCKED "it can be removed when its retention has expired"
+#define REMEDY_SPACE "free up space in the bucket, or lower --keep"
+#define REMEDY_LOCKED "the object can be removed once its Object Lock retention has expired"
 #define REMEDY_LATER "try again later"
 
 /* An error response is classified by the first row that matches a substring of its message; failing that, of its code;
@@ -446,10 +446,10 @@ static const struct s3_error_class {
     {NULL, "NoSuchUpload", 0, ERR_IO, "the server has dropped the upload; try again"},
     {NULL, "PreconditionFailed", 412, ERR_EXISTS, ""},
     {NULL, "AuthorizationHeaderMalformed", 301, ERR_CONFIG, "set AWS_REGION to the bucket's region"},
-    {NULL, "NotImplemented", 501, ERR_CONFIG, "use a server that has conditional writes (If-None-Match)"},
+    {NULL, "NotImplemented", 501, ERR_CONFIG, "use a server that supports conditional writes (If-None-Match)"},
     {NULL, "InvalidObjectState", 0, ERR_CONFIG, "restore the object from its cold storage class"},
 
-    {NULL, "RequestTimeTooSkewed", 0, ERR_NETWORK, "set this machine's clock"},
+    {NULL, "RequestTimeTooSkewed", 0, ERR_NETWORK, "correct this host's clock"},
     {NULL, "RequestTimeout", 408, ERR_NETWORK, "check the network"},
     {NULL, "IncompleteBody", 0, ERR_NETWORK, "check the network"},
     {NULL, "SHA256Mismatch", 0, ERR_NETWORK, "check the network"},
@@ -523,7 +523,7 @@ static enum error explain_s3_error(struct exchange *exchange, long status)
     struct s3_error_class rejection = classify_s3_error(exchange->request, status, code, message);
     if (rejection.error == ERR_NO_FILE) return ERR_NO_FILE;
     if ((status == 400 || status == 401 || status == 403) && correct_clock(exchange)) {
-        rejection = (struct s3_error_class){.error = ERR_NETWORK, .remedy = "set this machine's clock"};
+        rejection = (struct s3_error_class){.error = ERR_NETWORK, .remedy = "correct this host's clock"};
     }
     exchange->is_denied = rejection.error == ERR_NO_PERMISSION;
 
@@ -556,8 +556,8 @@ static enum error exchange_attempt(struct exchange *exchange)
     uint64_t first, total;
     if ((request->sink != NULL && (!response_range(exchange, &first, &total) || exchange->delivered_bytes < total)) ||
         (request->accept != NULL && !request->accept(request->user, response))) {
-        return storage_fail(exchange->text, ERR_NETWORK,
-                            "%s sent a response that is cut or malformed; check the server", exchange->client->url);
+        return storage_fail(exchange->text, ERR_NETWORK, "%s sent a truncated or malformed response; check the server",
+                            exchange->client->url);
     }
     strcpy(request->response_etag, response_header(exchange, "etag"));
     strcpy(request->response_marker, response_header(exchange, MARKER_HEADER));

@@ -50,7 +50,7 @@ enum error storage_fail_system(char *text, const char *what)
     int number = errno;
     const char *cause = strerror(number);
     if (number == ENOSPC || number == EDQUOT) {
-        return storage_fail(text, ERR_NO_SPACE, "%s: %s; make room on this disk", what, cause);
+        return storage_fail(text, ERR_NO_SPACE, "%s: %s; free up space on this disk", what, cause);
     }
     if (number == EROFS) {
         return storage_fail(text, ERR_NO_PERMISSION, "%s: %s; check the mount, and a service's ReadWritePaths=", what,

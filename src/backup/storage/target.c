@@ -46,7 +46,7 @@ enum error target_open(const char *location, const struct target_options *option
         error = bucket_open(location + 5, &target->storage, text);
     } else if (location[0] == '\0' || strstr(location, "://") != NULL) {
         error = storage_fail(text, ERR_CONFIG,
-                             "this kind of target isn't supported; name a directory or s3://BUCKET/PREFIX");
+                             "this kind of target isn't supported; specify a directory or s3://BUCKET/PREFIX");
     } else {
         error = directory_open(location, options->writes, &target->storage, text);
     }
@@ -124,10 +124,10 @@ static enum error download_write(struct storage_sink *sink, struct bytes piece, 
         download->start[download->size_bytes + i] = piece.data[i];
     }
     if (download->lacks_key && memcmp(download->start, ENCRYPTED_MAGIC, sizeof download->start) == 0) {
-        return storage_fail(text, ERR_CONFIG, "the file is encrypted; name the archive's key with --key-file");
+        return storage_fail(text, ERR_CONFIG, "the file is encrypted; pass the archive's key with --key-file");
     }
     if (piece.size > download->bytes_max - download->size_bytes) {
-        return storage_fail(text, ERR_CORRUPT_FILE, "the file is larger than such a file can be; it was replaced");
+        return storage_fail(text, ERR_CORRUPT_FILE, "the file is larger than expected; it was replaced");
     }
     download->size_bytes += piece.size;
     if (download->buffer == NULL) return download->next->write(download->next, piece, text);
@@ -210,7 +210,7 @@ static enum error upload_read(struct storage_source *source, uint64_t offset, ui
     for (size_t done = 0; done < size;) {
         ssize_t count = pread(upload->fd, data + done, size - done, (off_t)(offset + done));
         if (count == 0) errno = ENODATA;
-        if (count <= 0 && errno != EINTR) return storage_fail_system(text, "reading the local copy");
+        if (count <= 0 && errno != EINTR) return storage_fail_system(text, "reading the temporary file");
         if (count > 0) done += (size_t)count;
     }
     return ERR_OK;
@@ -233,7 +233,7 @@ enum error target_create(struct target *target, const char *name, struct bytes c
 enum error target_create_from_fd(struct target *target, const char *name, int fd, char text[static ERROR_TEXT_BYTES])
 {
     struct stat status;
-    enum error error = fstat(fd, &status) == 0 ? ERR_OK : storage_fail_system(text, "reading the local copy");
+    enum error error = fstat(fd, &status) == 0 ? ERR_OK : storage_fail_system(text, "reading the temporary file");
     if (error == ERR_OK) {
         struct upload upload = {.source = {(uint64_t)status.st_size, upload_read}, .fd = fd};
         error = create_target_file(target, name, &upload.source, text);

@@ -89,7 +89,7 @@ static void print_spans(const struct archive *archive, const struct archive_span
             printf(" timeline %" PRIu64, span->timeline);
             if (span->cluster_id != 0) printf(", of cluster %016" PRIx64, span->cluster_id);
             if (span->timeline != archive->newest.timeline)
-                printf("; kept until the archiver gets --expire-timeline=%" PRIu64, span->timeline);
+                printf("; kept until the archiver is run with --expire-timeline=%" PRIu64, span->timeline);
             putchar('\n');
         } else if (span->gap != NULL) {
             printf("    gap: %s\n", span->gap);
@@ -103,25 +103,26 @@ static void print_spans(const struct archive *archive, const struct archive_span
 static void print_check_text(const struct archive *archive, const struct archive_check *check)
 {
     const struct change_header *newest = &archive->newest;
-    printf("%s: %" PRIu64 " intact file%s, %.1f MB, %zu full cop%s\n", archive->location, check->file_count,
+    printf("%s: %" PRIu64 " intact file%s, %.1f MB, %zu base backup%s\n", archive->location, check->file_count,
            cli_plural(check->file_count), (double)check->size_bytes / 1e6, archive->catalog.count,
-           archive->catalog.count == 1 ? "y" : "ies");
+           archive->catalog.count == 1 ? "" : "s");
     puts(check->spans.count > 0 ? "These points in time can be restored:"
-                                : "Nothing can be restored: no full copy is intact.");
+                                : "Nothing can be restored: no base backup is intact.");
     print_spans(archive, &check->spans);
-    if (check->gap_after != NULL) printf("    gap: %s, and no intact full copy follows\n", check->gap_after);
-    if (check->untimed.count > 0) puts("These only by revision, since their times aren't known:");
+    if (check->gap_after != NULL) printf("    gap: %s, and no intact base backup follows\n", check->gap_after);
+    if (check->untimed.count > 0) puts("These can be restored only by revision, since their times are unknown:");
     print_spans(archive, &check->untimed);
 
     char last[CALENDAR_TEXT_BYTES];
     uint64_t now_ms = (uint64_t)time(NULL) * 1000;
     timestamp_format((int64_t)(newest->position.cutoff_ms / 1000), last);
     if (newest->position.cutoff_ms > now_ms + ARCHIVE_HEARTBEAT_MS) {
-        printf("The newest file is from the future, %s: the archiver's clock is wrong, or this machine's.\n", last);
+        printf("The newest file is dated in the future, %s: the archiver's clock or the local clock is wrong.\n", last);
     } else if (newest->is_last) {
         printf("The archiver was stopped at %s.\n", last);
     } else if (now_ms > newest->position.cutoff_ms + newest->heartbeat_ms + ARCHIVE_HEARTBEAT_MS) {
-        printf("No file is newer than %s: the archiver was killed or cut off, or newer files were removed.\n", last);
+        printf("No file is newer than %s: the archiver was killed or disconnected, or newer files were removed.\n",
+               last);
     }
 
     if (check->corrupt_count == 0) return;
@@ -155,8 +156,8 @@ static int archive_check_command(const char *location, const char *key_file, boo
 
 #define ARCHIVE_DRILL_HELP                                                                                             \
     "With --restore, it runs a restore drill instead: it restores the newest state in $TMPDIR or /var/tmp,\n"          \
-    "and compares every key with the live cluster at that revision. It starts only if there is memory and\n"           \
-    "disk space to spare for a node on the same machine. `coracle doctor` and the metrics get the result.\n"           \
+    "and compares every key with the live cluster at that revision. It starts only if enough memory and\n"             \
+    "disk space would remain for a node on the same host. `coracle doctor` and the metrics show the result.\n"         \
     "Exit code 1: the drill failed or couldn't run; 4: the cluster didn't respond. The flags of\n"                     \
     "`coracle archive` are accepted, so that both commands can share their settings.\n"
 
@@ -196,7 +197,7 @@ static void drill_print_pass(const struct drill_result *result)
     char time[CALENDAR_TEXT_BYTES], size[CLI_SIZE_TEXT_BYTES];
     printf("restore drill passed: revision %" PRId64 ", with all changes from before %s\n", result->revision,
            timestamp_format((int64_t)(result->time_ms / 1000), time));
-    printf("  equal to the cluster: %" PRIu64 " key%s, %" PRIu64 " lease%s\n", equal_count, cli_plural(equal_count),
+    printf("  matching the cluster: %" PRIu64 " key%s, %" PRIu64 " lease%s\n", equal_count, cli_plural(equal_count),
            tally->lease_count, cli_plural(tally->lease_count));
     if (tally->skipped_count > 0) {
         printf("  not compared: %" PRIu64
@@ -242,7 +243,8 @@ static int archive_drill(const char *location, const char *key_file, const struc
         drill_print_failure(&result);
     }
     if (report_error != ERR_OK && report_error != ERR_UNSUPPORTED) {
-        observer_warn(cli_observer(), "`coracle doctor` won't know this result: %s", text);
+        observer_warn(cli_observer(), "can't report the result to the cluster, so `coracle doctor` won't show it: %s",
+                      text);
     }
 
     if (result.outcome == DRILL_PASSED) return CLI_OK;
@@ -284,7 +286,7 @@ static void append_archive_status(struct buffer *out, const json_t *archive)
     buffer_append_format(out, "%s\n  state  %s", json_get_text(archive, "target"), json_get_text(archive, "state"));
     const json_t *age = json_object_get(archive, "safe_age_seconds"), *drill = json_object_get(archive, "drill");
     if (age != NULL) {
-        buffer_append_string(out, ", last safe ");
+        buffer_append_string(out, ", last up to date ");
         append_relative_time(out, age);
     }
     append_problem_suffix(out, archive);
@@ -329,7 +331,7 @@ static int archive_list_command(int argument_count, char **arguments)
     const struct option_table table = {
         .usage = "coracle archive list [flags]",
         .description =
-            "Lists the archives that the cluster remembers, with their restore drills, and its last backup.\n",
+            "Lists the archives that the cluster has recorded, with their restore drills, and its last backup.\n",
         .examples = "  coracle archive list\n",
         .rows = rows,
         .row_count = ARRAY_COUNT(rows),
@@ -388,10 +390,10 @@ static int archive_forget_command(int argument_count, char **arguments)
     const struct option_table table = {
         .usage = "coracle archive forget [TARGET] [flags]",
         .description =
-            "Makes the cluster forget an archive that is no longer in use, which ends its warnings and alerts.\n"
-            "No file is deleted. TARGET is a name from `coracle archive list`, or a directory on this machine.\n"
-            "Stop its archiver first, or it will report again. With authentication, this needs the role root.\n"
-            "Prints what the cluster still remembers.\n",
+            "Removes the cluster's record of an archive that is no longer in use, which stops its warnings and\n"
+            "alerts. No file is deleted. TARGET is a name from `coracle archive list`, or a local directory.\n"
+            "Stop its archiver first, or it will register again. With authentication, this needs the root role.\n"
+            "Prints the remaining records.\n",
         .examples = "  coracle archive forget s3://backups/coracle\n"
                     "  coracle archive forget --last-backup\n",
         .rows = rows,
@@ -402,7 +404,7 @@ static int archive_forget_command(int argument_count, char **arguments)
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &target, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
     if ((target != NULL) == is_last_backup || (target != NULL && target[0] == '\0')) {
-        return cli_fail(CLI_USAGE, "give either a TARGET from `coracle archive list`, or --last-backup");
+        return cli_fail(CLI_USAGE, "specify either a TARGET from `coracle archive list`, or --last-backup");
     }
     struct session *session = remote_connect(&remote, false);
     if (session == NULL) return CLI_USAGE;
@@ -453,8 +455,8 @@ static int parse_archive_check(int argument_count, char **arguments, const struc
     const struct option_table table = {
         .usage = "coracle archive check TARGET [flags]",
         .description =
-            "Reads every file of an archive, and says from when to when it can be restored. Names each gap,\n"
-            "and each file that is corrupt or missing. Exit code 1: there is such a file, or nothing\n"
+            "Reads every file of an archive, and prints the time ranges that can be restored, the gaps, and\n"
+            "the files that are corrupt or missing. Exit code 1: a file is corrupt or missing, or nothing\n"
             "can be restored.\n\n" ARCHIVE_DRILL_HELP,
         .examples = "  coracle archive check /backup/coracle\n"
                     "  coracle archive check s3://backups/coracle --restore --endpoints=10.0.0.1:7777\n",
@@ -498,25 +500,24 @@ int archive_command(int argument_count, char **arguments)
     struct remote_options remote = remote_options_default();
     const char *keep = "7d,4w", *copy_every = "1d", *interval = "1s";
     const struct option_row rows[] = {
-        OPT_TEXT(
-            "keep", &keep, "TIME,…",
-            "Keep every point in time of the first span. For each further one, keep one full copy per unit: 4w is one "
-            "for each of four weeks. The units are s, m, h, d and w. Only time in which an archiver runs counts, and "
-            "the newest full copy always stays."),
+        OPT_TEXT("keep", &keep, "TIME,…",
+                 "Retention. Every point in time is kept for the first period. Each further period keeps one base "
+                 "backup per "
+                 "unit: 4w keeps one for each of four weeks. The units are s, m, h, d and w. Only time during which an "
+                 "archiver runs counts, and the newest base backup is always kept."),
         OPT_TEXT("copy-every", &copy_every, "TIME",
-                 "Make a full copy this often. A restore reads all changes since the last one."),
-        OPT_TEXT(
-            "interval", &interval, "TIME",
-            "Write changes this often, from 1s to 1h. That much can be lost; all requests to the target become rarer "
-            "by the same factor."),
+                 "Take a base backup this often. A restore replays all changes since the last one."),
+        OPT_TEXT("interval", &interval, "TIME",
+                 "Write changes this often, from 1s to 1h. This bounds the data loss. A longer interval proportionally "
+                 "reduces the requests to the target."),
         OPT_NUMBER(
             "new-timeline", &archiver->new_timeline, "N",
             "Let a restored cluster continue the archive of the cluster that it replaces, as timeline N. The archiver "
-            "names N when it rejects the cluster.",
+            "prints N when it rejects the cluster.",
             .low = 2, .high = ARCHIVE_NUMBER_MAX),
         OPT_NUMBER("expire-timeline", &archiver->retention.released_timeline, "N",
-                   "Let --keep apply to timelines up to N. Without this, a timeline that has ended is kept for ever.",
-                   .low = 1, .high = ARCHIVE_NUMBER_MAX),
+                   "Apply --keep to timelines up to N. Otherwise earlier timelines are kept forever.", .low = 1,
+                   .high = ARCHIVE_NUMBER_MAX),
         ARCHIVE_KEY_ROW(&options.key_file),
         OPT_TEXT("metrics-file", &options.metrics_file, "PATH",
                  "Write metrics to this file each second, for the textfile collector of Prometheus's node exporter."),
@@ -528,18 +529,18 @@ int archive_command(int argument_count, char **arguments)
     const struct option_table table = {
         .usage = "coracle archive TARGET [flags]",
         .description =
-            "Keeps a backup that loses seconds: a full copy each day, and each second the changes since.\n"
-            "TARGET is a directory or s3://BUCKET/PREFIX. The cluster may also be an etcd.\n\n"
-            "Runs until it is stopped, and goes on where it was after any crash. If several archivers have\n"
-            "the same TARGET, one writes and the others stand by. An archive belongs to one cluster; another\n"
-            "one is rejected. After an error that retrying can't fix, the exit code is 1. With authentication,\n"
-            "the user needs the role root. A full copy passes through $TMPDIR or /var/tmp.\n\n"
-            "To encrypt a new archive, make a key with `(umask 077; openssl rand -hex 32 >archive.key)`, and\n"
-            "give --key-file=archive.key. Keep a copy of the key elsewhere: without it, nothing can be restored.\n\n"
-            "`coracle restore TARGET` restores it. Further commands, each with its own --help:\n"
-            "  check   say what can be restored, or rehearse a restore\n"
-            "  list    show the archives and backups that the cluster remembers\n"
-            "  forget  end the alarms about one of them\n",
+            "Backs up a cluster continuously: a base backup every day, and the changes every second.\n"
+            "TARGET is a directory or s3://BUCKET/PREFIX. The cluster may also be etcd.\n\n"
+            "Runs until it is stopped, and resumes after a crash. If several archivers share a TARGET, one\n"
+            "writes and the others stand by. An archive belongs to one cluster; any other is rejected. After\n"
+            "an error that retrying can't fix, the exit code is 1. With authentication, the user needs the\n"
+            "root role. Base backups are staged in $TMPDIR or /var/tmp.\n\n"
+            "To encrypt a new archive, create a key with `(umask 077; openssl rand -hex 32 >archive.key)`, and\n"
+            "pass --key-file=archive.key. Keep a copy of the key elsewhere: without it, nothing can be restored.\n\n"
+            "`coracle restore TARGET` restores an archive. Subcommands, each with its own --help:\n"
+            "  check   show what can be restored, or run a restore drill\n"
+            "  list    show the archives and the last backup that the cluster has recorded\n"
+            "  forget  remove one of these records, which stops its alerts\n",
         .examples = "  coracle archive /backup/coracle\n"
                     "  coracle archive s3://backups/coracle --keep=2d,14d,8w --endpoints=10.0.0.1:7777,10.0.0.2:7777\n",
         .rows = rows,
@@ -555,9 +556,9 @@ int archive_command(int argument_count, char **arguments)
     archiver->copy_interval_ms = retention_parse_duration_ms(copy_every);
     archiver->interval_ms = retention_parse_duration_ms(interval);
     if (archiver->copy_interval_ms == 0)
-        return cli_fail(CLI_USAGE, "--copy-every: \"%s\" isn't a time such as 6h or 1d", copy_every);
+        return cli_fail(CLI_USAGE, "--copy-every: invalid duration \"%s\"; use one such as 6h or 1d", copy_every);
     if (archiver->interval_ms == 0 || archiver->interval_ms > ARCHIVE_INTERVAL_MS_MAX) {
-        return cli_fail(CLI_USAGE, "--interval: \"%s\" isn't a time from 1s to 1h, such as 10s", interval);
+        return cli_fail(CLI_USAGE, "--interval: invalid duration \"%s\"; use one from 1s to 1h, such as 10s", interval);
     }
     if (!retention_parse(keep, archiver->copy_interval_ms, &archiver->retention, problem))
         return cli_fail(CLI_USAGE, "--keep: %s", problem);

@@ -7,8 +7,7 @@
 #include "backup/archive/point_in_time.h"
 #include "base/options.h"
 
-#define ARCHIVE_KEY_ROW(key_file)                                                                                      \
-    OPT_TEXT("key-file", (key_file), "PATH", "The key with which the archive is encrypted.")
+#define ARCHIVE_KEY_ROW(key_file) OPT_TEXT("key-file", (key_file), "PATH", "The archive's encryption key.")
 
 /* `key_file` may be NULL. Both functions return NULL after printing the reason. */
 struct archive *cli_archive_open(const char *location, const char *key_file);

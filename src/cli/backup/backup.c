@@ -121,7 +121,7 @@ static void print_losses(const struct node_data_report *report)
     uint64_t entry_count = report->last_index + 1 - report->first_index;
     if (report->snapshot_index > 0) printf("  from a snapshot of index %" PRIu64 "\n", report->snapshot_index);
     if (report->last_index >= report->first_index) {
-        printf("  from %" PRIu64 " of %" PRIu64 " entries of the log, up to index %" PRIu64 "\n",
+        printf("  from %" PRIu64 " of %" PRIu64 " log entries, up to index %" PRIu64 "\n",
                entry_count > report->entries_lost ? entry_count - report->entries_lost : 0, entry_count,
                report->last_index);
     }
@@ -129,7 +129,7 @@ static void print_losses(const struct node_data_report *report)
         printf("nothing is known to be missing\n");
     } else {
         printf("missing:\n%.*s", (int)report->missing.size, (const char *)report->missing.data);
-        printf("a transaction whose conditions needed missing data may have taken the other branch\n");
+        printf("a transaction whose conditions depended on missing data may have taken the other branch\n");
     }
 }
 
@@ -150,13 +150,13 @@ static int check_backup_file(const struct backup *backup)
            summary.chunk_count, cli_plural(summary.chunk_count));
     printf("  keys %" PRIu64 "   revision %" PRId64 "   index %" PRIu64 "   term %" PRIu64 "\n", summary.key_count,
            summary.header.position, summary.header.index, summary.header.term);
-    if (summary.lacks_users) puts("  without users and roles, which only a user with the role root may save");
+    if (summary.lacks_users) puts("  without users and roles; saving them requires the root role");
     if (backup->has_only_snapshot) {
-        puts("  without the writes after the node's newest snapshot; leave out --data-dir to save them, too");
+        puts("  without the writes after the node's newest snapshot; omit --data-dir to include them");
     }
     if (backup->report.commit_index < backup->report.last_index) {
-        printf("  not certain: entries after index %" PRIu64
-               " may be writes that were never acknowledged, or that the other nodes have replaced\n",
+        printf("  possibly uncommitted: entries after index %" PRIu64
+               " may be writes that were never acknowledged, or that the other nodes have overwritten\n",
                backup->report.commit_index);
     }
     if (backup->is_corrupt) print_losses(&backup->report);
@@ -181,7 +181,7 @@ static enum error read_newest_snapshot(struct backup *backup, char text[static E
         char reason[ERROR_TEXT_BYTES];
         char *path = snapshot_file_newest(backup->config.snapshot_directory, reason);
         if (path == NULL) {
-            disk_text_format(text, "the node has no snapshot yet (%s); leave out --data-dir to ask the running cluster",
+            disk_text_format(text, "the node has no snapshot yet (%s); omit --data-dir to back up the running cluster",
                              reason);
             return ERR_NO_FILE;
         }
@@ -211,8 +211,7 @@ static int write_files(void *user, struct new_file *file)
     if (error == ERR_WITNESS) return reject_witness(file->json, text);
     if (error != ERR_OK) return text[0] == '\0' ? CLI_FAILED : cli_fail_with(file->json, error, "%s", text);
     if (missing->size == 0 || backup->is_corrupt) return CLI_OK;
-    return cli_fail_with(file->json, ERR_CORRUPT_FILE,
-                         "not all data can be read (%.*s); add --damaged to save the rest",
+    return cli_fail_with(file->json, ERR_CORRUPT_FILE, "some data is unreadable (%.*s); add --damaged to save the rest",
                          (int)strcspn((const char *)missing->data, "\n"), (const char *)missing->data);
 }
 
@@ -277,12 +276,13 @@ static int save_files(struct backup *backup, bool as_etcd)
     int exit_code;
     backup->has_only_snapshot = runs || !knows_log;
     if (runs && backup->is_corrupt) {
-        exit_code = cli_fail_with(json, ERR_LOCKED, "a node runs on these data (%s is locked); stop it first",
-                                  backup->config.lock_file);
+        exit_code =
+            cli_fail_with(json, ERR_LOCKED, "a node is running on this data directory (%s is locked); stop it first",
+                          backup->config.lock_file);
     } else if (backup->has_only_snapshot && node_data_is_witness(&backup->config)) {
         exit_code =
-            reject_witness(json, "these are the files of a witness, whose snapshot may be very old. Stop it, and give "
-                                 "--data-dir: then its log is saved, too");
+            reject_witness(json, "these files belong to a witness, whose snapshot may be very old; stop it and use "
+                                 "--data-dir, so that its log is saved too");
     } else {
         exit_code = new_file_create(backup->path, json, write_files, backup);
     }
@@ -309,10 +309,11 @@ static int backup_dispatch(struct backup *backup)
     for (unsigned i = 0; i < NODE_PATH_COUNT; i++) from_files |= backup->paths[i] != NULL;
     if (to_stdout) backup->run->remote.json = false; /* failures go to stderr */
     if (!as_etcd && strcmp(backup->format, "coracle") != 0)
-        return cli_fail(CLI_USAGE, "--format: \"%s\" is neither coracle nor etcd", backup->format);
-    if (backup->is_corrupt && !from_files) return cli_fail(CLI_USAGE, "say where the node's files are: --data-dir=DIR");
+        return cli_fail(CLI_USAGE, "--format: unknown format \"%s\"; use coracle or etcd", backup->format);
+    if (backup->is_corrupt && !from_files)
+        return cli_fail(CLI_USAGE, "--damaged requires the node's files: add --data-dir=DIR");
     if (to_stdout && (backup->only_check || backup->is_corrupt || (from_files && as_etcd)))
-        return cli_fail(CLI_USAGE, "give the name of a file");
+        return cli_fail(CLI_USAGE, "FILE can't be \"-\" with these flags; specify a file name");
     if (backup->only_check) return check_backup_file(backup);
     if (from_files && !load_node_paths(backup)) return CLI_USAGE;
     int exit_code = from_files ? save_files(backup, as_etcd) : save_cluster(backup, as_etcd);
@@ -335,29 +336,29 @@ static int run_backup(struct call_run *run)
 
 static const struct option_row backup_flags[] = {
     OPT_TEXT("data-dir", &given.paths[DATA_DIR], "DIR",
-             "Save the files of a node on this machine, also if the cluster doesn't answer. If the node is "
-             "stopped, FILE gets everything. If it runs, FILE gets its newest snapshot, without later writes."),
+             "Back up a local node's files, which works even if the cluster is down. If the node is "
+             "stopped, all its data is saved. If it is running, only its newest snapshot is saved."),
     OPT_TEXT("config-file", &given.paths[SETTINGS_FILE], "PATH",
-             "The node's settings, which say where its files are, in place of --data-dir."),
+             "Locate the node's files through its config file, instead of --data-dir."),
     OPT_TEXT("log-entry-path", &given.paths[LOG], "DIR", NULL),
     OPT_TEXT("log-metadata-path", &given.paths[LOG_METADATA], "PATH", NULL),
     OPT_TEXT("raft-state-path", &given.paths[RAFT_STATE], "PATH", NULL),
     OPT_TEXT("snapshot-path", &given.paths[SNAPSHOTS], "DIR", NULL),
     OPT_SWITCH("damaged", &given.is_corrupt,
-               "Save what can still be read of damaged files, and list what is missing. The node must be stopped. In "
-               "a cluster, a node repairs itself from the others."),
+               "Save what is still readable from corrupt files, and list what is missing. The node must be stopped. In "
+               "a cluster, a node repairs itself from its peers."),
     OPT_TEXT("format", &given.format, "coracle|etcd",
-             "etcd: FILE becomes an etcd's backup, which `etcdutl snapshot restore` takes."),
-    OPT_SWITCH("check", &given.only_check, "Save nothing. Check FILE, also one from an etcd, and print what is in it."),
+             "etcd: write an etcd snapshot, which `etcdutl snapshot restore` accepts."),
+    OPT_SWITCH("check", &given.only_check, "Only verify FILE, which may be an etcd snapshot, and print a summary."),
 };
 
 const struct call backup_calls[] = {
     {.usage = "backup FILE",
-     .summary = "save all data to a file, also from a node's files; check such a file",
+     .summary = "save a backup of a cluster or of a node's files, or check a backup",
      .description =
          "Saves the data of a running cluster to FILE, with every acknowledged write: keys and their older\n"
-         "versions, leases, users and roles. `coracle restore` makes new nodes from FILE. If FILE is -, the\n"
-         "backup goes to stdout. It is complete if the exit code is 0.\n",
+         "versions, leases, users and roles. `coracle restore` creates new nodes from FILE. If FILE is -, the\n"
+         "backup goes to stdout, and is complete only if the exit code is 0.\n",
      .examples = "  coracle backup monday.snap --endpoints=10.0.0.1:7777\n"
                  "  coracle backup - | gzip > monday.snap.gz\n"
                  "  coracle backup monday.snap --check\n"

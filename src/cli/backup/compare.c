@@ -128,7 +128,7 @@ static bool wait_for_mirror(struct comparison *comparison)
         } else if (asked_at >= give_up_at) {
             comparison->run->exit_code = cli_fail_with(
                 comparison->run->remote.json, ERR_TIMEOUT,
-                "the mirror is stalled at revision %" PRId64 " of %" PRId64 "; does `coracle mirror` run?",
+                "the mirror is stalled at revision %" PRId64 " of %" PRId64 "; is `coracle mirror` running?",
                 position->phase == MIRROR_FOLLOWING ? position->from : 0, status.source_revision);
             return false;
         }
@@ -169,7 +169,7 @@ static bool compare_fail_watch(struct comparison *comparison, const struct compa
     if (end->compact_revision != 0) {
         comparison->run->exit_code =
             cli_fail_with(comparison->run->remote.json, ERR_COMPACTED,
-                          "%s: its history was compacted during the comparison; compare again", side->name);
+                          "%s: its history was compacted during the comparison; retry", side->name);
         return false;
     }
     session_record_cancellation(side->session, ETCD_WATCH, NULL, end->cancel_reason);
@@ -274,8 +274,8 @@ static bool compare_history(struct comparison *comparison)
         if (sides[i].revision >= floor) continue;
         comparison->run->exit_code =
             cli_fail_with(comparison->run->remote.json, ERR_COMPACTED,
-                          "%s is at revision %" PRId64 ", and the other one was compacted at %" PRId64
-                          ": they have no revision in common that could be compared",
+                          "%s is at revision %" PRId64 ", but the other was compacted at %" PRId64
+                          ": there is no common revision to compare",
                           sides[i].name, sides[i].revision, floor);
         return false;
     }
@@ -412,7 +412,7 @@ static bool compare_permissions(struct comparison *comparison, bool users, const
     }
     bool same = bytes_equal(buffer_bytes(&texts[0]), buffer_bytes(&texts[1]));
     if (good && !same)
-        report_difference(comparison, users ? "user" : "role", bytes_of_string(name), "the rights differ");
+        report_difference(comparison, users ? "user" : "role", bytes_of_string(name), "the permissions differ");
     buffer_free(&texts[0]);
     buffer_free(&texts[1]);
     return good;
@@ -472,7 +472,7 @@ static void print_comparison(struct comparison *comparison)
     }
     if (!comparison->run->remote.json && comparison->expired_keys + comparison->expired_leases > 0) {
         printf("leases in one cluster only: %" PRIu64 "; keys deleted with them: %" PRIu64 "; "
-               "these don't count as differences, because each cluster ends leases at its own time\n",
+               "these don't count as differences, because each cluster expires leases independently\n",
                comparison->expired_leases, comparison->expired_keys);
     }
 }
@@ -511,22 +511,22 @@ static int run_compare(struct call_run *run)
 
 static const struct option_row compare_flags[] = {
     OPT_SWITCH("values-only", &values_only,
-               "Compare the present keys and values, whatever their revisions and older versions are: after an undo, "
-               "or with the copy that `etcdctl make-mirror` has made."),
+               "Compare the current keys and values, ignoring revisions and history. Use it after an undo, "
+               "or for a copy from `etcdctl make-mirror`."),
 };
 
 const struct call compare_calls[] = {
     {.usage = "compare ENDPOINTS",
      .summary = "check whether two clusters have the same data",
      .description =
-         "Compares the cluster at --endpoints, the first, with the cluster at ENDPOINTS, the second: keys and\n"
-         "values, revisions, older versions, leases, users, roles. Either may be an etcd. Use it after\n"
+         "Compares the cluster at --endpoints (the first) with the cluster at ENDPOINTS (the second): keys,\n"
+         "values, revisions, history, leases, users and roles. Either may be etcd. Use it after\n"
          "`coracle restore --keep-revisions`, before clients change anything. Passwords can't be compared.\n"
-         "The flags for users and certificates apply to both clusters; write http:// before the address of a\n"
-         "cluster that has no TLS. Leases end in each cluster at its own time. A key that was deleted with its\n"
-         "lease is no difference.\n"
+         "The user and TLS flags apply to both clusters; prefix an address with http:// if that cluster has\n"
+         "no TLS. Each cluster expires leases independently, so a key that was deleted with its lease isn't\n"
+         "a difference.\n"
          "If `coracle mirror` copies the first cluster to the second, both may change meanwhile. Then only\n"
-         "keys and values are compared, once the mirror has caught up. It must not stand still for --timeout.\n"
+         "keys and values are compared, once the mirror has caught up. It must not stall for --timeout.\n"
          "Exit code 0: they are equal; 1: they differ, or one can't be read.\n",
      .examples = "  coracle compare 10.0.0.4:7777 --endpoints=10.0.0.1:2379\n",
      .flags = CALL_FLAGS(compare_flags),

@@ -295,11 +295,12 @@ static uint32_t print_batch_at(struct debug_print *print, struct bytes file, uin
                   next.batch_number == header->batch_number && next.count == header->count;
     }
     if (header->number > 0) {
-        print_incomplete(print, offset, header, "its blocks before this one are missing or bad");
+        print_incomplete(print, offset, header, "its earlier blocks are missing or corrupt");
     } else if (at - first == header->count) {
         print_batch(print, offset, header, buffer_bytes(&content));
     } else {
-        print_incomplete(print, offset, header, at == count ? "the file ends" : "a block is missing or bad");
+        print_incomplete(print, offset, header,
+                         at == count ? "the file is truncated" : "a block is missing or corrupt");
     }
     buffer_free(&content);
     return at;
@@ -350,7 +351,7 @@ static void print_log(struct debug_print *print, struct bytes file)
     }
     /* Require the block marker on at least half of the written blocks, since another kind of file may have it by
        chance. */
-    if (count == 0 || marked * 2 < written) print_failure(print, 0, "this isn't a segment of a log");
+    if (count == 0 || marked * 2 < written) print_failure(print, 0, "not a WAL segment");
 }
 
 /* ---- A snapshot ---- */
@@ -439,11 +440,11 @@ static void print_snapshot(struct debug_print *print, struct bytes file)
     if (error != ERR_NOT_READY) {
         print_failure(print, offset, snapshot_reader_corruption(reader));
     } else if (file.size > 0 && !snapshot_reader_complete(reader)) {
-        print_failure(print, offset, "the file ends early");
+        print_failure(print, offset, "the file is truncated");
     }
     bool marked = file.size >= SNAPSHOT_CHUNK_HEADER_BYTES + sizeof(uint32_t) &&
                   get_u32(file.data + SNAPSHOT_CHUNK_HEADER_BYTES) == SNAPSHOT_MAGIC;
-    if (!marked && offset == 0) print_failure(print, 0, "this isn't a snapshot");
+    if (!marked && offset == 0) print_failure(print, 0, "not a snapshot");
     snapshot_reader_free(reader);
 }
 
@@ -548,9 +549,9 @@ static void print_state(struct debug_print *print, struct bytes file)
         struct bytes slot = bytes_of(size > 0 ? file.data + offset : NULL, MIN(size, SLOT_BYTES));
         known = print_slot(print, offset, slot) || known;
     }
-    if (!known) print_failure(print, 0, "this is neither a raft state nor metadata of a log or of snapshots");
+    if (!known) print_failure(print, 0, "not a Raft state, WAL metadata or snapshot metadata file");
     if (file.size > SLOT_COUNT * SLOT_BYTES) {
-        print_failure(print, SLOT_COUNT * SLOT_BYTES, "bytes follow the slots");
+        print_failure(print, SLOT_COUNT * SLOT_BYTES, "trailing bytes after the slots");
     }
 }
 
@@ -617,20 +618,22 @@ int debug_command(int argument_count, char **arguments)
     const char *log_id = NULL;
     const struct option_row rows[] = {
         OPT_SWITCH("entries", &options.entries,
-                   "For a log: also print each entry, with its command, key and value (the first 64 bytes of each) and "
+                   "For a WAL segment: also print each entry, with its command, key and value (the first 64 bytes of "
+                   "each) and "
                    "sizes."),
-        OPT_TEXT("log-id", &log_id, "HEX",
-                 "For a log whose header is damaged: the log's id, which is also in the raft state and the metadata."),
+        OPT_TEXT(
+            "log-id", &log_id, "HEX",
+            "For a segment with a corrupt header: the WAL's ID, which is also in the Raft state and the metadata."),
         OPT_SWITCH("json", &options.json, "Print a JSON object for each line."),
     };
     const struct option_table table = {
         .usage = "coracle debug log|snapshot|state FILE [flags]",
         .description =
-            "Prints the content of a file with offsets, and finds damage. Nothing is changed; the node may run.\n"
+            "Dumps a storage file with offsets, and reports corruption. It only reads, so the node may be running.\n"
             "  log       a segment of the write-ahead log (log-….seg)\n"
-            "  snapshot  a snapshot, a backup or a saved copy (….snap)\n"
-            "  state     the raft state, or the metadata of log or snapshots\n"
-            "Exit code 0: all of it is good; 1: some of it isn't, or the file can't be read.\n",
+            "  snapshot  a snapshot or a backup (….snap)\n"
+            "  state     the Raft state, or the WAL or snapshot metadata\n"
+            "Exit code 0: the file is intact; 1: it is corrupt or unreadable.\n",
         .examples = "  coracle debug state one.coracle/member/state\n"
                     "  coracle debug log one.coracle/member/log/log-0000000000000001.seg --entries\n",
         .rows = rows,
@@ -642,13 +645,13 @@ int debug_command(int argument_count, char **arguments)
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, positional, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
     if (!kind_parse(positional[0], &options.kind)) {
-        return cli_fail(CLI_USAGE, "debug: \"%s\" isn't one of log, snapshot, state", positional[0]);
+        return cli_fail(CLI_USAGE, "debug: unknown file type \"%s\"; use log, snapshot or state", positional[0]);
     }
     if (log_id != NULL) {
         char *end;
         options.log_id = strtoull(log_id, &end, 16);
         if (options.log_id == 0 || *end != '\0')
-            return cli_fail(CLI_USAGE, "--log-id: isn't a valid id (\"%s\"); `coracle debug state` prints it", log_id);
+            return cli_fail(CLI_USAGE, "--log-id: invalid ID \"%s\"; `coracle debug state` prints it", log_id);
     }
     const char *name = strrchr(positional[1], '/');
     wal_segment_name_parse(name == NULL ? positional[1] : name + 1, &options.file);

@@ -21,23 +21,24 @@ static int print_end(const struct mirror_options *options, enum mirror_end end, 
     switch (end) {
     case MIRROR_WRONG_DESTINATION:
         return cli_fail(CLI_FAILED,
-                        "%.*s; nothing was written. Give a new cluster as ENDPOINTS, and the source as "
+                        "%.*s; nothing was written. Specify a new cluster as ENDPOINTS, and the source as "
                         "--endpoints",
                         size, text);
     case MIRROR_OTHER_HISTORY:
         return cli_fail(
             CLI_FAILED,
-            "the source's history isn't the one that this mirror followed: %.*s.\n"
+            "the source's history differs from the one that this mirror followed: %.*s.\n"
             "Check --endpoints, and whether the source was wiped or restored. The destination wasn't changed, "
-            "and may have the last copy of its keys: save it with `coracle backup`.\n"
-            "To overwrite the destination with what the source has now, add --accept-source=%s",
+            "and may have the only remaining copy of the keys: save it with `coracle backup`.\n"
+            "To overwrite the destination with the source's current data, add --accept-source=%s",
             size, text, outcome->token);
     case MIRROR_OTHER_WRITER:
-        return cli_fail(CLI_FAILED,
-                        "%.*s. The mirror has stopped rather than overwrite or delete it.\n"
-                        "After a failover, leave the mirror stopped. To discard all that other clients have written, "
-                        "start it once with --copy-again",
-                        size, text);
+        return cli_fail(
+            CLI_FAILED,
+            "%.*s. The mirror has stopped rather than overwrite or delete it.\n"
+            "After a failover, leave the mirror stopped. To discard everything that other clients have written, "
+            "start it once with --copy-again",
+            size, text);
     case MIRROR_KEY_TOO_LARGE:
         return cli_fail(CLI_FAILED, "%.*s and start again with --copy-again", size, text);
     case MIRROR_REQUEST_FAILED:
@@ -73,31 +74,33 @@ static int run_mirror(struct call_run *run)
 }
 
 static const struct option_row mirror_flags[] = {
-    OPT_SWITCH("copy-again", &copy_again,
-               "Begin with a full copy, which fixes the differences that `coracle compare` has found. It discards what "
-               "other clients have written to the destination."),
-    OPT_TEXT("accept-source", &accept_token, "TOKEN",
-             "Overwrite the destination with a source that has another history. The mirror prints TOKEN when it stops "
-             "for that reason. A token works once."),
+    OPT_SWITCH(
+        "copy-again", &copy_again,
+        "Copy all keys again first, which fixes any differences that `coracle compare` found. This discards what "
+        "other clients have written to the destination."),
+    OPT_TEXT(
+        "accept-source", &accept_token, "TOKEN",
+        "Overwrite the destination although the source's history has changed. The mirror prints TOKEN when it stops "
+        "for that reason. TOKEN works only once."),
 };
 
 const struct call mirror_calls[] = {
     {.usage = "mirror ENDPOINTS",
-     .summary = "keep a copy of all keys in another cluster, such as those of an etcd",
+     .summary = "replicate all keys continuously to another cluster, for example from etcd",
      .description =
-         "Copies all keys and values of the cluster at --endpoints, the source, to the cluster at ENDPOINTS,\n"
-         "and then each change. The source may be an etcd, and is only read. The destination must be a new\n"
+         "Copies all keys and values from the cluster at --endpoints (the source) to the cluster at ENDPOINTS,\n"
+         "and then each change. The source may be etcd, and is only read. The destination must be a new\n"
          "cluster, or a mirror of this source. Revisions, leases and users aren't copied.\n"
          "\n"
-         "Runs until it is stopped, and goes on where it was after any crash: the destination has the position\n"
-         "in the key " MIRROR_KEY ". If the source has compacted the changes since, all keys are read again.\n"
+         "Runs until it is stopped, and resumes after a crash: the destination stores the position\n"
+         "in the key " MIRROR_KEY ". If the source has compacted past it, all keys are read again.\n"
          "`coracle compare` with the same arguments checks the copy while both clusters change.\n"
          "\n"
-         "If the source was wiped, restored or replaced, the mirror leaves the destination as it is, and exits\n"
+         "If the source was wiped, restored or replaced, the mirror leaves the destination unchanged, and exits\n"
          "with code 1. It also exits rather than change a key that another client has written there.\n"
          "\n"
-         "The flags for users and certificates apply to both clusters; write http:// before the address of a\n"
-         "cluster that has no TLS.\n",
+         "The user and TLS flags apply to both clusters; prefix an address with http:// if that cluster has\n"
+         "no TLS.\n",
      .examples = "  coracle mirror 127.0.0.1:7777 --endpoints=10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379\n",
      .flags = CALL_FLAGS(mirror_flags),
      .run = run_mirror},

@@ -41,8 +41,7 @@ static enum error resolve_final_path(struct disk *disk, const char *path, char *
     *out = mem_copy_string(resolved);
     free(resolved);
     if (S_ISREG(status.st_mode)) return ERR_OK;
-    return new_file_fail(disk, ERR_EXISTS, path,
-                         "exists, but isn't a file that could be replaced; \"-\" writes to stdout");
+    return new_file_fail(disk, ERR_EXISTS, path, "exists, but isn't a regular file; use \"-\" to write to stdout");
 }
 
 static char *volatile unfinished; /* the path of the temporary file, for new_file_interrupted */

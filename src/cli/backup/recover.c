@@ -216,23 +216,23 @@ static void explain_losses(struct recover_run *recovery, uint32_t position, memb
             source->last_term);
     bool has_all = !source->corrupt && !sighting_is_newer(&survey->newest, source);
     if (has_all && !configuration_is_quorum(&survey->members, ~intact)) {
-        EXPLAIN(recovery, "No acknowledged write is lost: each one reached one of the members that are left.\n");
+        EXPLAIN(recovery, "No acknowledged write is lost: each one reached at least one surviving member.\n");
         return;
     }
     if (survey->newest.commit_index > source->last_index) {
-        EXPLAIN(recovery, "Lost for certain: entries %" PRIu64 " to %" PRIu64 ", which were committed.\n",
+        EXPLAIN(recovery, "Definitely lost: entries %" PRIu64 " to %" PRIu64 ", which were committed.\n",
                 source->last_index + 1, survey->newest.commit_index);
     }
     if (source->corrupt)
-        EXPLAIN(recovery, "Some of its files are damaged. `coracle backup` will list what they lack.\n");
+        EXPLAIN(recovery, "Some of its files are corrupt. `coracle backup` will list what is missing.\n");
     if (source->recovering && !source->corrupt) {
         EXPLAIN(recovery,
-                "It was catching up after a loss of its own, so a backup or an archive (--from) may be newer.\n");
+                "It was itself recovering from data loss, so a backup or an archive (--from) may be newer.\n");
     }
     EXPLAIN(recovery, "May be lost: writes that the others acknowledged after entry %" PRIu64, source->last_index);
     if (source->revision > 0) EXPLAIN(recovery, " (revision %" PRIu64 " or later)", source->revision);
-    EXPLAIN(recovery, ". Nobody who is left can tell whether there were any.\n");
-    EXPLAIN(recovery, "Restart clients that watch keys or hold locks afterwards: they may remember such writes.\n");
+    EXPLAIN(recovery, ". The surviving members can't tell whether there were any.\n");
+    EXPLAIN(recovery, "Afterwards, restart clients that watch keys or hold locks: they may have seen such writes.\n");
 }
 
 static void explain_witness(struct recover_run *recovery)
@@ -247,13 +247,15 @@ static void explain_witness(struct recover_run *recovery)
         const char *name = survey->members.items[i].node_id;
         if (!survey->members.items[i].witness || !sighting_is_seen(one)) continue;
         if (!has_data_member)
-            EXPLAIN(recovery, "All data members are gone, and the witness %s can't go on alone.\n", name);
+            EXPLAIN(recovery, "All data members are gone, and the witness %s can't serve alone.\n", name);
         if (one->lacks_state && one->directory == NULL) {
-            EXPLAIN(recovery,
-                    "The witness has dropped a part of its log. Its files may still have that part: run this on "
-                    "its machine to find out.\n");
+            EXPLAIN(
+                recovery,
+                "The witness has dropped part of its log. Its files may still contain that part: run this command on "
+                "its host to find out.\n");
         } else if (one->lacks_state) {
-            EXPLAIN(recovery, "The witness has dropped a part of its log, so its files don't hold the data.\n");
+            EXPLAIN(recovery,
+                    "The witness has dropped part of its log, so the data can't be restored from its files.\n");
         } else if (i == recovery->steps.source) {
             EXPLAIN(recovery, "The witness's files still hold all data, from which a data member can be restored.\n");
         }
@@ -296,55 +298,56 @@ static enum verdict assess_recovery(struct recover_run *recovery)
     if (is_cluster_empty(survey)) {
         EXPLAIN(recovery, "This cluster has never had a key, as if all its nodes had restarted without data.\n");
         if (given.from != NULL) {
-            EXPLAIN(recovery, "The data come from %s.\n", given.from);
+            EXPLAIN(recovery, "The data will be restored from %s.\n", given.from);
             return HAS_PLAN;
         }
-        EXPLAIN(recovery, "To fill it from a backup or an archive, add --from.\n");
+        EXPLAIN(recovery, "To restore it from a backup or an archive, add --from.\n");
     }
     /* Recovering members can keep electing a leader, but they don't count toward its commit quorum. */
     if (survey->has_quorum && configuration_is_quorum(members, ~recovering)) {
-        EXPLAIN(recovery, "The cluster has a leader and a majority, so there is nothing to recover.\n"
-                          "`coracle doctor` says what else it needs.\n");
+        EXPLAIN(recovery, "The cluster has a leader and a quorum, so there is nothing to recover.\n"
+                          "`coracle doctor` shows any other problems.\n");
         return HAS_QUORUM;
     }
     if (configuration_is_quorum(members, could_vote)) {
         if (recovery->is_local) {
             EXPLAIN(recovery,
-                    "A majority still has its data. `coracle cluster start` brings the cluster back, and nothing "
-                    "is lost.\nTo give up nodes all the same, name them with --gone.\n");
+                    "A majority still has its data. `coracle cluster start` brings the cluster back without data "
+                    "loss.\nTo abandon nodes anyway, list them in --gone.\n");
         } else if (stopped == 0) {
-            EXPLAIN(recovery, "A majority runs and has its data. If it elects no leader, the members can't reach each "
-                              "other: see `coracle doctor`.\n");
+            EXPLAIN(recovery,
+                    "A majority is running and has its data. If no leader is elected, the members can't reach each "
+                    "other: see `coracle doctor`.\n");
         } else {
             EXPLAIN(recovery, "A majority could still come back. Start ");
             explain_names(recovery, stopped, ", ");
             EXPLAIN(recovery,
-                    " with the data: then the cluster goes on by itself, and nothing is lost.\n"
-                    "If members are gone for good, make sure that they can't start again, and name them: --gone=");
+                    " with the existing data: the cluster then recovers by itself, without data loss.\n"
+                    "If members are permanently lost, make sure that they can't restart, and list them: --gone=");
             explain_names(recovery, gone | (unseen != 0 ? unseen : stopped), ",");
             EXPLAIN(recovery, "\n");
         }
         return CAN_COME_BACK;
     }
     if (unseen != 0) {
-        EXPLAIN(recovery, "The majority is lost, but the newest data may be on a member that wasn't seen: ");
+        EXPLAIN(recovery, "The quorum is lost, but the newest data may be on a member that wasn't found: ");
         explain_names(recovery, unseen, ", ");
-        EXPLAIN(recovery, ".\nStart each of them, or give its directory with --data-dir, or add it to --gone.\n");
+        EXPLAIN(recovery, ".\nStart each of them, or pass its directory with --data-dir, or add it to --gone.\n");
         return NOT_ALL_SEEN;
     }
     uint32_t source = recovery->steps.source = choose_source(survey);
-    EXPLAIN(recovery, "The majority is lost.\n");
+    EXPLAIN(recovery, "The quorum is lost.\n");
     explain_witness(recovery);
     if (given.from != NULL) {
-        EXPLAIN(recovery, "The data come from %s. Every write that it doesn't have is lost.\n", given.from);
+        EXPLAIN(recovery, "The data will be restored from %s. Any later writes are lost.\n", given.from);
         if (source != MEMBERS_MAX)
-            EXPLAIN(recovery, "Without --from, the data of %s go on, which may be newer.\n",
+            EXPLAIN(recovery, "Without --from, the data of %s would be used, which may be newer.\n",
                     members->items[source].node_id);
         return HAS_PLAN;
     }
     if (source == MEMBERS_MAX) {
         EXPLAIN(recovery,
-                "No member that is left has the data. Name a backup or an archive: --from=FILE, --from=DIRECTORY "
+                "No surviving member has the data. Specify a backup or an archive: --from=FILE, --from=DIRECTORY "
                 "or --from=s3://BUCKET/PREFIX.\n");
         return NEEDS_BACKUP;
     }
@@ -353,11 +356,11 @@ static enum verdict assess_recovery(struct recover_run *recovery)
     const struct sighting *newest = survey_member(survey, source);
     if (newest->responded && newest->recovering) {
         EXPLAIN(recovery,
-                "%s has the newest data, but it is recovering: its files may be damaged, and may hold more than it "
+                "%s has the newest data, but it is recovering: its files may be corrupt, and may contain more than it "
                 "reports.\n%s, so that the files can be read.\n",
                 members->items[source].node_id,
                 recovery->is_local ? "Run `coracle cluster down`, and then this command again"
-                                   : "Stop this node, and run this command again on its machine");
+                                   : "Stop this node, and run this command again on its host");
         return NOT_ALL_SEEN;
     }
     explain_losses(recovery, source, intact);
@@ -395,7 +398,7 @@ static void print_survey_table(struct survey *survey)
         printf("%-*s  %-7s  %-10s  ", width, member->node_id, role_of(member), sighting_state_name(one));
         if (sighting_is_seen(one)) {
             printf("%6" PRIu64 "  %10" PRIu64 "  %s\n", one->last_term, one->last_index,
-                   one->responded ? "it answers" : one->directory);
+                   one->responded ? "responding" : one->directory);
         } else {
             printf("%6s  %10s  no%s%s\n", "-", "-", one->note[0] != '\0' ? ": " : "", one->note);
         }
@@ -416,9 +419,9 @@ static void print_recovery_text(struct recover_run *recovery)
     printf("\n%.*s", (int)recovery->explanation.size, (const char *)recovery->explanation.data);
     if (recovery->verdict != HAS_PLAN) return;
     if (!recovery->is_local) {
-        puts("\nThe commands are for root, and for the package's service. If something else starts your nodes, use it\n"
-             "in the place of systemctl, with the same variable for that one start. \"Here\" is where you ran this\n"
-             "command. If the cluster has users, `coracle member add` needs the user root.");
+        puts("\nRun these commands as root. They assume the package's systemd service; with another service manager,\n"
+             "set the same variable for that one start. \"Here\" is the host where you ran this command. If\n"
+             "authentication is enabled, `coracle member add` needs the root user.");
     }
     for (uint32_t i = 0; i < recovery->steps.count; i++) {
         const struct recovery_step *step = &recovery->steps.items[i];
@@ -490,22 +493,24 @@ static int run_steps(const struct recovery_plan *steps, bool json)
     for (uint32_t i = 0; i < steps->count; i++) {
         const struct recovery_step *step = &steps->items[i];
         if (step->commands.size == 0) {
-            fprintf(json ? stderr : stdout, "\nStep %u is left to you: %s\n", i + 1, (const char *)step->what.data);
+            fprintf(json ? stderr : stdout, "\nStep %u must be done manually: %s\n", i + 1,
+                    (const char *)step->what.data);
             continue;
         }
         fprintf(json ? stderr : stdout, "\nRunning step %u.\n", i + 1);
         if (run_step(step, json)) continue;
         if (i < steps->first_move) {
             return cli_fail(CLI_FAILED,
-                            "step %u has failed. The old data weren't moved, and `coracle cluster up` starts the nodes "
-                            "with them. Or remove the cause, and run this command again. Directories named "
+                            "step %u failed. The old data wasn't moved, and `coracle cluster up` starts the nodes "
+                            "with it. Or fix the cause, and run this command again. Directories named "
                             "restored-%s can be deleted",
                             i + 1, steps->stamp);
         }
-        cli_fail(CLI_FAILED,
-                 "step %u has failed. No data were deleted: remove the cause, and run the rest by hand. To go back to "
-                 "the old data, run:",
-                 i + 1);
+        cli_fail(
+            CLI_FAILED,
+            "step %u failed. No data was deleted: fix the cause, and run the remaining steps manually. To roll back to "
+            "the old data, run:",
+            i + 1);
         print_step_commands(&steps->rollback, stderr);
         return CLI_FAILED;
     }
@@ -535,14 +540,14 @@ static bool check_inputs(struct recover_run *recovery)
     const struct local_cluster *local = &recovery->local;
     if (given.from != NULL) {
         if (!preflight_read_backup(given.from, given.key_file, (store_revision)given.revision, source)) return false;
-        EXPLAIN(recovery, "It was read and checked, up to revision %" PRId64 ".\n", source->revision);
+        EXPLAIN(recovery, "It was verified up to revision %" PRId64 ".\n", source->revision);
         bool is_foreign =
             source->cluster_id != 0 && survey->cluster_id != 0 && source->cluster_id != survey->cluster_id;
         if (is_foreign && !is_cluster_empty(survey)) {
             EXPLAIN(recovery,
-                    "Warning: it is of cluster %016" PRIx64 ", but this is %016" PRIx64
-                    ". That is right only if it was "
-                    "made before this cluster was last restored.\n",
+                    "Warning: it belongs to cluster %016" PRIx64 ", but this cluster is %016" PRIx64
+                    ". That is expected only if it was "
+                    "taken before this cluster was last restored.\n",
                     source->cluster_id, survey->cluster_id);
         }
     } else if (recovery->is_local) {
@@ -572,32 +577,34 @@ static int plan_recovery(struct recover_run *recovery)
     struct recovery_plan *steps = &recovery->steps;
     bool json = recovery->remote.json;
     if (given.run && !recovery->is_local)
-        return cli_fail(CLI_USAGE, "--run is for a cluster of `coracle cluster`: name it with --cluster-dir");
+        return cli_fail(CLI_USAGE,
+                        "--run works only for a local cluster from `coracle cluster`; specify it with --cluster-dir");
     if (given.from == NULL && (given.key_file != NULL || given.revision != 0))
-        return cli_fail(CLI_USAGE, "--key-file and --revision are for the archive that --from names");
+        return cli_fail(CLI_USAGE, "--key-file and --revision require an archive as --from");
     if (given.from != NULL && given.from[0] == '\0')
-        return cli_fail(CLI_USAGE, "--from is empty; is a variable not set?");
+        return cli_fail(CLI_USAGE, "--from is empty; is a shell variable unset?");
     if (recovery->is_local && (given.config_file != NULL || given.data_dirs != NULL))
-        return cli_fail(CLI_USAGE, "--cluster-dir names the nodes; leave out --config-file and --data-dir");
+        return cli_fail(CLI_USAGE, "--cluster-dir can't be combined with --config-file or --data-dir");
     if (!survey_cluster(recovery)) return CLI_USAGE;
     if (survey->members.count == 0) {
         cli_print_error(buffer_bytes(&survey->problems));
-        return cli_fail_with(json, ERR_NETWORK,
-                             "nothing of the cluster was found. Run this on a survivor's machine, with --config-file "
-                             "or --data-dir. Asking a node (--endpoints) isn't enough if that takes a password. If no "
-                             "node is left, see `coracle restore --help`");
+        return cli_fail_with(
+            json, ERR_NETWORK,
+            "no node or data of the cluster was found. Run this command on a surviving host, with --config-file "
+            "or --data-dir. --endpoints alone isn't enough if the node requires a password. If no "
+            "node is left, see `coracle restore --help`");
     }
     if (survey->is_mixed) {
         return cli_fail_with(json, ERR_CONFIG,
-                             "these nodes and directories belong to different clusters. Has a recovery begun already? "
-                             "Then go on with its steps; otherwise name only those of one cluster, "
+                             "these nodes and directories belong to different clusters. If a recovery is in progress, "
+                             "continue with its steps. Otherwise specify only those of one cluster, "
                              "or add the nodes that have restarted without data to --gone");
     }
     if (!apply_gone_flag(recovery)) return CLI_USAGE;
     recovery->verdict = assess_recovery(recovery);
     if (recovery->verdict == HAS_PLAN) {
         if (!check_inputs(recovery))
-            return cli_fail_with(json, ERR_CONFIG, "there is no plan, and nothing was changed");
+            return cli_fail_with(json, ERR_CONFIG, "the preflight checks failed; nothing was changed");
         steps->survey = survey;
         steps->backup = given.from != NULL ? &recovery->source : NULL;
         steps->data_dir = data_dir_of_others(recovery);
@@ -631,30 +638,32 @@ static int run_recover(struct call_run *run)
 }
 
 static const struct option_row recover_flags[] = {
-    OPT_TEXT("gone", &given.gone, "NODE,…", "These members will never run again with their data."),
+    OPT_TEXT("gone", &given.gone, "NODE,…",
+             "These members are permanently lost, and will never run with their data again."),
     OPT_TEXT("config-file", &given.config_file, "PATH",
-             "The settings of the node on this machine, whose files are read. The default is " PACKAGE_SETTINGS "."),
+             "The config file of the local node, whose files are read. The default is " PACKAGE_SETTINGS "."),
     OPT_TEXT("data-dir", &given.data_dirs, "DIR,…",
-             "Read these data directories: of a node on this machine, or from the disks of others."),
-    OPT_TEXT("from", &given.from, "FILE|TARGET", "Take the data from this backup or archive, and not from a member."),
+             "Read these data directories: the local node's, or those on disks from other hosts."),
+    OPT_TEXT("from", &given.from, "FILE|TARGET", "Restore from this backup or archive instead of a member."),
     ARCHIVE_KEY_ROW(&given.key_file),
-    OPT_NUMBER("revision", &given.revision, "N", "Take this revision of the archive, and not its newest one.",
+    OPT_NUMBER("revision", &given.revision, "N", "Restore this revision of the archive instead of the newest one.",
                .high = INT64_MAX),
     OPT_TEXT("cluster-dir", &given.cluster_dir, "DIR",
-             "Recover this cluster of `coracle cluster`. Without other flags, local-cluster or CORACLE_CLUSTER_DIR is "
-             "meant, if it exists."),
-    OPT_SWITCH("run", &given.run, "Run the commands, too. Only for a cluster of `coracle cluster`."),
+             "Recover this local cluster from `coracle cluster`. Without other flags, CORACLE_CLUSTER_DIR or "
+             "local-cluster is "
+             "used if it exists."),
+    OPT_SWITCH("run", &given.run, "Also run the commands. Only for a local cluster from `coracle cluster`."),
 };
 
 const struct call recover_calls[] = {
     {.usage = "recover",
-     .summary = "show the way back if most members are gone for good",
+     .summary = "plan the recovery of a cluster that has permanently lost its quorum",
      .description =
-         "Asks all nodes that can be reached, and reads the data on this machine. Says which member has the\n"
-         "newest data and what may be lost, and prints the commands for each machine. Nothing is changed\n"
-         "without --run. Refuses while a majority could still come back: --gone names the members that won't.\n"
-         "A backup or an archive is read completely first, so it must be readable on this machine.\n"
-         "Exit code 0: there is a plan, or none is needed; 1: refused; 4: no node and no data were found.\n",
+         "Queries all reachable nodes, and reads the data on this host. Reports which member has the newest\n"
+         "data and what may be lost, and prints the recovery commands for each host. Nothing is changed without\n"
+         "--run. Prints no plan while a majority could still come back: list lost members in --gone.\n"
+         "A backup or an archive is verified completely first, so it must be readable on this host.\n"
+         "Exit code 0: there is a plan, or none is needed; 1: no plan; 4: no node and no data were found.\n",
      .examples = "  coracle recover\n"
                  "  coracle recover --gone=node-2,node-3 --endpoints=10.0.0.1:7777\n"
                  "  coracle recover --gone=node-1,node-2 --from=/backup/monday.snap\n"

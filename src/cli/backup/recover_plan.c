@@ -92,12 +92,12 @@ bool preflight_read_backup(const char *path, const char *key_file, store_revisio
     out->key_file = key_file != NULL ? absolute_path(key_file) : NULL;
     out->is_archive = archive_exists_at(path);
     if (!out->is_archive && access(path, R_OK) != 0) {
-        cli_fail(CLI_FAILED, "--from: can't read %s: %s. Run this command on a machine that has the backup or archive",
+        cli_fail(CLI_FAILED, "--from: can't read %s: %s. Run this command on a host that has the backup or archive",
                  path, strerror(errno));
         return false;
     }
     if (!out->is_archive && (key_file != NULL || revision != 0)) {
-        cli_fail(CLI_FAILED, "--key-file and --revision are for an archive, but there is none at %s", path);
+        cli_fail(CLI_FAILED, "--key-file and --revision require an archive, but %s isn't one", path);
         return false;
     }
 
@@ -174,7 +174,7 @@ static void check_settings(const struct local_cluster *cluster, uint32_t positio
         }
         if (members.joins || !have_same_names(&members, &cluster->members)) {
             config_problem(&config, problems, SETTING_CLUSTER_CONFIG_PATH, "must name the members of this cluster",
-                           "give the cluster's cluster.json");
+                           "use the cluster's cluster.json");
         }
         if (!is_same_file(config_text(&config, SETTING_DATA_DIR), node->data)) {
             config_problem(&config, problems, SETTING_DATA_DIR, "isn't in the node's directory",
@@ -182,7 +182,7 @@ static void check_settings(const struct local_cluster *cluster, uint32_t positio
         }
         for (size_t i = 0; i < ARRAY_COUNT(paths); i++) {
             if (config.values[paths[i]].source == CONFIG_DEFAULT) continue;
-            config_problem(&config, problems, paths[i], "names data that a recovery wouldn't replace",
+            config_problem(&config, problems, paths[i], "points to data that a recovery wouldn't replace",
                            "remove it, or restore the nodes with `coracle restore`");
         }
         config_check_paths(&config, problems);
@@ -359,8 +359,8 @@ static void add_archiver_step(struct recovery_plan *steps)
     bool is_archive = steps->backup != NULL && steps->backup->is_archive;
     add_step(
         steps, NULL,
-        "%s archiver stops until it is told to continue the archive as a new timeline, since this is a restored "
-        "cluster. Start it with `coracle archive %s --new-timeline=N` and its usual flags; its error message names "
+        "%s archiver rejects the restored cluster until it is allowed to start a new "
+        "timeline. Start it with `coracle archive %s --new-timeline=N` and its usual flags; its error message gives "
         "N. Until then, nothing is archived.",
         is_archive ? "The" : "If there is an archive, its", is_archive ? steps->backup->path : "TARGET");
 }
@@ -392,7 +392,7 @@ static bool is_stamp_taken(const struct recovery_plan *steps, const struct local
 static void write_rollback(struct recovery_plan *steps, const struct local_cluster *cluster)
 {
     const char *stamp = steps->stamp;
-    add_step(steps, NULL, "Go back to the old data.");
+    add_step(steps, NULL, "Roll back to the old data.");
     append_shell(steps, "coracle cluster down --cluster-dir=%s\n", cluster->directory);
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         const char *data = cluster->nodes[i].data;
@@ -424,7 +424,7 @@ void recovery_plan_for_local_cluster(struct recovery_plan *steps, const struct l
         save_source(steps, survey_member(steps->survey, steps->source)->directory, saved);
     }
 
-    add_step(steps, NULL, "Make the data of a new cluster, beside the old ones. Go on only if this succeeds.");
+    add_step(steps, NULL, "Restore the new cluster's data next to the old data. Continue only if this succeeds.");
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         append_restore_command(steps, saved, cluster->nodes[i].data);
         append_shell(steps, " --config-file=%s\n", cluster->nodes[i].config_file);
@@ -432,7 +432,7 @@ void recovery_plan_for_local_cluster(struct recovery_plan *steps, const struct l
 
     /* Move all old data aside first, so that an interruption never leaves a mix of old and new members. */
     steps->first_move = steps->count;
-    add_step(steps, NULL, "Set the old data aside, and put the new ones in their place.");
+    add_step(steps, NULL, "Move the old data aside, and the restored data into place.");
     for (uint32_t i = 0; i < cluster->members.count; i++) move_aside(steps, cluster->nodes[i].data);
     for (uint32_t i = 0; i < cluster->members.count; i++) move_into_place(steps, cluster->nodes[i].data);
 
@@ -508,23 +508,22 @@ static void restore_seed_member(struct recovery_plan *steps, uint32_t first)
         const char *name = steps->survey->members.items[steps->source].node_id, *host = member->peer_urls.items[0].host;
         snprintf(saved, sizeof saved, "/var/tmp/recovered-%s.snap", steps->stamp);
         file = saved;
-        add_step(steps, source->is_gone ? NULL : name, "Save the data of %s. Go on only if this succeeds.", name);
+        add_step(steps, source->is_gone ? NULL : name, "Save the data of %s. Continue only if this succeeds.", name);
         save_source(steps, source->directory != NULL ? source->directory : steps->data_dir, file);
         if (source->is_gone || first != steps->source) {
             append_shell(steps, strchr(host, ':') != NULL ? "scp %s 'root@['%s']':%s\n" : "scp %s root@%s:%s\n", file,
                          host, file);
         }
     }
-    const char *needs = steps->backup == NULL ? ""
-                        : steps->backup->key_file != NULL
-                            ? ", which this machine must be able to read, as well as the key"
-                            : ", which this machine must be able to read";
-    add_step(steps, member->node_id, "Make the node's data from %s%s. Go on only if this succeeds.", file, needs);
+    const char *needs = steps->backup == NULL             ? ""
+                        : steps->backup->key_file != NULL ? ", which must be readable on this host, along with the key"
+                                                          : ", which must be readable on this host";
+    add_step(steps, member->node_id, "Restore the node's data from %s%s. Continue only if this succeeds.", file, needs);
     if (survey_member(steps->survey, first)->is_gone) append_shell(steps, "systemctl stop coracle\n");
     append_restore_command(steps, file, directory);
     append_shell(steps, " --id=%s\n", member->node_id);
 
-    add_step(steps, member->node_id, "Set its old data aside, and put the new ones in their place.");
+    add_step(steps, member->node_id, "Move its old data aside, and the restored data into place.");
     move_aside(steps, directory);
     move_into_place(steps, directory);
     append_shell(steps, "chown -R --reference=%s %s\n", directory, directory);
@@ -537,8 +536,8 @@ static void join_seed_member(struct recovery_plan *steps, uint32_t first, uint32
     char address[ADDRESS_TEXT_BYTES];
     address_format(address, sizeof address, url->host, url->port);
     bool is_gone = survey_member(steps->survey, position)->is_gone;
-    add_step(steps, NULL, "Add %s again%s. This prints a token.", member->node_id,
-             is_gone ? ", once a machine with its address and its settings is there" : "");
+    add_step(steps, NULL, "Add %s again%s. This prints a join token.", member->node_id,
+             is_gone ? ", once a host with its address and settings is ready" : "");
     /* Without --force, the previous member would have to be connected for some seconds first. */
     append_shell(steps, "coracle member add %s --force", address);
     if (member->witness) append_shell(steps, " --witness");
@@ -548,8 +547,9 @@ static void join_seed_member(struct recovery_plan *steps, uint32_t first, uint32
     url = &steps->survey->members.items[first].peer_urls.items[0];
     address_format(address, sizeof address, url->host, url->port);
     add_step(steps, member->node_id,
-             "Let it join without data. Its cluster.json or its `join` must name a member that runs, such as %s (%s). "
-             "Put that token in the place of TOKEN.",
+             "Start it without data, so that it joins. Its cluster.json or its `join` must name a running member, such "
+             "as %s (%s). "
+             "Replace TOKEN with the join token.",
              steps->survey->members.items[first].node_id, address);
     if (is_gone) append_shell(steps, "systemctl stop coracle\n");
     move_aside(steps, directory_of(steps, position));
@@ -572,12 +572,13 @@ void recovery_plan_for_hosts(struct recovery_plan *steps)
         restore_seed_member(steps, first);
     } else {
         add_step(steps, survey->members.items[first].node_id,
-                 "Start it once without force_new_cluster, which is ignored if the last start had it, too.");
+                 "Start it once without force_new_cluster, since that setting is ignored if the previous start also "
+                 "had it.");
         start_with_variable(steps, "CORACLE_FORCE_NEW_CLUSTER", "false");
         append_shell(steps, "systemctl stop coracle\n");
     }
     add_step(steps, survey->members.items[first].node_id,
-             "Let it go on alone. From here on, the cluster serves again.");
+             "Start it as a single-member cluster. From this step on, the cluster is available again.");
     start_with_variable(steps, "CORACLE_FORCE_NEW_CLUSTER", "true");
     /* Add surviving data members first, then data members on lost hosts, then witnesses. */
     for (int round = 0; round < 3; round++) {
@@ -592,7 +593,7 @@ void recovery_plan_for_hosts(struct recovery_plan *steps)
             join_seed_member(steps, first, i);
         }
     }
-    add_step(steps, NULL, "Check the result, and make a backup soon.");
+    add_step(steps, NULL, "Check the result, and take a backup soon.");
     append_shell(steps, "coracle status");
     append_connection_flags(steps, &survey->members.items[first]);
     if (restores) add_archiver_step(steps);

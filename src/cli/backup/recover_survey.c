@@ -15,7 +15,7 @@
 #include "session/response_check.h"
 
 #define METRICS_PATH "/metrics"
-#define TOO_OLD "its version doesn't tell how new its log is; use --data-dir"
+#define TOO_OLD "its version doesn't report its log position; use --data-dir"
 
 /* Finds or adds the member's sighting. Returns NULL if adding would exceed `count_max`. Callers other than
    survey_member pass MEMBERS_MAX, which reserves half of the array for the final member list. */
@@ -93,7 +93,7 @@ void survey_read_files(struct survey *survey, const struct config *config)
     found.last_index = MAX(found.last_index, MAX(report.snapshot_index, identity->base.index));
     buffer_free(&report.missing);
     if ((error != ERR_OK && !report.lacks_state) || identity->cluster_id == 0 || identity->removed) {
-        buffer_append_format(&survey->problems, "%s has no data of a member\n", directory);
+        buffer_append_format(&survey->problems, "%s contains no member data\n", directory);
         /* Files that can't be read may still have data. */
         if (error == ERR_NO_FILE && identity->node_id[0] != '\0')
             survey_record_node(survey, identity->node_id, 0, true);
@@ -210,15 +210,16 @@ static const char *survey_parse_metrics(struct survey *survey, const char *text,
     bool has_no_log = strstr(text, "\ncoracle_build_info{") != NULL && strstr(text, "\netcd_server_id{") == NULL;
     if (has_no_log && listed != NULL && has_own_address(&survey->members, listed)) {
         survey_record_node(survey, listed->node_id, 0, true);
-        return "its node has no data, and waits for the others";
+        return "its node has no data, and is waiting for the others";
     }
     if (survey_parse_metric(text, "\netcd_server_id{server_id=\"", 16) != member)
-        return "the node there isn't this member";
+        return "a different member responds at its address";
     /* Member IDs are derived from names, so the same ID can occur in different clusters. */
     for (size_t i = 0; listed != NULL && i < survey->node_count; i++) {
         const struct found_node *node = &survey->nodes[i];
         bool is_foreign = node->cluster_id != 0 && node->cluster_id != survey->cluster_id;
-        if (is_foreign && strcmp(node->name, listed->node_id) == 0) return "the node there belongs to another cluster";
+        if (is_foreign && strcmp(node->name, listed->node_id) == 0)
+            return "the node at its address belongs to another cluster";
     }
     if (strstr(text, "\ncoracle_raft_last_term ") == NULL) return TOO_OLD;
     struct sighting found = {.member = member,

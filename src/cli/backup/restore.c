@@ -19,32 +19,32 @@
 
 static const char usage[] =
     "Usage: coracle restore FILE --id=NAME --data-dir=DIR [--cluster-config-path=PATH] [flags]\n\n"
-    "Makes the data of node NAME from FILE, in an empty directory. FILE comes from `coracle backup` or\n"
+    "Restores the data of node NAME from FILE into an empty directory. FILE comes from `coracle backup` or\n"
     "`etcdctl snapshot save`, or is the data directory of a stopped etcd. Do this for every member of the new\n"
     "cluster, with the same FILE and the same cluster configuration; then start them. They form a new cluster,\n"
-    "which refuses members and logs of the old one.\n\n"
-    "FILE may also be the TARGET of `coracle archive`. Then the cluster is as it was at the moment that --at or\n"
-    "--revision names, or at the newest one. Give the same moment for all members.\n\n"
-    "Revisions jump far ahead, so that clients notice that the data may be older, and read them again. With\n"
-    "--keep-revisions, clients go on where they were: use it only if nothing was written after FILE was saved.\n\n"
-    "If you restore the same FILE again, give all members a new --initial-cluster-token. Otherwise a\n"
-    "member of the first attempt that is still running is taken for one of the second, and stops it.\n\n"
-    "Flags, besides those that the node will be started with (`coracle serve --help`):\n"
+    "which rejects members and logs of the old one.\n\n"
+    "FILE may also be the TARGET of `coracle archive`. The cluster is then restored to the point in time given by\n"
+    "--at or --revision, or to the newest one. Use the same point in time for all members.\n\n"
+    "Revisions jump far ahead, so that clients notice that the data may be older, and read it again. With\n"
+    "--keep-revisions, clients resume where they were: use it only if nothing was written after FILE was saved.\n\n"
+    "If you restore the same FILE again, give all members a new --initial-cluster-token. Otherwise a member\n"
+    "of the first attempt that is still running is mistaken for a member of the second, and stops it.\n\n"
+    "Flags, in addition to those that the node will be started with (`coracle serve --help`):\n"
     "  --at=TIME\n"
     "      Restore an archive with the changes that were made before this second:\n"
     "      " TIMESTAMP_EXAMPLES ".\n"
     "  --revision=N\n"
     "      Restore an archive with the changes up to this revision.\n"
     "  --timeline=N\n"
-    "      Restore this timeline of an archive that has had several clusters; `coracle archive check` lists them.\n"
+    "      Restore this timeline of an archive that has several; `coracle archive check` lists them.\n"
     "  --key-file=PATH\n"
-    "      The key with which the archive is encrypted. Beside the node's --cert-file, call it --archive-key-file.\n"
+    "      The archive's encryption key. If the node has --cert-file, use --archive-key-file instead.\n"
     "  --keep-revisions\n"
     "      Keep the revisions and the older versions of keys, so that watches resume and conditions on revisions\n"
-    "      still hold. Give it for all members alike.\n"
+    "      still hold. Use it for all members or for none.\n"
     "  --without-users\n"
-    "      Drop all users and roles, and switch authentication off, for example if root's password is lost. Give it\n"
-    "      for all members alike.\n\n"
+    "      Drop all users and roles, and disable authentication, for example if root's password is lost. Use it\n"
+    "      for all members or for none.\n\n"
     "Examples:\n"
     "  coracle restore monday.snap --id=one --data-dir=one.coracle\n"
     "  coracle restore monday.snap --config-file=/etc/coracle/coracle.json\n"
@@ -68,7 +68,7 @@ static int restore_from(const char *source, struct archive_state *archived, unsi
 
     printf("restored %s: %" PRIu64 " key%s at revision %" PRId64 "\n", config_text(config, SETTING_NODE_ID),
            result.key_count, cli_plural(result.key_count), result.revision);
-    printf("  the new cluster is %016" PRIx64 ", of %u member%s\n", result.cluster_id, cluster->count,
+    printf("  the new cluster is %016" PRIx64 ", with %u member%s\n", result.cluster_id, cluster->count,
            cli_plural(cluster->count));
     return CLI_OK;
 }
@@ -87,15 +87,15 @@ static void parse_restore_point(const struct archive_flags *flags, struct recove
 {
     uint64_t revision = 0;
     if (flags->at != NULL && flags->revision != NULL) {
-        buffer_append_string(problems, "give only one of --at and --revision\n");
+        buffer_append_string(problems, "--at and --revision are mutually exclusive\n");
     } else if (flags->at != NULL && !timestamp_parse(flags->at, time(NULL), &out->time_s, problems)) {
         buffer_append_string(problems, " (--at)\n");
     } else if (flags->revision != NULL &&
                (!options_parse_number(flags->revision, &revision) || revision == 0 || revision > INT64_MAX)) {
-        buffer_append_format(problems, "--revision: \"%s\" isn't a number above 0\n", flags->revision);
+        buffer_append_format(problems, "--revision: \"%s\" isn't a positive number\n", flags->revision);
     }
     if (flags->timeline != NULL && (!options_parse_number(flags->timeline, &out->timeline) || out->timeline == 0)) {
-        buffer_append_format(problems, "--timeline: \"%s\" isn't a number above 0\n", flags->timeline);
+        buffer_append_format(problems, "--timeline: \"%s\" isn't a positive number\n", flags->timeline);
     }
     out->has_time = flags->at != NULL;
     out->revision = (store_revision)revision;
@@ -110,7 +110,8 @@ static int restore_archive(const char *location, const char *key_file, struct re
 
     struct archive_state *state = cli_archive_load(location, key_file, point);
     if (state == NULL)
-        return cli_fail(CLI_FAILED, "nothing was restored; --revision=N or --at=TIME names another moment");
+        return cli_fail(CLI_FAILED,
+                        "nothing was restored; choose another point in time with --revision=N or --at=TIME");
     store_revision revision = archive_state_revision(state);
     uint64_t time_ms = archive_state_time_ms(state);
     char timeline[48] = "";
@@ -121,7 +122,7 @@ static int restore_archive(const char *location, const char *key_file, struct re
     archive_state_free(state);
     if (exit_code != CLI_OK) return exit_code;
     char text[CALENDAR_TEXT_BYTES];
-    printf("  it has the archive's changes up to revision %" PRId64 ", and all from before %s\n", revision,
+    printf("  includes the archive's changes up to revision %" PRId64 ", and all changes from before %s\n", revision,
            timestamp_format((int64_t)(time_ms / 1000), text));
     if (cluster->count > 1 && point.has_time) {
         printf("  restore the other members with --at=%s%s\n", calendar_format(point.time_s, text), timeline);
@@ -170,8 +171,8 @@ static void check_data_directory(const struct config *config, struct buffer *pro
     bool given = config->values[SETTING_DATA_DIR].source != CONFIG_DEFAULT ||
                  config->values[SETTING_RAFT_STATE_PATH].source != CONFIG_DEFAULT;
     if (given) return;
-    config_problem(config, problems, SETTING_DATA_DIR, "must be given, so that the node finds the new data",
-                   "add it to the node's settings, or give --data-dir; the package's service uses /var/lib/coracle");
+    config_problem(config, problems, SETTING_DATA_DIR, "is required, so that the node finds the restored data",
+                   "add it to the node's settings, or use --data-dir; the package's service uses /var/lib/coracle");
 }
 
 int restore_command(int argument_count, char **arguments)
@@ -200,13 +201,14 @@ int restore_command(int argument_count, char **arguments)
     bool has_file = argument_count > 0 && arguments[0][0] != '-';
     config_load(&config, argument_count - has_file, arguments + has_file, environ, &problems);
     if (!config.help && !has_file) {
-        buffer_append_string(&problems, "FILE has to come first; usage: coracle restore FILE [flags]\n");
+        buffer_append_string(&problems, "FILE must be the first argument; usage: coracle restore FILE [flags]\n");
     } else if (!config.help) {
         join_resolve(&config, &cluster, listen_host, &problems);
         if (cluster.joins) {
             config_problem(&config, &problems, SETTING_CLUSTER_CONFIG_PATH,
                            "must name this node and all other members of the new cluster",
-                           "give it in place of join; or restore only the others, and start this node without data: it "
+                           "set it instead of join; or restore only the other members, and start this node without "
+                           "data so that it "
                            "joins them");
         }
         check_data_directory(&config, &problems);

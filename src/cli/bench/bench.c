@@ -106,7 +106,7 @@ static int find_nodes(const struct bench_options *options, struct bench_nodes *o
                 continue;
             add_node(out, member->node_id, responded ? endpoint : member->api_address);
         }
-        if (out->count == 0) exit_code = cli_fail(CLI_FAILED, "%s knows no leader", endpoint);
+        if (out->count == 0) exit_code = cli_fail(CLI_FAILED, "%s reports no leader", endpoint);
         for (uint32_t i = 0; i < view.member_count; i++) {
             const struct member_view *member = &view.members[i];
             if (member->leads || member->is_witness || !node_view_may_query(&options->remote, member)) continue;
@@ -184,17 +184,17 @@ static void bench_print_text(const struct bench_options *options, enum bench_ope
     printf("  %.0f/s   missing %" PRIu64 "   failed %" PRIu64 "   broken %" PRIu64 "\n",
            per_second(result->good, result), result->missing, result->failed, result->broken);
     if (operation == BENCH_WATCH) print_watchers(options, nodes, result);
-    if (result->failed > 0) printf("  the first failed request was answered with %d\n", result->first_failed_status);
+    if (result->failed > 0) printf("  the first failed request had status %d\n", result->first_failed_status);
     printf("  latency in ms: p50 %.3f   p90 %.3f   p99 %.3f   p99.9 %.3f   max %.3f\n",
            percentile_us(result, 500000) / 1e3, percentile_us(result, 900000) / 1e3,
            percentile_us(result, 990000) / 1e3, percentile_us(result, 999000) / 1e3,
            (double)result->latency.max_ns / 1e6);
-    printf("  CPU in us each:");
+    printf("  CPU in us per request:");
     for (uint32_t i = 0; i < nodes->count; i++) {
         double us = node_cpu_us(nodes, i, result);
         if (us >= 0) printf(" %s %.1f  ", nodes->names[i], us);
     }
-    printf(" this %.1f\n", result->good > 0 ? (double)result->cpu / 1e3 / (double)result->good : 0);
+    printf(" client %.1f\n", result->good > 0 ? (double)result->cpu / 1e3 / (double)result->good : 0);
     if (operation == BENCH_VERIFY) {
         char key[BENCH_KEY_BYTES + 1] = "";
         printf("  contents: %" PRIu64 " bad\n", result->bad);
@@ -314,9 +314,9 @@ static int run_operation(const struct bench_options *options, enum bench_operati
     }
     fflush(stdout);
     if (!done)
-        return cli_fail(CLI_FAILED, "the run was interrupted, a watcher was lost, or no good answer came for 30 s");
+        return cli_fail(CLI_FAILED, "the run was interrupted, a watcher was lost, or no request succeeded for 30 s");
     enum cli_exit failure = result.failed > 0 ? CLI_FAILED : CLI_UNAVAILABLE;
-    if (result.good == 0) return cli_fail(failure, "%s: no good answer came", nodes->names[0]);
+    if (result.good == 0) return cli_fail(failure, "%s: no request succeeded", nodes->names[0]);
     return result.bad > 0 ? CLI_FAILED : CLI_OK;
 }
 
@@ -360,7 +360,7 @@ static int bench_clean_up(const struct bench_options *options, const struct benc
         good = session_call(session, ETCD_LEASE_REVOKE, &revoke.base, 0) != NULL ||
                session_error(session) == ERR_LEASE_NOT_FOUND;
     }
-    int exit_code = good ? CLI_OK : remote_fail(session, "some of this run's keys or leases are still there");
+    int exit_code = good ? CLI_OK : remote_fail(session, "can't delete all of this run's keys and leases");
     session_free(session);
     return exit_code;
 }
@@ -420,42 +420,40 @@ int bench_command(int argument_count, char **arguments)
         .seed = 1,
     };
     const struct option_row rows[] = {
-        OPT_TEXT(
-            "op", &options.operation, "put|get|mixed|fill|verify|txn|lease|watch",
-            "The operation to measure. fill puts each key once, in order; verify reads each key once and checks "
-            "what is there; "
-            "txn puts a key if it is unchanged, and gets it otherwise; lease renews a lease for each request under "
-            "way; watch puts keys that are watched, and counts events. The last three need --grpc."),
+        OPT_TEXT("op", &options.operation, "put|get|mixed|fill|verify|txn|lease|watch",
+                 "The operation to measure. fill puts each key once, in order; verify reads each key once and checks "
+                 "its value; txn puts a key if it is unchanged, and gets it otherwise; lease renews one lease per "
+                 "request in "
+                 "flight; watch puts watched keys, and counts events. The last three need --grpc."),
         OPT_SWITCH("grpc", &options.grpc,
-                   "Speak the etcd interface rather than REST; an etcd can be measured too, with --target=first."),
+                   "Use the etcd v3 API instead of REST. With --target=first, this can also measure etcd."),
         OPT_SWITCH("serializable", &options.serializable,
-                   "With --grpc: the node answers gets from its own data, which may be old."),
+                   "With --grpc: serve gets from the node's local state, which may be stale."),
         OPT_NUMBER("connections", &options.connections, "N", "Number of connections.", .low = 1, .high = 20000),
         OPT_NUMBER("outstanding", &options.outstanding, "N",
-                   "Requests under way on each connection. More than one needs --grpc.", .low = 1, .high = 100000),
+                   "Requests in flight per connection. More than one needs --grpc.", .low = 1, .high = 100000),
         OPT_NUMBER("keys", &options.keys, "N", "Number of keys, which have 16 bytes each.", .low = 1,
                    .high = 1000000000),
         OPT_SIZE("value-size", &options.value_bytes, "BYTES",
                  "Size of each value. Values are random printable characters.", .low = BENCH_VALUE_BYTES_MIN,
                  .high = 16 * 1024 * 1024),
-        OPT_NUMBER("duration", &options.duration_s, "SECONDS",
-                   "How long the measurement takes. Ignored if there is a --count.", .low = 1, .high = 1000000),
+        OPT_NUMBER("duration", &options.duration_s, "SECONDS", "Duration of the measurement. Ignored with --count.",
+                   .low = 1, .high = 1000000),
         OPT_NUMBER("count", &options.count, "N", "Number of requests. 0 means as many as fit into --duration."),
-        OPT_NUMBER(
-            "rate", &options.rate, "N",
-            "Requests per second, evenly spaced. 0 means as many as possible. With a rate, a latency begins when "
-            "the request was due.",
-            .high = 1000000000),
+        OPT_NUMBER("rate", &options.rate, "N",
+                   "Requests per second, evenly spaced. 0 means unlimited. With a rate, latency is measured from when "
+                   "a request was due.",
+                   .high = 1000000000),
         OPT_NUMBER(
             "watchers", &options.watchers, "N",
-            "Number of watchers for --op=watch. Each one watches one of the --keys in turn, so with --keys=1 all see "
-            "each put. A latency is the time from the start of a put to one of its events. With --fill, the "
-            "watchers first receive the events of the filling.",
+            "Number of watchers for --op=watch. They are assigned to the --keys round-robin, so with --keys=1 all see "
+            "each put. Latency is measured from the start of a put to each of its events. With --fill, the "
+            "watchers first receive the fill's events.",
             .low = 1, .high = 10000000),
-        OPT_NUMBER("read-percent", &options.read_percent, "PERCENT", "Share of gets for --op=mixed.", .low = 0,
+        OPT_NUMBER("read-percent", &options.read_percent, "PERCENT", "Percentage of gets for --op=mixed.", .low = 0,
                    .high = 100),
         OPT_TEXT("target", &options.target, "leader|first|all",
-                 "Connect to the leader, to the first endpoint, or to all endpoints in turn."),
+                 "Connect to the leader, to the first endpoint, or to all endpoints round-robin."),
         OPT_SWITCH("fill", &options.fill, "Put each key once before the measurement."),
         OPT_SWITCH("verify", &options.verify, "Read each key afterwards, and check it."),
         OPT_SWITCH("keep", &options.keep, "Don't delete this run's keys at the end, so that a later run can use them."),
@@ -468,9 +466,9 @@ int bench_command(int argument_count, char **arguments)
     const struct option_table table = {
         .usage = "coracle bench [flags]",
         .description =
-            "Measures a cluster: requests a second, latencies, and the CPU time of each node per request. Its\n"
-            "keys have 16 hexadecimal digits, and are the same in each run. At the end it deletes the keys that\n"
-            "it has put, and revokes its leases. Exit code 1 also means that a key had a wrong value.\n",
+            "Measures a cluster's throughput, latency, and CPU time per request on each node. The keys have\n"
+            "16 hexadecimal digits, and are the same in each run. At the end, deletes the keys that it has\n"
+            "written, and revokes its leases. The exit code is also 1 if a key had a wrong value.\n",
         .examples = "  coracle bench\n"
                     "  coracle bench --fill --op=get --connections=16 --duration=30\n"
                     "  coracle bench --grpc --connections=16 --outstanding=64\n"
@@ -484,12 +482,13 @@ int bench_command(int argument_count, char **arguments)
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
     if (!operation_parse(options.operation, &operation)) {
-        return cli_fail(CLI_USAGE, "--op: isn't one of put, get, mixed, fill, verify, txn, lease, watch (\"%s\")",
+        return cli_fail(CLI_USAGE,
+                        "--op: unknown operation \"%s\"; use put, get, mixed, fill, verify, txn, lease or watch",
                         options.operation);
     }
     if (strcmp(options.target, "leader") != 0 && strcmp(options.target, "first") != 0 &&
         strcmp(options.target, "all") != 0) {
-        return cli_fail(CLI_USAGE, "--target: isn't one of leader, first, all (\"%s\")", options.target);
+        return cli_fail(CLI_USAGE, "--target: unknown value \"%s\"; use leader, first or all", options.target);
     }
     bool only_grpc = operation == BENCH_TXN || operation == BENCH_LEASE || operation == BENCH_WATCH ||
                      options.outstanding > 1 || options.serializable;
@@ -499,8 +498,8 @@ int bench_command(int argument_count, char **arguments)
     /* With BENCH_WATCH, only watched keys are written, and a key can have several puts in flight. */
     if (operation == BENCH_WATCH && options.keys > options.watchers) options.keys = options.watchers;
     if (operation != BENCH_WATCH && options.connections * options.outstanding > options.keys) {
-        return cli_fail(CLI_USAGE, "--connections x --outstanding: must not be more than --keys, since each request "
-                                   "under way needs its own key");
+        return cli_fail(CLI_USAGE, "--connections times --outstanding must not exceed --keys, since each request "
+                                   "in flight needs its own key");
     }
     remote_keep_scheme(&options.remote);
     return bench_run_phases(&options, operation);

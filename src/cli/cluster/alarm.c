@@ -50,16 +50,17 @@ static int run_alarm_disarm(struct call_run *run)
 const struct call alarm_calls[] = {
     {.usage = "alarm list",
      .summary = "list the active alarms",
-     .description = "Prints the alarms that are on, with the member's id: NOSPACE (its disk is full or the quota was\n"
-                    "exceeded, and puts are refused) or CORRUPT (its data differ from the others').\n",
+     .description =
+         "Prints the active alarms with their member IDs: NOSPACE (the disk is full or the quota is exceeded,\n"
+         "so puts are rejected) or CORRUPT (the member's data differs from the others').\n",
      CALL_REQUEST(ETCD_ALARM, etcdserverpb__alarm_request),
      .print = print_alarms},
     {.usage = "alarm disarm",
      .summary = "disarm all alarms",
      .description =
-         "Disarms the alarms that don't end by themselves, such as NOSPACE of a store above its quota, and\n"
-         "prints them. Delete keys first, or raise --quota-bytes on all nodes. The alarm of a full disk ends\n"
-         "by itself when there is space again.\n",
+         "Disarms and prints the alarms that don't clear automatically, such as NOSPACE for an exceeded quota.\n"
+         "Delete keys first, or raise --quota-bytes on all nodes. The alarm for a full disk clears\n"
+         "automatically once there is free space.\n",
      .run = run_alarm_disarm},
     {0},
 };

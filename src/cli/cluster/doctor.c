@@ -149,7 +149,7 @@ static bool bundle_append_settings(struct new_file *tar, const char *path)
     buffer_append_byte(&argument, '\0');
     char *arguments[] = {(char *)argument.data}, *no_environment[] = {NULL};
     bool valid = config_load(&config, 1, arguments, no_environment, &problems);
-    if (!valid) buffer_append_string(&config.given, "(`coracle serve --check` finds problems in this file)\n");
+    if (!valid) buffer_append_string(&config.given, "(this file has errors; run `coracle serve --check`)\n");
     bool good = tar_append_file(tar, "", "settings.txt", buffer_bytes(&config.given));
     config_free(&config);
     buffer_free(&problems);
@@ -225,7 +225,7 @@ int bug_report_write(const struct bug_report *report, const char *path)
 {
     int exit_code = new_file_create(path, report->remote->json, write_report, (void *)report);
     if (exit_code == CLI_OK && !new_file_is_stdout(path)) {
-        printf("wrote %s; `tar tf %s` lists what it has. Keys, values and secrets were left out.\n", path, path);
+        printf("wrote %s; `tar tf %s` lists its contents. Keys, values and secrets were omitted.\n", path, path);
     }
     return exit_code;
 }
@@ -282,7 +282,7 @@ static void print_diagnostics(const json_t *response, const char *endpoint)
         const char *command = json_get_text(diagnostic, "command");
         if (command[0] != '\0') print_suggested_command(command);
     }
-    printf("\n%s says this.", endpoint);
+    printf("\nReported by %s.", endpoint);
 }
 
 static bool is_level_bad(const json_t *response)
@@ -319,9 +319,9 @@ static int diagnose(struct call_run *run)
     if (response == NULL) {
         exit_code = remote_fail(session, NULL);
         if (exit_code == CLI_UNAVAILABLE && !run->remote.json) {
-            fputs("Start a node, or name others with --endpoints. On a node's machine, `systemctl status coracle` says "
-                  "whether\nit runs, and `journalctl -u coracle` why it doesn't. Without a quorum, a node accepts "
-                  "only\nthe last password that it knows: see `coracle recover`.\n",
+            fputs("Start a node, or try others with --endpoints. On a node's host, `systemctl status coracle` shows "
+                  "whether\nit is running, and `journalctl -u coracle` shows why not. Without a quorum, a node accepts "
+                  "only\nthe last password that it knows of: see `coracle recover`.\n",
                   stderr);
         }
     } else {
@@ -334,7 +334,7 @@ static int diagnose(struct call_run *run)
             cli_print_and_free(&out);
         } else {
             print_diagnostics(response, endpoint);
-            puts(is_level_bad(response) ? " If other nodes run, ask them, too, with --endpoints." : "");
+            puts(is_level_bad(response) ? " If other nodes are running, check them too, with --endpoints." : "");
         }
     }
     return exit_code;
@@ -344,25 +344,25 @@ static int run_doctor(struct call_run *run)
 {
     report.remote = &run->remote;
     if (bundle == NULL && (report.config_file != NULL || report.log_file != NULL))
-        return cli_fail(CLI_USAGE, "--config-file and --log need --bundle=FILE");
+        return cli_fail(CLI_USAGE, "--config-file and --log require --bundle=FILE");
     if (bundle != NULL) return bug_report_write(&report, bundle);
     return call_connect(run, false) ? diagnose(run) : run->exit_code;
 }
 
 static const struct option_row doctor_flags[] = {
     OPT_TEXT("bundle", &bundle, "FILE",
-             "Write a tar file for a bug report instead. It has no keys, values or secrets."),
-    OPT_TEXT("config-file", &report.config_file, "PATH", "With --bundle, add the settings of the node with this file."),
+             "Write a tar file for a bug report instead. It contains no keys, values or secrets."),
+    OPT_TEXT("config-file", &report.config_file, "PATH", "With --bundle, include the settings from this config file."),
     OPT_TEXT("log", &report.log_file, "PATH",
-             "With --bundle, add the end of this log, and not that of the service coracle."),
+             "With --bundle, include the end of this log file instead of the systemd journal."),
 };
 
 const struct call doctor_calls[] = {
     {.usage = "doctor",
-     .summary = "say what is wrong with the cluster and what to do, or collect what a bug report needs",
-     .description = "Says how the cluster is, and what to do: first what is worst, each with the command that helps.\n"
-                    "The console shows the same. --json prints the answer of GET " DIAGNOSTICS_PATH ".\n"
-                    "Exit code 0: nothing needs attention; 1: something does; 4: no node answers.\n",
+     .summary = "diagnose the cluster and suggest fixes, or collect data for a bug report",
+     .description = "Prints the cluster's problems, most severe first, each with a command that helps to fix it.\n"
+                    "The console shows the same diagnostics. --json prints the response of GET " DIAGNOSTICS_PATH ".\n"
+                    "Exit code 0: nothing needs attention; 1: something does; 4: no node responded.\n",
      .examples = "  coracle doctor\n"
                  "  coracle doctor --endpoints=10.0.0.1:7777,10.0.0.2:7777\n"
                  "  coracle doctor --bundle=report.tar --config-file=/etc/coracle/coracle.json\n",

@@ -31,7 +31,7 @@ static int query_node_hash(struct call_run *run, struct node_hash *node, bool fo
         session_wait(session, session_now(session) + FOLLOW_PAUSE);
     }
     if (response == NULL && session_error(session) == ERR_WITNESS && has_others) {
-        fprintf(stderr, "%s is a witness, which has no contents\n", node->endpoint);
+        fprintf(stderr, "%s is a witness, and has no key-value data\n", node->endpoint);
         return CLI_OK;
     }
     if (response == NULL) return remote_fail(session, NULL);
@@ -68,20 +68,20 @@ static int run_hashkv(struct call_run *run)
         if (revision == 0) revision = (uint64_t)node.revision;
         if (first.revision == 0) first = node;
         if (node.hash != first.hash && node.compacted == first.compacted)
-            run->exit_code = cli_fail(CLI_FAILED, "%s and %s differ", first.endpoint, node.endpoint);
+            run->exit_code = cli_fail(CLI_FAILED, "the hashes of %s and %s differ", first.endpoint, node.endpoint);
     }
     return run->exit_code;
 }
 
 static const struct option_row hashkv_flags[] = {
-    REVISION_ROW("rev", &revision, "Hash the state at this revision. 0 means the current one of the first node."),
+    REVISION_ROW("rev", &revision, "Hash the state at this revision. 0 means the first node's current revision."),
 };
 
 const struct call hashkv_calls[] = {
     {.usage = "hashkv",
-     .summary = "compare the nodes' contents by their hashes",
-     .description = "Prints a hash of each endpoint's contents. Members have the same hash if they are at the same\n"
-                    "revision, and were compacted at the same revision. Exit code 1: the hashes differ.\n",
+     .summary = "compare the nodes' data by hash",
+     .description = "Prints a hash of each endpoint's key-value data. Members at the same revision and the same\n"
+                    "compaction revision have the same hash. Exit code 1: the hashes differ.\n",
      .examples = "  coracle hashkv --endpoints=10.0.0.1:7777,10.0.0.2:7777,10.0.0.3:7777\n",
      .own_flags = CALL_FLAGS(hashkv_flags),
      .run = run_hashkv},

@@ -60,8 +60,8 @@ static void append_peer_urls_json(struct call_run *run, const char *urls, struct
         struct bytes text = bytes_of(at, strcspn(at, ","));
         end = at + text.size;
         if (!member_url_parse(text, &url)) {
-            call_reject(run, CTL_BAD_ARGUMENTS,
-                        "\"%s\" isn't a valid address; write HOST:PORT, or several with commas between them", urls);
+            call_reject(run, CTL_BAD_ARGUMENTS, "invalid address \"%s\"; use HOST:PORT, or a comma-separated list",
+                        urls);
         }
         if (at > urls) buffer_append_byte(body, ',');
         json_write_string(body, text);
@@ -212,7 +212,7 @@ static void explain_lost_token(const json_t *member)
     if (member_has_started(member) || !terminal_is_plain_for_shell(id, "")) return;
     fprintf(stderr,
             "the node of the new member %s hasn't started; if its join token is lost, run `coracle member remove %s`, "
-            "and then this command again\n",
+            "and then repeat this command\n",
             id, id);
 }
 
@@ -232,7 +232,7 @@ static int add_member_with_token(struct call_run *run, const char *urls, const j
 {
     char token[JOIN_TOKEN_TEXT_BYTES];
     if (!generate_join_token(now, body, token)) {
-        return run->exit_code = cli_fail(CLI_FAILED, "can't make a join token, since the node reports no member's key; "
+        return run->exit_code = cli_fail(CLI_FAILED, "can't create a join token: the node reports no member keys; "
                                                      "use the same release of `coracle` as the cluster");
     }
     if (witness) buffer_append_string(body, ",\"witness\":true");
@@ -313,8 +313,8 @@ static int wait_for_replacement(struct call_run *run, const char *old_id)
     static const char *const messages[] = {
         [REPLACEMENT_PENDING] = "waiting",
         [REPLACEMENT_NOT_STARTED] = "waiting for the new node: start it with --join and its --join-token",
-        [REPLACEMENT_CATCHING_UP] = "the new member catches up",
-        [REPLACEMENT_VOTING] = "the new member votes; the old one leaves",
+        [REPLACEMENT_CATCHING_UP] = "the new member is catching up",
+        [REPLACEMENT_VOTING] = "the new member is a voter; removing the old one",
         [REPLACEMENT_DONE] = "done: the old member has left",
     };
     struct arena arena = {0};
@@ -342,8 +342,7 @@ static int run_member_replace(struct call_run *run)
     const json_t *successor = find_member_json(root, member, true);
     bool begun = successor != NULL && (with == NULL || strcmp(json_get_text(successor, "rpc_address"), with) == 0);
     begun = begun && json_get_flag(successor, "witness") == witness;
-    if (old_id[0] == '\0')
-        return cli_fail(CLI_NOT_FOUND, "there is no member \"%s\"; see `coracle member list`", member);
+    if (old_id[0] == '\0') return cli_fail(CLI_NOT_FOUND, "member \"%s\" not found; see `coracle member list`", member);
     if (begun) {
         explain_lost_token(successor);
     } else {
@@ -378,80 +377,78 @@ static int run_upgrade_finish(struct call_run *run)
 
 static const struct option_row add_flags[] = {
     OPT_SWITCH("learner", &learner,
-               "Add a learner, which gets its vote by `coracle member promote`. By default, a member votes once it "
-               "has caught up."),
+               "Add a learner, which doesn't vote until `coracle member promote`. By default, a new member is promoted "
+               "once it has caught up."),
     OPT_SWITCH("witness", &witness, "Add a witness, which votes, but has no data and serves no clients."),
-    FORCE_ROW("Do it even if less than a majority has been connected for 5 s."),
+    FORCE_ROW("Add the member even if a majority hasn't been connected for the last 5 s."),
 };
 static const struct option_row remove_flags[] = {
-    FORCE_ROW("Remove it even if the remaining members can't serve without it."),
+    FORCE_ROW("Remove the member even if the cluster would lose its quorum."),
 };
 static const struct option_row replace_flags[] = {
-    OPT_TEXT("with", &with, "HOST:PORT",
-             "The new node's address for the other members. By default it is that of the old node."),
+    OPT_TEXT("with", &with, "HOST:PORT", "The new node's peer address. Defaults to the old node's."),
     OPT_SWITCH("witness", &witness,
-               "The new node is a witness. Without this flag it has data, whatever the old one was."),
-    OPT_SWITCH("detach", &detach, "Don't wait until it is done."),
+               "Make the new node a witness. Otherwise it is a data member, even if the old one was a witness."),
+    OPT_SWITCH("detach", &detach, "Don't wait for the replacement to finish."),
 };
 
 const struct call member_calls[] = {
     {.usage = "member list",
      .summary = "list the members",
-     .description = "Prints the members, and whether the node that answers can reach them.\n",
+     .description = "Prints the members, and whether the responding node can reach them.\n",
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_member_list},
     {.usage = "member add HOST:PORT",
      .summary = "add a member before its node is started",
      .description =
-         "Adds a member before its node is started. HOST:PORT is the address for the other members (its\n"
-         "rpc_port). Then start the node with the flags that this prints. The token in them is good for one\n"
-         "node and one hour. Keep it secret until then. A node that has the cluster secret\n"
-         "(--cluster-secret-file) needs no token: it adds itself with --join=HOST:PORT of any member.\n",
+         "Adds a member before its node is started. HOST:PORT is its peer address (rpc_port). Then start the\n"
+         "node with the flags that this command prints. They include a join token, which is valid for one node\n"
+         "and one hour; keep it secret. A node that has the cluster secret (--cluster-secret-file) needs no\n"
+         "join token: it adds itself with --join=HOST:PORT of any member.\n",
      .examples = "  coracle member add 10.0.0.4:6666\n"
                  "  coracle serve --id=node-4 --join=10.0.0.1:6666 --join-token=…      (on 10.0.0.4)\n",
      .flags = CALL_FLAGS(add_flags),
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_member_add},
     {.usage = "member remove MEMBER",
-     .summary = "remove a member for good",
+     .summary = "remove a member permanently",
      .description =
-         "Removes a member, given by its name or id, for good. If its node runs, it hands over leadership and\n"
-         "stops. It can join again as a new member, with an empty directory and a join token or the secret.\n",
+         "Permanently removes a member, given by name or ID. If its node is running, it gives up leadership and\n"
+         "exits. It can rejoin as a new member, with an empty directory and a join token or the cluster secret.\n",
      .examples = "  coracle member remove node-3\n",
      .flags = CALL_FLAGS(remove_flags),
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_member_remove},
     {.usage = "member update MEMBER HOST:PORT",
-     .summary = "change a member's address for the other members",
-     .description =
-         "Changes a member's address for the other members. A node that starts at another address reports that\n"
-         "by itself.\n",
+     .summary = "change a member's peer address",
+     .description = "Changes a member's peer address. A node that restarts at a different address updates it\n"
+                    "automatically.\n",
      .examples = "  coracle member update node-3 10.0.0.9:6666\n",
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_member_update},
     {.usage = "member promote MEMBER",
-     .summary = "give a learner its vote",
-     .description = "Gives a learner a vote. It has to have caught up with the leader.\n",
+     .summary = "promote a learner to a voter",
+     .description = "Promotes a learner to a voter. It must have caught up with the leader.\n",
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_member_promote},
     {.usage = "member replace MEMBER",
-     .summary = "replace a member by a new node",
+     .summary = "replace a member with a new node",
      .description =
-         "Replaces a member, dead or alive, by a new node. The new one catches up first, and then takes over\n"
-         "the vote of the old one, which leaves. The cluster does it by itself, so this command may be\n"
-         "interrupted, and repeated to see the progress.\n",
+         "Replaces a member, running or not, with a new node. The new node catches up, and then takes over the\n"
+         "vote of the old member, which is removed. The cluster does this on its own, so you can interrupt this\n"
+         "command, and repeat it to follow the progress.\n",
      .examples = "  coracle member replace node-3 --with=10.0.0.9:6666\n"
                  "  coracle serve --id=node-3 --join=10.0.0.1:6666 --join-token=…      (on 10.0.0.9)\n",
      .flags = CALL_FLAGS(replace_flags),
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_member_replace},
     {.usage = "upgrade finish",
-     .summary = "let the cluster use what is new in this release",
+     .summary = "finalize an upgrade, which enables the new release's features",
      .description =
-         "Finishes an upgrade now. Otherwise it finishes by itself, once all nodes have run the new release for\n"
-         "a day (`coracle serve --upgrade-wait`). Until then, they write only what the old release can read, and\n"
-         "any node may go back to it. Afterwards, they use what is new, and a node of the old release is refused.\n"
-         "All nodes have to be up, and run the new release: see `coracle status`.\n",
+         "Finalizes an upgrade now. Otherwise this happens automatically once all nodes have run the new release\n"
+         "for a day (`coracle serve --upgrade-wait`). Until then, nodes write only what the old release can read,\n"
+         "and can be rolled back. Afterwards, new features are enabled, and nodes of the old release are rejected.\n"
+         "All nodes must be running the new release: see `coracle status`.\n",
      .examples = "  coracle upgrade finish\n",
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_upgrade_finish},

@@ -19,7 +19,7 @@ static uint64_t find_transferee(const Etcdserverpb__MemberListResponse *list, co
         buffer_append_format(&names, "%s%s", i == 0 ? "" : ", ", member->name);
     }
     if (found == 0) {
-        cli_fail(CLI_NOT_FOUND, "there is no member \"%s\"; the members are %.*s", wanted, (int)names.size,
+        cli_fail(CLI_NOT_FOUND, "member \"%s\" not found; the members are %.*s", wanted, (int)names.size,
                  (char *)names.data);
     }
     buffer_free(&names);
@@ -39,24 +39,24 @@ static int run_move_leader(struct call_run *run)
     const void *response = call_try_request(run, ETCD_MOVE_LEADER, &request.base);
     if (response == NULL && session_error(run->session) == ERR_NO_LEADER) {
         return remote_fail_with(run->session, ERR_NO_LEADER,
-                                "only the leader can hand leadership over, and the endpoints don't include it");
+                                "only the leader can transfer leadership; add it to --endpoints");
     }
     if (response == NULL && strstr(session_error_text(run->session), "bad leader transferee") != NULL) {
         return remote_fail_with(run->session, ERR_BAD_REQUEST,
-                                "a witness or a learner can't lead; name a member that has the data and votes");
+                                "can't transfer leadership to a witness or a learner; choose a voting data member");
     }
     if (response == NULL) return call_fail(run);
-    if (!call_print_response(run, ETCD_MOVE_LEADER, response)) printf("%s leads\n", wanted);
+    if (!call_print_response(run, ETCD_MOVE_LEADER, response)) printf("%s is the leader\n", wanted);
     return run->exit_code;
 }
 
 const struct call move_leader_calls[] = {
     {.usage = "move-leader NODE",
-     .summary = "hand leadership to another node",
+     .summary = "transfer leadership to another node",
      .description =
-         "Hands leadership to NODE, given by its name or id. It takes milliseconds, and loses no write. The\n"
-         "endpoints have to include the leader. A node that is stopped with SIGTERM hands over by itself.\n"
-         "If the old leader has a higher --priority, it takes over again after ten minutes, or a restart.\n",
+         "Transfers leadership to NODE, given by name or ID. This takes milliseconds, and loses no writes. The\n"
+         "endpoints must include the leader. A leader also transfers leadership when it gets SIGTERM.\n"
+         "If the old leader has a higher --priority, it takes over again after ten minutes, or after a restart.\n",
      .examples = "  coracle move-leader node-2\n",
      .run = run_move_leader},
     {0},

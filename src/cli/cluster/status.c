@@ -103,7 +103,7 @@ static int print_cluster_status(const struct remote_options *options, const char
 {
     struct node_view view;
     if (!node_view_read(response, &view)) {
-        return cli_fail(CLI_FAILED, "the answer of %s can't be read", endpoint);
+        return cli_fail(CLI_FAILED, "invalid response from %s", endpoint);
     }
     int exit_code = view.leader[0] != '\0' ? CLI_OK : CLI_UNAVAILABLE;
     if (options->json) {
@@ -115,7 +115,7 @@ static int print_cluster_status(const struct remote_options *options, const char
     }
     printf("%s (%s): %s\n", view.node_id, endpoint, node_view_health(&view));
     printf("version   %s\n", view.version[0] != '\0' ? view.version : "unknown");
-    printf("release   %s, whose data format the cluster writes\n", view.cluster_release);
+    printf("release   %s (the data format that the cluster writes)\n", view.cluster_release);
     printf("leader    %s\n", view.leader[0] != '\0' ? view.leader : "none known");
     printf("term      %" PRIu64 "\n", view.term);
     printf("committed %" PRIu64 "\n", view.commit_index);
@@ -125,7 +125,7 @@ static int print_cluster_status(const struct remote_options *options, const char
         printf("applied   %" PRIu64 "\n", view.applied_index);
         printf("revision  %" PRIu64 "\n", view.revision);
     }
-    if (view.is_exposed) printf("warning   other machines can connect to this node without TLS\n");
+    if (view.is_exposed) printf("warning   this node accepts remote connections without TLS\n");
     struct node_view views[MEMBERS_MAX] = {0};
     query_member_views(options, &view, views);
     print_status_table(&view, views);
@@ -147,12 +147,12 @@ static int run_status(struct call_run *run)
 
 const struct call status_calls[] = {
     {.usage = "status",
-     .summary = "show the members, the leader, and which members are behind",
-     .description = "Prints the members, their versions and the leader. Also prints which members the leader can\n"
-                    "reach, and how many entries each one is behind. \"-\" means that the node wasn't asked, or\n"
-                    "didn't answer. --json prints only the answer of the first node.\n"
-                    "The column PRIORITY is there if a member was started with --priority.\n"
-                    "Exit code 4: no node answers, or there is no leader.\n",
+     .summary = "show the members, the leader and the replication lag",
+     .description = "Prints the members, their versions and the leader, which members the leader can reach, and how\n"
+                    "many entries each is behind. \"-\" means that the node wasn't queried, or didn't respond.\n"
+                    "--json prints only the first node's response.\n"
+                    "The PRIORITY column appears if any member was started with --priority.\n"
+                    "Exit code 4: no node responded, or there is no leader.\n",
      .examples = "  coracle status\n"
                  "  coracle status --endpoints=10.0.0.1:7777,10.0.0.2:7777 --json\n",
      .rest_timeout_ms = REMOTE_TIMEOUT_MS,

@@ -68,7 +68,7 @@ static void print_usage_table(const json_t *response)
     }
     append_usage_columns(total, &out);
     int64_t seconds = json_get_integer(response, "changes_seconds");
-    buffer_append_format(&out, "(in all)\n\nChanges are those of the last %" PRId64 " %s.\n",
+    buffer_append_format(&out, "(total)\n\nCHANGES covers the last %" PRId64 " %s.\n",
                          seconds < 120 ? seconds : seconds / 60, seconds < 120 ? "s" : "minutes");
     cli_print_and_free(&out);
 }
@@ -98,19 +98,20 @@ static int run_usage(struct call_run *run)
 }
 
 static const struct option_row usage_flags[] = {
-    OPT_TEXT("separator", &separator, "TEXT", "Ends the name of a folder. If it is empty, single keys are listed."),
-    OPT_NUMBER("limit", &limit, "N", "List the N largest folders and keys.", .low = 1, .high = 1000),
+    OPT_TEXT("separator", &separator, "TEXT",
+             "Group keys by prefixes that end with this text. If empty, individual keys are listed."),
+    OPT_NUMBER("limit", &limit, "N", "List the N largest prefixes and keys.", .low = 1, .high = 1000),
 };
 
 const struct call usage_calls[] = {
     {.usage = "usage [PREFIX]",
-     .summary = "show what fills the store: keys, bytes and changes of each folder, the largest first",
+     .summary = "show storage usage by prefix: keys, bytes and changes, largest first",
      .description =
-         "Shows the folders and keys right below PREFIX, the largest first: how many keys they have, the size\n"
-         "of keys and values without and with their history, and the changes of the last minutes. In memory,\n"
-         "each version takes about 100 bytes more. A deleted folder is listed while it has history.\n"
-         "Other clients go on meanwhile. You need the right to read PREFIX. --json prints the answer of\n"
-         "GET /v1/usage.\n",
+         "Shows the prefixes and keys directly under PREFIX, largest first: their key count, the size of keys\n"
+         "and values without and with history, and the number of recent changes. Each version takes about\n"
+         "100 more bytes in memory. A deleted prefix is listed while it has history.\n"
+         "The scan doesn't block other clients. It needs read permission for PREFIX. --json prints the\n"
+         "response of GET /v1/usage.\n",
      .examples = "  coracle usage\n"
                  "  coracle usage /registry/ --limit=5\n"
                  "  coracle usage sessions: --separator=:\n",

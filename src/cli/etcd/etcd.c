@@ -110,7 +110,7 @@ static void warn_of_unknown_variables(struct etcd_given *given)
             buffer_append_byte(&flag, (*variable)[i] == '_' ? '-' : (uint8_t)tolower((*variable)[i]));
         }
         if (etcd_flag_find(buffer_bytes(&flag)) == ETCD_FLAG_COUNT)
-            buffer_append_format(&given->warnings, "%.*s has no effect: no flag has that name\n", (int)size, *variable);
+            buffer_append_format(&given->warnings, "%.*s has no effect: it matches no flag\n", (int)size, *variable);
         buffer_free(&flag);
     }
 }
@@ -122,11 +122,11 @@ static void read_config_file(struct etcd_given *given)
     const char *path = given->values[FLAG_CONFIG_FILE];
     for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
         if (given->values[i] == NULL || i == FLAG_CONFIG_FILE) continue;
-        etcd_warn_of_no_effect(given, i, "with --config-file, only that file counts");
+        etcd_warn_of_no_effect(given, i, "--config-file overrides all flags and variables");
         given->values[i] = NULL;
     }
     if (!cli_read_file(path, CONFIG_FILE_BYTES_MAX, &text)) {
-        etcd_add_problem(given, FLAG_CONFIG_FILE, "can't be read", "give the path of a YAML file");
+        etcd_add_problem(given, FLAG_CONFIG_FILE, "can't be read", "specify the path of a YAML file");
     } else {
         etcd_config_file_parse(buffer_bytes(&text), path, given->file, &given->problems, &given->warnings);
     }
@@ -142,7 +142,7 @@ static void read_switches(struct etcd_given *given)
     for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
         if (!etcd_flags[i].is_switch || given->values[i] == NULL) continue;
         const char *value = etcd_switch(given->values[i]);
-        if (value == NULL) etcd_add_problem(given, i, "is neither true nor false", "give one of them");
+        if (value == NULL) etcd_add_problem(given, i, "is neither true nor false", "use one of these values");
         given->values[i] = value;
     }
 }
@@ -193,7 +193,7 @@ static void etcd_given_free(struct etcd_given *given)
  */
 
 _Static_assert(MEMBER_SOCKET_BYTES_MAX + sizeof "./" == sizeof((struct sockaddr_un){0}).sun_path, "all paths fit");
-_Static_assert(VOTERS_MAX == 7 && MEMBER_URLS_MAX == 4, "the texts below say so");
+_Static_assert(VOTERS_MAX == 7 && MEMBER_URLS_MAX == 4, "the messages below state these limits");
 
 static bool etcd_has_https(const struct member_urls *urls)
 {
@@ -251,14 +251,14 @@ static void add_flag_url(struct etcd_given *given, enum etcd_flag_number flag, s
     struct member_url url;
     bool socket = member_socket_parse(text, &url);
     if (socket && flag == FLAG_ADVERTISE_CLIENT) {
-        etcd_warn_of_no_effect(given, flag, "other machines can't connect to a Unix socket");
+        etcd_warn_of_no_effect(given, flag, "other hosts can't connect to a Unix socket");
     } else if (!socket && !parse_url(flag, text, &url)) {
         etcd_append_origin(given, flag, &given->problems);
         buffer_append_format(&given->problems,
                              ": isn't a valid URL (\"%.*s\"); write http://HOST:PORT, without a path, or unix://PATH\n",
                              (int)text.size, (const char *)text.data);
     } else if (out->count == MEMBER_URLS_MAX) {
-        etcd_add_problem(given, flag, "has too many URLs", "give up to four");
+        etcd_add_problem(given, flag, "has too many URLs", "use at most four");
     } else {
         out->items[out->count++] = url;
     }
@@ -301,7 +301,7 @@ static void parse_initial_cluster(struct etcd_given *given, struct configuration
         struct bytes name = bytes_of(part.data, equals == NULL ? 0 : (size_t)(equals - part.data));
         if (equals == NULL || !node_id_is_valid(name)) {
             etcd_add_problem(given, FLAG_INITIAL_CLUSTER, "isn't a list of NAME=URL",
-                             "a name has letters, digits, '-', '_' and '.'");
+                             "a name may contain letters, digits, '-', '_' and '.'");
             return;
         }
         struct configured_member *member = find_or_add_initial_member(given, FLAG_INITIAL_CLUSTER, name, out);
@@ -339,9 +339,9 @@ static void discover_members(struct etcd_given *given, struct configuration *out
     read_srv_records(given, false, out, &why);
     buffer_append_byte(&why, '\0');
     if (out->count == 0) {
-        etcd_add_problem(
-            given, FLAG_SRV, (const char *)why.data,
-            "make SRV records of _etcd-server._tcp or _etcd-server-ssl._tcp there, or give --initial-cluster");
+        etcd_add_problem(given, FLAG_SRV, (const char *)why.data,
+                         "create SRV records for _etcd-server._tcp or _etcd-server-ssl._tcp in that domain, or use "
+                         "--initial-cluster");
     }
     buffer_free(&why);
 }
@@ -363,7 +363,8 @@ static void check_members(struct etcd_given *given, const struct configuration *
     for (uint32_t i = 0; i < members->count; i++) {
         for (uint32_t j = 0; j < i; j++) {
             if (member_urls_find_common(&members->items[i].peer_urls, &members->items[j].peer_urls) == NULL) continue;
-            etcd_add_problem(given, FLAG_INITIAL_CLUSTER, "has one URL for two members", "give each its own");
+            etcd_add_problem(given, FLAG_INITIAL_CLUSTER, "has the same URL for two members",
+                             "give each member its own URL");
             return;
         }
     }
@@ -390,7 +391,7 @@ static bool parse_initial_state(struct etcd_given *given)
     const char *state = etcd_value_or(given, FLAG_INITIAL_STATE, "new");
     bool existing = strcmp(state, "existing") == 0;
     if (!existing && strcmp(state, "new") != 0)
-        etcd_add_problem(given, FLAG_INITIAL_STATE, "is neither new nor existing", "give one of them");
+        etcd_add_problem(given, FLAG_INITIAL_STATE, "is neither new nor existing", "use one of these values");
     return existing;
 }
 
@@ -430,7 +431,7 @@ static void etcd_cluster_read(struct etcd_given *given, struct configuration *me
         parse_initial_cluster(given, members);
         check_members(given, members);
         if (given->values[FLAG_SRV] != NULL)
-            etcd_add_problem(given, FLAG_SRV, "can't be used with --initial-cluster", "give only one of them");
+            etcd_add_problem(given, FLAG_SRV, "can't be used with --initial-cluster", "use only one of them");
         /* As in etcd, --initial-cluster has no effect on a node that has data. The node may have been renamed. */
         if (known && name_is_valid && configuration_find_name(members, name) == NULL)
             assume_single_member(given, name, members);
@@ -462,8 +463,8 @@ static void check_initial_state(struct etcd_given *given, const struct config *c
     bool existing = strcmp(etcd_value_or(given, FLAG_INITIAL_STATE, "new"), "existing") == 0;
     bool has_data = access(config->raft_state_file, F_OK) == 0 || access(config->log_metadata_file, F_OK) == 0;
     if (!existing || members->joins || has_data) return;
-    etcd_add_problem(given, FLAG_INITIAL_STATE, "needs a node that has data",
-                     "or name the members in --initial-cluster");
+    etcd_add_problem(given, FLAG_INITIAL_STATE, "requires existing data",
+                     "or list the other members in --initial-cluster");
 }
 
 /* Checks that each https listener has a certificate. A node's own settings determine whether it uses TLS to peers, so
@@ -473,21 +474,20 @@ static void check_https_flags(struct etcd_given *given, const struct config *con
 {
     bool clients = tls_config_is_enabled(config, TLS_CLIENT_PORT), peers = tls_config_is_enabled(config, TLS_PEER_PORT);
     if (etcd_has_https(&listen->clients) && !clients) {
-        etcd_add_problem(given, FLAG_LISTEN_CLIENT, "asks for encryption",
-                         "give --cert-file and --key-file, or --auto-tls");
+        etcd_add_problem(given, FLAG_LISTEN_CLIENT, "requires TLS", "set --cert-file and --key-file, or --auto-tls");
     }
     if (etcd_has_https(&listen->metrics) && !clients) {
-        etcd_add_problem(given, FLAG_LISTEN_METRICS, "asks for encryption",
+        etcd_add_problem(given, FLAG_LISTEN_METRICS, "requires TLS",
                          "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url");
     }
     if (etcd_has_https(&listen->peers) && !peers) {
-        etcd_add_problem(given, FLAG_LISTEN_PEER, "asks for a certificate",
-                         "give --peer-cert-file and --peer-key-file, or --peer-auto-tls");
+        etcd_add_problem(given, FLAG_LISTEN_PEER, "requires peer TLS",
+                         "set --peer-cert-file and --peer-key-file, or --peer-auto-tls");
     }
     for (uint32_t i = 0; i < members->count && !etcd_has_https(&listen->peers); i++) {
         if (!etcd_has_https(&members->items[i].peer_urls)) continue;
-        etcd_add_problem(given, members_flag(given), "asks for a certificate",
-                         "give --listen-peer-urls an https:// address, too");
+        etcd_add_problem(given, members_flag(given), "requires peer TLS",
+                         "add an https:// address to --listen-peer-urls");
         return;
     }
 }
@@ -534,7 +534,7 @@ static const char *translate_flag_value(struct etcd_given *given, enum etcd_flag
     if (flag == FLAG_QUOTA && value[0] == '-') return "0"; /* no quota */
     uint64_t learners = settings_table[SETTING_MAX_LEARNERS].high;
     if (flag == FLAG_LEARNERS && options_parse_number(value, &number) && number > learners) {
-        buffer_append_format(&given->warnings, "--max-learners: there can be at most %" PRIu64 "\n", learners);
+        buffer_append_format(&given->warnings, "--max-learners: reduced to the maximum of %" PRIu64 "\n", learners);
         snprintf(scratch, 24, "%" PRIu64, learners);
         return scratch;
     }
@@ -542,10 +542,11 @@ static const char *translate_flag_value(struct etcd_given *given, enum etcd_flag
     if (flag == FLAG_LOG_LEVEL && (strcmp(value, "panic") == 0 || strcmp(value, "fatal") == 0)) return "error";
     if (flag == FLAG_LOG_FORMAT && strcmp(value, "json") == 0) return "etcd";
     if (flag == FLAG_LOG_FORMAT && strcmp(value, "console") == 0) return "etcd-console";
-    if (flag == FLAG_LOG_FORMAT) etcd_add_problem(given, flag, "is neither json nor console", "give one of them");
+    if (flag == FLAG_LOG_FORMAT)
+        etcd_add_problem(given, flag, "is neither json nor console", "use one of these values");
     if (flag != FLAG_PROGRESS && flag != FLAG_SLOW_CALL) return value;
     if (options_parse_number(value, &number) || !settings_parse_duration(value, UINT32_MAX, &number)) {
-        etcd_add_problem(given, flag, "isn't a valid duration", "give one with its unit, as 10m or 5s");
+        etcd_add_problem(given, flag, "isn't a valid duration", "include a unit, as in 10m or 5s");
         return NULL;
     }
     if (flag == FLAG_SLOW_CALL && number == 0) number = 1; /* 0 logs every request in etcd, but none in Coracle */
@@ -587,7 +588,7 @@ static void build_serve_arguments(struct etcd_given *given, const struct join_li
         if (rejects) etcd_add_problem(given, i, "is not supported", etcd_flags[i].text);
     }
     if (needless.size > 0) {
-        buffer_append_format(&given->warnings, "has no effect here: %.*s; `coracle etcd --explain-flags` says why\n",
+        buffer_append_format(&given->warnings, "ignored flags: %.*s; see `coracle etcd --explain-flags`\n",
                              (int)needless.size, (const char *)needless.data);
     }
     buffer_free(&needless);
@@ -607,7 +608,7 @@ static void list_given(const struct etcd_given *given, struct config *config)
 
 static int explain_etcd_flags(void)
 {
-    static const char *const effects[] = {"obeyed", "obeyed", "no effect", "refused"};
+    static const char *const effects[] = {"obeyed", "obeyed", "no effect", "rejected"};
     for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
         bool forwarded = etcd_flags[i].effect == FORWARDED;
         printf("--%-38s %-10s %s%s\n", etcd_flags[i].name, effects[etcd_flags[i].effect],
@@ -710,8 +711,7 @@ static bool redirect_log(struct etcd_given *given)
     } else if (strcmp(path, "default") != 0 && strcmp(path, "stderr") != 0 && strcmp(path, "systemd/journal") != 0) {
         int fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
         good = fd >= 0 && dup2(fd, STDERR_FILENO) >= 0;
-        if (!good)
-            etcd_add_problem(given, FLAG_LOG_OUTPUTS, strerror(errno), "give stderr, stdout or the path of a file");
+        if (!good) etcd_add_problem(given, FLAG_LOG_OUTPUTS, strerror(errno), "use stderr, stdout or a file path");
         if (fd >= 0) close(fd);
     }
     mem_free(path);
@@ -725,7 +725,7 @@ static int etcd_run_or_restore(struct etcd_given *given, const char *backup, boo
     check_features(given);
     if (strchr(etcd_value_or(given, FLAG_LOG_OUTPUTS, ""), ',') != NULL) {
         etcd_append_origin(given, FLAG_LOG_OUTPUTS, &given->warnings);
-        buffer_append_string(&given->warnings, " names several places: the log goes to the first of them\n");
+        buffer_append_string(&given->warnings, " has several outputs; only the first is used\n");
     }
     struct buffer problems = {0};
     struct serve_arguments arguments = {0};
@@ -736,7 +736,7 @@ static int etcd_run_or_restore(struct etcd_given *given, const char *backup, boo
     build_serve_arguments(given, &listen, &arguments);
     config_load(&config, arguments.count, arguments.items, environ, &problems);
     if (config.values[SETTING_CONSOLE].source == CONFIG_DEFAULT) {
-        config_derive_number(&config, SETTING_CONSOLE, false, "an etcd has none");
+        config_derive_number(&config, SETTING_CONSOLE, false, "etcd has no web console");
     }
     list_given(given, &config);
     if (given->warnings.size > 0) buffer_append(&config.warnings, given->warnings.data, given->warnings.size);
@@ -778,8 +778,9 @@ static char **with_two_dashes(int argument_count, char **arguments)
 int etcd_command(int argument_count, char **arguments)
 {
     if (argument_count > 0 && strcmp(arguments[0], "gateway") == 0) {
-        return cli_fail(CLI_USAGE, "there is no gateway; name all nodes in the clients' endpoints, or run a TCP proxy "
-                                   "such as HAProxy");
+        return cli_fail(CLI_USAGE,
+                        "the gateway isn't supported; list all nodes in the clients' endpoints, or run a TCP proxy "
+                        "such as HAProxy");
     }
     struct etcd_given given;
     bool version = false, explain_flags = false;
@@ -789,9 +790,9 @@ int etcd_command(int argument_count, char **arguments)
     rows[0] = (struct option_row){.name = "explain-flags",
                                   .kind = OPTION_SWITCH,
                                   .value = &explain_flags,
-                                  .help = "Print what each of etcd's flags does here."};
+                                  .help = "Print how Coracle handles each of etcd's flags."};
     rows[1] = (struct option_row){
-        .name = "version", .kind = OPTION_SWITCH, .value = &version, .help = "Print the version of etcd's interface."};
+        .name = "version", .kind = OPTION_SWITCH, .value = &version, .help = "Print the supported etcd version."};
     for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
         bool shown = etcd_flags[i].effect == READ_HERE;
         struct option_row row = {.name = etcd_flags[i].name,
@@ -805,8 +806,8 @@ int etcd_command(int argument_count, char **arguments)
         if (row.name != NULL) rows[row_count++] = row;
     }
     const struct option_table table = {
-        .usage = "coracle etcd [etcd's flags]     (or: etcd [flags], if the program has that name)",
-        .description = "Runs one node in the place of an etcd, with etcd's flags and ETCD_… variables.\n",
+        .usage = "coracle etcd [etcd's flags]     (or: etcd [flags], if the binary is invoked as etcd)",
+        .description = "Runs one node as a drop-in replacement for etcd, with etcd's flags and ETCD_… variables.\n",
         .examples = "  coracle etcd --name=a --data-dir=/var/lib/etcd --listen-client-urls=http://10.0.0.1:2379 \\\n"
                     "      --advertise-client-urls=http://10.0.0.1:2379\n"
                     "  coracle etcd --explain-flags\n",
@@ -834,8 +835,8 @@ int etcd_restore_command(int argument_count, char **arguments)
     uint64_t bump = 0, map_bytes = 0;
     struct option_row rows[ARRAY_COUNT(taken) + ARRAY_COUNT(also) + 4] = {
         OPT_NUMBER("bump-revision", &bump, "N",
-                   "Begin at a later revision, and compact all before it, so that clients notice the restore. Any N "
-                   "above 0 stands for 1000000000000."),
+                   "Start at a later revision, and compact all earlier ones, so that clients notice the restore. Any N "
+                   "above 0 is treated as 1000000000000."),
         OPT_SWITCH("mark-compacted", &mark_compacted, NULL),
         OPT_SWITCH("skip-hash-check", &skip_hash_check, NULL),
         OPT_NUMBER("initial-memory-map-size", &map_bytes, NULL, NULL),
@@ -854,14 +855,14 @@ int etcd_restore_command(int argument_count, char **arguments)
                                                 .help = etcd_flags[i].effect == READ_HERE ? etcd_flags[i].text
                                                                                           : "the same as for the node"};
     }
-    const struct option_table table = {
-        .usage = "etcdutl snapshot restore FILE [flags]",
-        .description = "Makes the data of one member from a backup, as `coracle restore` does, with\n"
-                       "etcdutl's flags. Start the member with the same flags.\n",
-        .rows = rows,
-        .row_count = row_count,
-        .positional_min = 1,
-        .positional_max = 1};
+    const struct option_table table = {.usage = "etcdutl snapshot restore FILE [flags]",
+                                       .description =
+                                           "Restores one member's data from a backup, like `coracle restore` but with\n"
+                                           "etcdutl's flags. Start the member with the same flags.\n",
+                                       .rows = rows,
+                                       .row_count = row_count,
+                                       .positional_min = 1,
+                                       .positional_max = 1};
     const char *backup;
     char text[ERROR_TEXT_BYTES];
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &backup, NULL);

@@ -95,7 +95,7 @@ static void store_yaml_value(struct yaml_reader *reader, const struct yaml_locat
     if (reader->values[flag].text != NULL) {
         add_yaml_problem(reader, location, "is given twice", "remove one");
     } else if (!append_yaml_value(reader, value, &text)) {
-        add_yaml_problem(reader, location, "is neither a text nor a list of texts", "write KEY: VALUE");
+        add_yaml_problem(reader, location, "is neither a string nor a list of strings", "write KEY: VALUE");
     } else {
         if ((flag == FLAG_PROGRESS || flag == FLAG_SLOW_CALL) && text.size > 0 && text.data[text.size - 1] <= '9')
             buffer_append_string(&text, "ns");
@@ -112,8 +112,7 @@ static void read_section(struct yaml_reader *reader, const struct yaml_section *
 {
     if (node->type != YAML_MAPPING_NODE) {
         struct yaml_location location = {node->start_mark.line + 1, NULL, section->key};
-        if (!is_null(node))
-            add_yaml_problem(reader, &location, "isn't a section", "write its keys below it, further to the right");
+        if (!is_null(node)) add_yaml_problem(reader, &location, "isn't a section", "indent its keys below it");
         return;
     }
     for (const yaml_node_pair_t *pair = node->data.mapping.pairs.start; pair < node->data.mapping.pairs.top; pair++) {
@@ -147,7 +146,7 @@ static void read_yaml_key(struct yaml_reader *reader, const yaml_node_t *key, co
     if (section != NULL) {
         read_section(reader, section, value);
     } else if (strcmp(location.key, "discovery-config") == 0) {
-        add_yaml_problem(reader, &location, "is not supported", "name the members in initial-cluster or discovery-srv");
+        add_yaml_problem(reader, &location, "is not supported", "list the members in initial-cluster or discovery-srv");
     } else if (flag < ETCD_FLAG_COUNT && flag != FLAG_CONFIG_FILE) {
         store_yaml_value(reader, &location, flag, value);
     } else {
@@ -177,7 +176,7 @@ bool etcd_config_file_parse(struct bytes text, const char *path, struct etcd_fil
                               yaml_document_get_node(&reader.document, pair->value));
             }
         } else if (root != NULL) {
-            buffer_append_format(problems, "%s:%zu: has no keys; write KEY: VALUE, a line for each\n", path,
+            buffer_append_format(problems, "%s:%zu: isn't a YAML mapping; write one KEY: VALUE per line\n", path,
                                  root->start_mark.line + 1);
         }
         yaml_document_delete(&reader.document);

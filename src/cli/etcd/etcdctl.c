@@ -73,8 +73,8 @@ static int ctl_print_help(const char *path)
     buffer_append_format(
         &out,
         "Usage: etcdctl %sCOMMAND [arguments] [flags]     (or: coracle etcdctl …)\n\n"
-        "The commands of etcdctl 3.7, for scripts that were written for it: with its flags, output and exit\n"
-        "codes. `coracle help` lists other commands, whose output is easier to read.\n",
+        "The commands of etcdctl 3.7, with the same flags, output and exit codes, for existing scripts.\n"
+        "`coracle help` lists Coracle's own commands, whose output is easier to read.\n",
         path);
     for (size_t i = 0; i < ARRAY_COUNT(groups); i++) {
         bool first = true;
@@ -88,7 +88,7 @@ static int ctl_print_help(const char *path)
     }
     if (path[0] == '\0') {
         buffer_append_string(
-            &out, "\nFlags of all commands. Each is also a variable, such as ETCDCTL_WRITE_OUT for --write-out:\n");
+            &out, "\nGlobal flags. Each has an environment variable, such as ETCDCTL_WRITE_OUT for --write-out:\n");
         options_describe(ctl_common_flags().rows, ctl_common_flags().count, &out);
         buffer_append_string(&out, "\nExamples:\n"
                                    "  etcdctl endpoint health --cluster\n"
@@ -96,10 +96,10 @@ static int ctl_print_help(const char *path)
                                    "  etcdctl get --prefix config/ --keys-only\n"
                                    "  etcdctl snapshot save monday.snap\n");
     }
-    buffer_append_string(
-        &out, "\n"
-              "Exit codes: 0 success; 1 failure; 2 a command about leases failed, or the password is wrong; 3 bad\n"
-              "input; 4 unknown format or choice; 5 interrupted; 128 wrong arguments.\n");
+    buffer_append_string(&out,
+                         "\n"
+                         "Exit codes: 0 success; 1 failure; 2 a lease command failed, or the password is wrong; 3 bad\n"
+                         "input; 4 unknown format or flag value; 5 interrupted; 128 usage error.\n");
     buffer_append_format(&out, "\nDetails: etcdctl %sCOMMAND --help\n", path);
     cli_print_and_free(&out);
     return CTL_OK;
@@ -124,7 +124,7 @@ static int ctl_completion(struct call_run *run)
         fputs(scripts[i][1], stdout);
         return CTL_OK;
     }
-    return cli_fail(CTL_FAILED, "there is no completion for \"%s\"; give bash, zsh or fish", run->arguments[0]);
+    return cli_fail(CTL_FAILED, "unsupported shell \"%s\"; use bash, zsh or fish", run->arguments[0]);
 }
 
 static void print_flags(struct call_flags flags)
@@ -166,12 +166,10 @@ static int ctl_complete(struct call_run *run)
 }
 
 static const struct call own_commands[] = {
-    {.usage = "completion bash|zsh|fish",
-     .summary = "print a script with which the shell completes commands and flags",
-     .run = ctl_completion},
-    {.usage = "__complete", .child = "[WORD]...", .summary = "print the words that can follow", .run = ctl_complete},
+    {.usage = "completion bash|zsh|fish", .summary = "print a shell completion script", .run = ctl_completion},
+    {.usage = "__complete", .child = "[WORD]...", .summary = "print the completion candidates", .run = ctl_complete},
     {.usage = "version",
-     .summary = "print the version of etcdctl that this program replaces",
+     .summary = "print the etcdctl version that this binary is compatible with",
      .run = ctl_version,
      .ignores_more = true},
     {0},
@@ -230,12 +228,11 @@ static int find_and_run(struct call_run *run, int count, char **words)
         const struct call *command = ctl_find_command(path, word, true);
         if (command == NULL) command = ctl_find_command(path, word, false);
         if (command == NULL) {
-            const char *instead =
-                strcmp(path, "snapshot ") == 0
-                    ? "since etcdctl 3.6 it is in etcdutl; `coracle backup` and `coracle restore` do it, too"
-                : strcmp(word, "check") == 0 ? "`coracle bench` measures a cluster"
-                                             : "`etcdctl --help` lists them";
-            return cli_fail(CTL_FAILED, "there is no command \"%s%s\"; %s", path, word, instead);
+            const char *instead = strcmp(path, "snapshot ") == 0
+                                      ? "it moved to etcdutl in 3.6; see also `coracle backup` and `coracle restore`"
+                                  : strcmp(word, "check") == 0 ? "use `coracle bench`"
+                                                               : "see `etcdctl --help`";
+            return cli_fail(CTL_FAILED, "unknown command \"%s%s\"; %s", path, word, instead);
         }
         const char *name = call_usage(command, true);
         size_t size = strlen(path) + strcspn(name + strlen(path), " ");

@@ -21,26 +21,25 @@ static struct {
 #define IGNORED(flag) OPT_TEXT((flag), &given.ignored, "VALUE", NULL)
 
 static const struct option_row rows[] = {
-    OPT_TEXT("endpoints", &given.endpoints, "HOST:PORT,…", "Nodes to ask.", .is_common = true),
+    OPT_TEXT("endpoints", &given.endpoints, "HOST:PORT,…", "Nodes to connect to.", .is_common = true),
     OPT_TEXT("write-out", &given.format, "FORMAT",
-             "simple, fields, json, table or protobuf. Some commands don't have all of them.", .is_common = true),
-    OPT_SWITCH("hex", &given.hex, "Print keys, values and ids in hexadecimal.", .is_common = true),
-    OPT_TEXT("command-timeout", &given.timeout, "DURATION", "Give up after this time, as 5s or 300ms.",
-             .is_common = true),
+             "simple, fields, json, table or protobuf. Not every command supports every format.", .is_common = true),
+    OPT_SWITCH("hex", &given.hex, "Print keys, values and IDs in hexadecimal.", .is_common = true),
+    OPT_TEXT("command-timeout", &given.timeout, "DURATION", "Request timeout, such as 5s or 300ms.", .is_common = true),
     OPT_TEXT("user", &given.user, "NAME[:PASSWORD]",
-             "Act as this user. If you give no password, the command asks for it.", .is_common = true),
+             "User name for authentication. Prompts for the password if none is given.", .is_common = true),
     OPT_TEXT("password", &given.password, "PASSWORD", "The password of --user.", .is_common = true),
-    OPT_TEXT("auth-jwt-token", &given.token, "TOKEN", "Act as the user of this token.", .is_common = true),
+    OPT_TEXT("auth-jwt-token", &given.token, "TOKEN", "Authenticate with this token.", .is_common = true),
     REMOTE_TLS_ROWS(&given.tls),
-    OPT_SWITCH("insecure-transport", &given.plain,
-               "--insecure-transport=false uses TLS, even without other flags for TLS.", .is_common = true),
+    OPT_SWITCH("insecure-transport", &given.plain, "--insecure-transport=false uses TLS, even without other TLS flags.",
+               .is_common = true),
     OPT_TEXT("discovery-srv", &given.domain, "DOMAIN",
-             "Ask the nodes that this domain's SRV records name, _etcd-client-ssl._tcp and _etcd-client._tcp.",
+             "Discover the endpoints from this domain's SRV records, _etcd-client-ssl._tcp and _etcd-client._tcp.",
              .is_common = true),
     OPT_TEXT("discovery-srv-name", &given.service, "NAME", "Use the SRV records with -NAME after etcd-client.",
              .is_common = true),
-    OPT_SWITCH("insecure-discovery", &given.plain_services, "--insecure-discovery=false asks only nodes with TLS.",
-               .is_common = true),
+    OPT_SWITCH("insecure-discovery", &given.plain_services,
+               "--insecure-discovery=false uses only discovered endpoints with TLS.", .is_common = true),
     /* Settings of etcd's Go client, which have no equivalent here. */
     IGNORED("dial-timeout"),
     IGNORED("keepalive-time"),
@@ -138,17 +137,18 @@ int ctl_apply_flags(struct call_run *run)
     struct remote_options *remote = &run->remote;
     bool has_unit = strspn(given.timeout, "0123456789.") < strlen(given.timeout);
     if (!has_unit || !settings_parse_duration(given.timeout, TIMEOUT_MS_MAX, &remote->timeout_ms)) {
-        return cli_fail(CTL_FAILED, "--command-timeout: isn't a valid duration (\"%s\"); write it as 5s or 300ms",
+        return cli_fail(CTL_FAILED, "--command-timeout: invalid duration \"%s\"; use one such as 5s or 300ms",
                         given.timeout);
     }
     while (run->format < CALL_FORMAT_COUNT && strcmp(given.format, call_format_names[run->format]) != 0) run->format++;
     if (run->format == CALL_FORMAT_COUNT) {
-        return cli_fail(CTL_BAD_FORMAT, "--write-out: there is no \"%s\"; give simple, fields, json, table or protobuf",
+        return cli_fail(CTL_BAD_FORMAT,
+                        "--write-out: unknown format \"%s\"; use simple, fields, json, table or protobuf",
                         given.format);
     }
     if (given.domain != NULL && !ctl_discover_endpoints(&run->arena)) {
         return cli_fail(CTL_FAILED,
-                        "--discovery-srv: the domain %s has no SRV records of nodes that may be asked; `host -t SRV "
+                        "--discovery-srv: no usable SRV records in the domain %s; `host -t SRV "
                         "_etcd-client-ssl._tcp.%s` shows those with TLS, and _etcd-client the others",
                         given.domain, given.domain);
     }

@@ -41,8 +41,8 @@ static bool find_endpoints(struct call_run *run, struct buffer *out)
                 buffer_append(out, url, strlen(url) + 1);
             } else {
                 run->exit_code = cli_fail(CTL_FAILED,
-                                          "%s isn't asked: this address of member %s has no TLS, but your endpoint is "
-                                          "protected; add it to --endpoints if it should be asked all the same",
+                                          "skipping %s of member %s: it has no TLS, but your endpoint is "
+                                          "protected; add it to --endpoints to query it anyway",
                                           url, list->members[i]->name);
             }
         }
@@ -332,7 +332,7 @@ static int ctl_move_leader(struct call_run *run)
     uint64_t leader = 0;
     char *end;
     request.targetid = strtoull(run->arguments[0], &end, 16);
-    if (*end != '\0') return cli_fail(CTL_BAD_ARGUMENTS, "\"%s\" isn't the id of a member", run->arguments[0]);
+    if (*end != '\0') return cli_fail(CTL_BAD_ARGUMENTS, "invalid member ID \"%s\"", run->arguments[0]);
     if (!endpoints_begin(&iterator, run, NULL, 0)) return run->exit_code;
     while (leader == 0 && endpoints_next(&iterator)) {
         const Etcdserverpb__StatusResponse *status = call_request(run, ETCD_STATUS, &status_request.base);
@@ -340,7 +340,7 @@ static int ctl_move_leader(struct call_run *run)
         if (status->header != NULL && status->leader == status->header->member_id) leader = status->leader;
     }
     if (leader == 0) {
-        return cli_fail(CTL_BAD_ARGUMENTS, "no leader endpoint given; --endpoints has to include the leader");
+        return cli_fail(CTL_BAD_ARGUMENTS, "no leader endpoint given; --endpoints must include the leader");
     }
     if (call_request_text(run, ETCD_MOVE_LEADER, &request.base) != NULL)
         printf("Leadership transferred from %" PRIx64 " to %" PRIx64 "\n", leader, request.targetid);
@@ -349,7 +349,7 @@ static int ctl_move_leader(struct call_run *run)
 
 /* ---- flags and help ---- */
 
-#define CLUSTER_ROW OPT_SWITCH("cluster", &cluster, "Ask all members, not only the endpoints.")
+#define CLUSTER_ROW OPT_SWITCH("cluster", &cluster, "Query all members, not only the endpoints.")
 
 static const struct option_row cluster_flags[] = {CLUSTER_ROW};
 static const struct option_row hashkv_flags[] = {
@@ -369,15 +369,15 @@ const struct call ctl_node_calls[] = {
      .ignores_more = true,
      .ctl_flags = CALL_FLAGS(cluster_flags)},
     {.usage = "endpoint hashkv",
-     .summary = "print a hash of each node's contents",
+     .summary = "print a hash of each node's key-value data",
      .run = endpoint_hashkv,
      .ignores_more = true,
      .ctl_flags = CALL_FLAGS(hashkv_flags)},
     {.usage = "defrag",
-     .summary = "defragment, which an etcd needs now and then, and Coracle doesn't",
+     .summary = "defragment etcd members; Coracle doesn't need it",
      .run = ctl_defrag,
      .ignores_more = true,
      .ctl_flags = CALL_FLAGS(cluster_flags)},
-    {.usage = "move-leader ID", .summary = "hand leadership to another member", .run = ctl_move_leader},
+    {.usage = "move-leader ID", .summary = "transfer leadership to another member", .run = ctl_move_leader},
     {0},
 };

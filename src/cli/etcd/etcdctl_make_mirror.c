@@ -158,7 +158,7 @@ static int ctl_make_mirror(struct call_run *run)
                                    .tls = given.tls,
                                    .secured = !given.plain};
     if (given.no_prefix && given.their_prefix != NULL) {
-        return cli_fail(CTL_BAD_ARGUMENTS, "give only one of --dest-prefix and --no-dest-prefix");
+        return cli_fail(CTL_BAD_ARGUMENTS, "--dest-prefix and --no-dest-prefix are mutually exclusive");
     }
     if (given.their_prefix == NULL) given.their_prefix = given.no_prefix ? "" : given.prefix;
     there.credentials.from[CREDENTIALS_ETCDCTL].user = given.user;
@@ -188,12 +188,12 @@ static int ctl_make_mirror(struct call_run *run)
 static const struct option_row mirror_rows[] = {
     OPT_TEXT("prefix", &given.prefix, "PREFIX", "Copy only keys that begin with PREFIX."),
     OPT_TEXT("dest-prefix", &given.their_prefix, "PREFIX",
-             "Replace --prefix by this one in the destination. By default, keys keep their names."),
+             "Replace --prefix with this prefix in the destination. By default, keys keep their names."),
     OPT_SWITCH("no-dest-prefix", &given.no_prefix, "Remove --prefix from the keys in the destination."),
     OPT_NUMBER("rev", &given.revision, "REVISION",
                "Copy only changes, from this revision on. 0 means to copy all keys first.", .high = INT64_MAX - 1),
     OPT_NUMBER("max-txn-ops", &given.operations_max, "N",
-               "The most keys that one transaction writes to the destination.", .low = 1, .high = 65535),
+               "The maximum number of operations per transaction in the destination.", .low = 1, .high = 65535),
     OPT_TEXT("dest-cacert", &given.tls.ca_file, "PATH", "As --cacert, for the destination."),
     OPT_TEXT("dest-cert", &given.tls.certificate, "PATH", "As --cert, for the destination."),
     OPT_TEXT("dest-key", &given.tls.key, "PATH", "As --key, for the destination."),

@@ -24,7 +24,7 @@ static int ctl_member_list(struct call_run *run)
     Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
     request.linearizable = strcmp(consistency, "l") == 0;
     if (!request.linearizable && strcmp(consistency, "s") != 0) {
-        return cli_fail(CTL_BAD_FORMAT, "--consistency: there is no \"%s\"; give l or s", consistency);
+        return cli_fail(CTL_BAD_FORMAT, "--consistency: unknown value \"%s\"; use l or s", consistency);
     }
     const Etcdserverpb__MemberListResponse *list = call_request(run, ETCD_MEMBER_LIST, &request.base);
     if (list == NULL) return run->exit_code;
@@ -56,7 +56,7 @@ static uint64_t parse_member_id_argument(struct call_run *run)
     const char *text = run->arguments[0];
     size_t size = strlen(text);
     if (size > 0 && size <= 16 && strspn(text, "0123456789abcdefABCDEF") == size) return strtoull(text, NULL, 16);
-    call_reject(run, CTL_BAD_ARGUMENTS, "\"%s\" isn't the id of a member, which has up to 16 hexadecimal digits", text);
+    call_reject(run, CTL_BAD_ARGUMENTS, "invalid member ID \"%s\"; use up to 16 hexadecimal digits", text);
     return 0;
 }
 
@@ -64,7 +64,7 @@ static uint64_t parse_member_id_argument(struct call_run *run)
 static size_t split_urls(struct call_run *run, char ***out)
 {
     if (peer_urls == NULL || peer_urls[0] == '\0') {
-        call_reject(run, CTL_BAD_ARGUMENTS, "member peer urls not provided; give --peer-urls=http://HOST:PORT");
+        call_reject(run, CTL_BAD_ARGUMENTS, "member peer urls not provided; add --peer-urls=http://HOST:PORT");
         return 0;
     }
     size_t size = strlen(peer_urls) + 1, count = 1;
@@ -175,12 +175,12 @@ static int ctl_snapshot_save(struct call_run *run)
 /* ---- flags and help ---- */
 
 static const struct option_row urls_flags[] = {
-    OPT_TEXT("peer-urls", &peer_urls, "URL,…", "The URLs at which the other members reach the member."),
+    OPT_TEXT("peer-urls", &peer_urls, "URL,…", "The member's peer URLs."),
     OPT_SWITCH("learner", &learner, "Add a learner, which doesn't vote until it is promoted."),
 };
 static const struct option_row list_flags[] = {
     OPT_TEXT("consistency", &consistency, "l|s",
-             "l: linearizable; s: serializable, which needs no majority but may be old."),
+             "l: linearizable; s: serializable, which needs no quorum but may be stale."),
 };
 
 const struct call ctl_member_calls[] = {
@@ -202,21 +202,21 @@ const struct call ctl_member_calls[] = {
      .print = print_change,
      .ctl_done = "removed from"},
     {.usage = "member update ID --peer-urls=URL",
-     .summary = "change a member's URLs for the other members",
+     .summary = "change a member's peer URLs",
      .ctl_flags = {urls_flags, 1},
      CALL_REQUEST(ETCD_MEMBER_UPDATE, etcdserverpb__member_update_request),
      .fill = fill_update,
      .print = print_change,
      .ctl_done = "updated in"},
     {.usage = "member promote ID",
-     .summary = "let a learner vote",
+     .summary = "promote a learner to a voter",
      CALL_REQUEST(ETCD_MEMBER_PROMOTE, etcdserverpb__member_promote_request),
      .fill = fill_id,
      .print = print_change,
      .ctl_done = "promoted in"},
     {.usage = "snapshot save FILE", .summary = "save the cluster's state to a file", .run = ctl_snapshot_save},
     {.usage = "downgrade validate VERSION",
-     .summary = "ask whether a downgrade is possible",
+     .summary = "check whether a downgrade is possible",
      CALL_REQUEST(ETCD_DOWNGRADE, etcdserverpb__downgrade_request),
      .fill = fill_downgrade,
      .print = print_downgrade,

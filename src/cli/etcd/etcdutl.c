@@ -52,8 +52,9 @@ static int etcdutl_snapshot_status(int argument_count, char **arguments)
     const struct option_row rows[] = {WRITE_OUT_ROW};
     const struct option_table table = {
         .usage = "etcdutl snapshot status FILE [flags]",
-        .description = "Checks an etcd's backup, and prints what is in it. `coracle backup --check` does so with any\n"
-                       "backup.\n",
+        .description =
+            "Checks an etcd snapshot, and prints a summary. `coracle backup --check` also accepts Coracle's own\n"
+            "format.\n",
         .rows = rows,
         .row_count = ARRAY_COUNT(rows),
         .positional_min = 1,
@@ -64,15 +65,14 @@ static int etcdutl_snapshot_status(int argument_count, char **arguments)
     enum call_format format = CALL_SIMPLE;
     while (format < ARRAY_COUNT(names) && strcmp(names[format], write_out) != 0) format++;
     if (format == ARRAY_COUNT(names))
-        return cli_fail(CLI_USAGE, "--write-out: there is no \"%s\"; give simple, fields, json or table", write_out);
+        return cli_fail(CLI_USAGE, "--write-out: unknown format \"%s\"; use simple, fields, json or table", write_out);
 
     struct snapshot_summary summary;
     struct etcd_db_status status;
     char text[ERROR_TEXT_BYTES];
     enum error error = snapshot_file_read(path, NULL, NULL, &summary, text);
     if (error == ERR_OK && !summary.is_etcd) {
-        return cli_fail(CLI_FAILED, "%s is in Coracle's own format; `coracle backup --check` prints what is in it",
-                        path);
+        return cli_fail(CLI_FAILED, "%s is in Coracle's own format; use `coracle backup --check`", path);
     }
     char *database = error == ERR_OK ? etcd_data_find(path) : NULL;
     if (database != NULL) error = etcd_data_describe(database, &status, text);
@@ -85,11 +85,11 @@ static int etcdutl_snapshot_status(int argument_count, char **arguments)
 static int etcdutl_snapshot(int argument_count, char **arguments)
 {
     static const struct cli_subcommand commands[] = {
-        {"restore", etcd_restore_command, "make a node's data from a backup"},
-        {"status", etcdutl_snapshot_status, "check a backup, and print what is in it"},
+        {"restore", etcd_restore_command, "restore a node's data from a backup"},
+        {"status", etcdutl_snapshot_status, "check a backup, and print a summary"},
     };
-    return cli_run_subcommand("etcdutl snapshot", "Backups of an etcd, or of a cluster that serves in its place.\n",
-                              commands, ARRAY_COUNT(commands), argument_count, arguments);
+    return cli_run_subcommand("etcdutl snapshot", "Backups in etcd's snapshot format.\n", commands,
+                              ARRAY_COUNT(commands), argument_count, arguments);
 }
 
 static int etcdutl_version(int argument_count, char **arguments)
@@ -114,7 +114,7 @@ static int etcdutl_defrag(int argument_count, char **arguments)
                                        .row_count = ARRAY_COUNT(rows)};
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
-    if (directory == NULL) return cli_fail(CLI_USAGE, "give the member's directory: --data-dir=DIR");
+    if (directory == NULL) return cli_fail(CLI_USAGE, "--data-dir=DIR is required");
     struct stat status;
     if (stat(directory, &status) != 0) return cli_fail(CLI_FAILED, "%s: %s", directory, strerror(errno));
     if (!S_ISDIR(status.st_mode)) return cli_fail(CLI_FAILED, "%s isn't a directory", directory);
@@ -131,7 +131,7 @@ static int etcdutl_completion(int argument_count, char **arguments)
         {"fish", "complete -c etcdutl -a 'snapshot defrag version completion restore status'\n"},
     };
     const struct option_table table = {.usage = "etcdutl completion bash|zsh|fish",
-                                       .description = "Prints a script with which the shell completes commands.\n",
+                                       .description = "Prints a shell completion script.\n",
                                        .positional_min = 1,
                                        .positional_max = 1};
     const char *shell;
@@ -142,15 +142,15 @@ static int etcdutl_completion(int argument_count, char **arguments)
         fputs(scripts[i][1], stdout);
         return CLI_OK;
     }
-    return cli_fail(CLI_USAGE, "there is no completion for \"%s\"; give bash, zsh or fish", shell);
+    return cli_fail(CLI_USAGE, "unsupported shell \"%s\"; use bash, zsh or fish", shell);
 }
 
 int etcdutl_command(int argument_count, char **arguments)
 {
     static const struct cli_subcommand commands[] = {
         {"snapshot", etcdutl_snapshot, "backups: status, restore"},
-        {"defrag", etcdutl_defrag, "does nothing, since there is nothing to do"},
-        {"completion", etcdutl_completion, "print a script with which the shell completes commands"},
+        {"defrag", etcdutl_defrag, "do nothing: Coracle's files need no defragmentation"},
+        {"completion", etcdutl_completion, "print a shell completion script"},
         {"version", etcdutl_version, "print the version"},
     };
     const char *timeout = NULL;
@@ -178,7 +178,7 @@ int etcdutl_command(int argument_count, char **arguments)
     }
     return cli_run_subcommand(
         "etcdutl",
-        "The commands of etcdutl 3.7. `hashkv` and `migrate` are missing, since they need files that only an\n"
-        "etcd has.\n",
+        "The commands of etcdutl 3.7. `hashkv` and `migrate` aren't supported, since they work on etcd's own\n"
+        "data files.\n",
         commands, ARRAY_COUNT(commands), argument_count - used, arguments + used);
 }

@@ -9,7 +9,7 @@ static void fill_compact(struct call_run *run, void *message)
     Etcdserverpb__CompactionRequest *request = message;
     uint64_t revision = 0;
     if (!options_parse_number(run->arguments[0], &revision) || revision == 0 || revision > INT64_MAX) {
-        call_reject(run, CTL_FAILED, "\"%s\" isn't a valid revision; `coracle status` shows the current one",
+        call_reject(run, CTL_FAILED, "invalid revision \"%s\"; `coracle status` shows the current revision",
                     run->arguments[0]);
     }
     request->revision = (int64_t)revision;
@@ -18,7 +18,7 @@ static void fill_compact(struct call_run *run, void *message)
 }
 
 static const struct option_row compact_flags[] = {
-    OPT_SWITCH("physical", &physical, "Wait until the node that is asked has freed the memory."),
+    OPT_SWITCH("physical", &physical, "Wait until the node has freed the memory."),
 };
 
 const struct call compact_calls[] = {
@@ -26,7 +26,7 @@ const struct call compact_calls[] = {
      .ctl_usage = "compaction REVISION",
      .summary = "delete the history before a revision",
      .description = "Deletes the history before REVISION. Reads and watches of older revisions then fail.\n"
-                    "Nodes do this by themselves once the history takes much memory.\n",
+                    "Nodes also compact automatically when the history exceeds its memory budget.\n",
      .examples = "  coracle compact 1200\n",
      .flags = CALL_FLAGS(compact_flags),
      CALL_REQUEST(ETCD_COMPACT, etcdserverpb__compaction_request),

@@ -20,22 +20,23 @@ static void check_deletion(struct call_run *run)
 {
     const struct range_options *range = &del_options.range;
     if (all && (run->argument_count > 0 || range->prefix || range->from_key || range->end != NULL)) {
-        call_reject(run, CTL_BAD_ARGUMENTS, "--all deletes all keys; leave out KEY and the other flags");
+        call_reject(run, CTL_BAD_ARGUMENTS, "--all deletes all keys, and can't be combined with KEY or a range flag");
     } else if (!all && run->argument_count == 0) {
         call_reject(run, CTL_BAD_ARGUMENTS, "KEY is missing");
     } else if (run->as_etcdctl) {
         range_check_ctl_key(run, range);
     } else if (run->argument_count > 1) {
-        call_reject(run, CTL_BAD_ARGUMENTS,
-                    "give one KEY; for two keys run the command twice, and for all keys from \"%s\" up to \"%s\" write "
-                    "--range=%s",
-                    run->arguments[0], run->arguments[1], run->arguments[1]);
+        call_reject(
+            run, CTL_BAD_ARGUMENTS,
+            "del takes one KEY; to delete two keys, run it twice; to delete the range from \"%s\" up to \"%s\", use "
+            "--range=%s",
+            run->arguments[0], run->arguments[1], run->arguments[1]);
     } else if (!all && run->arguments[0][0] == '\0') {
         call_reject(run, CTL_BAD_ARGUMENTS,
-                    "KEY is empty; is a variable not set? `coracle del --all` deletes all keys");
+                    "KEY is empty; is a shell variable unset? To delete all keys, use `coracle del --all`");
     } else if (range->end != NULL && range->end[0] == '\0') {
         call_reject(run, CTL_BAD_ARGUMENTS,
-                    "--range is empty; is a variable not set? --from-key deletes all keys from KEY on");
+                    "--range is empty; is a shell variable unset? To delete all keys from KEY on, use --from-key");
     }
 }
 
@@ -49,7 +50,7 @@ static void print_del(const struct call_run *run, bool one, const Etcdserverpb__
     } else if (run->as_etcdctl) {
         buffer_append_format(&out, "%" PRId64 "\n", response->deleted);
     } else if (one) {
-        buffer_append_string(&out, response->deleted > 0 ? "deleted\n" : "there was no such key\n");
+        buffer_append_string(&out, response->deleted > 0 ? "deleted\n" : "no such key\n");
     } else {
         buffer_append_format(&out, "deleted %" PRId64 " key%s\n", response->deleted,
                              cli_plural((uint64_t)response->deleted));
@@ -71,7 +72,7 @@ static int run_del(struct call_run *run)
     if (request != NULL && run->argument_count > 1 && !is_range) {
         fprintf(stderr,
                 "Warning: all keys from \"%s\" up to \"%s\" will be deleted in %u seconds, unless you press Ctrl-C. "
-                "With --range this doesn't wait.\n",
+                "Add --range to skip this delay.\n",
                 run->arguments[0], run->arguments[1], DELETE_PAUSE_S);
         sleep(DELETE_PAUSE_S);
     }
@@ -88,11 +89,11 @@ static const struct option_row del_flags[] = {
 
 static const struct option_row own_del_flags[] = {
     RANGE_ROW(&del_options.range),
-    OPT_SWITCH("all", &all, "Delete all keys. Give no KEY then."),
+    OPT_SWITCH("all", &all, "Delete all keys. Takes no KEY."),
 };
 
 static const struct option_row ctl_del_flags[] = {
-    OPT_SWITCH("range", &is_range, "Delete from KEY to END without a pause."),
+    OPT_SWITCH("range", &is_range, "Delete the range from KEY to END without a delay."),
 };
 
 const struct call del_calls[] = {
@@ -100,8 +101,9 @@ const struct call del_calls[] = {
      .ctl_usage = "del KEY [END]",
      .most = 2,
      .summary = "delete keys",
-     .description = "Deletes a key or, with a flag, many keys. Deleting a key that doesn't exist isn't an error.\n",
-     .examples = "  coracle del greeting\n"
+     .description =
+         "Deletes a key or, with a flag, a range of keys. Deleting a key that doesn't exist isn't an error.\n",
+     .examples = "  coracle del message\n"
                  "  coracle del services/web/ --prefix\n",
      .flags = CALL_FLAGS(del_flags),
      .own_flags = CALL_FLAGS(own_del_flags),

@@ -137,14 +137,14 @@ static void check_separator_flags(struct call_run *run)
     if (sorted || get_options.count_only || get_options.range.end != NULL || get_options.range.from_key ||
         !call_prints_text(run)) {
         call_reject(run, CTL_BAD_ARGUMENTS,
-                    "--separator can be used with --prefix, --limit, --rev, --consistency and --json only");
+                    "--separator can only be combined with --prefix, --limit, --rev, --consistency and --json");
     }
 }
 
 static void check_ctl_get(struct call_run *run)
 {
     if (get_options.keys_only && get_options.count_only) {
-        call_reject(run, CTL_BAD_ARGUMENTS, "give only one of --keys-only and --count-only");
+        call_reject(run, CTL_BAD_ARGUMENTS, "--keys-only and --count-only are mutually exclusive");
     } else if (get_options.count_only && run->format != CALL_FIELDS) {
         call_reject(run, CTL_BAD_ARGUMENTS, "--count-only is only for --write-out=fields");
     } else if (value_only && run->format != CALL_SIMPLE) {
@@ -167,9 +167,9 @@ static int run_get(struct call_run *run)
     if (level) check_separator_flags(run);
     if (run->as_etcdctl) check_ctl_get(run);
     if (at_time != NULL && get_options.revision != 0)
-        call_reject(run, CTL_BAD_ARGUMENTS, "give only one of --at and --rev");
+        call_reject(run, CTL_BAD_ARGUMENTS, "--at and --rev are mutually exclusive");
     if (archive.location != NULL && !call_prints_text(run))
-        call_reject(run, CTL_BAD_ARGUMENTS, "--archive can't be used with --write-out; give --json");
+        call_reject(run, CTL_BAD_ARGUMENTS, "--archive can't be used with --write-out; use --json");
     if (!call_connect(run, false)) return run->exit_code;
     if (archive.location != NULL) {
         archived = history_load_archive(run, &archive, at_time, request->revision);
@@ -203,9 +203,9 @@ static const struct option_row get_flags[] = {
 static const struct option_row own_get_flags[] = {
     OPT_TEXT("separator", &separator, "TEXT",
              "List one level of a tree: the keys that begin with KEY, up to the next separator, such as \"/\"."),
-    OPT_TEXT("at", &at_time, "TIME", "Read the state at the begin of this second: " TIMESTAMP_EXAMPLES "."),
+    OPT_TEXT("at", &at_time, "TIME", "Read the state as of the start of this second: " TIMESTAMP_EXAMPLES "."),
     HISTORY_ARCHIVE_ROWS(&archive),
-    OPT_SWITCH("raw", &raw, "Print the value's bytes and no newline after them."),
+    OPT_SWITCH("raw", &raw, "Print the raw value, without a trailing newline."),
 };
 
 static const struct option_row ctl_get_flags[] = {OPT_SWITCH("stream", &ignored, NULL)};
@@ -215,11 +215,11 @@ const struct call get_calls[] = {
      .ignores_more = true,
      .summary = "print keys and values",
      .description =
-         "Prints the value of a key; for several keys, each key and its value on separate lines. The answer\n"
-         "includes every write that was acknowledged before.\n\n"
-         "With --separator it prints one level of a tree: the keys there, and the names of its folders.\n",
-     .examples = "  coracle get greeting\n"
-                 "  coracle get greeting --at=14:02\n"
+         "Prints the value of a key or, for a range, each key and its value on separate lines. By default the\n"
+         "read is linearizable: it reflects every write that was acknowledged before it.\n\n"
+         "With --separator, lists one level of a tree: the keys and common prefixes directly under KEY.\n",
+     .examples = "  coracle get message\n"
+                 "  coracle get message --at=14:02\n"
                  "  coracle get config/app --raw > app.json\n"
                  "  coracle get services/ --prefix --keys-only\n"
                  "  coracle get services/ --separator=/\n"

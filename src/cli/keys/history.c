@@ -33,7 +33,7 @@ void history_append_path(struct call_run *run, struct bytes key, bool is_prefix,
     buffer_append_string(path, is_prefix ? "/v1/history?prefix=" : "/v1/history?key=");
     buffer_append_for_url(path, key);
     if (path->size > PATH_BYTES_MAX) {
-        call_reject(run, CTL_BAD_ARGUMENTS, "KEY is too long for this command; give its beginning, and add --prefix");
+        call_reject(run, CTL_BAD_ARGUMENTS, "KEY is too long for this command; use a prefix of it with --prefix");
     }
     if (at == NULL || run->problem.size > 0 || !timestamp_parse(at, time(NULL), &second, &run->problem)) return;
     /* A relative time such as -10m is resolved by the cluster, whose clock may differ from the local one. */
@@ -49,14 +49,14 @@ const json_t *history_query(struct call_run *run, struct bytes path, struct aren
     if (page == NULL) {
         call_fail(run);
         if (session_error(run->session) == ERR_COMPACTED && !run->remote.json) {
-            fputs("If there is an archive, add --archive=TARGET.\n", stderr);
+            fputs("To read older history from an archive, add --archive=TARGET.\n", stderr);
         }
         return NULL;
     }
 
     /* Reject a page whose "next" link points to itself, which would loop forever. */
     if (json_get_integer(page, "revision") > 0 && strcmp(json_get_text(page, "next"), terminated) != 0) return page;
-    run->exit_code = cli_fail(CLI_FAILED, "the answer of %s can't be read", session_endpoint(run->session));
+    run->exit_code = cli_fail(CLI_FAILED, "invalid response from %s", session_endpoint(run->session));
     return NULL;
 }
 
@@ -100,13 +100,13 @@ void history_append_extent(const json_t *page, struct buffer *out)
     if (json_object_get(page, "archive") != NULL) {
         buffer_append_string(out, "`coracle archive check ");
         terminal_append_shell_word(out, json_get_text(page, "archive"));
-        buffer_append_string(out, "` says how far back the archive reaches.\n");
+        buffer_append_string(out, "` shows how far back the archive goes.\n");
     } else if (oldest > 1) {
-        buffer_append_format(out, "The history reaches back to revision %" PRId64 "%s%s. " RETENTION_ADVICE ".\n",
-                             oldest, since != NULL ? ", and by time to " : "", since != NULL ? since : "");
+        buffer_append_format(out, "The history goes back to revision %" PRId64 "%s%s. " RETENTION_ADVICE ".\n", oldest,
+                             since != NULL ? ", with timestamps since " : "", since != NULL ? since : "");
     } else {
-        buffer_append_format(out, "The history reaches back to the first change%s%s.\n",
-                             since != NULL ? ", and by time to " : "", since != NULL ? since : "");
+        buffer_append_format(out, "The history goes back to the first change%s%s.\n",
+                             since != NULL ? ", with timestamps since " : "", since != NULL ? since : "");
     }
 }
 
@@ -305,7 +305,7 @@ static struct writers *writers_new(struct call_run *run, const char *files, bool
         FILE *file = fopen(path, "re");
         int first = file != NULL ? getc(file) : EOF;
         if (file == NULL || ferror(file)) {
-            run->exit_code = cli_fail(CLI_USAGE, "--audit-log: %s can't be read: %s", path, strerror(errno));
+            run->exit_code = cli_fail(CLI_USAGE, "--audit-log: can't read %s: %s", path, strerror(errno));
             if (file != NULL) fclose(file);
             writers_free(writers);
             writers = NULL;
@@ -366,7 +366,7 @@ static char *describe_writer(const json_t *line)
     if (name == NULL) name = json_object_get(line, "certificate");
     if (address == NULL) {
         bool expired = strcmp(json_get_text(line, "action"), "lease_expire") == 0;
-        buffer_append_string(&text, expired ? "(lease expired)" : "(lease ended)");
+        buffer_append_string(&text, expired ? "(lease expired)" : "(lease revoked or expired)");
     }
     append_escaped(&text, name);
     if (name != NULL) buffer_append_byte(&text, '@');
@@ -549,19 +549,21 @@ static void writers_append_note(const struct writers *writers, struct buffer *ou
     if (!writers->lacks_some) return;
     const struct buffer *without = &writers->without_log, *unreachable = &writers->unreachable;
     if (!writers->queries_members) {
-        buffer_append_string(out, "To see who made a change, give the files of all nodes as --audit-log=FILE,FILE.\n");
+        buffer_append_string(out,
+                             "To see who made each change, pass all nodes' audit logs as --audit-log=FILE,FILE.\n");
     } else if (writers->is_denied) {
-        buffer_append_string(out, "Only root may ask the nodes who made a change.\n");
+        buffer_append_string(out, "Only root may see who made a change.\n");
     } else if (!writers->has_log && without->size > 0 && unreachable->size == 0) {
-        buffer_append_string(out, "The nodes don't know who made a change, because they run without --audit-log.\n");
+        buffer_append_string(out, "The nodes don't record who made a change, because they run without --audit-log.\n");
     } else {
-        if (without->size > 0) buffer_append_format(out, "No audit log: %.*s. ", (int)without->size, without->data);
+        if (without->size > 0)
+            buffer_append_format(out, "Members without an audit log: %.*s. ", (int)without->size, without->data);
         if (unreachable->size > 0)
-            buffer_append_format(out, "No answer: %.*s. ", (int)unreachable->size, unreachable->data);
-        buffer_append_string(out, "Nodes remember only who made their newest changes since their start; for others, "
-                                  "give the files of all nodes as --audit-log=FILE,FILE.\n");
+            buffer_append_format(out, "Members that didn't respond: %.*s. ", (int)unreachable->size, unreachable->data);
+        buffer_append_string(out, "Nodes keep the authors of only their recent changes in memory; for older changes, "
+                                  "pass all nodes' audit logs as --audit-log=FILE,FILE.\n");
     }
-    if (writers->file_count > 0) buffer_append_string(out, "The files that were given lack some of these changes.\n");
+    if (writers->file_count > 0) buffer_append_string(out, "Some of these changes aren't in the given audit logs.\n");
 }
 
 /* ==== the command ==== */
@@ -665,8 +667,8 @@ static int run_history(struct call_run *run)
     if (page != NULL && printed == 0 && run->exit_code == CLI_OK) run->exit_code = CLI_NOT_FOUND;
     if (page != NULL && !run->remote.json && cli_flush()) {
         if (printed == 0)
-            buffer_append_string(&note, is_prefix ? "There are no changes below this prefix. "
-                                                  : "There is no version of this key; for a folder, add --prefix. ");
+            buffer_append_string(&note, is_prefix ? "No changes under this prefix. "
+                                                  : "No versions of this key; to search by prefix, add --prefix. ");
         if (is_cut) buffer_append_string(&note, "There are older changes; --limit=0 prints all. ");
         history_append_extent(page, &note);
         writers_append_note(writers, &note);
@@ -684,23 +686,22 @@ static const struct option_row history_flags[] = {
     OPT_SWITCH("prefix", &is_prefix, "Show the changes of all keys that begin with KEY."),
     HISTORY_ARCHIVE_ROWS(&archive),
     OPT_NUMBER("limit", &limit, "N", "Print at most N changes. 0 means no limit.", .high = INT64_MAX),
-    OPT_TEXT("at", &at, "TIME", "Begin with the last change before this time: " TIMESTAMP_EXAMPLES "."),
-    OPT_TEXT("audit-log", &audit_files, "FILE,…",
-             "Also look in these files of the nodes' audit logs for who made a change."),
+    OPT_TEXT("at", &at, "TIME", "Start with the last change before this time: " TIMESTAMP_EXAMPLES "."),
+    OPT_TEXT("audit-log", &audit_files, "FILE,…", "Also search these audit log files for who made each change."),
 };
 
 const struct call history_calls[] = {
     {.usage = "history KEY",
      .summary = "show when keys were changed, and by whom",
      .description =
-         "Prints the versions of a key, or with --prefix the changes below a prefix, newest first. Times are those\n"
-         "of the leader's clock, in this machine's time zone, and unknown where that clock was wrong.\n"
-         "`coracle get KEY --rev=N` prints a version, and `coracle undo` takes changes back. --json prints a line\n"
-         "for each change.\n"
+         "Prints the versions of a key, or with --prefix the changes under a prefix, newest first. Times come from\n"
+         "the leader's clock and are shown in the local time zone; they are \"unknown\" where that clock was wrong.\n"
+         "`coracle get KEY --rev=N` prints a version, and `coracle undo` reverts changes. --json prints one line\n"
+         "per change.\n"
          "\n"
-         "If the nodes have an audit log, root also sees who made each change. A node remembers that for up to\n"
-         "65536 changes since its start. For older ones, give --audit-log.\n",
-     .examples = "  coracle history app/colour\n"
+         "If the nodes have an audit log, root also sees who made each change. A node keeps this in memory for up\n"
+         "to 65536 changes since it started. For older changes, use --audit-log.\n",
+     .examples = "  coracle history app/color\n"
                  "  coracle history app/ --prefix\n"
                  "  coracle history \"\" --prefix --at=14:03 --limit=10\n",
      .flags = CALL_FLAGS(history_flags),

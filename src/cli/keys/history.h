@@ -26,7 +26,7 @@ struct history_archive {
 };
 #define HISTORY_ARCHIVE_ROWS(archive)                                                                                  \
     OPT_TEXT("archive", &(archive)->location, "TARGET",                                                                \
-             "Read the past from what `coracle archive TARGET` has kept, and not from the cluster."),                  \
+             "Read from this archive (see `coracle archive`) instead of the cluster."),                                \
         OPT_NUMBER("timeline", &(archive)->timeline, "N",                                                              \
                    "Read this timeline of the archive; `coracle archive check` lists them.", .low = 1,                 \
                    .high = ARCHIVE_NUMBER_MAX),                                                                        \

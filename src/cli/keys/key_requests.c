@@ -23,7 +23,7 @@ bool lease_id_read(const char *text, int64_t *out)
 void range_check_ctl_key(struct call_run *run, const struct range_options *range)
 {
     if (!run->as_etcdctl || run->arguments[0][0] != '\0' || range->prefix || range->from_key) return;
-    call_reject(run, CTL_FAILED, "etcdserver: key is not provided; for all keys, get and del take --prefix");
+    call_reject(run, CTL_FAILED, "etcdserver: key is not provided; to get or delete all keys, add --prefix");
 }
 
 bool range_read(const struct range_options *options, const char *const *keys, size_t key_count, struct arena *arena,
@@ -32,13 +32,13 @@ bool range_read(const struct range_options *options, const char *const *keys, si
     const char *second = key_count > 1 ? keys[1] : NULL;
     *key = proto_binary(bytes_of_string(key_count > 0 ? keys[0] : ""));
     if (options->prefix + options->from_key + (options->end != NULL) + (second != NULL) > 1) {
-        buffer_append_string(problem, "give only one of --prefix, --from-key, --range and a second key");
+        buffer_append_string(problem, "--prefix, --from-key, --range and a second key are mutually exclusive");
         return false;
     }
     const char *last = second != NULL ? second : options->end;
     bool open = options->from_key || (last != NULL && last[0] == '\0');
     if (key->len == 0 && !options->prefix && !open) {
-        buffer_append_string(problem, "the key is empty; for all keys add --prefix");
+        buffer_append_string(problem, "the key is empty; for all keys, add --prefix");
         return false;
     }
     struct buffer text = {0};
@@ -64,7 +64,7 @@ static int parse_flag_choice(const char *flag, const char *word, const char *con
     for (int i = 0; i < count; i++) {
         if (strcasecmp(word, names[i]) == 0) return i;
     }
-    buffer_append_format(problem, "--%s: there is no \"%s\"; give", flag, word);
+    buffer_append_format(problem, "--%s: unknown value \"%s\"; use", flag, word);
     for (int i = 0; i < count; i++)
         buffer_append_format(problem, "%s %s", i == 0 ? "" : i + 1 < count ? "," : " or", names[i]);
     return -1;
@@ -118,13 +118,12 @@ Etcdserverpb__PutRequest *put_request(const struct put_options *options, const c
     if (request->key.len == 0) {
         buffer_append_string(problem, "the key is empty");
     } else if (options->ignore_value == (value.data != NULL)) {
-        buffer_append_string(problem, options->ignore_value ? "give either a value or --ignore-value"
-                                                            : "give the value either as an argument or by --file");
+        buffer_append_string(problem, options->ignore_value ? "a value can't be combined with --ignore-value"
+                                                            : "specify the value either as an argument or with --file");
     } else if (options->lease != NULL && options->ignore_lease) {
-        buffer_append_string(problem, "give either --lease or --ignore-lease");
+        buffer_append_string(problem, "--lease and --ignore-lease are mutually exclusive");
     } else if (options->lease != NULL && !lease_id_read(options->lease, &request->lease)) {
-        buffer_append_format(problem, "--lease: isn't a valid lease id (\"%s\"); `coracle lease list` shows them",
-                             options->lease);
+        buffer_append_format(problem, "--lease: invalid lease ID \"%s\"; see `coracle lease list`", options->lease);
     } else {
         return request;
     }
@@ -153,7 +152,7 @@ void watch_request(const struct watch_flag_values *options, const char *const *k
         key_count = variables[1] != NULL ? 2 : 1;
     }
     if (key_count == 0) {
-        buffer_append_string(problem, "there is no key to watch; give one, or set ETCDCTL_WATCH_KEY");
+        buffer_append_string(problem, "no key to watch; specify KEY, or set ETCDCTL_WATCH_KEY");
     } else {
         range_read(&options->range, keys, key_count, arena, &request->key, &request->range_end, problem);
     }

@@ -21,7 +21,7 @@ struct range_options {
 #define PREFIX_ROWS(options)                                                                                           \
     OPT_SWITCH("prefix", &(options)->prefix, "All keys that begin with KEY."),                                         \
         OPT_SWITCH("from-key", &(options)->from_key, "All keys from KEY on.")
-#define RANGE_ROW(options) OPT_TEXT("range", &(options)->end, "END", "All keys from KEY up to END, without END itself.")
+#define RANGE_ROW(options) OPT_TEXT("range", &(options)->end, "END", "All keys from KEY up to END, excluding END.")
 #define RANGE_ROWS(options) PREFIX_ROWS(options), RANGE_ROW(options)
 
 struct get_options {
@@ -35,22 +35,20 @@ struct get_options {
 #define REVISION_ROW(flag, field, text) OPT_NUMBER((flag), (field), "REVISION", (text), .high = INT64_MAX)
 
 #define GET_ROWS(options)                                                                                              \
-    RANGE_ROWS(&(options)->range), OPT_SWITCH("keys-only", &(options)->keys_only, "Keys without values."),             \
+    RANGE_ROWS(&(options)->range), OPT_SWITCH("keys-only", &(options)->keys_only, "Print only the keys."),             \
         OPT_SWITCH("count-only", &(options)->count_only, "Print only the number of keys."),                            \
         OPT_NUMBER("limit", &(options)->limit, "N", "Return at most N keys. 0 means no limit.", .high = INT64_MAX),    \
         REVISION_ROW("rev", &(options)->revision, "Read the state at this revision. 0 means now."),                    \
         REVISION_ROW("min-create-rev", &(options)->created_from,                                                       \
                      "Only keys that were created at this revision or later."),                                        \
         REVISION_ROW("max-create-rev", &(options)->created_to, "Only keys that were created up to this revision."),    \
-        REVISION_ROW("min-mod-rev", &(options)->changed_from,                                                          \
-                     "Only keys whose last change is of this revision or later."),                                     \
-        REVISION_ROW("max-mod-rev", &(options)->changed_to,                                                            \
-                     "Only keys whose last change is of this revision or earlier."),                                   \
+        REVISION_ROW("min-mod-rev", &(options)->changed_from, "Only keys last modified at this revision or later."),   \
+        REVISION_ROW("max-mod-rev", &(options)->changed_to, "Only keys last modified at this revision or earlier."),   \
         OPT_TEXT("order", &(options)->order, "ASCEND|DESCEND", "Sort order."),                                         \
         OPT_TEXT("sort-by", &(options)->sort_by, "FIELD",                                                              \
                  "Sort by KEY, VERSION, CREATE or MODIFY (revisions), or VALUE."),                                     \
         OPT_TEXT("consistency", &(options)->consistency, "l|s",                                                        \
-                 "l: linearizable; s: serializable, which needs no majority but may return old data.")
+                 "l: linearizable; s: serializable, which needs no quorum but may return stale data.")
 
 Etcdserverpb__RangeRequest *get_request(const struct get_options *options, const char *const *keys, size_t key_count,
                                         struct arena *arena, struct buffer *problem);
@@ -61,7 +59,7 @@ struct put_options {
 };
 
 #define PUT_ROWS(options)                                                                                              \
-    OPT_TEXT("lease", &(options)->lease, "ID", "Delete the key when this lease ends (see coracle lease grant)."),      \
+    OPT_TEXT("lease", &(options)->lease, "ID", "Attach the key to this lease (see coracle lease grant)."),             \
         OPT_SWITCH("ignore-value", &(options)->ignore_value, "Keep the value and change only the lease."),             \
         OPT_SWITCH("ignore-lease", &(options)->ignore_lease, "Keep the key's lease. By default a put detaches it."),   \
         OPT_SWITCH("prev-kv", &(options)->previous, "Print the previous version.")

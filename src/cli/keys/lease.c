@@ -22,8 +22,7 @@ static int64_t parse_lease_argument(struct call_run *run)
 {
     int64_t id = 0;
     if (!lease_id_read(run->arguments[0], &id)) {
-        call_reject(run, CTL_BAD_ARGUMENTS, "\"%s\" isn't a valid lease id; `coracle lease list` shows them",
-                    run->arguments[0]);
+        call_reject(run, CTL_BAD_ARGUMENTS, "invalid lease ID \"%s\"; see `coracle lease list`", run->arguments[0]);
     }
     return id;
 }
@@ -37,11 +36,11 @@ static void fill_lease_grant(struct call_run *run, void *message)
     bool is_number = options_parse_number(run->arguments[0], &ttl);
     /* etcdctl may send 0, which etcd raises to its minimum TTL. */
     if (!is_number || (!run->as_etcdctl && (ttl == 0 || ttl > SECONDS_MAX))) {
-        call_reject(run, CTL_BAD_ARGUMENTS, "\"%s\" isn't a valid time; give whole seconds, 1 to %llu",
+        call_reject(run, CTL_BAD_ARGUMENTS, "invalid TTL \"%s\"; use a number of seconds from 1 to %llu",
                     run->arguments[0], SECONDS_MAX);
     } else if (wanted_id != NULL && !lease_id_read(wanted_id, &request->id)) {
         call_reject(run, CTL_BAD_ARGUMENTS,
-                    "--id: \"%s\" isn't a valid lease id; give up to 16 hexadecimal digits, not only 0", wanted_id);
+                    "--id: invalid lease ID \"%s\"; use a nonzero number of up to 16 hexadecimal digits", wanted_id);
     }
     request->ttl = (int64_t)ttl;
 }
@@ -178,20 +177,22 @@ static int run_lease_keepalive(struct call_run *run)
 /* ---- flags and help ---- */
 
 static const struct option_row own_grant_flags[] = {
-    OPT_TEXT("id", &wanted_id, "ID", "Use this id, up to 16 hexadecimal digits. By default a free one is chosen."),
+    OPT_TEXT("id", &wanted_id, "ID",
+             "Use this lease ID, of up to 16 hexadecimal digits. By default the server chooses one."),
 };
 static const struct option_row ttl_flags[] = {
     OPT_SWITCH("keys", &with_keys, "Print the attached keys, too."),
 };
 static const struct option_row keepalive_flags[] = {
-    OPT_SWITCH("once", &once, "Renew it once, and exit."),
+    OPT_SWITCH("once", &once, "Renew the lease once, and exit."),
 };
 
 const struct call lease_calls[] = {
     {.usage = "lease grant SECONDS",
      .summary = "create a lease",
-     .description = "Creates a lease and prints its id. After SECONDS without a renewal the lease ends, and the keys\n"
-                    "attached to it are deleted.\n",
+     .description =
+         "Creates a lease and prints its ID. After SECONDS without a renewal, the lease expires and its keys\n"
+         "are deleted.\n",
      .examples = "  lease=$(coracle lease grant 60)\n"
                  "  coracle put session/4711 alice --lease=$lease\n",
      .own_flags = CALL_FLAGS(own_grant_flags),
@@ -199,23 +200,23 @@ const struct call lease_calls[] = {
      .fill = fill_lease_grant,
      .print = print_lease_grant},
     {.usage = "lease revoke ID",
-     .summary = "end a lease now, and delete its keys",
+     .summary = "revoke a lease, and delete its keys",
      .examples = "  coracle lease revoke 694d7c3a1f2b4e05\n",
      CALL_REQUEST(ETCD_LEASE_REVOKE, etcdserverpb__lease_revoke_request),
      .fill = fill_lease_revoke,
      .print = print_lease_revoke},
     {.usage = "lease keepalive ID",
      .ctl_usage = "lease keep-alive ID",
-     .summary = "renew a lease until it ends, or until Ctrl-C",
-     .description = "Renews a lease again and again until Ctrl-C, so that it doesn't end.\n",
+     .summary = "keep renewing a lease until Ctrl-C",
+     .description = "Renews a lease periodically until Ctrl-C, so that it doesn't expire.\n",
      .examples = "  coracle lease keepalive 694d7c3a1f2b4e05\n",
      .flags = CALL_FLAGS(keepalive_flags),
      .run = run_lease_keepalive,
      .ctl_failure = CTL_UNREACHABLE},
     {.usage = "lease ttl ID",
      .ctl_usage = "lease timetolive ID",
-     .summary = "show the time that is left, and the attached keys",
-     .description = "Prints how many seconds a lease still has.\n",
+     .summary = "show a lease's remaining time and its keys",
+     .description = "Prints a lease's remaining and granted TTL, in seconds.\n",
      .examples = "  coracle lease ttl 694d7c3a1f2b4e05 --keys\n",
      .flags = CALL_FLAGS(ttl_flags),
      CALL_REQUEST(ETCD_LEASE_TIME_TO_LIVE, etcdserverpb__lease_time_to_live_request),

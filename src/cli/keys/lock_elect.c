@@ -269,7 +269,7 @@ static void holder_supervise_child(struct holder *run)
     struct subprocess *child = &run->child;
     for (;;) {
         bool just_lost = !run->lost && holder_check_loss(run);
-        if (just_lost) cli_fail(CLI_FAILED, "%s is lost: ending %s", holding->what, holding->command[0]);
+        if (just_lost) cli_fail(CLI_FAILED, "%s was lost; terminating %s", holding->what, holding->command[0]);
         if (child->exited) break;
         if (just_lost || !run->lost) holder_update_deadlines(run, just_lost);
         subprocess_forward_signal(child);
@@ -296,7 +296,7 @@ static int holding_run(const struct holding *holding)
     } else {
         while (session_signal(holding->session) == 0 && !holder_check_loss(&run))
             session_wait(holding->session, TIME_NS_NEVER);
-        if (run.lost) cli_fail(CLI_FAILED, "%s is lost", holding->what);
+        if (run.lost) cli_fail(CLI_FAILED, "%s was lost", holding->what);
     }
     session_stream_free(run.watch);
     return run.lost && run.child.exit_code == 0 ? CLI_FAILED : run.child.exit_code;
@@ -333,7 +333,7 @@ static int campaign_start(struct campaign *campaign)
         campaign->until = session_now(campaign->session) + (time_ns)campaign->wait_s * TIME_NS_PER_S;
     }
     campaign->keep_alive = keep_alive_new(campaign->session, campaign->ttl_s, campaign->until);
-    return campaign->keep_alive != NULL ? CLI_OK : remote_fail(campaign->session, "no lease was granted");
+    return campaign->keep_alive != NULL ? CLI_OK : remote_fail(campaign->session, "can't grant a lease");
 }
 
 /* Prints why the campaign failed, and returns the exit code. */
@@ -341,7 +341,7 @@ static int campaign_fail(const struct campaign *campaign, const char *what)
 {
     if (campaign->wait_s == 0 || session_error(campaign->session) != ERR_TIMEOUT)
         return remote_fail(campaign->session, what);
-    remote_fail_with(campaign->session, ERR_TIMEOUT, "another client has it");
+    remote_fail_with(campaign->session, ERR_TIMEOUT, "timed out while another client holds it");
     return CLI_FAILED; /* not CLI_UNAVAILABLE, since the cluster is responding */
 }
 
@@ -351,7 +351,7 @@ static int campaign_release(struct campaign *campaign, int exit_code)
 {
     if (campaign->session != NULL) session_clear_signal(campaign->session);
     if (!keep_alive_free(campaign->keep_alive)) {
-        remote_fail(campaign->session, "it couldn't be given back, and stays taken until its lease ends");
+        remote_fail(campaign->session, "can't release the lock or leadership; it stays held until its lease expires");
         if (exit_code == CLI_OK) exit_code = CLI_FAILED;
     }
     session_free(campaign->session);
@@ -419,7 +419,8 @@ static int campaign_hold_key(struct campaign *campaign, const char *what, Protob
     Etcdserverpb__RangeResponse *response = session_call(campaign->session, ETCD_RANGE, &request.base, 0);
     if (response == NULL) return remote_fail(campaign->session, NULL);
     if (response->n_kvs == 0)
-        return remote_fail_with(campaign->session, ERR_LEASE_NOT_FOUND, "it was won, but lost at once");
+        return remote_fail_with(campaign->session, ERR_LEASE_NOT_FOUND,
+                                "the lock or leadership was lost right after it was acquired");
     campaign->revision = response->kvs[0]->create_revision;
     if (command == NULL) campaign->print(campaign->user, response);
     return campaign_hold(campaign, what, command);
@@ -437,7 +438,7 @@ static int campaign_lock(struct campaign *campaign, const char *name, char **com
     request.name = proto_binary(bytes_of_string(name));
     V3lockpb__LockResponse *response = campaign_wait_for_win(campaign, ETCD_LOCK, &request.base, &request.lease);
     exit_code = response != NULL ? campaign_hold_key(campaign, "the lock", response->key, command)
-                                 : campaign_fail(campaign, "the lock wasn't acquired");
+                                 : campaign_fail(campaign, "can't acquire the lock");
     return campaign_release(campaign, exit_code);
 }
 
@@ -451,7 +452,7 @@ static int campaign_elect(struct campaign *campaign, const char *name, const cha
     V3electionpb__CampaignResponse *response =
         campaign_wait_for_win(campaign, ETCD_CAMPAIGN, &request.base, &request.lease);
     exit_code = response != NULL ? campaign_hold_key(campaign, "the leadership", response->leader->key, command)
-                                 : campaign_fail(campaign, "the election wasn't won");
+                                 : campaign_fail(campaign, "can't win the election");
     return campaign_release(campaign, exit_code);
 }
 
@@ -530,7 +531,7 @@ static int run_elect(struct call_run *run)
                                 .print = print_holder,
                                 .user = run};
     if (listens != (run->argument_count == 1)) {
-        call_reject(run, CTL_BAD_ARGUMENTS, "give either a VALUE to take part with, or --listen");
+        call_reject(run, CTL_BAD_ARGUMENTS, "specify either a VALUE to campaign with, or --listen");
         call_connect(run, false);
         return run->exit_code;
     }
@@ -540,16 +541,16 @@ static int run_elect(struct call_run *run)
 
 #define TTL_ROW                                                                                                        \
     OPT_NUMBER("ttl", &ttl_s, "SECONDS",                                                                               \
-               "How long others have to wait if this machine fails. An etcd wants at least 2 by default.", .low = 1,   \
+               "Lease TTL: how long others wait if this client fails. etcd's default minimum is 2.", .low = 1,         \
                .high = 86400)
 #define WAIT_ROW                                                                                                       \
-    OPT_NUMBER("wait", &wait_s, "SECONDS", "Give up after this time, with exit code 1. 0 means no limit.",             \
+    OPT_NUMBER("wait", &wait_s, "SECONDS", "Stop waiting after this time, with exit code 1. 0 means no limit.",        \
                .high = 1000000000)
 
 static const struct option_row lock_flags[] = {TTL_ROW};
 static const struct option_row own_lock_flags[] = {WAIT_ROW};
 static const struct option_row elect_flags[] = {
-    OPT_SWITCH("listen", &listens, "Only print each leader's key and value, until Ctrl-C, without taking part."),
+    OPT_SWITCH("listen", &listens, "Print each leader's key and value until Ctrl-C, without campaigning."),
 };
 static const struct option_row own_elect_flags[] = {TTL_ROW, WAIT_ROW};
 
@@ -558,16 +559,16 @@ const struct call lock_calls[] = {
      .child = "[COMMAND [ARGUMENT]...]",
      .summary = "hold a lock while a command runs, or until Ctrl-C",
      .description =
-         "Waits for a lock, however long it takes, runs COMMAND while holding it, and exits with its exit\n"
-         "code. Without a COMMAND it prints the lock's key and holds it until Ctrl-C.\n\n"
-         "COMMAND's environment has:\n"
-         "  CORACLE_LOCK_KEY        the key that stands for the lock\n"
-         "  CORACLE_LOCK_REVISION   a fencing token: it grows with each owner. Pass it to the resource that\n"
-         "                          the lock protects, which can then refuse requests with a smaller one.\n\n"
-         "If the lock is lost, because no node could be reached in time, COMMAND and all processes that it\n"
-         "started get SIGTERM, and SIGKILL before another client can get the lock. This also happens if\n"
-         "coracle is killed. If somebody deletes the key, SIGTERM comes at once. If COMMAND ends by itself and\n"
-         "leaves processes running, coracle doesn't wait for them.\n",
+         "Waits for a lock, runs COMMAND while holding it, and exits with COMMAND's exit code. Without a\n"
+         "COMMAND, prints the lock's key and holds it until Ctrl-C.\n\n"
+         "COMMAND gets these environment variables:\n"
+         "  CORACLE_LOCK_KEY        the lock's key\n"
+         "  CORACLE_LOCK_REVISION   a fencing token, which increases with each holder. Pass it to the\n"
+         "                          protected resource, which can then reject requests with a smaller one.\n\n"
+         "If the lease can't be renewed in time, COMMAND and its descendants get SIGTERM, and then SIGKILL\n"
+         "before another client can acquire the lock. This also happens if coracle is killed. If the key is\n"
+         "deleted, SIGTERM is sent immediately. If COMMAND exits and leaves processes running, coracle\n"
+         "doesn't wait for them.\n",
      .examples = "  coracle lock nightly-backup ./backup.sh --full\n"
                  "  coracle lock deploy --ttl=30 --wait=60 -- make deploy\n",
      .flags = CALL_FLAGS(lock_flags),
@@ -576,10 +577,11 @@ const struct call lock_calls[] = {
      .run = run_lock},
     {.usage = "elect NAME [VALUE]",
      .child = "[COMMAND [ARGUMENT]...]",
-     .summary = "take part in an election, or watch one",
-     .description = "Takes part in an election, and waits until it wins. VALUE tells others who leads; it can be an\n"
-                    "address. Then it runs COMMAND, as `coracle lock` does. Without a COMMAND it prints its key and\n"
-                    "VALUE, and leads until Ctrl-C.\n",
+     .summary = "campaign in a leader election, or observe one",
+     .description =
+         "Campaigns in an election, and waits until it wins. VALUE identifies the leader to others, for\n"
+         "example by its address. Then runs COMMAND, as `coracle lock` does. Without a COMMAND, prints its key\n"
+         "and VALUE, and stays leader until Ctrl-C.\n",
      .examples = "  coracle elect scheduler 10.0.0.5:9000 ./scheduler\n"
                  "  coracle elect scheduler --listen\n",
      .flags = CALL_FLAGS(elect_flags),

@@ -21,19 +21,19 @@ static bool read_put_value(struct call_run *run, struct buffer *content, struct 
 {
     *value = bytes_of(NULL, 0);
     if (run->argument_count > 1) {
-        if (file != NULL) call_reject(run, CTL_BAD_ARGUMENTS, "give the value either as an argument or by --file");
+        if (file != NULL) call_reject(run, CTL_BAD_ARGUMENTS, "specify the value either as an argument or with --file");
         *value = bytes_of_string(run->arguments[1]);
         return true;
     }
     if (file == NULL && put_options.ignore_value) return true;
-    if (file == NULL && isatty(STDIN_FILENO)) fputs("Type the value, and then Ctrl-D.\n", stderr);
+    if (file == NULL && isatty(STDIN_FILENO)) fputs("Type the value, then press Ctrl-D.\n", stderr);
     if (!cli_read_file(file != NULL ? file : "-", VALUE_BYTES_MAX, content)) {
         run->exit_code = run->as_etcdctl ? CTL_BAD_ARGUMENTS : CLI_FAILED;
         return false;
     }
     *value = content->size > 0 ? buffer_bytes(content) : bytes_of("", 0);
     if (run->as_etcdctl && value->size == 0)
-        call_reject(run, CTL_BAD_ARGUMENTS, "the value is missing; give it as an argument, or on stdin");
+        call_reject(run, CTL_BAD_ARGUMENTS, "the value is missing; pass it as an argument or on stdin");
     return true;
 }
 
@@ -45,7 +45,7 @@ static const Etcdserverpb__PutResponse *put_with_lease(struct call_run *run, Etc
     grant.ttl = (int64_t)ttl_s;
     const Etcdserverpb__LeaseGrantResponse *lease = session_call(run->session, ETCD_LEASE_GRANT, &grant.base, 0);
     if (lease == NULL) {
-        run->exit_code = remote_fail(run->session, "no lease was granted");
+        run->exit_code = remote_fail(run->session, "can't grant a lease");
         return NULL;
     }
     request->lease = lease->id;
@@ -71,7 +71,7 @@ static int run_put(struct call_run *run)
     if (run->as_etcdctl && put_options.lease != NULL && strcmp(put_options.lease, "0") == 0) put_options.lease = NULL;
     if (!read_put_value(run, &content, &value)) return run->exit_code;
     if (ttl_s > 0 && (put_options.lease != NULL || put_options.ignore_lease))
-        call_reject(run, CTL_BAD_ARGUMENTS, "give only one of --ttl, --lease and --ignore-lease");
+        call_reject(run, CTL_BAD_ARGUMENTS, "--ttl, --lease and --ignore-lease are mutually exclusive");
     if (run->problem.size == 0)
         request = put_request(&put_options, run->arguments[0], value, &run->arena, &run->problem);
     const Etcdserverpb__PutResponse *response =
@@ -91,7 +91,7 @@ static int run_put(struct call_run *run)
 static const struct option_row put_flags[] = {PUT_ROWS(&put_options)};
 
 static const struct option_row own_put_flags[] = {
-    OPT_TEXT("file", &file, "PATH", "Take the value from a file; \"-\" is stdin. It may be any bytes."),
+    OPT_TEXT("file", &file, "PATH", "Read the value from a file, which may be binary; \"-\" is stdin."),
     OPT_NUMBER("ttl", &ttl_s, "SECONDS", "Delete the key after this time, unless it is put again. 0 means never.",
                .high = TTL_MAX_S),
 };
@@ -101,9 +101,9 @@ const struct call put_calls[] = {
      .ignores_more = true,
      .summary = "set a key",
      .description =
-         "Sets a key. Without VALUE, the value is read from stdin. \"ok\" means that the value is on the disks\n"
-         "of a majority of the nodes.\n",
-     .examples = "  coracle put greeting hello\n"
+         "Sets a key. Without VALUE, the value is read from stdin. \"ok\" means that the write is durable on\n"
+         "a majority of the members.\n",
+     .examples = "  coracle put message hello\n"
                  "  coracle put config/app --file=app.json\n"
                  "  date | coracle put now\n"
                  "  coracle put session/4711 alice --ttl=60\n"

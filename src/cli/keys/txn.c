@@ -83,13 +83,13 @@ static char *txn_next_word(struct txn_text_parser *parser, const char **at, cons
             buffer_append_byte(&out, (uint8_t)c);
         } else if (!txn_parse_escape(at, &out)) {
             buffer_append_string(parser->problem,
-                                 "an escape isn't known, or stands for a zero byte: write \\\\ for a backslash");
+                                 "invalid escape sequence, or an escaped NUL byte; write \\\\ for a backslash");
             return NULL;
         }
     }
     buffer_append_byte(&out, '\0');
     if (quote != '\0' && *(*at)++ != quote) {
-        buffer_append_format(parser->problem, "a quote (%c) isn't closed", quote);
+        buffer_append_format(parser->problem, "unterminated quote (%c)", quote);
         return NULL;
     }
     return (char *)out.data;
@@ -142,7 +142,7 @@ static Etcdserverpb__Compare *txn_parse_compare(struct txn_text_parser *parser, 
     static const char *const targets[][2] = {
         {"version", "ver"}, {"create", "c"}, {"mod", "m"}, {"value", "val"}, {"lease", "lease"}};
     static const char *const results[][2] = {{"=", "=="}, {">", ">"}, {"<", "<"}, {"!=", "!="}};
-    static const char form[] = "isn't a comparison; write it as mod(\"key\") = \"17\"";
+    static const char form[] = "invalid comparison; write it as mod(\"key\") = \"17\"";
     int target = 0, result = 0;
     Etcdserverpb__Compare *compare = arena_alloc(parser->arena, sizeof *compare);
     etcdserverpb__compare__init(compare);
@@ -154,8 +154,8 @@ static Etcdserverpb__Compare *txn_parse_compare(struct txn_text_parser *parser, 
         return NULL;
     }
     if (!txn_find_name(word, targets, ARRAY_COUNT(targets), &target)) {
-        buffer_append_format(parser->problem, "there is no %s() of a key; give version, create, mod, value or lease",
-                             word);
+        buffer_append_format(parser->problem,
+                             "unknown comparison target %s(); use version, create, mod, value or lease", word);
         return NULL;
     }
     at = skip_spaces(at + 1);
@@ -212,7 +212,7 @@ int txn_text_words(const char *line, char *words[TXN_TEXT_WORDS_MAX + 1], struct
     int count = 0;
     for (const char *at = skip_spaces(line); *at != '\0'; at = skip_spaces(at)) {
         if (count == TXN_TEXT_WORDS_MAX) {
-            buffer_append_format(problem, "there are more than %d words", TXN_TEXT_WORDS_MAX);
+            buffer_append_format(problem, "the line has more than %d words", TXN_TEXT_WORDS_MAX);
             return -1;
         }
         if ((words[count++] = txn_next_word(&parser, &at, "")) == NULL) return -1;
@@ -254,7 +254,7 @@ static Etcdserverpb__RequestOp *txn_parse_operation(struct txn_text_parser *pars
         }
         operation->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
     } else {
-        buffer_append_format(parser->problem, "there is no \"%s\"; a transaction can put, get and del", words[0]);
+        buffer_append_format(parser->problem, "unknown operation \"%s\"; use put, get or del", words[0]);
     }
     operation->request_put = request; /* the request pointers share a union */
     return request != NULL ? operation : NULL;
@@ -312,7 +312,7 @@ Etcdserverpb__TxnRequest *txn_text_read(struct bytes text, struct arena *arena, 
         }
         void *item = NULL;
         if (current >= LIST_COUNT) {
-            buffer_append_string(&found, "there are more than three lists; an empty line ends one");
+            buffer_append_string(&found, "more than three sections; each empty line ends a section");
         } else {
             item = current == COMPARES ? (void *)txn_parse_compare(&parser, line) : txn_parse_operation(&parser, line);
         }
@@ -358,7 +358,7 @@ static Etcdserverpb__TxnRequest *parse_txn_json(struct bytes text, struct arena 
     ProtobufCMessage *request = NULL;
     if (client_from_json(type, text, &packed, problem)) {
         request = client_unpack(type, buffer_bytes(&packed), arena);
-        if (request == NULL) buffer_append_string(problem, "it is nested too deep");
+        if (request == NULL) buffer_append_string(problem, "the transaction is nested too deeply");
     }
     buffer_free(&packed);
     return (Etcdserverpb__TxnRequest *)request;
@@ -394,15 +394,16 @@ static bool read_txn_input(struct call_run *run, struct buffer *out)
     bool has_file = run->argument_count > 0;
     if (run->as_etcdctl && !has_file) {
         if (!read_txn_as_etcdctl(out)) {
-            call_reject(run, CTL_BAD_INPUT,
-                        "the input ended early: conditions, operations for success and operations for failure each end "
-                        "with an empty line");
+            call_reject(
+                run, CTL_BAD_INPUT,
+                "unexpected end of input: the conditions, the success operations and the failure operations must each "
+                "end with an empty line");
         }
         return true;
     }
     if (!has_file && isatty(STDIN_FILENO)) {
-        fputs("Type the conditions, an empty line, the operations if all hold, an empty line, the operations\n"
-              "otherwise, and Ctrl-D.\n",
+        fputs("Type the conditions, an empty line, the operations on success, an empty line, the operations on\n"
+              "failure, and then Ctrl-D.\n",
               stderr);
     }
     run->exit_code = run->as_etcdctl ? CTL_BAD_ARGUMENTS : CLI_FAILED;
@@ -477,24 +478,24 @@ static int run_txn_command(struct call_run *run)
 }
 
 static const struct option_row ctl_txn_flags[] = {
-    OPT_SWITCH("interactive", &interactive, "Print what to type next."),
+    OPT_SWITCH("interactive", &interactive, "Prompt for each section."),
 };
 const struct call txn_calls[] = {
     {.usage = "txn [FILE]",
      .summary = "run a transaction: operations guarded by conditions",
      .description =
-         "Runs a transaction, read from FILE or stdin: three lists, with an empty line after each. The first\n"
-         "has conditions. If all of them hold, the operations in the second are done, otherwise those in the\n"
-         "third. Any list may be empty.\n\n"
+         "Runs a transaction, read from FILE or stdin. It has three sections, each followed by an empty line:\n"
+         "conditions, operations to run if all conditions hold, and operations to run otherwise. Any section\n"
+         "may be empty.\n\n"
          "  mod(\"config\") = \"17\"         also version, create, value, lease; and != < >\n"
          "  \n"
-         "  put config \"new text\"        put, get and del with the flags of the commands\n"
+         "  put config \"new text\"        put, get and del, with their usual flags\n"
          "  del drafts/ --prefix\n"
          "  \n"
          "  get config\n\n"
-         "JSON works too, as etcd's gateway takes it: {\"compare\": […], \"success\": […], \"failure\": […]}.\n"
-         "The output is SUCCESS if all conditions hold, otherwise FAILURE, and then the result of each\n"
-         "operation. The exit code is 0 in both cases.\n",
+         "The JSON format of etcd's gateway also works: {\"compare\": […], \"success\": […], \"failure\": […]}.\n"
+         "Prints SUCCESS if all conditions hold, otherwise FAILURE, and then the result of each operation.\n"
+         "The exit code is 0 in both cases.\n",
      .examples = "  coracle txn change.txt\n"
                  "  printf 'version(\"owner\") = \"0\"\\n\\nput owner me\\n' | coracle txn\n",
      .ctl_flags = CALL_FLAGS(ctl_txn_flags),

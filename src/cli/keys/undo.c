@@ -315,7 +315,7 @@ static bool all, yes, dry_run, only_deleted, drop_leases, include_leased;
 static const struct {
     const char *word, *json;
 } actions[UNDO_ACTION_COUNT] = {
-    [UNDO_PUT_BACK] = {"put back", "put_back"},  [UNDO_OVERWRITE] = {"overwrite", "overwrite"},
+    [UNDO_PUT_BACK] = {"recreate", "put_back"},  [UNDO_OVERWRITE] = {"overwrite", "overwrite"},
     [UNDO_DELETE] = {"delete", "delete"},        [UNDO_LEASE_EXPIRED] = {"leave", "lease_ended"},
     [UNDO_LEASE_HELD] = {"leave", "lease_held"}, [UNDO_LEASE_RELEASED] = {"leave", "lease_released"},
     [UNDO_CONFLICT] = {"leave", "conflict"},     [UNDO_TOO_LARGE] = {"leave", "too_large"},
@@ -342,9 +342,9 @@ static void undo_append_step(const struct undo_step *step, struct buffer *out)
         buffer_append_format(out, "  (changed at revision %" PRId64 ")", step->revision);
     } else if (step->action == UNDO_DELETE) {
         buffer_append_format(out, "  (new, written at revision %" PRId64 "%s)", step->revision,
-                             step->lease != 0 ? "; has a lease, so a program may use it" : "");
+                             step->lease != 0 ? "; has a lease, so a client may be using it" : "");
     } else if (step->action == UNDO_LEASE_EXPIRED) {
-        buffer_append_format(out, "  (its lease %016" PRIx64 " has ended)", (uint64_t)step->lease);
+        buffer_append_format(out, "  (its lease %016" PRIx64 " has expired or was revoked)", (uint64_t)step->lease);
     } else if (step->action == UNDO_LEASE_HELD) {
         buffer_append_format(out, "  (has lease %016" PRIx64 "; may be a lock that is held)", (uint64_t)step->lease);
     } else if (step->action == UNDO_LEASE_RELEASED) {
@@ -353,7 +353,7 @@ static void undo_append_step(const struct undo_step *step, struct buffer *out)
     } else if (step->action == UNDO_TOO_LARGE) {
         buffer_append_string(out, "  (too large for a transaction; raise the cluster's --max-request-bytes)");
     } else if (step->action == UNDO_CONFLICT) {
-        buffer_append_string(out, "  (somebody has changed it after the plan was made)");
+        buffer_append_string(out, "  (modified by another client after planning)");
     }
     buffer_append_byte(out, '\n');
 }
@@ -370,14 +370,14 @@ static void undo_print_plan(const struct undo_plan *plan, const json_t *page)
             undo_append_step(&plan->steps[i], &out);
     }
     if (put_back > PUT_BACK_LINES_MAX) {
-        buffer_append_format(&out, "put back  %" PRIu64 " more; --dry-run --json lists all\n",
+        buffer_append_format(&out, "recreate  %" PRIu64 " more; --dry-run --json lists all\n",
                              put_back - PUT_BACK_LINES_MAX);
     }
-    buffer_append_string(&out, plan->count > 0 ? "\nBack to " : "Back to ");
+    buffer_append_string(&out, plan->count > 0 ? "\nReverting to " : "Reverting to ");
     if (to != NULL && timestamp_parse(to, time(NULL), &second, &out))
         buffer_append_format(&out, "%s, ", timestamp_format(second, text));
     buffer_append_format(&out,
-                         "revision %" PRId64 ": %" PRIu64 " to put back, %" PRIu64 " to overwrite, %" PRIu64
+                         "revision %" PRId64 ": %" PRIu64 " to recreate, %" PRIu64 " to overwrite, %" PRIu64
                          " to delete, %" PRIu64 " unchanged.\n",
                          plan->then, counts[UNDO_PUT_BACK], counts[UNDO_OVERWRITE], counts[UNDO_DELETE],
                          plan->unchanged_count);
@@ -385,14 +385,15 @@ static void undo_print_plan(const struct undo_plan *plan, const json_t *page)
         buffer_append_string(&out, "To keep the newer keys and values, add --only-deleted.\n");
     }
     if (counts[UNDO_LEASE_EXPIRED] > 0) {
-        buffer_append_format(
-            &out, "Keys whose lease has ended: %" PRIu64 ". With --drop-leases, they come back and never expire.\n",
-            counts[UNDO_LEASE_EXPIRED]);
+        buffer_append_format(&out,
+                             "Keys whose lease is gone: %" PRIu64
+                             ". --drop-leases recreates them without a lease, so they never expire.\n",
+                             counts[UNDO_LEASE_EXPIRED]);
     }
     if (counts[UNDO_LEASE_HELD] + counts[UNDO_LEASE_RELEASED] > 0) {
         buffer_append_format(&out,
-                             "Keys with a lease that are left alone: %" PRIu64
-                             ". If none is a lock or an election, add --include-leased.\n",
+                             "Skipped keys with a lease: %" PRIu64
+                             ". If none is a lock or an election key, add --include-leased.\n",
                              counts[UNDO_LEASE_HELD] + counts[UNDO_LEASE_RELEASED]);
     }
     if (page != NULL) history_append_extent(page, &out);
@@ -414,12 +415,12 @@ static void undo_print_outcome(const struct undo_plan *plan)
     struct buffer out = {0};
     uint64_t counts[UNDO_ACTION_COUNT];
     count_actions(plan, plan->done, counts);
-    buffer_append_format(&out, "%s %" PRIu64 " put back, %" PRIu64 " overwritten, %" PRIu64 " deleted",
+    buffer_append_format(&out, "%s %" PRIu64 " recreated, %" PRIu64 " overwritten, %" PRIu64 " deleted",
                          plan->done == plan->count ? "Done:" : "Not finished; run the command again. So far:",
                          counts[UNDO_PUT_BACK], counts[UNDO_OVERWRITE], counts[UNDO_DELETE]);
     uint64_t left = plan->done - undo_change_count(counts);
-    if (left > 0) buffer_append_format(&out, ", %" PRIu64 " left as they are", left);
-    buffer_append_format(&out, ".\nTo take this back: coracle undo --rev=%" PRId64 " ", plan->now);
+    if (left > 0) buffer_append_format(&out, ", %" PRIu64 " skipped", left);
+    buffer_append_format(&out, ".\nTo revert this undo: coracle undo --rev=%" PRId64 " ", plan->now);
     if (plan->includes_leased) buffer_append_string(&out, "--include-leased ");
     if (all) buffer_append_string(&out, "--all");
     if (!all && plan->prefix.data[0] == '-') buffer_append_string(&out, "-- ");
@@ -454,10 +455,11 @@ static int undo_confirm(const struct call_run *run)
     if (yes) return CLI_OK;
     cli_flush();
     if (run->remote.json || !isatty(STDIN_FILENO)) {
-        return cli_fail(CLI_USAGE,
-                        "nothing was changed, since nobody can be asked; add --yes to do it, or --dry-run to look");
+        return cli_fail(
+            CLI_USAGE,
+            "nothing was changed: can't prompt for confirmation; add --yes to proceed, or --dry-run to preview");
     }
-    fputs("Do this? [y/N] ", stderr);
+    fputs("Proceed? [y/N] ", stderr);
     if (fgets(response, sizeof response, stdin) != NULL &&
         (strcasecmp(response, "y\n") == 0 || strcasecmp(response, "yes\n") == 0))
         return CLI_OK;
@@ -492,11 +494,11 @@ static void undo_check_arguments(struct call_run *run)
 {
     if ((to != NULL) == (revision != 0)) {
         call_reject(run, CTL_BAD_ARGUMENTS,
-                    "give one of --to=TIME and --rev=REVISION; `coracle history PREFIX --prefix` shows both");
+                    "specify either --to=TIME or --rev=REVISION; `coracle history PREFIX --prefix` shows both");
     } else if (all == (run->argument_count > 0)) {
-        call_reject(run, CTL_BAD_ARGUMENTS, "give PREFIX, or --all for all keys");
+        call_reject(run, CTL_BAD_ARGUMENTS, "specify either PREFIX, or --all for all keys");
     } else if (!all && run->arguments[0][0] == '\0') {
-        call_reject(run, CTL_BAD_ARGUMENTS, "PREFIX is empty; is a variable not set? --all stands for all keys");
+        call_reject(run, CTL_BAD_ARGUMENTS, "PREFIX is empty; is a shell variable unset? For all keys, use --all");
     }
 }
 
@@ -514,11 +516,11 @@ static int undo_check_archive_cluster(struct call_run *run, const struct archive
     uint64_t timeline = archive_state_timeline(state);
     if ((archived_id == live_id || archived_id == 0) && timeline == archive_state_newest_timeline(state)) return CLI_OK;
     return cli_fail_with(run->remote.json, ERR_WRONG_CLUSTER,
-                         "nothing was changed: at that point, %s has %s cluster %016" PRIx64
-                         ", and the endpoints are cluster %016" PRIx64
-                         ". Check --archive and --endpoints. If you do want that cluster's keys, as after a restore, "
+                         "nothing was changed: at that point in time, %s contains %s cluster %016" PRIx64
+                         ", but the endpoints belong to cluster %016" PRIx64
+                         ". Check --archive and --endpoints. If you do want those keys, for example after a restore, "
                          "add --timeline=%" PRIu64,
-                         archive.location, archived_id == live_id ? "an earlier history of" : "the keys of",
+                         archive.location, archived_id == live_id ? "an earlier timeline of" : "the keys of",
                          archived_id, live_id, timeline);
 }
 
@@ -556,8 +558,8 @@ static int run_undo(struct call_run *run)
     } else {
         call_fail(run);
         if (session_error(run->session) == ERR_COMPACTED && !run->remote.json) {
-            fputs("`coracle history` says how far back the history reaches. " RETENTION_ADVICE
-                  ".\nIf there is an archive, add --archive=TARGET.\n",
+            fputs("`coracle history` shows how far back the history goes. " RETENTION_ADVICE
+                  ".\nTo read older history from an archive, add --archive=TARGET.\n",
                   stderr);
         }
     }
@@ -567,32 +569,30 @@ static int run_undo(struct call_run *run)
 }
 
 static const struct option_row undo_flags[] = {
-    OPT_TEXT("to", &to, "TIME", "Go back to the begin of this second: " TIMESTAMP_EXAMPLES "."),
-    OPT_NUMBER("rev", &revision, "REVISION", "Go back to this revision instead. This works with an etcd, too.",
-               .high = INT64_MAX),
-    OPT_SWITCH("all", &all, "Take back the changes of all keys. Give no PREFIX then."),
-    OPT_SWITCH("only-deleted", &only_deleted,
-               "Only put back keys that were deleted. Keys that exist now stay as they are."),
+    OPT_TEXT("to", &to, "TIME", "Revert to the start of this second: " TIMESTAMP_EXAMPLES "."),
+    OPT_NUMBER("rev", &revision, "REVISION", "Revert to this revision. This also works with etcd.", .high = INT64_MAX),
+    OPT_SWITCH("all", &all, "Revert all keys. Takes no PREFIX."),
+    OPT_SWITCH("only-deleted", &only_deleted, "Only recreate deleted keys. Existing keys aren't changed."),
     OPT_SWITCH("include-leased", &include_leased,
-               "Also put back, overwrite and delete keys with a lease. This can revive a released lock, or take a lock "
+               "Also recreate, overwrite and delete keys with a lease. This can revive a released lock, or take a lock "
                "from its holder."),
     OPT_SWITCH("drop-leases", &drop_leases,
-               "Put back keys whose lease has ended, without a lease. By default they stay away. Those of locks "
+               "Recreate keys whose lease is gone, without a lease. By default they are skipped. Lock keys "
                "also need --include-leased."),
     HISTORY_ARCHIVE_ROWS(&archive),
     OPT_SWITCH("dry-run", &dry_run, "Only print what would change."),
-    OPT_SWITCH("yes", &yes, "Don't ask."),
+    OPT_SWITCH("yes", &yes, "Don't prompt for confirmation."),
 };
 
 const struct call undo_calls[] = {
     {.usage = "undo [PREFIX]",
-     .summary = "make the keys below a prefix as they were at some time",
+     .summary = "revert the keys under a prefix to an earlier time or revision",
      .description =
-         "Prints what has to change so that all keys that begin with PREFIX are as they were, and does it after a\n"
-         "question. Other keys aren't touched, and the cluster serves all the time.\n\n"
-         "The old values are written as new changes, about a hundred at once. So watchers see them, and an undo\n"
-         "can be undone. A key that somebody changes meanwhile stays as it is, and is named; the exit code is then "
-         "1.\n",
+         "Prints the changes that would revert all keys that begin with PREFIX, and applies them after\n"
+         "confirmation. Other keys aren't touched, and the cluster stays available.\n\n"
+         "The old values are written as new revisions, about a hundred keys per transaction. So watchers see them,\n"
+         "and an undo can be undone. A key that is modified concurrently is skipped and reported; the exit code is\n"
+         "then 1.\n",
      .examples = "  coracle history app/ --prefix\n"
                  "  coracle undo app/ --to=14:02\n"
                  "  coracle undo app/ --to=-10m --only-deleted --yes\n",

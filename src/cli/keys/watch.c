@@ -80,7 +80,7 @@ static int watch_run_child(struct resumable_watch *watch, const Mvccpb__Event *e
         watch->stopped = child.signalled;
         exit_code = child.signalled ? CLI_OK : child.exit_code;
         os_process_free(child.process);
-        if (exit_code != 0) cli_fail(CLI_FAILED, "%s ended with exit code %d", watch->command[0], exit_code);
+        if (exit_code != 0) cli_fail(CLI_FAILED, "%s exited with code %d", watch->command[0], exit_code);
     }
     for (size_t i = 0; i < count; i++) mem_free(variables[i]);
     return exit_code;
@@ -98,7 +98,8 @@ static int watch_handle_cancel(struct resumable_watch *watch, const Etcdserverpb
     if (response->compact_revision != 0) {
         char text[256];
         watch->compacted = true;
-        snprintf(text, sizeof text, "the history before revision %" PRId64 " is gone: watch from that revision on",
+        snprintf(text, sizeof text,
+                 "the history before revision %" PRId64 " was compacted; watch from that revision or a later one",
                  response->compact_revision);
         return remote_fail_with(session, ERR_COMPACTED, text);
     }
@@ -192,7 +193,7 @@ static void interactive_add_watch(struct interactive_watches *watches, int count
     cli_print_and_free(&help);
     if (outcome != OPTIONS_OK) return;
     if (watches->count == WATCHES_MAX) {
-        buffer_append_format(problem, "there are %u watches already", WATCHES_MAX);
+        buffer_append_format(problem, "the limit of %u watches is reached", WATCHES_MAX);
         return;
     }
     struct resumable_watch *watch = &watches->items[watches->count].watch;
@@ -277,7 +278,7 @@ static int watch_interactive(struct call_run *run, const struct resumable_watch 
     }
     for (size_t i = 0; i < watches.count; i++) session_stream_free(watches.items[i].stream);
     buffer_free(&watches.input);
-    return cli_fail(CTL_BAD_INPUT, "stdin has ended");
+    return cli_fail(CTL_BAD_INPUT, "end of input on stdin");
 }
 
 /* ==== the command ==== */
@@ -350,10 +351,11 @@ static int run_watch(struct call_run *run)
 static const struct option_row watch_flags[] = {WATCH_ROWS(&options)};
 static const struct option_row own_watch_flags[] = {RANGE_ROW(&options.range)};
 static const struct option_row ctl_watch_flags[] = {
-    OPT_SWITCH("progress-notify", &options.progress, "Print the revision now and then, if nothing happens."),
+    OPT_SWITCH("progress-notify", &options.progress,
+               "Print the current revision periodically while there are no events."),
     OPT_SWITCH(
         "interactive", &interactive,
-        "Read lines from stdin: \"watch KEY\" with flags begins one more watch, \"progress\" asks for the revision."),
+        "Read commands from stdin: \"watch KEY [flags]\" adds a watch, \"progress\" requests the current revision."),
 };
 
 const struct call watch_calls[] = {
@@ -362,11 +364,11 @@ const struct call watch_calls[] = {
      .child = "[-- COMMAND [ARGUMENT]...]",
      .summary = "print changes as they happen, or run a command for each",
      .description =
-         "Prints the changes of one key or many as they happen, until Ctrl-C: PUT or DELETE, the key, and the\n"
+         "Prints the changes of a key or a range as they happen, until Ctrl-C: PUT or DELETE, the key, and the\n"
          "value, on separate lines. No change is missed or repeated, even if nodes fail.\n\n"
-         "With a COMMAND, coracle runs it for each change instead, one at a time, and stops if it fails. The\n"
-         "command's environment has CORACLE_WATCH_TYPE, _KEY, _VALUE and _REVISION. Values above 60 KiB are\n"
-         "left out.\n",
+         "With a COMMAND, runs it for each change instead, one at a time, and stops if it fails. COMMAND gets\n"
+         "the environment variables CORACLE_WATCH_TYPE, _KEY, _VALUE and _REVISION. Values over 60 KiB are\n"
+         "omitted.\n",
      .examples = "  coracle watch config/ --prefix\n"
                  "  coracle watch config/app -- systemctl reload app\n"
                  "  coracle watch jobs/ --prefix --rev=1200 --json\n",

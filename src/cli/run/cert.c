@@ -34,7 +34,7 @@ static unsigned real_uses(const struct certificate *certificate)
 static const char *cert_print_uses(const struct certificate *certificate)
 {
     unsigned uses = real_uses(certificate);
-    if ((uses & CERTIFICATE_CA) != 0) return "authority, which signs others";
+    if ((uses & CERTIFICATE_CA) != 0) return "CA (signs certificates)";
     if (uses == (CERTIFICATE_SERVER | CERTIFICATE_CLIENT)) return "node (server and client)";
     return uses == CERTIFICATE_SERVER ? "server" : uses == CERTIFICATE_CLIENT ? "client" : "nothing";
 }
@@ -149,7 +149,7 @@ static void check_key_matches(struct cert_show *show, const char *other, const s
                               const struct evp_pkey_st *key)
 {
     if (certificate == NULL || key == NULL || certificate_has_key(certificate, key)) return;
-    cert_show_warn(show, "it doesn't belong to %s; copy or make both files together", other);
+    cert_show_warn(show, "doesn't match %s; copy or create the certificate and its key together", other);
 }
 
 /* ---- one file ---- */
@@ -160,25 +160,24 @@ static void warn_about_certificate(struct cert_show *show, const struct certific
     int64_t days_left = cert_print_days_left(certificate, show->now_s);
     certificate_format_date(certificate->end_s, date);
     if (days_left < 0) {
-        cert_show_warn(show, "%s ended on %s; renew it now", certificate->subject, date);
+        cert_show_warn(show, "%s expired on %s; renew it now", certificate->subject, date);
     } else if (days_left < (int64_t)show->warn_days) {
-        cert_show_warn(show, "%s ends in %" PRId64 " day%s, on %s; renew it", certificate->subject, days_left,
+        cert_show_warn(show, "%s expires in %" PRId64 " day%s, on %s; renew it", certificate->subject, days_left,
                        cli_plural((uint64_t)days_left), date);
     }
     if (certificate->begin_s > show->now_s) {
         certificate_format_date(certificate->begin_s, date);
-        cert_show_warn(show, "%s isn't valid before %s; check this machine's clock", certificate->subject, date);
+        cert_show_warn(show, "%s isn't valid before %s; check this host's clock", certificate->subject, date);
     }
     if (certificate->is_weak) {
-        cert_show_warn(
-            show,
-            "%s has a key or a signature that is too weak, and OpenSSL may refuse it; make it anew with a key on P-256 "
-            "or of 2048 bits, signed with SHA-256",
-            certificate->subject);
+        cert_show_warn(show,
+                       "%s has a weak key or signature, which OpenSSL may reject; reissue it with a P-256 or 2048-bit "
+                       "key, signed with SHA-256",
+                       certificate->subject);
     }
     if (certificate->uses == CERTIFICATE_SERVER && certificate->host_count == 0) {
         cert_show_warn(show,
-                       "%s covers no host, so every client refuses it; make it anew with its hosts (subjectAltName)",
+                       "%s covers no host, so every client rejects it; reissue it with its hosts (subjectAltName)",
                        certificate->subject);
     }
 }
@@ -190,7 +189,7 @@ static void print_certificate(const struct cert_show *show, const struct certifi
     certificate_format_date(certificate->begin_s, begin);
     certificate_format_date(certificate->end_s, end);
     cert_print_hosts(certificate, &hosts);
-    printf("  subject    %s\n  good for   %s\n", certificate->subject, cert_print_uses(certificate));
+    printf("  subject    %s\n  usable as  %s\n", certificate->subject, cert_print_uses(certificate));
     if (hosts.size > 0) printf("  covers     %.*s\n", (int)hosts.size, (const char *)hosts.data);
     int64_t days_left = cert_print_days_left(certificate, show->now_s);
     printf("  valid      from %s to %s, %" PRId64 " day%s left\n", begin, end, days_left,
@@ -268,7 +267,7 @@ static void show_file(struct cert_show *show, const char *path)
     if (show->warnings.size > 0) show->exit_code = CLI_FAILED;
     /* Mounted secret volumes often have this mode, so it is a warning and doesn't affect the exit code. */
     if (file.key != NULL && file.is_public)
-        cert_show_warn(show, "every user of this machine can read the key; chmod 600 %s", path);
+        cert_show_warn(show, "the key is readable by other users; run chmod 600 %s", path);
     if (show->json) {
         append_pem_file_json(show, &file);
     } else {
@@ -283,16 +282,16 @@ static int cert_show_command(int argument_count, char **arguments)
     const char *paths[FILES_MAX];
     size_t path_count;
     const struct option_row rows[] = {
-        OPT_NUMBER("warn-days", &show.warn_days, "N", "Warn about certificates that end within N days.",
+        OPT_NUMBER("warn-days", &show.warn_days, "N", "Warn about certificates that expire within N days.",
                    .high = CERTIFICATE_DAYS_MAX),
-        OPT_SWITCH("json", &show.json, "Print JSON, for programs."),
+        OPT_SWITCH("json", &show.json, "Print the output as JSON."),
     };
     const struct option_table table = {
         .usage = "coracle cert show FILE… [flags]",
         .description =
-            "Prints what PEM files contain, whichever program made them: what a certificate can be used for,\n"
-            "which hosts it covers, when it ends, and whether it belongs to the key next to it.\n"
-            "Exit code 0: all files are good; 1: a certificate has ended or ends soon, or a file has another\n"
+            "Prints the contents of any PEM files: a certificate's uses, hosts and expiry date, and whether it\n"
+            "matches the key file next to it.\n"
+            "Exit code 0: all files are valid; 1: a certificate has expired or expires soon, or a file has another\n"
             "problem.\n",
         .examples = "  coracle cert show certs/*\n"
                     "  coracle cert show /etc/coracle/node-1.crt --warn-days=14 || mail -s 'renew it' ops\n",
@@ -326,15 +325,14 @@ static struct cert_options cert_options_default(void)
 }
 
 #define CERT_ROWS(options)                                                                                             \
-    OPT_TEXT("cert-dir", &(options)->files.directory, "DIR", "Where the authority and its certificates are."),         \
+    OPT_TEXT("cert-dir", &(options)->files.directory, "DIR", "The directory of the CA and its certificates."),         \
         OPT_NUMBER("days", &(options)->files.days, "N",                                                                \
-                   "How long a new certificate is valid; at most as long as the authority.", .low = 1,                 \
+                   "Validity of new certificates, in days; limited by the CA's expiry.", .low = 1,                     \
                    .high = CERTIFICATE_DAYS_MAX),                                                                      \
-        OPT_SWITCH(                                                                                                    \
-            "renew", &(options)->files.renew,                                                                          \
-            "Replace certificates that are there. Their keys and hosts stay, so only the .crt files have to be "       \
-            "copied."),                                                                                                \
-        OPT_SWITCH("json", &(options)->files.json, "Print JSON, for programs.")
+        OPT_SWITCH("renew", &(options)->files.renew,                                                                   \
+                   "Renew existing certificates. Their keys and hosts are kept, so only the .crt files have to be "    \
+                   "copied."),                                                                                         \
+        OPT_SWITCH("json", &(options)->files.json, "Print the output as JSON.")
 
 /* ---- results ---- */
 
@@ -375,12 +373,12 @@ static int cert_finish_output(struct cert_options *options, int exit_code)
 
 static void print_node_use(const char *directory, const char *name)
 {
-    printf("\nA node needs its own two files and ca.crt. For %s, on its machine:\n"
+    printf("\nA node needs its certificate, its key and ca.crt. For %s, on its host:\n"
            "  coracle serve … --cert-file=%s/%s.crt --key-file=%s/%s.key --trusted-ca-file=%s/ca.crt \\\n"
            "    --client-cert-auth --peer-cert-file=%s/%s.crt --peer-key-file=%s/%s.key "
            "--peer-trusted-ca-file=%s/ca.crt \\\n"
            "    --peer-cert-allowed-hostname=localhost\n"
-           "The last flag keeps clients from passing as nodes: only a node's certificate covers a host.\n",
+           "The last flag keeps clients from impersonating nodes: only node certificates cover a host.\n",
            name, directory, name, directory, name, directory, directory, name, directory, name, directory);
 }
 
@@ -445,17 +443,17 @@ static int cert_init_command(int argument_count, char **arguments)
     size_t named_count, node_count = 0;
     const struct option_row rows[] = {
         OPT_TEXT("cluster-config-path", &cluster_file, "FILE",
-                 "Also make certificates for the members in this file, which `coracle serve` takes too."),
+                 "Also issue certificates for the members in this file, the same one as for `coracle serve`."),
         CERT_ROWS(&options),
     };
     const struct option_table table = {
         .usage = "coracle cert init [NODE[=HOST,HOST…]…] [flags]",
         .description =
-            "Makes a certificate authority, a certificate for each node, and one for the first administrator, the\n"
-            "user root. A node's certificate covers its name, the DNS names and IP addresses by which others\n"
-            "reach it, and localhost. Existing files are kept, so the command can be repeated, also with more\n"
-            "nodes. `--renew` without a node renews all nodes.\n\n"
-            "Anybody who has ca.key can make certificates that the cluster accepts. No node needs this file: keep\n"
+            "Creates a CA, a certificate for each node, and a client certificate for the root user. A node's\n"
+            "certificate covers its name, the given DNS names and IP addresses, and localhost. Existing files\n"
+            "are kept, so you can repeat the command, for example with more nodes. `--renew` without a node\n"
+            "renews all nodes' certificates.\n\n"
+            "Anyone who has ca.key can issue certificates that the cluster accepts. No node needs this file: keep\n"
             "it where only you can read it.\n",
         .examples = "  coracle cert init node-1=10.0.0.1 node-2=10.0.0.2 node-3=10.0.0.3,db3.example.org\n"
                     "  coracle cert init --cluster-config-path=cluster.json\n"
@@ -501,15 +499,15 @@ static int cert_node_command(int argument_count, char **arguments)
     const char *name, *hosts = "";
     const struct option_row rows[] = {
         OPT_TEXT("host", &hosts, "HOST,HOST",
-                 "The DNS names and IP addresses by which clients and other nodes reach it, besides its name. "
-                 "\"*.example.org\" stands for every name with one more label."),
+                 "Additional DNS names and IP addresses at which clients and peers reach the node. "
+                 "Wildcards such as \"*.example.org\" are allowed."),
         CERT_ROWS(&options),
     };
     const struct option_table table = {
         .usage = "coracle cert node NAME [flags]",
         .description =
-            "Makes a certificate and a key for one more node, signed by the authority of `coracle cert init`.\n"
-            "The node shows it to its clients and to the other nodes.\n",
+            "Issues a certificate and a key for an additional node, signed by the CA from `coracle cert init`.\n"
+            "The node presents it to both clients and peers.\n",
         .examples = "  coracle cert node node-4 --host=10.0.0.4,db4.example.org\n"
                     "  coracle cert node node-4 --renew\n",
         .rows = rows,
@@ -535,9 +533,8 @@ static int cert_client_command(int argument_count, char **arguments)
     const struct option_row rows[] = {CERT_ROWS(&options)};
     const struct option_table table = {
         .usage = "coracle cert client NAME [flags]",
-        .description =
-            "Makes a certificate and a key for a client, signed by the authority of `coracle cert init`.\n"
-            "NAME is the user whose rights it has, if the cluster has users: see `coracle user add --help`.\n",
+        .description = "Issues a certificate and a key for a client, signed by the CA from `coracle cert init`.\n"
+                       "If authentication is enabled, it authenticates the user NAME: see `coracle user add --help`.\n",
         .examples = "  coracle cert client alice\n"
                     "  coracle cert client backup --days=30\n",
         .rows = rows,
@@ -559,11 +556,11 @@ static int cert_client_command(int argument_count, char **arguments)
 int cert_command(int argument_count, char **arguments)
 {
     static const struct cli_subcommand commands[] = {
-        {"init", cert_init_command, "make an authority, and certificates for the nodes and the first administrator"},
-        {"node", cert_node_command, "make a certificate for one more node"},
-        {"client", cert_client_command, "make a certificate for a client"},
-        {"show", cert_show_command, "print what certificate files can be used for, and when they end"},
+        {"init", cert_init_command, "create a CA, and certificates for the nodes and the root user"},
+        {"node", cert_node_command, "issue a certificate for an additional node"},
+        {"client", cert_client_command, "issue a client certificate"},
+        {"show", cert_show_command, "show the uses and expiry dates of certificate files"},
     };
-    return cli_run_subcommand("cert", "Certificates, by which nodes and clients recognize one another.\n", commands,
-                              ARRAY_COUNT(commands), argument_count, arguments);
+    return cli_run_subcommand("cert", "TLS certificates, with which nodes and clients authenticate each other.\n",
+                              commands, ARRAY_COUNT(commands), argument_count, arguments);
 }

@@ -47,7 +47,7 @@ static int read_existing_certificate(const struct cert_files *files, const char 
     certificate_file_free(&file);
     if (*out != NULL) return CLI_OK;
     return cli_fail_with(files->json, ERR_EXISTS,
-                         "%s doesn't have exactly one certificate, and wasn't changed; move it away first", path);
+                         "%s doesn't contain exactly one certificate, and wasn't changed; move it away first", path);
 }
 
 /* Returns true, with the reason in `text`, if the existing certificate can be neither kept nor renewed for this
@@ -63,17 +63,18 @@ static bool existing_certificate_conflicts(const struct cert_files *files, const
     }
     if (files->renew) return false;
     if (!certificate_is_signed_by(old, files->ca.certificate)) {
-        snprintf(text, ERROR_TEXT_BYTES, "was signed by another authority, %.300s; --renew replaces it", old->issuer);
+        snprintf(text, ERROR_TEXT_BYTES, "was signed by a different CA, %.300s; use --renew to replace it",
+                 old->issuer);
         return true;
     }
     if (old->end_s <= files->now_s) {
         certificate_format_date(old->end_s, date);
-        snprintf(text, ERROR_TEXT_BYTES, "ended on %s; --renew replaces it", date);
+        snprintf(text, ERROR_TEXT_BYTES, "expired on %s; use --renew to replace it", date);
         return true;
     }
     for (size_t i = 0; i < request->host_count; i++) {
         if (certificate_covers_host(old, request->hosts[i])) continue;
-        snprintf(text, ERROR_TEXT_BYTES, "doesn't cover %.300s; --renew adds it", request->hosts[i]);
+        snprintf(text, ERROR_TEXT_BYTES, "doesn't cover %.300s; use --renew to add it", request->hosts[i]);
         return true;
     }
     return false;
@@ -164,15 +165,15 @@ static int check_name(const char *name, bool is_node_certificate)
     for (size_t i = 0; good && i < size; i++) good = (uint8_t)name[i] > ' ' && name[i] != '/' && name[i] != 0x7f;
     if (!good) {
         return cli_fail(CLI_USAGE,
-                        "\"%s\" can't name a certificate: use 1 to %u letters, digits and signs, but no '/' and no "
-                        "space, and begin with a letter or digit",
+                        "invalid certificate name \"%s\": use 1 to %u printable characters, without '/' or "
+                        "spaces, and begin with a letter or digit",
                         name, CERTIFICATE_NAME_CHARACTERS_MAX);
     }
     if (strcmp(name, CERT_FILES_CA) == 0) {
-        return cli_fail(CLI_USAGE, "\"%s\" is the authority's name; choose another one", name);
+        return cli_fail(CLI_USAGE, "\"%s\" is reserved for the CA; choose another name", name);
     }
     if (is_node_certificate && strcmp(name, CERT_FILES_ADMINISTRATOR) == 0) {
-        return cli_fail(CLI_USAGE, "a node named \"%s\" would have the administrator's rights; choose another name",
+        return cli_fail(CLI_USAGE, "a node named \"%s\" would have the root user's permissions; choose another name",
                         name);
     }
     return CLI_OK;
@@ -207,8 +208,8 @@ static int list_hosts(const char *name, char *hosts, struct host_list *list)
         next = strchr(host, ',');
         if (next != NULL) *next++ = '\0';
         if (!certificate_host_is_valid(host)) {
-            return cli_fail(CLI_USAGE,
-                            "\"%s\" is neither a DNS name nor an IP address; name hosts without scheme and port", host);
+            return cli_fail(CLI_USAGE, "\"%s\" is neither a DNS name nor an IP address; omit the scheme and port",
+                            host);
         }
         if (!host_list_add(list, host))
             return cli_fail(CLI_USAGE, "a certificate can't have more than %d hosts", HOSTS_MAX);
@@ -314,13 +315,13 @@ int cert_files_open(struct cert_files *files)
     int exit_code = CLI_OK;
     files->ca = (struct certificate_pair){0};
     if (!cert_file_exists(certificate)) {
-        exit_code = cli_fail_with(files->json, ERR_NO_FILE,
-                                  "there is no %s; `coracle cert init --cert-dir=%s` makes an authority", certificate,
-                                  files->directory);
+        exit_code =
+            cli_fail_with(files->json, ERR_NO_FILE, "%s not found; create a CA with `coracle cert init --cert-dir=%s`",
+                          certificate, files->directory);
     } else if (!cert_file_exists(key)) {
         exit_code = cli_fail_with(files->json, ERR_NO_FILE,
-                                  "there is no %s, and nothing can be signed without it; bring it back from where you "
-                                  "keep it, or make another authority with another --cert-dir",
+                                  "the CA key %s is missing, so nothing can be signed; put it back, "
+                                  "or create a new CA in a different --cert-dir",
                                   key);
     } else {
         enum error error = certificate_pair_read(certificate, key, &files->ca, text);
@@ -336,7 +337,7 @@ static void format_ca_name(const struct cert_files *files, char *out, size_t cap
 {
     char date[CERTIFICATE_DATE_BYTES];
     certificate_format_date(files->now_s, date);
-    snprintf(out, capacity, "Coracle authority of %.10s", date);
+    snprintf(out, capacity, "Coracle CA %.10s", date);
 }
 
 /* Issues the self-signed CA certificate, and stores it in files->ca. A renewed CA keeps its name and key, so the
@@ -379,7 +380,7 @@ static int check_ca_renewable(const struct cert_files *files, const char *path)
     snprintf(subject, sizeof subject, "CN=%s", old->common_name);
     if (!old->is_self_signed || strcmp(old->subject, subject) != 0) {
         exit_code = cli_fail_with(files->json, ERR_CONFIG,
-                                  "%s was made by another program; renew it with that program, and then the other "
+                                  "%s was created by another tool; renew it with that tool, and then renew the other "
                                   "certificates with `coracle cert node|client NAME --renew`",
                                   path);
     }

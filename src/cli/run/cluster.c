@@ -31,16 +31,16 @@
 
 #define DIRECTORY_ROW(directory)                                                                                       \
     OPT_TEXT("cluster-dir", (directory), "DIR",                                                                        \
-             "Where the cluster's configuration, logs and data are; also CORACLE_CLUSTER_DIR.")
+             "The directory for the cluster's configuration, logs and data; also CORACLE_CLUSTER_DIR.")
 
 /* ---- ports ---- */
 
 #define PORTS_ROWS(api, rpc, least, default_text)                                                                      \
     OPT_NUMBER("api-port-start", (api), "PORT",                                                                        \
-               "The first node's port for clients; the next ones follow." default_text, .low = (least),                \
+               "The first node's client port; the others are consecutive." default_text, .low = (least),               \
                .high = 65535),                                                                                         \
         OPT_NUMBER("rpc-port-start", (rpc), "PORT",                                                                    \
-                   "The first node's port for the other nodes; the next ones follow." default_text, .low = (least),    \
+                   "The first node's peer port; the others are consecutive." default_text, .low = (least),             \
                    .high = 65535)
 
 /* Assigns consecutive ports to the members, starting at `api` and `rpc`; 0 keeps the current ports. On failure, prints
@@ -49,7 +49,7 @@ static bool set_ports(struct configuration *members, uint64_t api, uint64_t rpc)
 {
     uint32_t count = members->count;
     if (api + count > 65536 || rpc + count > 65536) {
-        cli_fail(CLI_USAGE, "the last node's port would be above 65535; start with a lower one");
+        cli_fail(CLI_USAGE, "the last node's port would exceed 65535; use a lower start port");
         return false;
     }
     for (uint32_t i = 0; i < count; i++) {
@@ -59,7 +59,7 @@ static bool set_ports(struct configuration *members, uint64_t api, uint64_t rpc)
     for (uint32_t i = 0; i < count * count; i++) {
         const struct member_urls *clients = &members->items[i / count].client_urls;
         if (clients->items[0].port != members->items[i % count].peer_urls.items[0].port) continue;
-        cli_fail(CLI_USAGE, "the API ports and the RPC ports overlap; start them further apart");
+        cli_fail(CLI_USAGE, "the API ports and the RPC ports overlap; choose start ports that are further apart");
         return false;
     }
     return true;
@@ -85,7 +85,7 @@ static bool list_members(const struct init_options *options, struct configuratio
         char node_id[NODE_ID_BYTES_MAX + 1];
         int size = snprintf(node_id, sizeof node_id, "%s%s%u", options->prefix, separator, i + 1);
         if (size >= (int)sizeof node_id || !node_id_is_valid(bytes_of_string(node_id))) {
-            cli_fail(CLI_USAGE, "\"%s\" can't begin a node's name: use letters, digits, '-', '_' and '.'",
+            cli_fail(CLI_USAGE, "invalid node name prefix \"%s\": use letters, digits, '-', '_' and '.'",
                      options->prefix);
             return false;
         }
@@ -94,7 +94,7 @@ static bool list_members(const struct init_options *options, struct configuratio
         member->client_urls.items[0].https = options->secure;
     }
     if (options->witness && out->count < 3) {
-        cli_fail(CLI_USAGE, "a witness is the third or the fifth node: give --cluster-size=3 or 5");
+        cli_fail(CLI_USAGE, "--witness requires at least three nodes; use --cluster-size=3 or 5");
         return false;
     }
     out->items[out->count - 1].witness = options->witness;
@@ -106,18 +106,18 @@ static int cluster_init_command(int argument_count, char **arguments)
     struct init_options options = {local_cluster_default_directory(), "node", 3, 7777, 6666, false, false, false};
     const struct option_row rows[] = {
         DIRECTORY_ROW(&options.directory),
-        OPT_NUMBER("cluster-size", &options.size, "N", "The number of nodes; an odd one is best.", .low = 1,
+        OPT_NUMBER("cluster-size", &options.size, "N", "The number of nodes; an odd number is best.", .low = 1,
                    .high = VOTERS_MAX),
         OPT_TEXT("node-prefix", &options.prefix, "NAME", "The nodes are NAME-1, NAME-2, …"),
         PORTS_ROWS(&options.api_port_start, &options.rpc_port_start, 1, ""),
         OPT_SWITCH("secure", &options.secure,
-                   "Also make certificates. All connections are then encrypted, and every client needs a certificate."),
+                   "Also create certificates. All connections then use TLS, and every client needs a certificate."),
         OPT_SWITCH("witness", &options.witness, "The last node is a witness: it votes, but has no data."),
-        OPT_SWITCH("dry-run", &options.dry_run, "Print the files that would be made, and make nothing."),
+        OPT_SWITCH("dry-run", &options.dry_run, "Only print the files that would be created."),
     };
     const struct option_table table = {
         .usage = "coracle cluster init [flags]",
-        .description = "Makes the directories and configuration of a cluster on this machine. Nothing is started.\n",
+        .description = "Creates the directories and configuration of a local cluster, without starting it.\n",
         .examples = "  coracle cluster init\n"
                     "  coracle cluster init --secure && coracle cluster up\n"
                     "  coracle cluster init --cluster-size=5 --cluster-dir=five --api-port-start=9001\n",
@@ -130,14 +130,14 @@ static int cluster_init_command(int argument_count, char **arguments)
     if (!list_members(&options, &members)) return CLI_USAGE;
     if (options.dry_run) return local_cluster_print(options.directory, &members) ? CLI_OK : CLI_FAILED;
     if (!local_cluster_create(options.directory, &members)) return CLI_FAILED;
-    printf("made a cluster of %u in %s\n", members.count, options.directory);
+    printf("created a %u-node cluster in %s\n", members.count, options.directory);
     for (uint32_t i = 0; i < members.count; i++) {
         const struct configured_member *member = &members.items[i];
         const struct member_url *client = &member->client_urls.items[0], *peer = &member->peer_urls.items[0];
         printf("  %s  api %s:%u  rpc %s:%u%s\n", member->node_id, client->host, client->port, peer->host, peer->port,
                member->witness ? "  witness" : "");
     }
-    printf("run it: coracle cluster up --cluster-dir=%s\n", options.directory);
+    printf("start it with: coracle cluster up --cluster-dir=%s\n", options.directory);
     return CLI_OK;
 }
 
@@ -168,7 +168,7 @@ static void print_access(const struct local_cluster *cluster)
 {
     struct buffer endpoints = {0};
     append_endpoints(cluster, &endpoints);
-    printf("Commands need a certificate. Set these variables for them:\n"
+    printf("Commands need a client certificate. Set these variables:\n"
            "  export CORACLE_ENDPOINTS=%s\n  export CORACLE_CACERT=%s\n  export CORACLE_CERT=%s\n"
            "  export CORACLE_KEY=%s\n",
            (const char *)endpoints.data, cluster->ca_file, cluster->certificate, cluster->key);
@@ -292,7 +292,7 @@ static void print_serve_commands(const struct local_cluster *cluster)
 
 static void print_running(const struct local_cluster *cluster, const char *leader)
 {
-    printf("%s leads\n", leader[0] != '\0' ? leader : "one of them");
+    printf("%s is the leader\n", leader[0] != '\0' ? leader : "one of the nodes");
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         const struct configured_member *member = &cluster->members.items[i];
         const struct member_url *url = &member->client_urls.items[0];
@@ -301,7 +301,7 @@ static void print_running(const struct local_cluster *cluster, const char *leade
     }
     if (cluster->ca_file != NULL) print_access(cluster);
     const struct member_url *first = &cluster->members.items[0].client_urls.items[0];
-    printf("In a browser: %s://%s:%u/console/\n", first->https ? "https" : "http", first->host, first->port);
+    printf("Web console: %s://%s:%u/console/\n", first->https ? "https" : "http", first->host, first->port);
     fflush(stdout);
 }
 
@@ -319,8 +319,7 @@ static void report_exited_nodes(struct local_cluster *cluster)
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         if (cluster->nodes[i].pid != 0 || !cluster->nodes[i].is_child) continue;
         cluster->nodes[i].is_child = false;
-        cli_fail(CLI_FAILED,
-                 "%s has ended; these are the last lines of its log, %s:", cluster->members.items[i].node_id,
+        cli_fail(CLI_FAILED, "%s has exited; last lines of its log, %s:", cluster->members.items[i].node_id,
                  cluster->nodes[i].log_file);
         print_log_tail(&cluster->nodes[i]);
     }
@@ -340,7 +339,7 @@ static int supervise_in_foreground(struct local_cluster *cluster, const sigset_t
     forget_others(cluster);
     uint32_t running = local_cluster_running_count(cluster);
     bool all = running == cluster->members.count;
-    puts(all ? "Ctrl-C stops them." : "Ctrl-C stops the nodes that weren't running before.");
+    puts(all ? "Press Ctrl-C to stop the nodes." : "Press Ctrl-C to stop the nodes that this command started.");
     fflush(stdout);
     for (;;) {
         struct timespec pause = {.tv_nsec = 200000000};
@@ -352,7 +351,7 @@ static int supervise_in_foreground(struct local_cluster *cluster, const sigset_t
         if (running == 0) return CLI_FAILED;
     }
     bool good = local_cluster_stop(cluster, STOP_GRACE_MS);
-    puts(good ? "stopped" : "stopped, some of them by force");
+    puts(good ? "stopped" : "stopped; some nodes had to be killed");
     return good ? CLI_OK : CLI_FAILED;
 }
 
@@ -361,7 +360,8 @@ static int run_cluster(struct local_cluster *cluster, bool detach)
     char leader[NODE_ID_BYTES_MAX + 1];
     sigset_t signals;
     if (local_cluster_running_count(cluster) == cluster->members.count) {
-        return cli_fail(CLI_FAILED, "the cluster is running already; `coracle cluster down --cluster-dir=%s` stops it",
+        return cli_fail(CLI_FAILED,
+                        "the cluster is already running; stop it with `coracle cluster down --cluster-dir=%s`",
                         cluster->directory);
     }
     sigemptyset(&signals);
@@ -378,10 +378,12 @@ static int run_cluster(struct local_cluster *cluster, bool detach)
     }
     if (outcome == LEADER_NODE_EXITED) report_exited_nodes(cluster);
     if (outcome == LEADER_MISSING) {
-        cli_fail(CLI_FAILED, "there is no leader after %d s; see the logs in %s", LEADER_WAIT_S, cluster->directory);
+        cli_fail(CLI_FAILED, "no leader was elected within %d s; see the logs in %s", LEADER_WAIT_S,
+                 cluster->directory);
     }
     if (detach && outcome != LEADER_INTERRUPTED) {
-        return cli_fail(CLI_FAILED, "%u of %u nodes run; `coracle cluster down --cluster-dir=%s` stops them",
+        return cli_fail(CLI_FAILED,
+                        "%u of %u nodes are running; stop them with `coracle cluster down --cluster-dir=%s`",
                         local_cluster_running_count(cluster), cluster->members.count, cluster->directory);
     }
     forget_others(cluster);
@@ -397,19 +399,18 @@ static int cluster_up_command(int argument_count, char **arguments)
     bool dry_run = false;
     const struct option_row rows[] = {
         DIRECTORY_ROW(&directory),
-        PORTS_ROWS(&api_port_start, &rpc_port_start, 0, " 0 means the same as before."),
+        PORTS_ROWS(&api_port_start, &rpc_port_start, 0, " 0 keeps the current ports."),
         OPT_SWITCH("detach", &detach,
-                   "Return when there is a leader, and leave the nodes running, even if one of them fails to start."),
-        OPT_SWITCH("dry-run", &dry_run, "Print the commands that would run, and do nothing."),
+                   "Return once there is a leader, and leave the nodes running, even if one of them fails to start."),
+        OPT_SWITCH("dry-run", &dry_run, "Only print the commands that would be run."),
     };
     const struct option_table table = {
         .usage = "coracle cluster up [flags]",
         .description =
-            "Starts the nodes that `coracle cluster init` made and that don't run yet, and waits until they have\n"
-            "a leader. Then it waits for Ctrl-C, which stops the nodes that it started. Data of an earlier run\n"
-            "are kept.\n",
+            "Starts the nodes from `coracle cluster init` that aren't running yet, and waits for a leader. Then\n"
+            "waits for Ctrl-C, which stops the nodes that it started. Data from earlier runs is kept.\n",
         .examples = "  coracle cluster up\n"
-                    "  coracle cluster up --detach && coracle put greeting hello && coracle cluster down\n"
+                    "  coracle cluster up --detach && coracle put message hello && coracle cluster down\n"
                     "  coracle cluster up --api-port-start=17777 --rpc-port-start=16666\n",
         .rows = rows,
         .row_count = ARRAY_COUNT(rows),
@@ -500,29 +501,30 @@ static int inject_node_fault(struct local_cluster *cluster, struct remote_option
     char leader[NODE_ID_BYTES_MAX + 1], next[NODE_ID_BYTES_MAX + 1] = "";
     find_leader(cluster, options, leader);
     if (strcmp(name, "leader") == 0) name = leader;
-    if (name[0] == '\0') return cli_fail(CLI_UNAVAILABLE, "there is no leader now; name a node");
+    if (name[0] == '\0') return cli_fail(CLI_UNAVAILABLE, "the cluster has no leader now; specify a node by name");
     uint32_t i = find_node(cluster, name);
     if (i == cluster->members.count) return CLI_NOT_FOUND;
     if (cluster->nodes[i].pid == 0) return cli_fail(CLI_FAILED, "%s isn't running", name);
     bool cuts = fault == FAULT_CUT;
     if (cuts && cluster->nodes[i].is_cut) {
-        return cli_fail(CLI_FAILED, "%s is cut off already; `coracle cluster start %s` joins it again", name, name);
+        return cli_fail(CLI_FAILED, "%s is already partitioned; reconnect it with `coracle cluster start %s`", name,
+                        name);
     }
     time_ns begin = clock_now();
     if (!(cuts ? local_cluster_set_cut(cluster, i, true) : local_cluster_kill_node(cluster, i))) return CLI_FAILED;
     bool led = strcmp(name, leader) == 0;
-    printf("%s %s%s\n", cuts ? "cut off" : "killed", name, led ? ", which led" : "");
+    printf("%s %s%s\n", cuts ? "partitioned" : "killed", name, led ? ", which was the leader" : "");
     uint32_t connected = local_cluster_connected_count(cluster), quorum = cluster->members.count / 2 + 1;
     if (connected < quorum) {
-        printf("%u of %u nodes take part, and %u are needed: nothing is written until you start one\n", connected,
-               cluster->members.count, quorum);
+        printf("%u of %u nodes are connected, but a quorum is %u: writes fail until you start another node\n",
+               connected, cluster->members.count, quorum);
         return CLI_OK;
     }
     while (led && next[0] == '\0' && clock_now() < begin + LEADER_WAIT_S * TIME_NS_PER_S) {
         find_leader(cluster, options, next);
     }
-    if (led && next[0] == '\0') return cli_fail(CLI_UNAVAILABLE, "there is no leader after %d s", LEADER_WAIT_S);
-    if (led) printf("%s leads now, %" PRId64 " ms later\n", next, (clock_now() - begin) / TIME_NS_PER_MS);
+    if (led && next[0] == '\0') return cli_fail(CLI_UNAVAILABLE, "no leader was elected within %d s", LEADER_WAIT_S);
+    if (led) printf("%s is the new leader, after %" PRId64 " ms\n", next, (clock_now() - begin) / TIME_NS_PER_MS);
     fflush(stdout);
     if (cuts && cluster->members.count > 1) wait_until_leaderless(cluster, options, i);
     return CLI_OK;
@@ -554,9 +556,8 @@ static int cluster_kill_command(int argument_count, char **arguments)
 {
     const struct option_table table = {
         .usage = "coracle cluster kill leader|NODE [flags]",
-        .description =
-            "Kills a node of a cluster on this machine (SIGKILL), and says which node leads then. The others go\n"
-            "on. `coracle cluster start NODE` brings it back.\n",
+        .description = "Kills a node of a local cluster with SIGKILL. If it was the leader, prints the new one.\n"
+                       "`coracle cluster start NODE` restarts it.\n",
         .examples = "  coracle cluster kill leader\n"
                     "  coracle cluster kill node-2\n",
     };
@@ -568,9 +569,9 @@ static int cluster_cut_command(int argument_count, char **arguments)
     const struct option_table table = {
         .usage = "coracle cluster cut leader|NODE [flags]",
         .description =
-            "Cuts a node of a cluster on this machine off from the others, and says which node leads then. The\n"
-            "node resets its connections to them, and makes and takes no new ones. Its clients still reach it,\n"
-            "but it can't write. The others go on. `coracle cluster start NODE` joins it again.\n",
+            "Partitions a node of a local cluster from its peers. If it was the leader, prints the new one. The\n"
+            "node resets its peer connections, and neither opens nor accepts new ones. Clients can still reach it,\n"
+            "but it can't write. `coracle cluster start NODE` heals the partition.\n",
         .examples = "  coracle cluster cut leader\n"
                     "  coracle cluster cut node-2\n",
     };
@@ -586,7 +587,7 @@ static int start_nodes(struct local_cluster *cluster, const char *name)
     uint32_t only = name != NULL ? find_node(cluster, name) : 0;
     if (only == cluster->members.count) return CLI_NOT_FOUND;
     if (name != NULL && cluster->nodes[only].pid != 0 && !cluster->nodes[only].is_cut) {
-        return cli_fail(CLI_FAILED, "%s is running already", name);
+        return cli_fail(CLI_FAILED, "%s is already running", name);
     }
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         if (name != NULL && i != only) continue;
@@ -595,7 +596,7 @@ static int start_nodes(struct local_cluster *cluster, const char *name)
             printf("started %s\n", cluster->members.items[i].node_id);
         } else if (cluster->nodes[i].is_cut) {
             if (!local_cluster_set_cut(cluster, i, false)) return CLI_FAILED;
-            printf("joined %s again\n", cluster->members.items[i].node_id);
+            printf("reconnected %s\n", cluster->members.items[i].node_id);
         }
     }
     fflush(stdout);
@@ -604,7 +605,8 @@ static int start_nodes(struct local_cluster *cluster, const char *name)
     enum leader_wait outcome = wait_for_local_leader(cluster, &none, leader, sizeof leader);
     if (outcome == LEADER_ELECTED) return CLI_OK;
     if (outcome == LEADER_NODE_EXITED) report_exited_nodes(cluster);
-    return cli_fail(CLI_FAILED, "not all started nodes take part; see the logs in %s", cluster->directory);
+    return cli_fail(CLI_FAILED, "not all started nodes have joined the cluster; see the logs in %s",
+                    cluster->directory);
 }
 
 static int cluster_start_command(int argument_count, char **arguments)
@@ -614,8 +616,8 @@ static int cluster_start_command(int argument_count, char **arguments)
     const struct option_table table = {
         .usage = "coracle cluster start [NODE] [flags]",
         .description =
-            "Starts a node of a cluster on this machine again, or joins it again if it is cut off. Without NODE,\n"
-            "does so for all that need it. Waits until they take part. `coracle cluster down` stops them.\n",
+            "Restarts a node of a local cluster, or reconnects it if it is partitioned. Without NODE, does so for\n"
+            "all such nodes. Waits until they know the leader. `coracle cluster down` stops them.\n",
         .examples = "  coracle cluster start\n"
                     "  coracle cluster start node-2\n",
         .positional_max = 1,
@@ -639,8 +641,8 @@ static int cluster_down_command(int argument_count, char **arguments)
     const struct option_table table = {
         .usage = "coracle cluster down [flags]",
         .description =
-            "Stops the nodes of a cluster on this machine, in order. Their data are kept. The exit code is 0\n"
-            "also if none was running.\n",
+            "Stops the nodes of a local cluster gracefully. Their data is kept. The exit code is 0 even if no\n"
+            "node was running.\n",
         .examples = "  coracle cluster down\n",
         .rows = rows,
         .row_count = ARRAY_COUNT(rows),
@@ -655,7 +657,7 @@ static int cluster_down_command(int argument_count, char **arguments)
     if (running == 0) {
         puts("no node was running");
     } else {
-        printf("stopped %u%s\n", running - left, good || left > 0 ? "" : ", some of them by force");
+        printf("stopped %u%s\n", running - left, good || left > 0 ? "" : "; some had to be killed");
     }
     local_cluster_close(&cluster);
     return good ? CLI_OK : CLI_FAILED;
@@ -673,16 +675,17 @@ static void print_node_row(const struct local_cluster *cluster, uint32_t i, cons
     if (cluster->nodes[i].pid != 0) snprintf(pid, sizeof pid, "%d", (int)cluster->nodes[i].pid);
     if (read_view(cluster, i, response, &view)) {
         printf("%-*s  %-8s %-14s %-11s %-*s  %6" PRIu64 " %10" PRIu64 " %10" PRIu64 "  %s\n", width, node_id, pid,
-               view.is_witness ? "witness" : view.role, cluster->nodes[i].is_cut ? "cut off" : node_view_health(&view),
-               width, view.leader[0] != '\0' ? view.leader : "-", view.term, view.commit_index, view.applied_index,
+               view.is_witness ? "witness" : view.role,
+               cluster->nodes[i].is_cut ? "partitioned" : node_view_health(&view), width,
+               view.leader[0] != '\0' ? view.leader : "-", view.term, view.commit_index, view.applied_index,
                view.is_witness ? "-" : view.apply_hash);
     } else if (error_http_status(response->error) == 401) {
-        printf("%-*s  %-8s %-14s %sauthentication is on; give --user and its password\n", width, node_id, pid, "-",
-               cluster->nodes[i].is_cut ? "cut off; " : "");
+        printf("%-*s  %-8s %-14s %sauthentication is enabled; use --user\n", width, node_id, pid, "-",
+               cluster->nodes[i].is_cut ? "partitioned; " : "");
     } else {
         bool runs = cluster->nodes[i].pid != 0, is_taken = response->error != ERR_NETWORK;
-        printf("%-*s  %-8s %-14s %s%s\n", width, node_id, pid, "-", runs ? "no answer" : "not running",
-               !runs && is_taken ? "; another program has its port" : "");
+        printf("%-*s  %-8s %-14s %s%s\n", width, node_id, pid, "-", runs ? "no response" : "not running",
+               !runs && is_taken ? "; another process is using its port" : "");
     }
 }
 
@@ -727,8 +730,8 @@ static int cluster_status_command(int argument_count, char **arguments)
                                       REMOTE_TIMEOUT_ROW(&options), REMOTE_JSON_ROW(&options)};
     const struct option_table table = {
         .usage = "coracle cluster status [flags]",
-        .description = "Asks every node of a cluster on this machine, and prints the state of each.\n"
-                       "Exit code 0: all answered; 1: some didn't.\n",
+        .description = "Queries every node of a local cluster, and prints its state.\n"
+                       "Exit code 0: all nodes responded; 1: some didn't.\n",
         .environment = REMOTE_FLAGS_TEXT,
         .examples = "  coracle cluster status\n",
         .rows = rows,
@@ -760,18 +763,15 @@ static int cluster_status_command(int argument_count, char **arguments)
 int cluster_command(int argument_count, char **arguments)
 {
     static const struct cli_subcommand commands[] = {
-        {"init", cluster_init_command,
-         "make its directories and configuration; with --dry-run print what it would make"},
-        {"up", cluster_up_command,
-         "start its nodes, and stay until Ctrl-C (or --detach); with --dry-run print the commands"},
-        {"kill", cluster_kill_command,
-         "kill one of its nodes, or its leader, and see the others go on (has no --dry-run)"},
-        {"cut", cluster_cut_command, "cut one of its nodes, or its leader, off from the others (has no --dry-run)"},
+        {"init", cluster_init_command, "create the directories and configuration; --dry-run prints the files"},
+        {"up", cluster_up_command, "start the nodes, and wait for Ctrl-C (or --detach); --dry-run prints the commands"},
+        {"kill", cluster_kill_command, "kill a node or the leader, to see the failover (has no --dry-run)"},
+        {"cut", cluster_cut_command, "partition a node or the leader from its peers (has no --dry-run)"},
         {"start", cluster_start_command,
-         "bring back one node that was killed or cut off, or all of them (has no --dry-run)"},
-        {"down", cluster_down_command, "stop its nodes (has no --dry-run)"},
+         "restart or reconnect one node, or all killed and partitioned nodes (has no --dry-run)"},
+        {"down", cluster_down_command, "stop the nodes (has no --dry-run)"},
         {"status", cluster_status_command, "print the state of each node (has no --dry-run, since it changes nothing)"},
     };
-    return cli_run_subcommand("cluster", "A cluster on this machine, for trying out and for tests.\n", commands,
+    return cli_run_subcommand("cluster", "A cluster on this host, for experiments and tests.\n", commands,
                               ARRAY_COUNT(commands), argument_count, arguments);
 }

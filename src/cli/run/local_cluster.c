@@ -48,7 +48,7 @@ char *local_cluster_path(const char *directory, const char *first, const char *s
 static bool create_cluster_directory(const char *path)
 {
     if (mkdir(path, 0755) == 0 || errno == EEXIST) return true;
-    cli_fail(CLI_FAILED, "can't make the directory %s: %s", path, strerror(errno));
+    cli_fail(CLI_FAILED, "can't create the directory %s: %s", path, strerror(errno));
     return false;
 }
 
@@ -209,8 +209,8 @@ static bool create_node(const char *directory, const char *cluster_file, const s
 static bool check_no_cluster_exists(const char *cluster_file, const char *directory)
 {
     if (access(cluster_file, F_OK) != 0) return true;
-    cli_fail(CLI_FAILED, "there is a cluster in %s already; `coracle cluster up --cluster-dir=%s` runs it", directory,
-             directory);
+    cli_fail(CLI_FAILED, "a cluster already exists in %s; start it with `coracle cluster up --cluster-dir=%s`",
+             directory, directory);
     return false;
 }
 
@@ -286,11 +286,11 @@ bool local_cluster_ports_are_free(const struct local_cluster *cluster)
         bool api = port_stays_in_use(client);
         if (!api && !port_stays_in_use(peer)) continue;
         all_free = false;
-        cli_fail(CLI_FAILED, "%s can't have port %u: another program uses it", member->node_id,
+        cli_fail(CLI_FAILED, "%s can't listen on port %u: address already in use", member->node_id,
                  api ? client->port : peer->port);
     }
     if (all_free) return true;
-    cli_fail(CLI_FAILED, "nothing was started; end that program, or give other ports, for instance with "
+    cli_fail(CLI_FAILED, "nothing was started; stop the process that uses the port, or choose other ports, for example "
                          "--api-port-start=17777 --rpc-port-start=16666");
     return false;
 }
@@ -325,8 +325,7 @@ bool local_cluster_print(const char *directory, const struct configuration *memb
     if (good) print_planned_file(base, "cluster.json", NULL, cluster_json(members));
     if (good) printf("%s/" SECRET "\na random secret, which admits new and wiped nodes\n", base);
     if (good && local_cluster_is_secure(members)) {
-        printf("%s/" CERTIFICATES
-               "\nan authority, and certificates of the nodes and of the user " CERT_FILES_ADMINISTRATOR "\n",
+        printf("%s/" CERTIFICATES "\na CA, and certificates for the nodes and the user " CERT_FILES_ADMINISTRATOR "\n",
                base);
     }
     mem_free(cluster_file);
@@ -341,8 +340,8 @@ bool local_cluster_open(const char *directory, struct local_cluster *out)
     char *file = local_cluster_path(out->directory != NULL ? out->directory : directory, "cluster.json", NULL);
     bool good = out->directory != NULL && access(file, F_OK) == 0;
     if (!good) {
-        cli_fail(CLI_FAILED, "there is no cluster in %s; `coracle cluster init --cluster-dir=%s` makes one", directory,
-                 directory);
+        cli_fail(CLI_FAILED, "no cluster found in %s; create one with `coracle cluster init --cluster-dir=%s`",
+                 directory, directory);
     } else {
         struct buffer problems = {0};
         good = join_static_read(file, &out->members, &problems);
@@ -534,7 +533,7 @@ bool local_cluster_set_cut(struct local_cluster *cluster, uint32_t i, bool cut)
     for (uint64_t waited_ms = 0; node->is_cut != cut; waited_ms += POLL_MS) {
         if (node->pid == 0 || waited_ms >= CUT_TIMEOUT_MS) {
             cli_fail(CLI_FAILED, "%s hasn't confirmed that it is %s; see its log, %s",
-                     cluster->members.items[i].node_id, cut ? "cut off" : "joined again", node->log_file);
+                     cluster->members.items[i].node_id, cut ? "partitioned" : "reconnected", node->log_file);
             return false;
         }
         /* The signal is repeated, since a node that is still starting ignores it. */

@@ -15,14 +15,13 @@
 
 static const char usage[] =
     "Usage: coracle serve --id=NAME [flags]     (or: coracle --id=NAME [flags])\n\n"
-    "Runs one node until it gets SIGTERM, SIGINT or SIGHUP. Then the node hands over leadership and stops\n"
-    "in order; a second signal stops it at once.\n"
+    "Runs one node until it gets SIGTERM, SIGINT or SIGHUP. The node then transfers leadership and shuts\n"
+    "down gracefully; a second signal stops it immediately.\n"
     "Exit code 0: it was stopped; 1: it failed, and the log on stderr says why; 2: the configuration is\n"
-    "wrong, and all that is wrong with it was printed.\n\n"
-    "A setting comes from its flag. Without the flag, it comes from its environment variable (for\n"
-    "--api-port that is CORACLE_API_PORT), then from the file of --config-file, and then it is the\n"
-    "default in brackets. There are also the variables NODE_ID, CLUSTER_CONFIG_PATH and\n"
-    "RUNNING_IN_K8S_ENV.\n\n"
+    "invalid, and all errors were printed.\n\n"
+    "Each setting is taken from its flag, else from its environment variable (CORACLE_API_PORT for\n"
+    "--api-port), else from the --config-file, else from the default in brackets. The variables NODE_ID,\n"
+    "CLUSTER_CONFIG_PATH and RUNNING_IN_K8S_ENV are also supported.\n\n"
     "Flags:\n";
 
 static const char examples[] =

@@ -35,18 +35,18 @@ static int run_auth_enable(struct call_run *run)
     bool lacks_root = response == NULL && strstr(session_error_text(run->session), "root user does not exist") != NULL;
     if (lacks_root && !run->as_etcdctl) {
         return remote_fail_with(run->session, ERR_USER_NOT_FOUND,
-                                "there is no user root yet; add it with `coracle user add root`");
+                                "the root user doesn't exist; create it with `coracle user add root`");
     }
     if (response == NULL) return call_fail(run);
     run->format = CALL_SIMPLE; /* etcdctl ignores -w for this response */
     if (!call_print_response(run, ETCD_AUTH_ENABLE, response))
         puts(run->as_etcdctl ? "Authentication Enabled" : "authentication is on");
     if (lacks_secret) {
-        fputs(
-            "warning: the cluster has no secret, so a member that loses its disk now needs a join token from `coracle "
-            "member replace`, unless its peer certificate admits it. To avoid that, restart the nodes one by one with "
-            "the same --cluster-secret-file\n",
-            stderr);
+        fputs("warning: no cluster secret is configured, so a member that loses its disk now needs a join token from "
+              "`coracle member replace`, unless its peer certificate admits it. To avoid that, restart the nodes one "
+              "at a "
+              "time with the same --cluster-secret-file\n",
+              stderr);
     }
     return run->exit_code;
 }
@@ -71,28 +71,28 @@ static void print_auth_status(struct call_run *run, const void *response, struct
 
 const struct call auth_calls[] = {
     {.usage = "auth enable",
-     .summary = "turn authentication on",
-     .description =
-         "Turns authentication on. From then on each request needs a user, and is refused if none of the\n"
-         "user's roles permits it. There has to be a user root, who gets the role root and may do everything.\n"
-         "Give your programs their users first: those without one are refused at once.\n",
+     .summary = "enable authentication",
+     .description = "Enables authentication. Every request then needs a user, and is denied unless one of the user's\n"
+                    "roles permits it. The root user must exist; it is granted the root role, which has full access.\n"
+                    "Configure credentials in your clients first: those without any are rejected immediately.\n",
      .examples = "  coracle user add root\n"
                  "  coracle auth enable\n"
-                 "  coracle get greeting --user=root\n",
+                 "  coracle get message --user=root\n",
      .run = run_auth_enable},
     {.usage = "auth disable",
-     .summary = "turn authentication off",
-     .description = "Turns authentication off: then everybody who reaches the cluster may do everything. Users and\n"
-                    "roles stay, for the next time.\n",
+     .summary = "disable authentication",
+     .description = "Disables authentication: every client that can connect then has full access. Users and roles\n"
+                    "are kept.\n",
      .examples = "  coracle auth disable --user=root\n",
      CALL_REQUEST(ETCD_AUTH_DISABLE, etcdserverpb__auth_disable_request),
      .fill = fill_auth_disable,
      .done = "authentication is off",
      .ctl_done = "Authentication Disabled"},
     {.usage = "auth status",
-     .summary = "show whether it is on",
-     .description = "Prints whether authentication is on, and the revision of the users and roles, which grows with\n"
-                    "each change.\n",
+     .summary = "show whether authentication is enabled",
+     .description =
+         "Prints whether authentication is enabled, and the auth revision, which increases with each change\n"
+         "to users and roles.\n",
      CALL_REQUEST(ETCD_AUTH_STATUS, etcdserverpb__auth_status_request),
      .print = print_auth_status},
     {0},

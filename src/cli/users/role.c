@@ -108,7 +108,7 @@ static void fill_grant_permission(struct call_run *run, void *message)
     size_t type = 0;
     while (type < PERMISSION_TYPE_COUNT && strcasecmp(run->arguments[1], permission_types[type]) != 0) type++;
     if (type == PERMISSION_TYPE_COUNT) {
-        call_reject(run, CTL_BAD_ARGUMENTS, "\"%s\" isn't a permission; give read, write or readwrite",
+        call_reject(run, CTL_BAD_ARGUMENTS, "unknown permission type \"%s\"; use read, write or readwrite",
                     run->arguments[1]);
         return;
     }
@@ -145,7 +145,7 @@ static void print_revoke_permission(struct call_run *run, const void *response, 
 
 /* ---- flags and help ---- */
 
-#define RANGE_TEXT "KEY alone means this one key; with END, all keys from KEY up to END, without END itself.\n"
+#define RANGE_TEXT "KEY alone is a single key; KEY END is the range from KEY up to END, excluding END.\n"
 
 static const struct option_row range_flags[] = {PREFIX_ROWS(&range)};
 static const struct option_row own_range_flags[] = {RANGE_ROW(&range)};
@@ -153,7 +153,7 @@ static const struct option_row own_range_flags[] = {RANGE_ROW(&range)};
 const struct call role_calls[] = {
     {.usage = "role add NAME",
      .summary = "add a role",
-     .description = "Adds a role, which permits nothing yet.\n",
+     .description = "Adds a role without any permissions.\n",
      .examples = "  coracle role add reader\n"
                  "  coracle role grant-permission reader read config/ --prefix\n"
                  "  coracle user grant-role alice reader\n",
@@ -162,7 +162,7 @@ const struct call role_calls[] = {
      .done = "added",
      .ctl_done = "Role %s created"},
     {.usage = "role get NAME",
-     .summary = "show what a role permits",
+     .summary = "show a role's permissions",
      .examples = "  coracle role get reader\n",
      CALL_REQUEST(ETCD_ROLE_GET, etcdserverpb__auth_role_get_request),
      .fields = {offsetof(Etcdserverpb__AuthRoleGetRequest, role)},
@@ -173,7 +173,7 @@ const struct call role_calls[] = {
      .print = print_role_list},
     {.usage = "role delete NAME",
      .summary = "delete a role",
-     .description = "Deletes a role, and takes it from all users who have it.\n",
+     .description = "Deletes a role, and revokes it from all users.\n",
      .examples = "  coracle role delete reader\n",
      CALL_REQUEST(ETCD_ROLE_DELETE, etcdserverpb__auth_role_delete_request),
      .fields = {offsetof(Etcdserverpb__AuthRoleDeleteRequest, role)},
@@ -181,9 +181,9 @@ const struct call role_calls[] = {
      .ctl_done = "Role %s deleted"},
     {.usage = "role grant-permission ROLE read|write|readwrite KEY [END]",
      .ignores_more = true,
-     .summary = "let a role read or write keys",
-     .description = "Lets a role read or write keys.\n" RANGE_TEXT
-                    "To read a range of keys, a user needs permissions that cover all of it together.\n",
+     .summary = "grant a role read or write access to keys",
+     .description = "Grants a role read or write access to keys.\n" RANGE_TEXT
+                    "To read a range, a user's permissions must together cover all of it.\n",
      .examples = "  coracle role grant-permission reader read config/ --prefix\n"
                  "  coracle role grant-permission writer readwrite \"\" --prefix    # all keys\n",
      .flags = CALL_FLAGS(range_flags),
@@ -195,10 +195,10 @@ const struct call role_calls[] = {
      .ctl_done = "Role %s updated"},
     {.usage = "role revoke-permission ROLE KEY [END]",
      .ignores_more = true,
-     .summary = "take a permission from a role",
+     .summary = "revoke a permission from a role",
      .description =
-         "Takes a permission from a role. Give the same keys as when it was granted: a part of them can't be\n"
-         "taken away.\n",
+         "Revokes a permission from a role. Specify exactly the range that was granted: part of a range can't\n"
+         "be revoked.\n",
      .examples = "  coracle role revoke-permission reader config/ --prefix\n",
      .flags = CALL_FLAGS(range_flags),
      .own_flags = CALL_FLAGS(own_range_flags),

@@ -60,7 +60,7 @@ static bool read_new_password(struct call_run *run, const char *after_name, stru
     if (run->as_etcdctl) return new_password_as_etcdctl(user, after_name != NULL ? after_name : password, out);
     if (after_name != NULL) return new_password_from_argument("NAME:PASSWORD", after_name, out);
     if (password != NULL && password_file != NULL) {
-        cli_fail(CLI_USAGE, "give only one of --new-user-password and --new-user-password-file");
+        cli_fail(CLI_USAGE, "--new-user-password and --new-user-password-file are mutually exclusive");
         return false;
     }
     if (password != NULL) return new_password_from_argument("--new-user-password", password, out);
@@ -78,7 +78,7 @@ static int run_user_add(struct call_run *run)
     char *name = (char *)run->arguments[0], *colon = password == NULL && !no_password ? strchr(name, ':') : NULL;
     if (colon != NULL) *colon = '\0';
     if (name[0] == '\0') {
-        call_reject(run, CTL_BAD_ARGUMENTS, "the user's name is empty");
+        call_reject(run, CTL_BAD_ARGUMENTS, "the user name is empty");
     } else if (!no_password && !read_new_password(run, colon != NULL ? colon + 1 : NULL, &secret)) {
         buffer_free(&secret);
         return run->exit_code;
@@ -164,19 +164,20 @@ static void print_user_list(struct call_run *run, const void *response, struct b
 /* ---- flags and help ---- */
 
 #define INTERACTIVE_ROW                                                                                                \
-    OPT_SWITCH("interactive", &interactive,                                                                            \
-               "Ask for the new password on the terminal (the default). --interactive=false takes the first line of "  \
-               "stdin.")
+    OPT_SWITCH(                                                                                                        \
+        "interactive", &interactive,                                                                                   \
+        "Prompt for the new password on the terminal (the default). --interactive=false reads the first line of "      \
+        "stdin.")
 #define PASSWORD_ROW                                                                                                   \
     OPT_TEXT("new-user-password", &password, "PASSWORD",                                                               \
-             "The new password. Others can see it in the list of processes.")
+             "The new password. It is visible to others in the process list.")
 #define PASSWORD_FILE_ROW                                                                                              \
     OPT_TEXT("new-user-password-file", &password_file, "FILE",                                                         \
-             "Take the new password from the first line of a file; \"-\" is stdin.")
+             "Read the new password from the first line of a file; \"-\" is stdin.")
 
 static const struct option_row add_flags[] = {
     OPT_SWITCH("no-password", &no_password,
-               "The user has no password, and can only log in with a client certificate of this name."),
+               "Create a user without a password, who authenticates with a client certificate of this name."),
     PASSWORD_ROW,
     INTERACTIVE_ROW,
 };
@@ -184,15 +185,14 @@ static const struct option_row own_add_flags[] = {PASSWORD_FILE_ROW};
 static const struct option_row passwd_flags[] = {INTERACTIVE_ROW};
 static const struct option_row own_passwd_flags[] = {PASSWORD_ROW, PASSWORD_FILE_ROW};
 static const struct option_row get_flags[] = {
-    OPT_SWITCH("detail", &detail,
-               "Print what each role permits, too. As JSON: the roles' answers, one after the other."),
+    OPT_SWITCH("detail", &detail, "Also print each role's permissions. As JSON: one response per role."),
 };
 
 const struct call user_calls[] = {
     {.usage = "user add NAME[:PASSWORD]",
      .summary = "add a user",
-     .description = "Adds a user, and asks for the new password. The user may do nothing until it has a role.\n"
-                    "The user root is needed before authentication can be turned on.\n",
+     .description = "Adds a user, and prompts for the password. A user has no permissions until granted a role.\n"
+                    "The root user must exist before authentication can be enabled.\n",
      .examples = "  coracle user add alice\n"
                  "  coracle user add alice --new-user-password-file=alice.password\n"
                  "  coracle user grant-role alice reader\n",
@@ -210,7 +210,7 @@ const struct call user_calls[] = {
      .print = print_user_list},
     {.usage = "user delete NAME",
      .summary = "delete a user",
-     .description = "Deletes a user, who can't do anything from then on.\n",
+     .description = "Deletes a user. Further requests by that user are rejected.\n",
      .examples = "  coracle user delete alice\n",
      CALL_REQUEST(ETCD_USER_DELETE, etcdserverpb__auth_user_delete_request),
      .fields = {offsetof(Etcdserverpb__AuthUserDeleteRequest, name)},
@@ -218,15 +218,15 @@ const struct call user_calls[] = {
      .ctl_done = "User %s deleted"},
     {.usage = "user passwd NAME",
      .summary = "change a user's password",
-     .description = "Changes a user's password, and asks for the new one. Tokens that were made with the old one\n"
-                    "are refused from then on.\n",
+     .description = "Changes a user's password, and prompts for the new one. Auth tokens issued for the old password\n"
+                    "become invalid.\n",
      .examples = "  coracle user passwd alice --user=root\n",
      .flags = CALL_FLAGS(passwd_flags),
      .own_flags = CALL_FLAGS(own_passwd_flags),
      .run = run_user_passwd},
     {.usage = "user grant-role NAME ROLE",
-     .summary = "give a user a role",
-     .description = "Gives a user a role, and with it all that the role permits. The role root permits everything.\n",
+     .summary = "grant a role to a user",
+     .description = "Grants a role, with all its permissions, to a user. The root role has full access.\n",
      .examples = "  coracle user grant-role alice reader\n",
      CALL_REQUEST(ETCD_USER_GRANT_ROLE, etcdserverpb__auth_user_grant_role_request),
      .fields = {offsetof(Etcdserverpb__AuthUserGrantRoleRequest, user),
@@ -234,7 +234,7 @@ const struct call user_calls[] = {
      .done = "granted",
      .ctl_done = "Role %2$s is granted to user %1$s"},
     {.usage = "user revoke-role NAME ROLE",
-     .summary = "take a role from a user",
+     .summary = "revoke a role from a user",
      .examples = "  coracle user revoke-role alice reader\n",
      CALL_REQUEST(ETCD_USER_REVOKE_ROLE, etcdserverpb__auth_user_revoke_role_request),
      .fields = {offsetof(Etcdserverpb__AuthUserRevokeRoleRequest, name),

@@ -117,7 +117,7 @@ void bootstrap_append_missing(const struct bootstrap *bootstrap, const struct co
             continue;
         bool no_initial_member = connected && has_lost_raft_state(&node->hello);
         buffer_append_format(out, "%s%s%s", first ? "" : ",", member->node_id,
-                             no_initial_member ? " (lost its raft state)" : "");
+                             no_initial_member ? " (lost its Raft state)" : "");
         first = false;
     }
 }

@@ -47,6 +47,6 @@ void finish_upgrade(struct replog *log, struct replog_effects *effects)
     if (!due || !raft_may_change_members(log->raft) || !release_may_rise(log, log->config.release)) return;
     struct member_change raise = {.kind = MEMBERS_RAISE_RELEASE, .release = log->config.release};
     if (replog_propose_own(log, member_change_entry(&raise), effects) != ERR_OK) return;
-    logger_info(log->logger, "finishing the upgrade, since all members have run the new release for a while",
+    logger_info(log->logger, "finalizing the upgrade: all members have run the new release for the upgrade wait time",
                 "seconds=%lld", (long long)(log->config.upgrade_wait / TIME_NS_PER_S));
 }

@@ -40,7 +40,7 @@ static void promote_if_caught_up(struct replog *log, member_id member, struct re
         return;
     PROBE(MEMBER_PROMOTED);
     if (is_any_peer_recovering(log)) PROBE(PROMOTED_WHILE_RECOVERING);
-    logger_info(log->logger, "a new member has caught up, and votes from now on", "member=%016" PRIx64, member);
+    logger_info(log->logger, "promoting a new member to voter: it has caught up", "member=%016" PRIx64, member);
 }
 
 static void remove_replaced_member(struct replog *log, const struct configured_member *successor,
@@ -50,8 +50,7 @@ static void remove_replaced_member(struct replog *log, const struct configured_m
     if (!promotion_propose_change(log, (struct member_change){.kind = MEMBER_REMOVE, .member.id = old}, effects))
         return;
     PROBE(MEMBER_REPLACED);
-    logger_info(log->logger, "removing the member that was replaced", "member=%016" PRIx64 " successor=%016" PRIx64,
-                old, self);
+    logger_info(log->logger, "removing the replaced member", "member=%016" PRIx64 " successor=%016" PRIx64, old, self);
 }
 
 void promotion_continue(struct replog *log, struct replog_effects *effects)

@@ -47,8 +47,8 @@ static void apply_configured_addresses(const struct member_config *config, membe
                                                     ? configuration_find(initial_members, self)
                                                     : configuration_find_name(initial_members, configured->node_id);
         if (known == NULL) {
-            logger_warn(logger, "the configuration names a node that is no member of this cluster; it is ignored",
-                        "node=%s", configured->node_id);
+            logger_warn(logger, "ignoring a configured node that is not a member of this cluster", "node=%s",
+                        configured->node_id);
             continue;
         }
         struct configured_member *member = &initial_members->items[known - initial_members->items];
@@ -62,7 +62,7 @@ static void apply_configured_addresses(const struct member_config *config, membe
         if (config->members.assumed || is_named) continue;
         char address[ADDRESS_TEXT_BYTES];
         address_format(address, sizeof address, member->peer_urls.items[0].host, member->peer_urls.items[0].port);
-        logger_warn(logger, "the configuration doesn't name a member of this cluster; the node stays a member",
+        logger_warn(logger, "a member of this cluster is missing from the configured list; it remains a member",
                     "node=%s address=%s", member->node_id, address);
     }
 }
@@ -95,8 +95,9 @@ void membership_init(struct membership *membership)
     const struct public_key *replicated = &state->members.secret_key;
     if (config->secret != NULL && !public_key_is_none(replicated) &&
         !public_key_equal(replicated, &membership->secret_key)) {
-        logger_warn(membership->ports->logger, "this node's cluster secret isn't the one in effect",
-                    "advice=\"it takes effect once a majority has it, and no running member has the old one\"");
+        logger_warn(
+            membership->ports->logger, "this node's cluster secret differs from the one the cluster uses",
+            "advice=\"the new secret takes effect once a majority has it and no running member has the old one\"");
     }
 
     membership->members = state->members;
@@ -313,8 +314,9 @@ static enum handshake_state reject_settings(const struct membership *membership,
                                             struct peer_reject *rejection)
 {
     logger_warn(membership->ports->logger,
-                "a member was configured with other members, or another cluster token or secret", "node=%s",
-                hello->node_id);
+                "cluster mismatch: a peer has different initial members, a different cluster token or a different "
+                "cluster secret",
+                "node=%s", hello->node_id);
     return reject_for(ERR_WRONG_CLUSTER, rejection);
 }
 
@@ -437,15 +439,14 @@ static void format_join_token_advice(const struct membership *membership, char *
     address_format(address, sizeof address, own->peer_urls.items[0].host, own->peer_urls.items[0].port);
     const char *witness = own->witness ? " --witness" : "";
     if (membership->joins) {
-        snprintf(
-            text, size,
-            "run `coracle member add %.200s%s`, or `coracle member replace %.100s%s` if it replaces that member, and "
-            "start this node with the --join-token that this prints",
-            address, witness, own->node_id, witness);
+        snprintf(text, size,
+                 "run `coracle member add %.200s%s` (or `coracle member replace %.100s%s` to replace that member), and "
+                 "start this node with the printed --join-token",
+                 address, witness, own->node_id, witness);
     } else {
         snprintf(text, size,
-                 "run `coracle member replace %.100s%s`, and start this node with the --join and "
-                 "--join-token that this prints, and an empty directory",
+                 "run `coracle member replace %.100s%s`, and start this node with an empty data directory and the "
+                 "printed --join and --join-token",
                  own->node_id, witness);
     }
 }
@@ -632,10 +633,10 @@ static enum error check_join_aborted(const struct membership *membership, char t
         snprintf(text, ERROR_TEXT_BYTES, "%s can't join the cluster as a witness: %s", own->node_id,
                  error_text(reason));
     } else if (reason == ERR_NAME_IN_USE || reason == ERR_SUCCESSOR_EXISTS || reason == ERR_URL_IN_USE) {
-        snprintf(
-            text, ERROR_TEXT_BYTES,
-            "%s can't join the cluster: %s. Stop the other node, or give this one another name and address (%s:%u)",
-            own->node_id, error_text(reason), own->peer_urls.items[0].host, own->peer_urls.items[0].port);
+        snprintf(text, ERROR_TEXT_BYTES,
+                 "%s can't join the cluster: %s. Stop the other node, or give this one a different name and address "
+                 "(%s:%u)",
+                 own->node_id, error_text(reason), own->peer_urls.items[0].host, own->peer_urls.items[0].port);
     } else {
         return ERR_OK;
     }
@@ -672,7 +673,7 @@ static enum error switch_to_joining(struct membership *membership, char text[sta
     state->no_vote_before_term = 0;
     membership->joins = true;
     membership->has_changed = true;
-    logger_info(membership->ports->logger, "the cluster is there already: asking to be added", "member=%016" PRIx64,
+    logger_info(membership->ports->logger, "the cluster already exists; requesting to join", "member=%016" PRIx64,
                 state->member);
     return state_file_save_now(membership->state_file, state, text);
 }
@@ -713,11 +714,11 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
     if (error != ERR_OK) return error;
     if (decision.wiped) {
         PROBE(WIPED_MEMBER_JOINED);
-        logger_warn(membership->ports->logger, "this node's disk was wiped: it must catch up before it votes again",
+        logger_warn(membership->ports->logger, "this node's disk was wiped; it must catch up before it can vote again",
                     "cluster_id=%016" PRIx64, state->cluster_id);
     } else {
         const char *event =
-            config->force_start ? "voting without catching up, as the operator forced" : "founded the cluster";
+            config->force_start ? "voting without catching up, because of --force-start" : "bootstrapped the cluster";
         logger_info(membership->ports->logger, event, "cluster_id=%016" PRIx64, state->cluster_id);
     }
     return ERR_OK;
@@ -734,26 +735,26 @@ static bool log_join_status(const struct membership *membership)
     if (lacks_credential && is_rejected_for(membership, membership->config->rpc_timeout)) {
         char advice[ERROR_TEXT_BYTES];
         format_join_token_advice(membership, advice, sizeof advice);
-        logger_warn(membership->ports->logger, "the cluster rejects this node, since it has no valid credential",
+        logger_warn(membership->ports->logger, "the cluster rejected this node: no valid credential",
                     "node=%s cause=\"%s\" advice=\"%s\"", membership->config->node_id,
                     reason == ERR_JOIN_TOKEN_EXPIRED    ? error_text(reason)
-                    : membership->config->token != NULL ? "the join token was used already, or its member was removed"
-                                                        : "its key is unknown, and it has no join token",
+                    : membership->config->token != NULL ? "the join token was already used, or its member was removed"
+                                                        : "this node's key is unknown, and it has no join token",
                     advice);
         return true;
     }
     if (membership->joins) {
         logger_info(membership->ports->logger,
-                    any_cluster_member(membership) == NULL ? "looking for a member of the cluster, to join it"
-                                                           : "asked to be added to the cluster, and waits for that",
+                    any_cluster_member(membership) == NULL ? "waiting to connect to a member of the cluster to join"
+                                                           : "waiting to be added to the cluster",
                     "member=%016" PRIx64, membership->state->member);
         return true;
     }
     if (!is_excluded_from_cluster(membership)) return false;
-    logger_warn(
-        membership->ports->logger, "the cluster exists already, and this node is no member of it",
-        "node=%s advice=\"to add it, start it with an empty directory and the flags that `coracle member add` prints\"",
-        membership->config->node_id);
+    logger_warn(membership->ports->logger, "the cluster already exists, and this node is not a member",
+                "node=%s advice=\"to add it, run `coracle member add`, and start the node with the printed flags and "
+                "an empty data directory\"",
+                membership->config->node_id);
     return true;
 }
 
@@ -769,10 +770,10 @@ static void log_untrusted_cluster(const struct membership *membership, time_ns n
     char advice[ERROR_TEXT_BYTES];
     format_join_token_advice(membership, advice, sizeof advice);
     logger_warn(
-        membership->ports->logger, "this node rejects the nodes at the members' addresses",
+        membership->ports->logger, "can't authenticate the nodes at the members' addresses",
         "cause=\"%s\" advice=\"give all nodes the same --cluster-secret-file. Or, if the cluster is running, %s\"",
-        config->token != NULL ? "their keys aren't in this node's join token"
-                              : "they have another cluster secret, or none",
+        config->token != NULL ? "their keys aren't listed in this node's join token"
+                              : "they have a different cluster secret, or none",
         advice);
 }
 
@@ -787,8 +788,8 @@ void membership_log_bootstrap_status(struct membership *membership, time_ns now)
     bootstrap_append_missing(&membership->others, &membership->members, membership->state, &missing);
     buffer_append_byte(&missing, 0);
     logger_line(membership->ports->logger, lost ? LOGGER_LEVEL_WARN : LOGGER_LEVEL_INFO,
-                lost ? "the raft state was lost: waiting until a majority of others has founded the cluster"
-                     : "waiting for the other members, to found the cluster together",
+                lost ? "the Raft state was lost; waiting for a majority of the other members to be in a cluster"
+                     : "waiting for the other initial members to bootstrap the cluster",
                 "missing=\"%s\"", (const char *)missing.data);
     buffer_free(&missing);
 }
@@ -817,13 +818,13 @@ void membership_log_recovery_status(struct membership *membership, const struct 
     if (awaited.size > 0) {
         buffer_append_byte(&awaited, 0);
         logger_warn(membership->ports->logger,
-                    "this member lost its data and can't vote: waiting to hear from every other member once",
+                    "this member lost its data and can't vote; waiting for a response from every other member",
                     "missing=\"%s\"", (const char *)awaited.data);
     } else {
         /* A leader that depends on this member's acknowledgments doesn't last, so there may be several in the
            meantime. */
         logger_warn(membership->ports->logger,
-                    "this member lost data and can't vote: waiting for a leader that the others elect without it",
+                    "this member lost data and can't vote; waiting for the other members to elect a leader",
                     "from_index=%" PRIu64 " file=%s", (status.raft.durable_index + 1),
                     membership->config->raft_state_file);
     }
@@ -842,16 +843,17 @@ static void advise_on_unknown_keys(struct membership *membership, const struct r
 
     membership->advise_at = now + MEMBERSHIP_RECOVERING_REPORT_INTERVAL;
     if (rejects && membership->stale && replog_members(replog)->policy != ADMISSION_CREDENTIALS) {
-        logger_warn(
-            membership->ports->logger,
-            "this member can't reach all others, so it can't know whether addresses still admit new keys",
-            "advice=\"start the members that are down; if they are lost, restart this one with --force-start\"");
+        logger_warn(membership->ports->logger,
+                    "not admitting new keys by address: this member can't reach all other members to confirm the "
+                    "admission policy",
+                    "advice=\"start the members that are down; if they are permanently lost, restart this one with "
+                    "--force-start\"");
     }
     char advice[ERROR_TEXT_BYTES];
     format_join_token_advice(membership, advice, sizeof advice);
     logger_warn(membership->ports->logger,
-                rejects ? "this member has no leader, and rejects nodes whose keys it doesn't know"
-                        : "this member has no leader, and the others don't know its key",
+                rejects ? "this member has no leader, and is rejecting peers with unknown keys"
+                        : "this member has no leader, and its peers reject its key as unknown",
                 "advice=\"if the other members have a leader, %s. Otherwise restart all members with the same "
                 "--cluster-secret-file\"",
                 advice);
@@ -862,7 +864,7 @@ void membership_log_leader_status(struct membership *membership, const struct re
 {
     struct logger *logger = membership->ports->logger;
     bool has_leader = replog_current(replog)->leader != 0;
-    if (has_leader && membership->leaderless_logged) logger_info(logger, "there is a leader again", "");
+    if (has_leader && membership->leaderless_logged) logger_info(logger, "the cluster has a leader again", "");
     if (has_leader || membership->leader_seen == 0) {
         membership->leaderless_logged = false;
         membership->leader_seen = now;
@@ -878,7 +880,7 @@ void membership_log_leader_status(struct membership *membership, const struct re
         if (!stats[i].reachable && other != NULL)
             buffer_append_format(&unreachable, "%s%s", unreachable.size > 0 ? "," : "", other->node_id);
     }
-    logger_error(logger, "there is no leader, so writes and reads wait until a majority of the members is back",
+    logger_error(logger, "no leader; reads and writes are blocked until a majority of the members is available",
                  "away=%.*s", (int)unreachable.size, (const char *)unreachable.data);
     buffer_free(&unreachable);
 }

@@ -72,8 +72,8 @@ enum error disk_check_free_space(struct disk *disk, const char *directory, uint6
     uint64_t free_bytes;
     enum error error = disk_free_space(disk, directory, &free_bytes);
     if (error != ERR_OK || free_bytes >= bytes) return error;
-    disk_text_format(disk->error_text, "%s: %" PRIu64 " bytes are needed for %s and %" PRIu64 " are free", directory,
-                     bytes, what_for, free_bytes);
+    disk_text_format(disk->error_text, "%s: %" PRIu64 " bytes are needed for %s, but only %" PRIu64 " are free",
+                     directory, bytes, what_for, free_bytes);
     return ERR_NO_SPACE;
 }
 
@@ -107,7 +107,7 @@ enum error disk_read_tolerant(struct disk *disk, struct disk_file *file, uint64_
         if (error != ERR_OK && error != ERR_IO) return error;
         if (unreadable->bytes == 0) {
             unreadable->first_offset = offset + at;
-            disk_text_copy(unreadable->text, error != ERR_OK ? disk->error_text : "the read came back short");
+            disk_text_copy(unreadable->text, error != ERR_OK ? disk->error_text : "short read");
         }
         unreadable->bytes += piece;
         memset(data + at, UNREADABLE_FILL, piece);
@@ -166,7 +166,8 @@ static enum error find_quarantine_name(struct disk *disk, const char *path, cons
         mem_free(candidate);
         if (error != ERR_OK) return error;
     }
-    disk_text_format(disk->error_text, "rename %s: %u %s copies are there already; remove some", path,
+    disk_text_format(disk->error_text,
+                     "cannot quarantine %s: %u files with the suffix .%s-N already exist; remove some", path,
                      QUARANTINED_FILES_MAX, what);
     return ERR_EXISTS;
 }

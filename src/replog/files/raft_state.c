@@ -190,7 +190,7 @@ enum error raft_state_decode(struct bytes file, struct raft_state *out, uint64_t
     enum error error = slot_choose(RAFT_STATE_MAGIC, RAFT_STATE_VERSION, file, &content, corruption);
     if (error != ERR_OK) return error;
     if (!raft_state_decode_payload(content.payload, out)) {
-        text_format(corruption, SLOT_CORRUPTION_BYTES, "the raft state at offset %zu makes no sense",
+        text_format(corruption, SLOT_CORRUPTION_BYTES, "malformed raft state at offset %zu",
                     (size_t)(content.payload.data - file.data));
         return ERR_CORRUPT_FILE;
     }

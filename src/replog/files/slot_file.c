@@ -47,8 +47,8 @@ enum error slot_file_load(struct slot_file *file, struct disk *disk, uint8_t *da
     char corruption[256] = "";
     error = slot_choose(file->magic, file->version, *content, &chosen, corruption);
     if (error == ERR_NO_FILE) {
-        disk_text_format(text, "%s: the file has only zeros (%zu bytes), although a record was saved in it", file->path,
-                         got);
+        disk_text_format(text, "%s: the file contains only zeros (%zu bytes), but should contain a saved record",
+                         file->path, got);
         return ERR_CORRUPT_FILE;
     }
     if (error != ERR_OK) {

@@ -27,11 +27,11 @@ static bool slot_bytes_are_zero(struct bytes bytes)
 /* Returns what is wrong with the slot at `offset`, or NULL if it is good. */
 static const char *slot_fault(uint32_t magic, struct bytes file, size_t offset)
 {
-    if (file.size < offset + SLOT_BYTES) return "cut short";
+    if (file.size < offset + SLOT_BYTES) return "truncated";
     const uint8_t *slot = file.data + offset;
     if (slot_bytes_are_zero(bytes_of(slot, SLOT_BYTES))) return "empty";
-    if (get_u32(slot) != crc32c(0, slot + 4, SLOT_BYTES - 4)) return "damaged";
-    if (get_u32(slot + 4) != magic) return "of another kind";
+    if (get_u32(slot) != crc32c(0, slot + 4, SLOT_BYTES - 4)) return "corrupt";
+    if (get_u32(slot + 4) != magic) return "from another type of file";
     if (get_u32(slot + 8) == 0 || get_u32(slot + 12) > SLOT_PAYLOAD_BYTES_MAX) return "malformed";
     return NULL;
 }
@@ -62,8 +62,8 @@ enum error slot_choose(uint32_t magic, uint32_t version, struct bytes file, stru
     out->version = get_u32(chosen + 8);
     out->generation = get_u64(chosen + 16);
     if (out->version != version) {
-        text_format(corruption, SLOT_CORRUPTION_BYTES, "written in format version %u, this program reads %u",
-                    out->version, version);
+        text_format(corruption, SLOT_CORRUPTION_BYTES,
+                    "the file has format version %u, but this binary reads version %u", out->version, version);
         return ERR_BAD_VERSION;
     }
     out->payload = bytes_of(chosen + SLOT_HEADER_BYTES, get_u32(chosen + 12));

@@ -111,7 +111,7 @@ static void wal_append_done(struct disk_job *job)
         wal->roll = wal->roll_again;
         wal->roll_again = false;
         write->file_bytes += WAL_SEGMENT_HEADER_BYTES;
-        logger_info(wal->config.logger, "log segment begins",
+        logger_info(wal->config.logger, "started a new WAL segment",
                     "number=%" PRIu64 " first_index=%" PRIu64 " bytes=%" PRIu64, segment->file.number, first_index,
                     segment->size_bytes);
     }

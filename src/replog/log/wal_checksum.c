@@ -202,11 +202,11 @@ const char *wal_block_state_name(enum wal_block_state state)
     case WAL_BLOCK_GOOD:
         return "good";
     case WAL_BLOCK_UNWRITTEN:
-        return "untouched";
+        return "unwritten";
     case WAL_BLOCK_PARTIAL:
-        return "cut";
+        return "partial";
     case WAL_BLOCK_CORRUPT:
-        return "damaged";
+        return "corrupt";
     }
     return "unknown";
 }

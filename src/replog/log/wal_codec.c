@@ -108,10 +108,10 @@ static const char *parse_batch_content(struct wal_batch *batch, struct bytes con
     batch->commit = reader_u64(&reader);
     uint32_t count = reader_u32(&reader);
     uint32_t record_bytes = reader_u32(&reader);
-    if (reader.failed || record_bytes != reader_left(&reader)) return "its records' size is wrong";
+    if (reader.failed || record_bytes != reader_left(&reader)) return "the record size in the batch header is wrong";
     /* Bound the allocation by the number of records that can fit. */
-    if (count == 0 || count > record_bytes / ENTRY_HEADER_BYTES) return "its count of entries is wrong";
-    if (batch->first_index == 0 || batch->first_index > UINT64_MAX - count) return "its first index is impossible";
+    if (count == 0 || count > record_bytes / ENTRY_HEADER_BYTES) return "the entry count is invalid";
+    if (batch->first_index == 0 || batch->first_index > UINT64_MAX - count) return "the first index is invalid";
 
     if (count > batch->entry_capacity) {
         batch->entries = mem_realloc(batch->entries, count * sizeof(struct entry *));
@@ -124,13 +124,13 @@ static const char *parse_batch_content(struct wal_batch *batch, struct bytes con
         if (entry_index(entry) != batch->first_index + i) return "a record's index is out of order";
         if (i == 0) continue;
         if (entry_term(entry) < entry_term(batch->entries[i - 1])) return "a record's term is out of order";
-        if (!entry_follows(entry, entry_chain(batch->entries[i - 1]))) return "a record breaks the chain";
+        if (!entry_follows(entry, entry_chain(batch->entries[i - 1]))) return "an entry's chain checksum doesn't match";
     }
-    if (reader_left(&reader) != 0) return "bytes follow its last record";
+    if (reader_left(&reader) != 0) return "trailing bytes after the last record";
     batch->last_index = batch->first_index + count - 1;
     batch->last_term = entry_term(batch->entries[count - 1]);
     if (batch->last_index != header->last_index || batch->last_term != header->last_term) {
-        return "its last record isn't the one that its blocks name";
+        return "the last record doesn't match the block headers";
     }
     return NULL;
 }
@@ -245,7 +245,7 @@ enum error wal_metadata_decode(struct bytes file, struct wal_metadata *out, uint
     out->last_segment = reader_u64(&reader);
     struct bytes identity = reader_bytes(&reader, reader_left(&reader));
     if (reader.failed || (identity.size > 0 && !raft_state_decode_payload(identity, &out->identity))) {
-        text_format(corruption, SLOT_CORRUPTION_BYTES, "the log's metadata at offset %zu make no sense",
+        text_format(corruption, SLOT_CORRUPTION_BYTES, "malformed WAL metadata at offset %zu",
                     (size_t)(content.payload.data - file.data));
         return ERR_CORRUPT_FILE;
     }

@@ -155,12 +155,12 @@ static void wal_read_done(struct disk_job *job)
         struct batch_position position;
         if (!batch_is_unmoved(wal, batch, index, &position)) break;
         if (batch->unopened) {
-            logger_warn(wal->config.logger, "log segment can't be opened", "cause=\"%s\"", read->outcome.text);
+            logger_warn(wal->config.logger, "cannot open WAL segment", "cause=\"%s\"", read->outcome.text);
             break;
         }
         if (batch->error != ERR_OK) {
             wal_segment_mark_corrupt(wal, &wal->segments[position.segment], batch->bad_offset,
-                                     batch->error == ERR_CORRUPT_FILE ? "the block is damaged" : read->outcome.text);
+                                     batch->error == ERR_CORRUPT_FILE ? "the block is corrupt" : read->outcome.text);
             break;
         }
         raft_index last = batch_last(wal, position);

@@ -86,7 +86,7 @@ enum error wal_load_identity(struct wal *wal, struct raft_state *out, char text[
     *out = metadata->identity;
     mem_free(metadata);
     if (error != ERR_OK || out->member != 0) return error;
-    disk_text_format(text, "%s: the identity of the member is missing", wal->metadata_file.path);
+    disk_text_format(text, "%s: the member's identity is missing", wal->metadata_file.path);
     return ERR_CORRUPT_FILE;
 }
 
@@ -96,7 +96,7 @@ static enum error load_wal_metadata(struct wal_recovery *recovery, uint64_t log_
     char *text = recovery->metadata_text;
     enum error error = read_wal_metadata(wal, &wal->metadata, text);
     if (error == ERR_OK && wal->metadata.log_id != log_id) {
-        disk_text_format(text, "%s: belongs to another log", wal->metadata_file.path);
+        disk_text_format(text, "%s: belongs to another WAL (log ID mismatch)", wal->metadata_file.path);
         error = ERR_CORRUPT_FILE;
     }
     if (error == ERR_NO_FILE) disk_text_format(text, "%s: the file is missing", wal->metadata_file.path);
@@ -108,7 +108,7 @@ static enum error load_wal_metadata(struct wal_recovery *recovery, uint64_t log_
     }
     if (error != ERR_OK) disk_text_copy(recovery->text, text);
     if (error == ERR_OK) {
-        slot_file_warn(&wal->metadata_file, wal->config.logger, "log metadata slot is damaged or older");
+        slot_file_warn(&wal->metadata_file, wal->config.logger, "one slot of the WAL metadata is corrupt or outdated");
     }
     /* A live copy may lack the newest segments. Continue without them. */
     uint64_t last = last_file_number(recovery);
@@ -156,7 +156,7 @@ static void scan_buffer(struct wal_recovery *recovery, struct found_file *found,
 static void report_unreadable(const struct wal_recovery *recovery, const char *path, const struct disk_unreadable *what)
 {
     if (what->bytes == 0) return;
-    logger_error(recovery->wal->config.logger, "a part of the log can't be read and counts as damaged",
+    logger_error(recovery->wal->config.logger, "cannot read part of a WAL segment; treating it as corrupt",
                  "file=%s offset=%" PRIu64 " bytes=%" PRIu64 " cause=\"%s\"", path, what->first_offset, what->bytes,
                  what->text);
 }
@@ -319,7 +319,7 @@ static enum error mark_corrupt_segments(struct wal_recovery *recovery)
         if (found->corrupt) {
             char name[WAL_SEGMENT_NAME_BYTES];
             wal_segment_name(found->file, name);
-            logger_error(recovery->wal->config.logger, "log segment is damaged", "file=%s/%s offset=%" PRIu64,
+            logger_error(recovery->wal->config.logger, "WAL segment is corrupt", "file=%s/%s offset=%" PRIu64,
                          recovery->wal->config.directory, name, found->corrupt_offset);
         }
     }
@@ -432,7 +432,7 @@ static enum error wal_truncate_copied_segment(struct disk *disk, const char *pat
     enum error error = offset == 0 ? quarantine_segment(disk, path, &quarantined)
                                    : zero_segment_tail(disk, path, offset, &quarantined);
     if (error == ERR_OK)
-        logger_info(logger, "a part of the log that was copied too late is set aside", "file=%s", quarantined);
+        logger_info(logger, "quarantined WAL data that follows a gap in the copied files", "file=%s", quarantined);
     mem_free(quarantined);
     return error;
 }
@@ -673,7 +673,8 @@ static enum error recover_segments(struct wal_recovery *recovery, struct wal_sca
     if (recovery->duplicate.number != 0) {
         char name[WAL_SEGMENT_NAME_BYTES];
         wal_segment_name(recovery->duplicate, name);
-        disk_text_format(recovery->text, "%s/%s: another file has the same segment number; move the copy away",
+        disk_text_format(recovery->text,
+                         "%s/%s: another file has the same segment number; move the duplicate out of this directory",
                          wal->config.directory, name);
         return ERR_IO;
     }
@@ -682,7 +683,7 @@ static enum error recover_segments(struct wal_recovery *recovery, struct wal_sca
     if (error != ERR_OK) return error;
 
     if (recovery->metadata_lost && !recovery->fresh) {
-        logger_error(wal->config.logger, "log metadata are lost", "cause=\"%s\"", recovery->metadata_text);
+        logger_error(wal->config.logger, "WAL metadata is missing or corrupt", "cause=\"%s\"", recovery->metadata_text);
     }
     wal_scan_finish(recovery->scan, expected_segment(recovery), result);
     if (result->corruption[0] != 0) prefix_diagnostic(result, wal->config.directory, "/");
@@ -745,7 +746,7 @@ enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index 
     /* A torn write is normal after a crash. Corruption indicates a failing disk, even if no entry was lost. */
     enum logger_level level = result->outcome == WAL_UNCERTAIN ? LOGGER_LEVEL_ERROR : LOGGER_LEVEL_INFO;
     if (result->outcome == WAL_CLEAN && result->corrupt_blocks > 0) level = LOGGER_LEVEL_WARN;
-    logger_line(wal->config.logger, level, "log recovered",
+    logger_line(wal->config.logger, level, "WAL recovery finished",
                 "outcome=%s last_index=%" PRIu64 " last_term=%" PRIu64 " damaged_blocks=%" PRIu64 " damage=\"%s\"",
                 wal_outcome_name(result->outcome), result->last_index, result->last_term, result->corrupt_blocks,
                 result->corruption);

@@ -142,8 +142,8 @@ static enum wal_chain_verdict wal_chain_check_header(struct wal_chain *log_chain
         log_chain->side.chain == previous.chain) {
         return CHAIN_SIDE_BRANCH;
     }
-    *reason =
-        previous.index > log_chain->last.index ? "entries before it are missing" : "it doesn't continue the chain";
+    *reason = previous.index > log_chain->last.index ? "preceding entries are missing"
+                                                     : "its chain checksum doesn't match the preceding entry";
     return CHAIN_REJECTED;
 }
 
@@ -185,13 +185,14 @@ static enum wal_chain_verdict wal_chain_apply_batch(struct wal_chain *log_chain,
             advance_side_branch(log_chain, BRANCH_SUPERSEDED, batch);
             return CHAIN_SIDE_BRANCH;
         }
-        *reason = previous > log_chain->last.index ? "entries before it are missing" : "it doesn't continue the chain";
+        *reason = previous > log_chain->last.index ? "preceding entries are missing"
+                                                   : "its chain checksum doesn't match the preceding entry";
         return CHAIN_REJECTED;
     }
 
     if (log_chain->branch != BRANCH_VERIFIED && log_chain->side.index == previous &&
         !entry_follows(first, log_chain->side.chain)) {
-        *reason = "it doesn't continue the chain";
+        *reason = "its chain checksum doesn't match the preceding entry";
         return CHAIN_REJECTED;
     }
     if (batch->last_index < anchor->index) {
@@ -214,8 +215,8 @@ static enum wal_chain_verdict wal_chain_apply_batch(struct wal_chain *log_chain,
         advance_side_branch(log_chain, BRANCH_SUPERSEDED, batch);
         return CHAIN_SIDE_BRANCH;
     }
-    *reason = log_chain->last.index == log_chain->base.index ? "it differs from the snapshot"
-                                                             : "it changes committed entries";
+    *reason = log_chain->last.index == log_chain->base.index ? "it conflicts with the snapshot"
+                                                             : "it conflicts with committed entries";
     return CHAIN_REJECTED;
 }
 
@@ -449,25 +450,26 @@ static void scan_segment_header(struct wal_scan *scan, const uint8_t *block)
     case ERR_BAD_VERSION:
         scan->other_version = true;
         scan->header_state = HEADER_BAD;
-        DIAGNOSE(scan, 0, "the segment was written by another version");
+        DIAGNOSE(scan, 0, "the segment has an unsupported format version");
         break;
     default:
         scan->header_state = wal_block_is_partial(scan->file.number, block) ? HEADER_PARTIAL : HEADER_BAD;
-        DIAGNOSE(scan, 0, "the segment's header is %s", scan->header_state == HEADER_PARTIAL ? "cut" : "damaged");
+        DIAGNOSE(scan, 0, "the segment header is %s",
+                 scan->header_state == HEADER_PARTIAL ? "partially written" : "corrupt");
         break;
     }
     scan->touched = true;
     scan->end_block = 1;
     if (scan->header_state == HEADER_UNREAD) {
         const char *wrong =
-            scan->header.log_id != scan->log_id ? "belongs to another log"
+            scan->header.log_id != scan->log_id ? "belongs to another WAL"
             : scan->header.file.number != scan->file.number || scan->header.file.created_as != scan->file.created_as
                 ? "belongs to another segment"
             : scan->header.first_batch_number < scan->next_number && scan->number_known
-                ? "goes back in the numbers of batches"
+                ? "has a batch number that was already used"
                 : NULL;
         scan->header_state = wrong == NULL ? HEADER_GOOD : HEADER_BAD;
-        if (wrong != NULL) DIAGNOSE(scan, 0, "the segment's header %s", wrong);
+        if (wrong != NULL) DIAGNOSE(scan, 0, "the segment header %s", wrong);
     }
     if (scan->header_state != HEADER_GOOD) {
         scan->corrupt_blocks++;
@@ -491,7 +493,8 @@ static void scan_segment_header(struct wal_scan *scan, const uint8_t *block)
         .known_last = {.term = header->known_last_term, .index = header->known_last_index},
     };
     if (scan->header_verdict == CHAIN_REJECTED) {
-        DIAGNOSE(scan, 0, "the segment begins at entry %" PRIu64 " after a log that ends with %" PRIu64 ": %s",
+        DIAGNOSE(scan, 0,
+                 "the segment starts at entry %" PRIu64 ", and the log before it ends at entry %" PRIu64 ": %s",
                  header->first_index, scan->log_chain.last.index, reason);
         /* A live copy may lack the tail of the previous segment. If it lacks the whole file, acknowledged entries are
            lost. */
@@ -526,13 +529,13 @@ static void close_segment(struct wal_scan *scan)
     CHECK(scan->size == 0); /* wal_scan_next_batch must have returned false */
     scan->collecting = false;
     if (scan->fed_bytes < scan->segment_bytes) {
-        DIAGNOSE(scan, scan->fed_bytes / WAL_BLOCK_BYTES, "the rest of the segment can't be read");
+        DIAGNOSE(scan, scan->fed_bytes / WAL_BLOCK_BYTES, "cannot read the rest of the segment");
         make_uncertain(scan);
         scan->open_ended = true;
         scan->touched = true;
     }
     if (scan->header_state == HEADER_GOOD && scan->segment_bytes < scan->header.size_bytes) {
-        DIAGNOSE(scan, scan->segment_bytes / WAL_BLOCK_BYTES, "the segment is shorter than its header says");
+        DIAGNOSE(scan, scan->segment_bytes / WAL_BLOCK_BYTES, "the file is shorter than its header specifies");
         make_uncertain(scan);
         scan->open_ended = true;
     }
@@ -617,13 +620,13 @@ static bool complete_batch(struct wal_scan *scan)
     const char *reason;
     enum wal_chain_verdict verdict = CHAIN_REJECTED;
     if (!group->number_fits) {
-        reason = "its number doesn't follow";
+        reason = "its batch number is out of sequence";
     } else if (wal_batch_parse(batch, buffer_bytes(&scan->content), &group->batch, &reason) == ERR_OK) {
         verdict = wal_chain_apply_batch(&scan->log_chain, batch, &reason);
     }
     if (verdict == CHAIN_REJECTED) {
-        DIAGNOSE(scan, group->start, "batch %u, up to entry %" PRIu64 ", is not part of the log: %s",
-                 group->batch.batch_number, group->batch.last_index, reason);
+        DIAGNOSE(scan, group->start, "batch %u (up to entry %" PRIu64 ") is invalid: %s", group->batch.batch_number,
+                 group->batch.last_index, reason);
         bool misses =
             group->number_fits && batch->entry_count > 0 && batch->first_index > scan->log_chain.last.index + 1;
         wal_batch_clear(batch);
@@ -680,17 +683,17 @@ static void scan_good_block(struct wal_scan *scan, uint32_t block, const struct 
 
     bool alone = !group->good && start == group->location;
     if (!alone) {
-        DIAGNOSE(scan, block, "a block of batch %u where batch %" PRIu64 " belongs", header->batch_number,
+        DIAGNOSE(scan, block, "found a block of batch %u, expected batch %" PRIu64, header->batch_number,
                  scan->next_number);
         if (end_at_gap(scan)) return;
         make_uncertain(scan);
     }
     if (group->partial && (group->partial_first < start || group->partial_last >= start + header->count)) {
-        DIAGNOSE(scan, group->partial_first, "a cut block outside of the last batch");
+        DIAGNOSE(scan, group->partial_first, "partially written block outside the last batch");
         make_uncertain(scan);
     }
     if ((uint64_t)(start + header->count) * WAL_BLOCK_BYTES > scan->segment_bytes) {
-        DIAGNOSE(scan, block, "a batch that passes the segment's end");
+        DIAGNOSE(scan, block, "the batch extends past the end of the segment");
         make_uncertain(scan);
     }
 
@@ -703,7 +706,7 @@ static void scan_good_block(struct wal_scan *scan, uint32_t block, const struct 
     bool may_skip = !alone || (scan->accepted_batches == 0 && scan->header_state != HEADER_GOOD);
     group->number_fits = ahead == 0 || (ahead > 0 && may_skip);
     if (!group->number_fits) {
-        DIAGNOSE(scan, block, "batch number %u where %u was due", header->batch_number, (uint32_t)scan->next_number);
+        DIAGNOSE(scan, block, "found batch number %u, expected %u", header->batch_number, (uint32_t)scan->next_number);
         make_uncertain(scan);
     }
     if (ahead >= 0) scan->next_number += (uint64_t)ahead + 1;
@@ -736,7 +739,7 @@ static void scan_bad_block(struct wal_scan *scan, uint32_t block, enum wal_block
     if (!inside) scan->open_ended = true;
     if (state == WAL_BLOCK_CORRUPT) {
         group->corrupt = true;
-        DIAGNOSE(scan, block, "the block is damaged");
+        DIAGNOSE(scan, block, "the block is corrupt");
         make_uncertain(scan);
         return;
     }
@@ -744,7 +747,7 @@ static void scan_bad_block(struct wal_scan *scan, uint32_t block, enum wal_block
     group->partial = true;
     group->partial_last = block;
     if (group->good ? !inside : block >= group->location + WAL_BATCH_BLOCKS_MAX) {
-        DIAGNOSE(scan, block, "a cut block outside of the last batch");
+        DIAGNOSE(scan, block, "partially written block outside the last batch");
         if (end_at_gap(scan)) return;
         make_uncertain(scan);
     }
@@ -758,7 +761,7 @@ static void detect_recycling_during_copy(struct wal_scan *scan, uint32_t block, 
     struct wal_block_header header;
     wal_block_header_decode(data, &header);
     if ((int32_t)(header.batch_number - (uint32_t)scan->next_number) < 0) return;
-    DIAGNOSE(scan, block, "the file was used again while it was copied");
+    DIAGNOSE(scan, block, "the file was recycled while it was being copied");
     make_uncertain(scan);
 }
 
@@ -786,7 +789,7 @@ static bool scan_block(struct wal_scan *scan, uint32_t block, const uint8_t *dat
     if (state != WAL_BLOCK_GOOD && (block < scan->padding_end || scan->location_unwritten)) {
         /* This block holds no acknowledged data, and the batch before it is complete. */
         scan->corrupt_blocks++;
-        DIAGNOSE(scan, block, "a block that holds nothing is damaged");
+        DIAGNOSE(scan, block, "an unused block is corrupt");
         if (!is_uncertain(scan) && !scan->torn) scan->corruption_harmless = true;
         if (block < scan->padding_end) return false;
         scan->touched = scan->torn = true; /* force a new segment instead of appending over this block */
@@ -797,7 +800,7 @@ static bool scan_block(struct wal_scan *scan, uint32_t block, const uint8_t *dat
         scan->accepted_batches > 0) {
         /* A second batch is written only after the first one was synced, together with the header. So the header once
            existed. */
-        DIAGNOSE(scan, 0, "the segment's header is lost");
+        DIAGNOSE(scan, 0, "the segment header is missing");
         if (end_at_gap(scan)) return false;
         scan->header_state = HEADER_BAD;
         lose_extent(scan);
@@ -893,8 +896,8 @@ void wal_scan_finish(struct wal_scan *scan, uint64_t expected_last_segment, stru
         }
     }
     if (uncertain && scan->uncertainty.stated && begin_diagnostic(scan, scan->good_file, 0) != NULL) {
-        buffer_append_format(&scan->text, "entries up to %" PRIu64 "%s may be missing since an earlier damage",
-                             known.index, extent_known ? "" : " or more");
+        buffer_append_format(&scan->text, "entries up to %" PRIu64 "%s may be missing because of earlier corruption",
+                             known.index, extent_known ? "" : " or later");
         end_diagnostic(scan);
     }
     bool side = scan->log_chain.branch != BRANCH_VERIFIED;

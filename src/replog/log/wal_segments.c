@@ -155,7 +155,7 @@ bool wal_spare_suffices(const struct wal *wal)
 
 static enum error preallocate_step(struct wal_maintenance *task, struct disk *disk)
 {
-    enum error error = disk_check_free_space(disk, task->directory, task->space_needed, "the log");
+    enum error error = disk_check_free_space(disk, task->directory, task->space_needed, "the WAL");
     if (error != ERR_OK) return error;
     struct disk_file *file;
     error = disk_open(disk, task->path, DISK_WRITE | DISK_UNCACHED | (task->begins ? DISK_CREATE : 0), &file);
@@ -318,7 +318,7 @@ static void segment_switch_done(struct wal *wal)
 static void spare_done(struct wal *wal)
 {
     wal->spare.ready = true;
-    if (wal->full) logger_info(wal->config.logger, "there is room for the log again", "");
+    if (wal->full) logger_info(wal->config.logger, "disk space is available for the WAL again", "");
     wal_set_full(wal, false);
 }
 
@@ -354,7 +354,9 @@ static void preallocate_done(struct wal *wal)
             wal->retry = true; /* retry after the kept files have been deleted */
             return;
         }
-        if (!wal->full) logger_warn(wal->config.logger, "no room for the log", "cause=\"%s\"", task->outcome.text);
+        if (!wal->full)
+            logger_warn(wal->config.logger, "no disk space for the next WAL segment", "cause=\"%s\"",
+                        task->outcome.text);
         wal_set_full(wal, true);
         return;
     }
@@ -458,8 +460,9 @@ static void submit_clean_up(struct wal *wal, bool outdated)
         struct wal_retired retired = pop_retired(wal, next);
         task->path = wal_segment_path(wal, retired.file);
         task->corrupt = retired.corrupt;
-        logger_info(wal->config.logger, retired.corrupt ? "log segment is set aside" : "log segment is removed",
-                    "file=%s", task->path);
+        logger_info(wal->config.logger,
+                    retired.corrupt ? "quarantining corrupt WAL segment" : "removing obsolete WAL segment", "file=%s",
+                    task->path);
     }
     CHECK(wal->segment_count > 0);
     task->metadata = wal->metadata;
@@ -503,7 +506,7 @@ static void submit_recycle(struct wal *wal)
                                     .target_bytes = retired.size_bytes};
     task->path = wal_segment_path(wal, retired.file);
     task->new_path = wal_segment_path(wal, wal->spare.file);
-    logger_info(wal->config.logger, "log segment's file is used again", "file=%s", task->new_path);
+    logger_info(wal->config.logger, "recycling WAL segment file", "file=%s", task->new_path);
     task->metadata = wal->metadata;
     task->metadata.last_segment = number;
     task->saves = true;
@@ -653,7 +656,7 @@ void wal_reset(struct wal *wal, raft_index index, raft_term term, uint32_t chain
 {
     if (wal->failed) return;
     CHECK(!wal->write.active && !wal->resetting);
-    logger_info(wal->config.logger, "log begins anew", "after_index=%" PRIu64, index);
+    logger_info(wal->config.logger, "resetting the WAL after a snapshot", "after_index=%" PRIu64, index);
     wal_index_truncate(wal, 0);
     wal->last_index = index;
     wal->last_term = term;
@@ -741,7 +744,7 @@ void wal_segment_mark_corrupt(struct wal *wal, struct wal_segment *segment, uint
     if (segment->corrupt || wal->failed) return;
     segment->corrupt = true;
     char *path = wal_segment_path(wal, segment->file);
-    logger_error(wal->config.logger, "log segment is damaged", "file=%s offset=%" PRIu64 " cause=\"%s\"", path, offset,
+    logger_error(wal->config.logger, "WAL segment is corrupt", "file=%s offset=%" PRIu64 " cause=\"%s\"", path, offset,
                  why);
     mem_free(path);
     /* Direct later appends to a new segment. An append that is in flight still goes to this one. */

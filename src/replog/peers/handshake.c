@@ -196,7 +196,7 @@ static bool verify_proofs(struct peer_connection *connection, const struct peer_
         const struct proof *proof = &message->proofs[purpose];
         if (purpose != PROOF_OF_MEMBER_KEY && public_key_is_none(&proof->key)) continue;
         if (proof_verify(connection->peers->ports->keys, proof, purpose, &binding)) continue;
-        peer_connection_drop(connection, ERR_BAD_PROTOCOL, "a wrong signature; does a proxy in between terminate TLS?");
+        peer_connection_drop(connection, ERR_BAD_PROTOCOL, "invalid signature; is a proxy terminating TLS?");
         return false;
     }
     return true;
@@ -225,14 +225,12 @@ static const char *explain_denial(const struct peer_connection *connection, enum
     const struct key_pair *own = connection->peers->keys;
     if (reason != ERR_PEER_UNAUTHENTICATED) return error_text(reason);
     if (connection->outgoing && !public_key_is_none(&own[PROOF_OF_JOIN_TOKEN].public) && connection->peers->assumed)
-        return "its key isn't among those in this node's join token; is the token for another cluster?";
+        return "its key isn't listed in this node's join token; is the join token for another cluster?";
     if (connection->outgoing && !public_key_is_none(&own[PROOF_OF_CLUSTER_SECRET].public))
-        return "its key isn't a member's, and it has another cluster secret, or none";
-    if (!public_key_is_none(&evidence->secret_key))
-        return "its key isn't a member's, and its secret isn't the cluster's";
-    if (!public_key_is_none(&evidence->join_token_key))
-        return "its key isn't a member's, and its join token isn't valid";
-    return "its key isn't a member's, and it has no join token or cluster secret";
+        return "unknown key, and its cluster secret is different or missing";
+    if (!public_key_is_none(&evidence->secret_key)) return "unknown key, and wrong cluster secret";
+    if (!public_key_is_none(&evidence->join_token_key)) return "unknown key, and invalid join token";
+    return "unknown key, and no join token or cluster secret";
 }
 
 /* Decides whether to admit the peer under the identity in `hello`, or under any identity if `hello` is NULL. */
@@ -265,14 +263,14 @@ static bool enforce_admission(struct peer_connection *connection, struct admissi
 static void receive_authenticate(struct peer_connection *connection, const struct peer_authenticate *message)
 {
     if (message->version_min > PEER_PROTOCOL_VERSION || message->version_max < PEER_PROTOCOL_VERSION) {
-        peer_connection_drop(connection, ERR_BAD_PROTOCOL,
-                             "it has no version of the peer protocol in common with this node");
+        peer_connection_drop(connection, ERR_BAD_PROTOCOL, "no peer protocol version in common");
         return;
     }
     if (!verify_proofs(connection, message)) return;
     if (public_key_equal(&message->proofs[PROOF_OF_MEMBER_KEY].key,
                          &connection->peers->keys[PROOF_OF_MEMBER_KEY].public)) {
-        peer_connection_drop(connection, ERR_UNKNOWN_MEMBER, "it is this node itself, or runs on a copy of its files");
+        peer_connection_drop(connection, ERR_UNKNOWN_MEMBER,
+                             "it has this node's own key: it is this node, or runs on a copy of its data");
         return;
     }
 
@@ -323,7 +321,7 @@ static void mark_peer_reachable(struct peer_connection *connection)
         peer->duplicate_logged = false;
     }
     if (peer->unreachable_logged)
-        logger_info(peers->ports->logger, "a member can be reached again", "node=%s", peer->member.node_id);
+        logger_info(peers->ports->logger, "a member is reachable again", "node=%s", peer->member.node_id);
     peer->unreachable_logged = false;
     if (!connection->reported) peer->disconnected_time += peers_now(peers) - peer->lost_at;
     connection->reported = true;
@@ -404,11 +402,10 @@ static bool has_certificate_for_address(const struct peer_connection *connection
 static void reject_certificate(struct peer_connection *connection)
 {
     struct peer_reject rejection = {.reason = ERR_UNTRUSTED};
-    snprintf(
-        rejection.detail, sizeof rejection.detail,
-        "%.600s, where this cluster expects the member; make a certificate that has this host, too, or correct the "
-        "member's address (coracle member update)",
-        connection->peers->ports->net->error_text);
+    snprintf(rejection.detail, sizeof rejection.detail,
+             "%.600s, where this cluster expects the member; issue a certificate that includes this host, or "
+             "correct the member's address (coracle member update)",
+             connection->peers->ports->net->error_text);
     reject_peer(connection, &rejection, rejection.detail);
 }
 
@@ -433,7 +430,7 @@ static void reject_second_process(struct peer_connection *connection, struct pee
     PROBE(SECOND_PROCESS);
     if (!peer->second_process_logged) {
         logger_warn(connection->peers->ports->logger,
-                    "two processes claim to be the same member, refusing the newer one",
+                    "two processes claim to be the same member; rejecting the newer one",
                     "node=%s connected_from=%s refused_from=%s", peer->member.node_id, peer->connection->url.host,
                     connection->url.host);
     }
@@ -542,7 +539,7 @@ static void receive_later_hello(struct peer_connection *connection, const struct
     bool leaves_cluster = cluster_id != 0 && peer_hello_cluster_id(hello) != cluster_id;
     if (leaves_cluster || hello->member != identity->hello.member ||
         strcmp(hello->node_id, identity->hello.node_id) != 0) {
-        peer_connection_drop(connection, ERR_BAD_PROTOCOL, "it changed its identity");
+        peer_connection_drop(connection, ERR_BAD_PROTOCOL, "it changed its identity during the connection");
         return;
     }
     identity->hello = *hello;
@@ -560,8 +557,7 @@ static void record_rejected_as_duplicate(struct peers *peers, struct peer *peer)
     if (now < peer->duplicate_since + PEER_MISSING_TIMEOUTS * peers->config->rpc_timeout || peer->duplicate_logged)
         return;
     peer->duplicate_logged = true;
-    logger_error(peers->ports->logger,
-                 "another process runs as this member, and is connected: this one can't take part. Stop one of them",
+    logger_error(peers->ports->logger, "another process is already connected as this member; stop one of the two",
                  "node=%s refused_by=%s", peers->config->node_id, peer->member.node_id);
 }
 
@@ -626,7 +622,7 @@ void handshake_receive(struct peer_connection *connection, const struct peer_fra
     struct handshake_message message;
     enum handshake_state state = connection->state;
     if (handshake_decode(frame, &message) != ERR_OK) {
-        peer_connection_drop(connection, ERR_BAD_FRAME, "an invalid handshake message");
+        peer_connection_drop(connection, ERR_BAD_FRAME, "invalid handshake message");
     } else if (state == HANDSHAKE_AUTHENTICATING && message.kind == HANDSHAKE_AUTHENTICATE) {
         receive_authenticate(connection, &message.authenticate);
     } else if (state >= HANDSHAKE_AWAITING_HELLO && message.kind == HANDSHAKE_REJECT) {
@@ -634,6 +630,6 @@ void handshake_receive(struct peer_connection *connection, const struct peer_fra
     } else if (state == HANDSHAKE_AWAITING_HELLO && message.kind == HANDSHAKE_HELLO) {
         receive_first_hello(connection, &message.hello);
     } else if (!peer_connection_is_identified(connection) || !receive_handshake_update(connection, &message)) {
-        peer_connection_drop(connection, ERR_BAD_PROTOCOL, "a handshake message out of order");
+        peer_connection_drop(connection, ERR_BAD_PROTOCOL, "unexpected handshake message");
     }
 }

@@ -54,18 +54,18 @@ static void peers_receive_message(struct peer_connection *connection, const stru
     struct peers *peers = connection->peers;
     struct peer *peer = connection->peer;
     if (!peer_connection_is_identified(connection)) {
-        peer_connection_drop(connection, ERR_BAD_PROTOCOL, "a message before the handshake");
+        peer_connection_drop(connection, ERR_BAD_PROTOCOL, "message received before the handshake");
         return;
     }
     if (connection->state != HANDSHAKE_ESTABLISHED) return; /* for example, just after a new incarnation */
     struct peer_message message;
     if (peer_message_decode(frame, &message) != ERR_OK) {
-        peer_connection_drop(connection, ERR_BAD_FRAME, "a message that can't be read");
+        peer_connection_drop(connection, ERR_BAD_FRAME, "malformed message");
         return;
     }
     log_peer_message(peers, "<-", peer, &message);
     if (message.from != peer->id || message.to != peers->self) {
-        peer_connection_drop(connection, ERR_BAD_FRAME, "a message in another member's name");
+        peer_connection_drop(connection, ERR_BAD_FRAME, "message with the wrong sender or recipient");
     } else if (message.type == PEER_GOODBYE) {
         connection->goodbye = true;
     } else {
@@ -100,7 +100,7 @@ static void peers_on_received(void *user, struct bytes bytes)
         if (frame_bytes > frame_bytes_max(connection)) error = ERR_BAD_FRAME;
         if (error == ERR_NOT_READY) break;
         if (error != ERR_OK) {
-            peer_connection_drop(connection, error, "a garbled frame");
+            peer_connection_drop(connection, error, "malformed frame");
             break;
         }
         if (frame.kind == PEER_FRAME_HANDSHAKE) {

@@ -121,7 +121,7 @@ static void raft_adopt_configuration(struct raft *raft, const struct entry *entr
         configurations_push(raft, members);
         raft_activate_configuration(raft);
     } else {
-        logger_error(raft->logger, "a configuration in the log can't be read: it changes nothing, on any member",
+        logger_error(raft->logger, "skipping a configuration entry that cannot be decoded; all members skip it",
                      "index=%" PRIu64, entry_index(entry));
     }
     mem_free(members);

@@ -16,7 +16,7 @@ static void follower_record_contradiction(struct raft *raft, raft_index index)
 {
     if (raft->contradicted_index != 0) return;
     raft->contradicted_index = index;
-    logger_error(raft->logger, "the leader's log contradicts this member's",
+    logger_error(raft->logger, "the leader's log conflicts with an entry that this member must keep",
                  "index=%" PRIu64 " term_here=%" PRIu64 " leader=%016" PRIx64 " leader_term=%" PRIu64, index,
                  raft_log_term(&raft->log, index), raft->leader, raft->term);
 }
@@ -54,8 +54,8 @@ static bool follower_append_entries(struct raft *raft, raft_index previous, cons
                 follower_record_contradiction(raft, index);
                 return false;
             }
-            logger_info(raft->logger, "cut a conflicting end of the log", "from_index=%" PRIu64 " last_index=%" PRIu64,
-                        index, log->last_index);
+            logger_info(raft->logger, "truncated conflicting entries at the end of the log",
+                        "from_index=%" PRIu64 " last_index=%" PRIu64, index, log->last_index);
             PROBE(FOLLOWER_TRUNCATED_CONFLICT);
             raft_truncate(raft, index);
         }
@@ -105,7 +105,7 @@ void follower_on_append(struct raft *raft, const struct peer_message *message, s
     }
     if (!follower_append_entries(raft, previous, message)) {
         if (raft->contradicted_index != 0) return;
-        logger_error(raft->logger, "an append doesn't continue this log, ignored",
+        logger_error(raft->logger, "ignored an append that is inconsistent with this log",
                      "from=%016" PRIx64 " term=%" PRIu64 " index=%" PRIu64 " entries=%u", message->from, message->term,
                      previous, message->entry_count);
         return;
@@ -225,5 +225,6 @@ void recovering_continue(struct raft *raft, struct raft_effects *effects)
     if (is_wiped(raft)) raft->no_vote_before_term = before_wipe + 1;
     raft->state_dirty = true;
     raft->ack_due = true;
-    logger_info(raft->logger, "log is complete again", "index=%" PRIu64 " term=%" PRIu64, held, raft->term);
+    logger_info(raft->logger, "recovery finished: the log has caught up with the leader",
+                "index=%" PRIu64 " term=%" PRIu64, held, raft->term);
 }

@@ -227,7 +227,7 @@ static void leader_check_quorum(struct raft *raft, struct raft_effects *effects)
     raft->quorum_deadline = raft->now + raft->config.election_timeout;
     if (configuration_is_quorum(members, active)) return;
     PROBE(LEADER_LOST_QUORUM);
-    logger_warn(raft->logger, "lost touch with the quorum, stepping down", "term=%" PRIu64 " active=%u of=%u",
+    logger_warn(raft->logger, "lost contact with the quorum; stepping down", "term=%" PRIu64 " active=%u of=%u",
                 raft->term, configuration_count_voters(members, active),
                 configuration_count_voters(members, UINT32_MAX));
     raft_become_follower(raft, raft->term, 0, effects);
@@ -343,8 +343,8 @@ void leader_on_append_reply(struct raft *raft, const struct peer_message *messag
         return;
     }
     if (message->index > raft->log.last_index) {
-        logger_error(raft->logger, "acknowledgement beyond the log ignored", "index=%" PRIu64 " last_index=%" PRIu64,
-                     message->index, raft->log.last_index);
+        logger_error(raft->logger, "ignored an acknowledgment beyond the end of the log",
+                     "index=%" PRIu64 " last_index=%" PRIu64, message->index, raft->log.last_index);
         return;
     }
     /* A recovering member can't confirm a read barrier. Once it has recovered, it sends the same context again. */

@@ -131,7 +131,7 @@ static void reject_old_term(struct raft *raft, const struct peer_message *messag
 bool raft_term_is_implausible(const struct raft *raft, member_id from, raft_term term)
 {
     if (term <= raft->term || term - raft->term <= TERM_LEAP_MAX) return false;
-    logger_error(raft->logger, "a member names a term that no election reached, ignored",
+    logger_error(raft->logger, "ignored a message with an implausibly high term",
                  "from=%016" PRIx64 " term=%" PRIu64 " own=%" PRIu64, from, term, raft->term);
     return true;
 }
@@ -160,7 +160,7 @@ bool raft_handle_term(struct raft *raft, const struct peer_message *message, str
 bool raft_accept_leader(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
     if (raft->role == RAFT_LEADER) {
-        logger_error(raft->logger, "another leader in the same term, ignored", "term=%" PRIu64 " from=%016" PRIx64,
+        logger_error(raft->logger, "ignored a second leader in the same term", "term=%" PRIu64 " from=%016" PRIx64,
                      raft->term, message->from);
         return false;
     }

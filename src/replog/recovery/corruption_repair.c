@@ -12,14 +12,14 @@ static void count_repaired(struct repair *repair, uint64_t count, const char *wh
 {
     if (count == 0) return;
     repair->counts->repaired += count;
-    logger_info(repair->logger, "damage is repaired", "what=\"%s\"", what);
+    logger_info(repair->logger, "repaired corruption", "what=\"%s\"", what);
 }
 
 void repair_bad_slot(struct repair *repair, struct replog *replog, enum corrupt_file file, unsigned slot,
                      const char *text)
 {
     PROBE(SLOT_SCRUBBED_BAD);
-    logger_error(repair->logger, "a slot is damaged; it is saved again", "%s", text);
+    logger_error(repair->logger, "a slot of the raft state or of a metadata file is corrupt; rewriting it", "%s", text);
     count_corruption(repair, file);
     switch (file) {
     case CORRUPT_RAFT_STATE:
@@ -41,7 +41,7 @@ void repair_bad_snapshot(struct repair *repair, struct replog *replog, uint64_t 
 {
     if (epoch != snapshot_store_current(repair->snapshots)->epoch) return; /* already superseded */
     PROBE(SNAPSHOT_SCRUBBED_BAD);
-    logger_error(repair->logger, "the snapshot is damaged; another one is made", "%s", text);
+    logger_error(repair->logger, "snapshot is corrupt; creating a new one", "%s", text);
     count_corruption(repair, CORRUPT_SNAPSHOT);
     replog_snapshot_lost(replog);
     snapshot_store_mark_bad(repair->snapshots, epoch, true);
@@ -70,14 +70,14 @@ void repair_snapshot_failed(struct repair *repair, time_ns now)
 
 void repair_member_recovered(struct repair *repair)
 {
-    count_repaired(repair, repair->counts->open, "what was found at the start");
+    count_repaired(repair, repair->counts->open, "corruption found at startup");
     repair->counts->open = 0;
 }
 
 /* Counts the repairs that have completed since the last call. */
 static void count_finished_repairs(struct repair *repair, uint32_t segments, bool renewing)
 {
-    if (segments < repair->segments) count_repaired(repair, repair->segments - segments, "log");
+    if (segments < repair->segments) count_repaired(repair, repair->segments - segments, "WAL");
     repair->segments = segments;
     if (!renewing) {
         count_repaired(repair, repair->renewals, "snapshot");
@@ -85,7 +85,7 @@ static void count_finished_repairs(struct repair *repair, uint32_t segments, boo
     }
     if (repair->resaving && !wal_resaving_metadata(repair->wal)) {
         repair->resaving = false;
-        count_repaired(repair, 1, "log metadata");
+        count_repaired(repair, 1, "WAL metadata");
     }
     if (segments == 0 && !renewing) {
         repair->retry_at = 0;

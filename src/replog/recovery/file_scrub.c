@@ -7,8 +7,8 @@
 #include "base/mem.h"
 #include "replog/log/wal_format.h"
 
-_Static_assert(SCRUB_READ_BYTES % WAL_BATCH_ALIGNMENT == 0, "a slice ends where a batch may begin");
-_Static_assert(SCRUB_READ_BYTES >= SLOT_COUNT * SLOT_BYTES, "a file of slots is one slice");
+_Static_assert(SCRUB_READ_BYTES % WAL_BATCH_ALIGNMENT == 0, "a read ends at a batch boundary");
+_Static_assert(SCRUB_READ_BYTES >= SLOT_COUNT * SLOT_BYTES, "a two-slot file fits in one read");
 
 /* A disk job that reads and verifies one buffer of one file. */
 struct scrub_job {
@@ -105,7 +105,7 @@ static enum error scrub_slots(struct scrub_job *job)
     }
     if (content.generation < job->generation_min) {
         job->bad_slot = 0;
-        return record_scrub_failure(job, 0, "an older save than the last one");
+        return record_scrub_failure(job, 0, "both slots are older than the last save");
     }
     if (memcmp(job->data, job->data + SLOT_BYTES, SLOT_BYTES) == 0) return ERR_OK;
     job->bad_slot = (size_t)(content.payload.data - job->data) < SLOT_BYTES ? 1 : 0;
@@ -115,10 +115,10 @@ static enum error scrub_slots(struct scrub_job *job)
 static enum error scrub_segment(struct scrub_job *job)
 {
     uint64_t offset;
-    if (job->got < job->bytes) return record_scrub_failure(job, job->offset + job->got, "the file ends early");
+    if (job->got < job->bytes) return record_scrub_failure(job, job->offset + job->got, "unexpected end of file");
     enum error error = wal_scrub_feed(&job->verify, job->data, job->bytes, &offset);
     if (error == ERR_OK && job->last) error = wal_scrub_end(&job->verify, &offset);
-    return error == ERR_OK ? ERR_OK : record_scrub_failure(job, offset, "the block isn't as it was written");
+    return error == ERR_OK ? ERR_OK : record_scrub_failure(job, offset, "the block failed verification");
 }
 
 static enum error scrub_snapshot(struct scrub_job *job)
@@ -133,9 +133,9 @@ static enum error scrub_snapshot(struct scrub_job *job)
         return record_scrub_failure(job, snapshot_reader_offset(job->reader), snapshot_reader_corruption(job->reader));
     }
     if (error != ERR_NOT_READY) return ERR_OK; /* another format version isn't corruption */
-    if (job->got < job->bytes) return record_scrub_failure(job, job->offset + job->got, "the file ends early");
+    if (job->got < job->bytes) return record_scrub_failure(job, job->offset + job->got, "unexpected end of file");
     if (job->last && !snapshot_reader_complete(job->reader))
-        return record_scrub_failure(job, job->total, "the end is missing");
+        return record_scrub_failure(job, job->total, "the end chunk is missing");
     return ERR_OK;
 }
 
@@ -277,7 +277,7 @@ static void end_scrub_pass(struct scrub *scrub)
     scrub->pass_due = scrub->began + scrub->config.interval;
     mem_free(scrub->job.data);
     scrub->job.data = NULL;
-    logger_debug(scrub->config.logger, "scrubbed all files", "passes=%" PRIu64 " bytes=%" PRIu64, scrub->passes,
+    logger_debug(scrub->config.logger, "scrub pass finished", "passes=%" PRIu64 " bytes=%" PRIu64, scrub->passes,
                  scrub->bytes);
 }
 
@@ -359,7 +359,7 @@ static void scrub_job_done(struct disk_job *disk_job)
     if (job->error == ERR_CORRUPT_FILE || job->error == ERR_NO_FILE) {
         report_scrub_failure(scrub);
     } else if (!good) {
-        logger_warn(scrub->config.logger, "a file can't be scrubbed", "%s", job->text);
+        logger_warn(scrub->config.logger, "cannot scrub a file", "%s", job->text);
     }
     switch (job->file) {
     case CORRUPT_LOG:

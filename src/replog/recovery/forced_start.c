@@ -29,9 +29,9 @@ bool forced_start_review(struct member_config *config, struct raft_state *state,
 {
     unsigned given = forced_start_settings(config);
     state->spent_settings &= (uint8_t)given;
-    forced_start_ignore(config, state, logger, state->spent_settings, "an earlier start has already used it");
+    forced_start_ignore(config, state, logger, state->spent_settings, "it was already used by an earlier start");
     if (state->cluster_id == 0) {
-        forced_start_ignore(config, state, logger, SPENT_FORCE_NEW_CLUSTER, "this node has no data to continue with");
+        forced_start_ignore(config, state, logger, SPENT_FORCE_NEW_CLUSTER, "this node has no existing data");
     }
     return given != 0;
 }

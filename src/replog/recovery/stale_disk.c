@@ -45,7 +45,7 @@ bool stale_disk_knows_incarnation(const struct raft_state *state, uint64_t incar
 const char *stale_disk_detect(const struct raft_state *state, const struct incarnation_record *files,
                               const struct incarnation_record *known)
 {
-    if (!stale_disk_knows_incarnation(state, known->incarnation)) return "a start of this member";
+    if (!stale_disk_knows_incarnation(state, known->incarnation)) return "a previous start of this member";
     if (known->incarnation >= files->incarnation) return NULL; /* an incarnation of the running process */
     if (known->term > files->term) return "a term in which it may have voted";
     if (known->term == files->term &&

@@ -147,7 +147,8 @@ static enum error rebuild_raft_state(const struct startup *startup, enum error w
     if (identity_error == ERR_OK) {
         PROBE(STATE_LOST);
         state_from_identity(startup, state);
-        logger_error(startup->ports->logger, "the raft state is lost: term and vote are unknown, the log is kept",
+        logger_error(startup->ports->logger,
+                     "the raft state is missing or corrupt; term and vote are unknown, but the WAL is kept",
                      "cluster_id=%016" PRIx64 " cause=\"%s\"", state->cluster_id, text);
     } else if (identity_error != ERR_NO_FILE && identity_error != ERR_CORRUPT_FILE) {
         snprintf(text, ERROR_TEXT_BYTES, "%s", identity_text);
@@ -156,8 +157,8 @@ static enum error rebuild_raft_state(const struct startup *startup, enum error w
         char lost[ERROR_TEXT_BYTES];
         snprintf(lost, sizeof lost, "%s", text);
         snprintf(text, ERROR_TEXT_BYTES,
-                 "the raft state is lost (%.120s). It can't be made again from the log's metadata, which are lost too "
-                 "(%.120s), and there is no other member to take the state from",
+                 "the raft state is missing or corrupt (%.120s). So is the WAL metadata, from which it could be "
+                 "rebuilt (%.120s), and there is no other member to recover from",
                  lost, identity_text);
         error = ERR_CORRUPT_FILE;
         *state = (struct raft_state){0};
@@ -166,7 +167,7 @@ static enum error rebuild_raft_state(const struct startup *startup, enum error w
         PROBE(STATE_AND_IDENTITY_LOST);
         state_without_identity(startup, state);
         logger_error(startup->ports->logger,
-                     "raft state and log metadata are lost: this node joins the cluster of the other members again",
+                     "the raft state and the WAL metadata are both missing or corrupt; rejoining the cluster",
                      "cause=\"%s; %s\"", text, identity_text);
     }
     mem_free(data);
@@ -179,7 +180,7 @@ static enum error quarantine_raft_state(const struct startup *startup, char text
     enum error error =
         disk_quarantine_copy(startup->ports->disk, startup->config->raft_state_file, "damaged", &quarantined);
     if (error == ERR_OK) {
-        logger_error(startup->ports->logger, "a copy of the damaged raft state is set aside", "file=%s", quarantined);
+        logger_error(startup->ports->logger, "saved a copy of the corrupt raft state", "file=%s", quarantined);
     } else {
         snprintf(text, ERROR_TEXT_BYTES, "%s", startup->ports->disk->error_text);
     }
@@ -205,7 +206,7 @@ static void detect_live_copy(const struct startup *startup, struct raft_state *s
     if (!copied || config->force_start) return;
     PROBE(COPIED_FILES);
     logger_warn(startup->ports->logger,
-                "these files are a copy that was made while the member ran: it catches up before it votes", "file=%s",
+                "the data directory was copied while the member was running; catching up before voting", "file=%s",
                 config->raft_state_file);
     state->recovering = true;
     if (state->no_vote_before_term == 0) state->no_vote_before_term = 1;
@@ -236,11 +237,10 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     if (loaded == ERR_NO_FILE || loaded == ERR_CORRUPT_FILE) error = rebuild_raft_state(startup, loaded, state, text);
     if (error != ERR_OK) return error;
     if (state->removed) {
-        snprintf(
-            text, ERROR_TEXT_BYTES,
-            "%s says that this node was removed from its cluster. To have it there again, as a new member, set its "
-            "data aside and start it with the flags that `coracle member add` prints",
-            config->raft_state_file);
+        snprintf(text, ERROR_TEXT_BYTES,
+                 "%s shows that this node was removed from its cluster. To add it again as a new member, move its data "
+                 "directory away and start it with the flags that `coracle member add` prints",
+                 config->raft_state_file);
         return ERR_REMOVED;
     }
     if (strcmp(state->node_id, config->node_id) != 0) {
@@ -250,7 +250,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
                      config->raft_state_file, state->node_id, config->node_id);
             return ERR_CONFIG;
         }
-        logger_info(startup->ports->logger, "this node has another name now", "before=%s", state->node_id);
+        logger_info(startup->ports->logger, "this node was renamed", "before=%s", state->node_id);
         snprintf(state->node_id, sizeof state->node_id, "%s", config->node_id);
     }
     bool forced = forced_start_review(startup->config, state, startup->ports->logger);
@@ -258,28 +258,26 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     if (state->cluster_id == 0 && named_alone && state->member != name_hash(state->node_id)) {
         /* Only a joining node has a random ID. Its files don't record which members it contacted. */
         snprintf(text, ERROR_TEXT_BYTES,
-                 "%s says that this node was stopped before it had joined its cluster. To let it continue, start it "
-                 "with --join=HOST:PORT of a member again. For a node that runs alone, use an empty directory",
+                 "%s shows that this node was stopped before it finished joining its cluster. To continue, start it "
+                 "with --join=HOST:PORT of a member again. To run it as a single node, use an empty directory",
                  config->raft_state_file);
         return ERR_CONFIG;
     }
     if (state->cluster_id == 0 && named_alone) {
-        snprintf(
-            text, ERROR_TEXT_BYTES,
-            "%s says that this node founds a cluster together with others, which hasn't happened yet: name them in the "
-            "configuration, or use an empty directory for a node that runs alone",
-            config->raft_state_file);
+        snprintf(text, ERROR_TEXT_BYTES,
+                 "%s shows that this node hasn't finished bootstrapping a cluster with other nodes: list them in the "
+                 "configuration, or use an empty directory to run it as a single node",
+                 config->raft_state_file);
         return ERR_CONFIG;
     }
     bool bootstrapped_alone = state->cluster_id != 0 && state->members.count == 1 && state->members.index == 0;
     if (bootstrapped_alone && config->names_initial_members && config->members.count > 1 &&
         !config->force_new_cluster) {
-        snprintf(
-            text, ERROR_TEXT_BYTES,
-            "%s says that this node is a cluster by itself, and the configuration names %u members. To add the others, "
-            "leave the configuration out here, and start them with the flags that `coracle member add` prints. If the "
-            "data were restored or imported, do that again with this configuration",
-            config->raft_state_file, config->members.count);
+        snprintf(text, ERROR_TEXT_BYTES,
+                 "%s shows that this node is a single-node cluster, but the configuration lists %u members. To add the "
+                 "others, start this node without that list, and start them with the flags that `coracle member add` "
+                 "prints. If the data was restored or imported, repeat that with this configuration",
+                 config->raft_state_file, config->members.count);
         return ERR_CONFIG;
     }
     /* Check this before writing anything, so that the release that the error message recommends can still use the
@@ -295,7 +293,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     }
     if (state->cluster_id != 0 && state->recovering && (config->force_start || config->force_new_cluster)) {
         logger_warn(startup->ports->logger,
-                    "voting without catching up, as the operator forced; earlier votes are unknown", "");
+                    "forced start: voting without catching up, although earlier votes are unknown", "");
         state->recovering = false;
         state->no_vote_before_term = 0;
     }
@@ -394,22 +392,21 @@ static enum error enter_recovery_if_needed(const struct startup *startup, struct
     bool corrupt = scan->outcome == WAL_UNCERTAIN, shorter = lost_with_snapshot(startup, state, scan);
     if (!corrupt && !shorter && !state->recovering) return ERR_OK;
     if (is_sole_voter(startup, state) && !corrupt) {
-        snprintf(
-            text, ERROR_TEXT_BYTES,
-            "%s says that this member must catch up, but no other member votes: to continue with the existing data, "
-            "start it with --force-start",
-            startup->config->raft_state_file);
+        snprintf(text, ERROR_TEXT_BYTES,
+                 "%s shows that this member must catch up, but there is no other voter: to continue with the existing "
+                 "data, start it with --force-start",
+                 startup->config->raft_state_file);
         return ERR_CORRUPT_FILE;
     }
     if (is_sole_voter(startup, state)) {
         snprintf(text, ERROR_TEXT_BYTES,
-                 "the log is damaged (%s): entry %" PRIu64
-                 " can't be read, and there is no other member to take it from",
+                 "the WAL is corrupt (%s): entry %" PRIu64
+                 " can't be read, and there is no other member to recover it from",
                  scan->corruption, scan->last_index + 1);
         return ERR_CORRUPT_FILE;
     }
     if (startup->config->force_start) {
-        logger_warn(logger, "voting without what was lost of the log, as the operator forced; writes may be lost",
+        logger_warn(logger, "forced start: voting although log entries are missing; acknowledged writes may be lost",
                     "last_index=%" PRIu64 " damage=\"%s\"", scan->last_index, scan->corruption);
         wal_clear_uncertainty(startup->wal);
         return ERR_OK;
@@ -429,15 +426,15 @@ static enum error enter_recovery_if_needed(const struct startup *startup, struct
     if (corrupt) PROBE(LOG_UNCERTAIN);
     if (corrupt) {
         count_startup_corruption(startup, CORRUPT_LOG);
-        logger_error(logger, "the log is damaged; taking what is missing from the other members",
+        logger_error(logger, "the WAL is corrupt; recovering the missing entries from the other members",
                      "from_index=%" PRIu64 " known_last_index=%" PRIu64 " damage=\"%s\"", scan->last_index + 1,
                      scan->known_last_index, scan->corruption);
     } else if (shorter) {
         logger_error(
-            logger, "the damaged snapshot held more than the log; taking what is missing from the other members",
+            logger, "the corrupt snapshot had entries that the WAL lacks; recovering them from the other members",
             "from_index=%" PRIu64 " known_last_index=%" PRIu64, scan->last_index + 1, uncertainty.known_last_index);
     } else {
-        logger_info(logger, "catching up before this member votes again", "last_index=%" PRIu64, scan->last_index);
+        logger_info(logger, "this member must catch up before it votes again", "last_index=%" PRIu64, scan->last_index);
     }
     if (state->recovering) return ERR_OK;
     state->recovering = true;
@@ -455,7 +452,8 @@ enum error startup_recover_log(const struct startup *startup, struct raft_state 
         PROBE(SNAPSHOT_CORRUPT);
         /* Continue without a snapshot. If the WAL has been compacted, the scan finds it uncertain, and the leader sends
            its snapshot. */
-        logger_error(logger, "the snapshot is damaged; taking the state from the other members", "damage=\"%s\"", text);
+        logger_error(logger, "the snapshot is corrupt; recovering the state from the other members", "damage=\"%s\"",
+                     text);
         count_startup_corruption(startup, CORRUPT_SNAPSHOT);
         error = ERR_OK;
         snapshot = (struct snapshot_metadata){0};
@@ -473,12 +471,13 @@ enum error startup_recover_log(const struct startup *startup, struct raft_state 
                             status.raft.last_term, replog_applied_chain(replog), &sink, replog, &scan, text);
     }
     if (error == ERR_OK && scan.outcome == WAL_TORN && scan.gap.segment_number != 0) {
-        logger_warn(logger, "these files were copied while the node ran: it continues where the copy has a gap",
+        logger_warn(logger,
+                    "the data directory was copied while the node was running; truncated the WAL at the first gap",
                     "last_index=%" PRIu64 " what=\"%s\"", scan.last_index, scan.corruption);
     } else if (error == ERR_OK && scan.outcome == WAL_TORN) {
         PROBE(LOG_TORN);
-        logger_info(logger, "cut the torn end of the log", "last_index=%" PRIu64 " what=\"%s\"", scan.last_index,
-                    scan.corruption);
+        logger_info(logger, "truncated a torn write at the end of the WAL", "last_index=%" PRIu64 " what=\"%s\"",
+                    scan.last_index, scan.corruption);
     }
     if (error == ERR_OK) error = enter_recovery_if_needed(startup, state, replog, &scan, text);
     if (error != ERR_OK) {

@@ -68,10 +68,11 @@ static void verify_read_back(struct snapshot_store *store)
         create->state = CREATE_SAVING;
         snapshot_task_save_metadata(task, &create->metadata);
     } else {
-        const char *what = error == ERR_NOT_READY ? "it ends early" : snapshot_reader_corruption(create->reader);
-        disk_text_format(text, "%s: offset %" PRIu64 ": damaged when read back: %s", task->path,
+        const char *what =
+            error == ERR_NOT_READY ? "unexpected end of file" : snapshot_reader_corruption(create->reader);
+        disk_text_format(text, "%s: offset %" PRIu64 ": verification after writing failed: %s", task->path,
                          snapshot_reader_offset(create->reader), what);
-        logger_error(store->config.logger, "snapshot is damaged", "cause=\"%s\"", text);
+        logger_error(store->config.logger, "snapshot is corrupt", "cause=\"%s\"", text);
         abort_create(store, true, text);
     }
 }
@@ -91,7 +92,8 @@ static void create_task_done(struct snapshot_store *store)
         return;
     }
     if (error != ERR_OK && state == CREATE_VERIFYING) {
-        logger_error(store->config.logger, "snapshot can't be read back", "cause=\"%s\"", task->outcome.text);
+        logger_error(store->config.logger, "cannot read the snapshot back for verification", "cause=\"%s\"",
+                     task->outcome.text);
         abort_create(store, true, task->outcome.text);
         return;
     }
@@ -100,7 +102,7 @@ static void create_task_done(struct snapshot_store *store)
         return;
     }
     if (create->aborted && state != CREATE_SAVING && state != CREATE_DISCARDING) {
-        abort_create(store, false, "the snapshot was given up");
+        abort_create(store, false, "the snapshot was aborted");
         return;
     }
 
@@ -135,7 +137,7 @@ static void create_task_done(struct snapshot_store *store)
     }
     case CREATE_DISCARDING:
         if (task->quarantined != NULL)
-            logger_error(store->config.logger, "snapshot set aside", "file=%s", task->quarantined);
+            logger_error(store->config.logger, "quarantined corrupt snapshot", "file=%s", task->quarantined);
         finish_create(store);
         store->callbacks.not_made(store->user, create->text);
         store->create_finished(store);
@@ -164,7 +166,7 @@ void snapshot_store_create(struct snapshot_store *store, struct replog *replog)
         .epoch = epoch, .index = create->header.index, .term = create->header.term, .snapshot_id = snapshot_id};
 
     snapshot_task_begin(&create->task, store, create_task_done, epoch);
-    logger_info(store->config.logger, "snapshot begins", "file=%s index=%" PRIu64, create->task.path,
+    logger_info(store->config.logger, "creating snapshot", "file=%s index=%" PRIu64, create->task.path,
                 create->header.index);
     write_next_chunks(store);
 }

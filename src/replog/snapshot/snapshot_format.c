@@ -148,12 +148,12 @@ static enum error snapshot_reader_fail(struct snapshot_reader *reader, enum erro
 static enum error decode_snapshot_header(struct bytes payload, struct snapshot_header *header, const char **corruption)
 {
     struct reader reader = reader_of(payload);
-    *corruption = "this isn't a snapshot";
+    *corruption = "not a snapshot file";
     if (reader_u32(&reader) != SNAPSHOT_MAGIC) return ERR_CORRUPT_FILE;
     uint32_t version = reader_u32(&reader);
     *corruption = "the header is malformed";
     if (reader.failed || version == 0) return ERR_CORRUPT_FILE;
-    *corruption = "it was written by another version";
+    *corruption = "unsupported snapshot format version";
     if (version != SNAPSHOT_VERSION) return ERR_BAD_VERSION;
     *corruption = "the header is malformed";
     header->snapshot_id = reader_u64(&reader);
@@ -175,8 +175,9 @@ enum error snapshot_reader_next(struct snapshot_reader *reader, struct snapshot_
     if (reader->kept_done) buffer_clear(&reader->kept);
     reader->kept_done = false;
     if (reader->ended) {
-        return reader->fed.size == 0 ? ERR_NOT_READY
-                                     : snapshot_reader_fail(reader, ERR_CORRUPT_FILE, "bytes follow the end");
+        return reader->fed.size == 0
+                   ? ERR_NOT_READY
+                   : snapshot_reader_fail(reader, ERR_CORRUPT_FILE, "trailing bytes after the end chunk");
     }
     const uint8_t *chunk = peek_input(reader, SNAPSHOT_CHUNK_HEADER_BYTES);
     if (chunk == NULL) return ERR_NOT_READY;
@@ -186,13 +187,13 @@ enum error snapshot_reader_next(struct snapshot_reader *reader, struct snapshot_
     if (payload_bytes > SNAPSHOT_CHUNK_PAYLOAD_BYTES_MAX)
         return snapshot_reader_fail(reader, ERR_CORRUPT_FILE, "the chunk is too long");
     if (get_u32(chunk + 8) != reader->chunk_count)
-        return snapshot_reader_fail(reader, ERR_CORRUPT_FILE, "the chunk's number is wrong");
+        return snapshot_reader_fail(reader, ERR_CORRUPT_FILE, "unexpected chunk number");
     size_t chunk_bytes = SNAPSHOT_CHUNK_HEADER_BYTES + payload_bytes;
     chunk = peek_input(reader, chunk_bytes);
     if (chunk == NULL) return ERR_NOT_READY;
     uint64_t check_id = reader->header_read ? reader->header.snapshot_id : 0;
     if (get_u32(chunk) != chunk_crc(check_id, chunk, payload_bytes)) {
-        return snapshot_reader_fail(reader, ERR_CORRUPT_FILE, "the chunk is damaged");
+        return snapshot_reader_fail(reader, ERR_CORRUPT_FILE, "chunk checksum mismatch");
     }
 
     uint8_t type = chunk[12];
@@ -208,7 +209,7 @@ enum error snapshot_reader_next(struct snapshot_reader *reader, struct snapshot_
     } else if (type == SNAPSHOT_CHUNK_END) {
         if (payload.size != END_PAYLOAD_BYTES || get_u32(payload.data) != reader->chunk_count ||
             get_u32(payload.data + 4) != reader->digest) {
-            return snapshot_reader_fail(reader, ERR_CORRUPT_FILE, "the end doesn't match what came before");
+            return snapshot_reader_fail(reader, ERR_CORRUPT_FILE, "the end chunk doesn't match the preceding chunks");
         }
         reader->ended = true;
     }
@@ -310,7 +311,7 @@ enum error snapshot_metadata_decode(struct bytes file, struct snapshot_metadata 
     out->size_bytes = reader_u64(&reader);
     out->snapshot_id = reader_u64(&reader);
     if (reader.failed || reader_left(&reader) != 0) {
-        text_format(corruption, SLOT_CORRUPTION_BYTES, "the snapshot's metadata at offset %zu make no sense",
+        text_format(corruption, SLOT_CORRUPTION_BYTES, "malformed snapshot metadata at offset %zu",
                     (size_t)(content.payload.data - file.data));
         return ERR_CORRUPT_FILE;
     }

@@ -63,7 +63,7 @@ static enum error load_chunks(struct replog *replog, struct snapshot_reader *rea
             error = replog_load_begin(replog, header);
         }
         if (error != ERR_OK) {
-            disk_text_format(text, "%s: offset %" PRIu64 ": the chunk can't be loaded: %s", path, chunk.offset,
+            disk_text_format(text, "%s: offset %" PRIu64 ": cannot load the chunk: %s", path, chunk.offset,
                              error_text(error));
             return error;
         }
@@ -102,7 +102,7 @@ static enum error load_snapshot_file(struct snapshot_store *store, struct replog
             snapshot_reader_feed(reader, bytes_of(slice, got));
             error = load_chunks(replog, reader, &begun, expected, path, text);
             if (error == ERR_CORRUPT_FILE && unreadable.bytes > 0) {
-                disk_text_format(text, "%s: offset %" PRIu64 " can't be read (%.200s)", path, unreadable.first_offset,
+                disk_text_format(text, "%s: cannot read offset %" PRIu64 " (%.200s)", path, unreadable.first_offset,
                                  unreadable.text);
             }
         }
@@ -111,7 +111,7 @@ static enum error load_snapshot_file(struct snapshot_store *store, struct replog
     if (error == ERR_IO) error = ERR_CORRUPT_FILE; /* treat an unreadable file as corrupt */
     if (error == ERR_OK &&
         (!snapshot_reader_complete(reader) || (expected != NULL && offset != expected->size_bytes))) {
-        disk_text_format(text, "%s: offset %" PRIu64 ": the file ends early", path, offset);
+        disk_text_format(text, "%s: offset %" PRIu64 ": unexpected end of file", path, offset);
         error = ERR_CORRUPT_FILE;
     }
     if (error == ERR_OK) {
@@ -122,7 +122,7 @@ static enum error load_snapshot_file(struct snapshot_store *store, struct replog
                                           .size_bytes = offset,
                                           .snapshot_id = header->snapshot_id};
         error = replog_load_finish(replog);
-        if (error != ERR_OK) disk_text_format(text, "%s: can't be loaded: %s", path, error_text(error));
+        if (error != ERR_OK) disk_text_format(text, "%s: cannot load the snapshot: %s", path, error_text(error));
     }
     if (error != ERR_OK && begun) replog_load_abort(replog);
     snapshot_reader_free(reader);
@@ -174,9 +174,9 @@ static enum error quarantine_snapshot(struct snapshot_store *store, uint64_t epo
 {
     char *path = snapshot_path(store, epoch);
     char *quarantined;
-    logger_error(store->config.logger, "snapshot is damaged", "cause=\"%s\"", why);
+    logger_error(store->config.logger, "snapshot is corrupt", "cause=\"%s\"", why);
     enum error error = disk_quarantine(store->config.disk, path, "damaged", &quarantined);
-    if (error == ERR_OK) logger_error(store->config.logger, "snapshot set aside", "file=%s", quarantined);
+    if (error == ERR_OK) logger_error(store->config.logger, "quarantined corrupt snapshot", "file=%s", quarantined);
     mem_free(quarantined);
     mem_free(path);
     return error;
@@ -230,7 +230,7 @@ static enum error load_newest_snapshot(struct snapshot_store *store, struct repl
                 continue; /* never finished */
             /* Retry once, in case the read error was transient. */
             if (error == ERR_CORRUPT_FILE) {
-                logger_warn(store->config.logger, "a snapshot seems to be damaged, reading it again", "cause=\"%s\"",
+                logger_warn(store->config.logger, "snapshot appears to be corrupt; reading it again", "cause=\"%s\"",
                             text);
                 error = load_snapshot_file(store, replog, found->epochs[i], expected, out, text);
             }
@@ -288,9 +288,10 @@ enum error snapshot_store_recover(struct snapshot_store *store, struct replog *r
         goto out;
     }
     if (metadata_error == ERR_OK) {
-        slot_file_warn(&store->metadata_file, store->config.logger, "snapshot metadata slot is damaged or older");
+        slot_file_warn(&store->metadata_file, store->config.logger,
+                       "one slot of the snapshot metadata is corrupt or outdated");
     } else if (metadata_error == ERR_CORRUPT_FILE) {
-        logger_error(store->config.logger, "snapshot metadata are damaged", "cause=\"%s\"", text);
+        logger_error(store->config.logger, "snapshot metadata is corrupt", "cause=\"%s\"", text);
         disk_text_copy(corruption, text);
     }
     found.last_current_epoch = metadata_error == ERR_CORRUPT_FILE ? UINT64_MAX : named.epoch;
@@ -302,7 +303,7 @@ enum error snapshot_store_recover(struct snapshot_store *store, struct replog *r
         /* A snapshot was current once, so the WAL may no longer have the entries that it covered. The caller decides
            how to proceed. */
         if (corruption[0] == 0) {
-            disk_text_format(corruption, "%s: names snapshot %016" PRIx64 ", which is missing",
+            disk_text_format(corruption, "%s: refers to snapshot %016" PRIx64 ", which is missing",
                              store->metadata_file.path, named.epoch);
         }
         disk_text_copy(text, corruption);
@@ -320,7 +321,7 @@ enum error snapshot_store_recover(struct snapshot_store *store, struct replog *r
     }
     if (store->current.epoch != 0) {
         if (metadata_error == ERR_NO_FILE) {
-            logger_warn(store->config.logger, "snapshot metadata are missing; the newest complete snapshot is used",
+            logger_warn(store->config.logger, "snapshot metadata is missing; using the newest complete snapshot",
                         "file=%s epoch=%" PRIu64, store->metadata_file.path, store->current.epoch);
         }
         bool saved = store->current.epoch == named.epoch && !store->metadata_file.slots_differ;

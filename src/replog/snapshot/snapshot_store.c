@@ -145,7 +145,7 @@ void snapshot_remove_old(struct snapshot_store *store)
                                          .path = snapshot_path(store, old.epoch),
                                          .size_bytes = old.size_bytes,
                                          .corrupt = old.corrupt};
-    if (old.corrupt) logger_error(store->config.logger, "snapshot is set aside", "file=%s", removal->path);
+    if (old.corrupt) logger_error(store->config.logger, "quarantining corrupt snapshot", "file=%s", removal->path);
     disk_submit(store->config.queue, &removal->job);
 }
 
@@ -165,7 +165,7 @@ void snapshot_set_current(struct snapshot_store *store, const struct snapshot_me
     store->current = *metadata;
     store->needs_replacement = false;
     store->corrupt = false;
-    logger_info(store->config.logger, "snapshot counts", "epoch=%" PRIu64 " index=%" PRIu64 " bytes=%" PRIu64,
+    logger_info(store->config.logger, "snapshot saved", "epoch=%" PRIu64 " index=%" PRIu64 " bytes=%" PRIu64,
                 metadata->epoch, metadata->index, metadata->size_bytes);
     /* A received snapshot isn't fully installed yet: the owner still has to reset the WAL. Keep the older snapshot
        until then. */

@@ -90,7 +90,7 @@ static void abort_receive(struct snapshot_store *store, enum error reason)
 static void abort_corrupt_receive(struct snapshot_store *store, const char *what)
 {
     struct snapshot_receive *receive = &store->receive;
-    logger_error(store->config.logger, "received snapshot is damaged", "file=%s offset=%" PRIu64 " cause=\"%s\"",
+    logger_error(store->config.logger, "received snapshot is corrupt", "file=%s offset=%" PRIu64 " cause=\"%s\"",
                  receive->task.path, (receive->reader != NULL ? snapshot_reader_offset(receive->reader) : 0), what);
     abort_receive(store, ERR_CORRUPT_FILE);
 }
@@ -111,12 +111,12 @@ static bool verify_incoming(struct snapshot_store *store, struct bytes bytes)
     while ((error = snapshot_reader_next(receive->reader, &chunk)) == ERR_OK) {
         if (chunk.type == SNAPSHOT_CHUNK_HEADER &&
             !header_matches_transfer(receive, snapshot_reader_header(receive->reader))) {
-            abort_corrupt_receive(store, "it is another snapshot than announced");
+            abort_corrupt_receive(store, "its index or term differs from what the leader announced");
             return false;
         }
     }
     if (error == ERR_BAD_VERSION) {
-        logger_error(store->config.logger, "the leader's snapshot is of another version", "cause=\"%s\"",
+        logger_error(store->config.logger, "the leader's snapshot has an unsupported format version", "cause=\"%s\"",
                      snapshot_reader_corruption(receive->reader));
         abort_receive(store, ERR_BAD_VERSION);
         return false;
@@ -126,7 +126,7 @@ static bool verify_incoming(struct snapshot_store *store, struct bytes bytes)
         return false;
     }
     if (receive->accepted + bytes.size == receive->total && !snapshot_reader_complete(receive->reader)) {
-        abort_corrupt_receive(store, "it ends early");
+        abort_corrupt_receive(store, "unexpected end of file");
         return false;
     }
     return true;
@@ -187,7 +187,7 @@ static void load_received_bytes(struct snapshot_store *store)
         if (rejected != ERR_OK) break;
     }
     if (rejected != ERR_OK) {
-        logger_error(store->config.logger, "received snapshot can't be loaded", "file=%s offset=%" PRIu64 " error=%s",
+        logger_error(store->config.logger, "cannot load the received snapshot", "file=%s offset=%" PRIu64 " error=%s",
                      task->path, chunk.offset, error_code(rejected));
         abort_receive(store, rejected);
     } else if (error == ERR_BAD_VERSION) {
@@ -197,7 +197,7 @@ static void load_received_bytes(struct snapshot_store *store)
     } else if (task->slice_bytes == SNAPSHOT_IO_BYTES) {
         snapshot_task_submit(task, SNAPSHOT_READ);
     } else if (!snapshot_reader_complete(receive->reader) || task->offset != receive->total) {
-        abort_corrupt_receive(store, "it ends early");
+        abort_corrupt_receive(store, "unexpected end of file");
     } else {
         receive->metadata.size_bytes = receive->total;
         receive->state = RECEIVE_SAVING;
@@ -214,12 +214,14 @@ static void receive_task_done(struct snapshot_store *store)
     bool may_run_out_of_space = receive->state == RECEIVE_RECEIVING || receive->state == RECEIVE_SEALING ||
                                 (receive->state == RECEIVE_SAVING && task->save.create);
     if (error == ERR_NO_SPACE && may_run_out_of_space) {
-        logger_warn(store->config.logger, "no room for the leader's snapshot", "cause=\"%s\"", task->outcome.text);
+        logger_warn(store->config.logger, "no disk space for the leader's snapshot", "cause=\"%s\"",
+                    task->outcome.text);
         abort_receive(store, ERR_NO_SPACE);
         return;
     }
     if (error != ERR_OK && receive->state == RECEIVE_LOADING) {
-        logger_error(store->config.logger, "snapshot can't be read back", "cause=\"%s\"", task->outcome.text);
+        logger_error(store->config.logger, "cannot read the snapshot back for verification", "cause=\"%s\"",
+                     task->outcome.text);
         abort_receive(store, ERR_CORRUPT_FILE);
         return;
     }
@@ -279,7 +281,7 @@ static void begin_receive(struct snapshot_store *store, const struct peer_messag
     receive->total = message->total;
     receive->reader = snapshot_reader_new();
     receive->metadata = (struct snapshot_metadata){.epoch = store->next_epoch++};
-    logger_info(store->config.logger, "snapshot of the leader arrives", "index=%" PRIu64 " bytes=%" PRIu64,
+    logger_info(store->config.logger, "receiving snapshot from the leader", "index=%" PRIu64 " bytes=%" PRIu64,
                 message->index, message->total);
     snapshot_task_begin(&receive->task, store, receive_task_done, receive->metadata.epoch);
     receive->task.space_needed = message->total;
@@ -402,7 +404,7 @@ static void sender_end(struct snapshot_sender *sender, bool rejected)
     struct snapshot_store *store = sender->store;
     raft_index index = sender->snapshot.index;
     sender_stop(sender);
-    logger_info(store->config.logger, rejected ? "sending a snapshot ended early" : "snapshot sent",
+    logger_info(store->config.logger, rejected ? "snapshot transfer aborted" : "snapshot sent",
                 "peer=%016" PRIx64 " index=%" PRIu64, sender->peer, index);
     store->callbacks.sent(store->user, sender->peer, index, rejected);
 }
@@ -433,9 +435,9 @@ static void snapshot_send_read_done(struct disk_job *job)
         return;
     }
     if (sender->outcome.error != ERR_OK || sender->read_got != sender->read_bytes) {
-        logger_error(store->config.logger, "snapshot can't be read for a peer",
+        logger_error(store->config.logger, "cannot read the snapshot to send it to a peer",
                      "epoch=%" PRIu64 " offset=%" PRIu64 " cause=\"%s\"", sender->snapshot.epoch, sender->read_offset,
-                     sender->outcome.error != ERR_OK ? sender->outcome.text : "it ends early");
+                     sender->outcome.error != ERR_OK ? sender->outcome.text : "unexpected end of file");
         sender_end(sender, true);
         store->callbacks.suspect(store->user);
         return;
@@ -493,7 +495,8 @@ void snapshot_store_send(struct snapshot_store *store, member_id peer, raft_term
     CHECK(peer != 0);
     if (store->failed) return;
     if (store->current.index == 0) {
-        logger_error(store->config.logger, "a peer needs a snapshot and there is none", "peer=%016" PRIx64, peer);
+        logger_error(store->config.logger, "a peer needs a snapshot, but this member has none", "peer=%016" PRIx64,
+                     peer);
         return;
     }
     /* A replacement is being created, and Raft will request a transfer again. */
@@ -522,7 +525,7 @@ void snapshot_store_send(struct snapshot_store *store, member_id peer, raft_term
     sender->probing = true;
     sender->silent_heartbeats = 0;
     sender->rejected = false;
-    logger_info(store->config.logger, "snapshot is sent", "peer=%016" PRIx64 " index=%" PRIu64 " bytes=%" PRIu64, peer,
+    logger_info(store->config.logger, "sending snapshot", "peer=%016" PRIx64 " index=%" PRIu64 " bytes=%" PRIu64, peer,
                 sender->snapshot.index, sender->snapshot.size_bytes);
     sender_pump(sender);
 }
@@ -548,7 +551,7 @@ void snapshot_store_handle_reply(struct snapshot_store *store, const struct peer
     if (store->failed || sender == NULL || !sender->active) return;
     if (message->index != sender->snapshot.index || message->offset > sender->snapshot.size_bytes) return;
     if (message->rejected && message->reason != ERR_OK) {
-        logger_warn(store->config.logger, "a peer refuses the snapshot",
+        logger_warn(store->config.logger, "peer rejected the snapshot",
                     "peer=%016" PRIx64 " index=%" PRIu64 " reason=%s", sender->peer, message->index,
                     message->reason < ERROR_COUNT ? error_code((enum error)message->reason) : "unknown");
         bool current = sender->snapshot.epoch == store->current.epoch;

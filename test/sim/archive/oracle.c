@@ -68,7 +68,7 @@ static void count_warning(void *user, const char *text)
 {
     struct restored *restored = user;
     restored->warning_count += strstr(text, "changes may be missing") != NULL;
-    if (strstr(text, "looking for an older full copy") != NULL) PROBE(RESTORED_FROM_OLDER_BACKUP);
+    if (strstr(text, "looking for an older base backup") != NULL) PROBE(RESTORED_FROM_OLDER_BACKUP);
 }
 
 static void load_state(struct archive *archive, struct recovery_target target_point, struct restored *out)

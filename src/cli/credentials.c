@@ -205,7 +205,7 @@ bool credentials_choose(const struct credentials_options *options, struct creden
     return reject_conflicting_credentials(secret, "password", "PASSWORD", "password-file", "PASSWORD_FILE", problem);
 }
 
-bool credentials_find(const struct credentials_options *options, struct session_credentials *out)
+bool credentials_find(const struct credentials_options *options, struct client_credentials *out)
 {
     static struct {
         bool warned;
@@ -214,7 +214,7 @@ bool credentials_find(const struct credentials_options *options, struct session_
     } kept;
     struct credentials_choice choice;
     struct buffer problem = {0};
-    *out = (struct session_credentials){0};
+    *out = (struct client_credentials){0};
     bool good = credentials_choose(options, &choice, &problem);
     if (!good) cli_fail(CLI_USAGE, "%.*s", (int)problem.size, (const char *)problem.data);
     buffer_free(&problem);

@@ -52,7 +52,7 @@ bool credentials_choose(const struct credentials_options *options, struct creden
  * several times. `out` is valid until the next call for a different user. On failure, prints the error and returns
  * false; the command then exits with CLI_USAGE.
  */
-bool credentials_find(const struct credentials_options *options, struct session_credentials *out);
+bool credentials_find(const struct credentials_options *options, struct client_credentials *out);
 
 #define PASSWORD_BYTES_MAX 4096u
 

@@ -95,6 +95,13 @@ void client_free(struct client *client);
  */
 void client_set_user(struct client *client, const char *name, const char *password);
 
+/* A user and password, or an auth token. All pointers are borrowed. */
+struct client_credentials {
+    const char *user, *password; /* both NULL if there is no user */
+    const char *password_file;   /* its first line is the password, which is reread for each login; may be NULL */
+    const char *token;           /* an auth token; NULL if there is none */
+};
+
 /* Lets the owner rotate credentials while the client runs. */
 struct client_credential_source {
     /* Called before each connection, so that the network's certificates can be reloaded. */

@@ -19,7 +19,7 @@ void sessions_free(struct sessions *sessions)
     *sessions = (struct sessions){0};
 }
 
-static struct session *sessions_find(const struct sessions *sessions, member_id member)
+static struct command_session *sessions_find(const struct sessions *sessions, member_id member)
 {
     for (uint32_t i = 0; i < sessions->count; i++) {
         if (sessions->slots[i].member == member) return &sessions->slots[i];
@@ -27,13 +27,13 @@ static struct session *sessions_find(const struct sessions *sessions, member_id 
     return NULL;
 }
 
-static bool session_has_bit(const struct session *session, uint64_t sequence)
+static bool session_has_bit(const struct command_session *session, uint64_t sequence)
 {
     uint64_t bit = sequence % SESSION_WINDOW;
     return (session->window[bit / 64] >> (bit % 64)) & 1;
 }
 
-static bool session_was_admitted(const struct session *session, uint64_t incarnation, uint64_t sequence)
+static bool session_was_admitted(const struct command_session *session, uint64_t incarnation, uint64_t sequence)
 {
     if (incarnation != session->incarnation) return incarnation < session->incarnation;
     if (sequence > session->highest) return false;
@@ -42,17 +42,17 @@ static bool session_was_admitted(const struct session *session, uint64_t incarna
 
 uint64_t sessions_incarnation(const struct sessions *sessions, member_id member)
 {
-    const struct session *session = sessions_find(sessions, member);
+    const struct command_session *session = sessions_find(sessions, member);
     return session == NULL ? 0 : session->incarnation;
 }
 
 bool sessions_contains(const struct sessions *sessions, member_id member, uint64_t incarnation, uint64_t sequence)
 {
-    const struct session *session = sessions_find(sessions, member);
+    const struct command_session *session = sessions_find(sessions, member);
     return session != NULL && session_was_admitted(session, incarnation, sequence);
 }
 
-static void session_reset(struct session *session, uint64_t incarnation)
+static void session_reset(struct command_session *session, uint64_t incarnation)
 {
     session->incarnation = incarnation;
     session->highest = 0;
@@ -77,7 +77,7 @@ void sessions_reserve_slot(struct sessions *sessions, const struct configuration
 
 bool sessions_admit(struct sessions *sessions, member_id member, uint64_t incarnation, uint64_t sequence)
 {
-    struct session *session = sessions_find(sessions, member);
+    struct command_session *session = sessions_find(sessions, member);
     if (session == NULL) {
         CHECK(sessions->count < SESSIONS_MAX);
         session = &sessions->slots[sessions->count++];
@@ -102,7 +102,7 @@ uint64_t sessions_digest(const struct sessions *sessions)
 {
     uint64_t digest = random_mix(sessions->machine_number);
     for (uint32_t i = 0; i < sessions->count; i++) {
-        const struct session *session = &sessions->slots[i];
+        const struct command_session *session = &sessions->slots[i];
         digest = random_mix(digest ^ session->member);
         digest = random_mix(digest ^ session->incarnation);
         digest = random_mix(digest ^ session->highest);
@@ -117,7 +117,7 @@ void sessions_encode(const struct sessions *sessions, struct buffer *out)
     buffer_append_u32(out, sessions->count);
     buffer_append_u64(out, sessions->machine_number);
     for (uint32_t i = 0; i < sessions->count; i++) {
-        const struct session *session = &sessions->slots[i];
+        const struct command_session *session = &sessions->slots[i];
         buffer_append_u64(out, session->member);
         buffer_append_u64(out, session->incarnation);
         buffer_append_u64(out, session->highest);
@@ -133,7 +133,7 @@ enum error sessions_decode(struct sessions *sessions, struct bytes payload)
     sessions->machine_number = reader_u64(&reader);
     if (reader.failed || count > SESSIONS_MAX) return ERR_CORRUPT_FILE;
     for (uint32_t i = 0; i < count; i++) {
-        struct session *session = &sessions->slots[i];
+        struct command_session *session = &sessions->slots[i];
         session->member = reader_u64(&reader);
         session->incarnation = reader_u64(&reader);
         session->highest = reader_u64(&reader);

@@ -23,7 +23,7 @@
 #define SESSION_WINDOW 16384u
 #define SESSIONS_MAX (2u * MEMBERS_MAX)
 
-struct session {
+struct command_session {
     member_id member;
     uint64_t incarnation;
     uint64_t highest;
@@ -31,7 +31,7 @@ struct session {
 };
 
 struct sessions {
-    struct session *slots; /* SESSIONS_MAX */
+    struct command_session *slots; /* SESSIONS_MAX */
     uint32_t count;
     uint64_t machine_number;
 };

@@ -1,6 +1,5 @@
 #include "session/rejection.h"
 
-#include "session/session.h"
 #include "store/store_request.h"
 
 static void print_quoted(const char *before, struct bytes key, struct buffer *out)
@@ -103,7 +102,7 @@ static bool append_operation(enum client_method method, const ProtobufCMessage *
     }
 }
 
-static void append_denial(const struct session_credentials *who, enum client_method method,
+static void append_denial(const struct client_credentials *who, enum client_method method,
                           const ProtobufCMessage *request, struct buffer *out)
 {
     if (who->user != NULL) {
@@ -130,7 +129,7 @@ static const char *request_string_field(const ProtobufCMessage *request, const c
     return *(char *const *)((const char *)request + field->offset);
 }
 
-bool rejection_explain(enum error error, const struct session_credentials *who, enum client_method method,
+bool rejection_explain(enum error error, const struct client_credentials *who, enum client_method method,
                        const ProtobufCMessage *request, struct buffer *out)
 {
     const char *user = request_string_field(request, "user", "name"),

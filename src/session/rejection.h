@@ -6,15 +6,14 @@
 #define CORACLE_SESSION_REJECTION_H
 
 #include "base/error.h"
+#include "client/client.h"
 #include "client/methods.h"
-
-struct session_credentials;
 
 /*
  * Appends a message for the `error` that a server returned for this user's request. `request` may be NULL if it is
  * unknown; the message then names no keys. Returns false if there is no special message for this error.
  */
-bool rejection_explain(enum error error, const struct session_credentials *who, enum client_method method,
+bool rejection_explain(enum error error, const struct client_credentials *who, enum client_method method,
                        const ProtobufCMessage *request, struct buffer *out);
 
 /* Appends a key range in words, such as `keys with prefix "config/"`. `end` is a range_end as in requests. Control

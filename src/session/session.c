@@ -89,7 +89,7 @@ static void reload_certificates(void *user)
 static const char *reload_password_file(void *user)
 {
     struct session *session = user;
-    const struct session_credentials *credentials = &session->options.credentials;
+    const struct client_credentials *credentials = &session->options.credentials;
     if (credentials->password_file == NULL) return NULL;
 
     struct stat status;
@@ -111,7 +111,7 @@ struct client *session_connect(struct session *session, const struct client_endp
 {
     static const struct client_credential_source source = {.before_connect = reload_certificates,
                                                            .password = reload_password_file};
-    const struct session_credentials *credentials = &session->options.credentials;
+    const struct client_credentials *credentials = &session->options.credentials;
     struct client *client = client_new(session->net_port, os_loop_port(session->loop), endpoints, endpoint_count, 0);
     client_set_credential_source(client, &source, session);
     if (credentials->token != NULL) client_set_auth_token(client, credentials->token);

@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-#include "backup/archive/archiver.h"
+#include "backup/archive/archiver_port.h"
 #include "backup/archive/jobs.h"
 
 /* These periods are multiples of --interval, so that a longer interval reduces all request rates. */

@@ -19,7 +19,7 @@
 
 #include <stdatomic.h>
 
-#include "backup/archive/archiver.h"
+#include "backup/archive/archiver_port.h"
 #include "base/logger.h"
 
 #define JOB_CORRUPT_BACKUPS_MAX 16u

@@ -5,7 +5,6 @@
 #include <limits.h>
 #include <stdlib.h>
 
-#include "backup/storage/storage.h"
 #include "base/check.h"
 #include "base/types.h"
 

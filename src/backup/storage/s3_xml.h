@@ -7,7 +7,7 @@
 #ifndef CORACLE_BACKUP_STORAGE_S3_XML_H
 #define CORACLE_BACKUP_STORAGE_S3_XML_H
 
-#include "backup/storage/target.h"
+#include "backup/storage/storage.h"
 #include "base/bytes.h"
 
 #define S3_CONTINUATION_TOKEN_BYTES 2048u

@@ -8,11 +8,22 @@
 #ifndef CORACLE_BACKUP_STORAGE_STORAGE_H
 #define CORACLE_BACKUP_STORAGE_STORAGE_H
 
-#include "backup/storage/target.h"
 #include "base/bytes.h"
 #include "base/error.h"
 
 #define STORAGE_PIECE_BYTES 65536u
+#define TARGET_NAME_BYTES 128u
+
+struct target_file {
+    char name[TARGET_NAME_BYTES];
+    uint64_t size_bytes; /* plaintext size; with a key, this assumes that the file is encrypted */
+};
+
+/* The caller frees `files` with mem_free. */
+struct target_listing {
+    struct target_file *files;
+    size_t count, capacity;
+};
 
 /* The content of a new file. Any range can be read repeatedly, with the same result. */
 struct storage_source {

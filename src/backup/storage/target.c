@@ -10,7 +10,6 @@
 #include <unistd.h>
 
 #include "backup/storage/aws_config.h"
-#include "backup/storage/storage.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/types.h"

@@ -22,21 +22,9 @@
 #include <stdint.h>
 
 #include "api/backup_status.h"
+#include "backup/storage/storage.h"
 #include "base/bytes.h"
 #include "base/error.h"
-
-#define TARGET_NAME_BYTES 128u
-
-struct target_file {
-    char name[TARGET_NAME_BYTES];
-    uint64_t size_bytes; /* plaintext size; with a key, this assumes that the file is encrypted */
-};
-
-/* The caller frees `files` with mem_free. */
-struct target_listing {
-    struct target_file *files;
-    size_t count, capacity;
-};
 
 /* A paragraph for --help. */
 #define TARGET_HELP                                                                                                    \
@@ -45,8 +33,6 @@ struct target_listing {
     "container endpoint. An EC2 instance's role needs AWS_EC2_METADATA_DISABLED=false. The profile or\n"               \
     "AWS_REGION, AWS_ENDPOINT_URL, AWS_CA_BUNDLE and AWS_S3_ADDRESSING_STYLE describe the server.\n"
 
-struct storage;
-struct storage_sink;
 struct target;
 
 struct target_options {

@@ -38,7 +38,7 @@ static void ranges_are_named_as_people_mean_them(void **state)
 }
 
 /* `expected` is NULL if no sentence is better than the server's. */
-static void expect(const struct session_credentials *who, enum client_method method, const ProtobufCMessage *request,
+static void expect(const struct client_credentials *who, enum client_method method, const ProtobufCMessage *request,
                    enum error error, const char *expected)
 {
     struct buffer said = {0};
@@ -52,7 +52,7 @@ static void expect(const struct session_credentials *who, enum client_method met
 static void a_denial_names_who_and_what(void **state)
 {
     (void)state;
-    struct session_credentials alice = {.user = "alice", .password = ""}, token = {.token = "T"}, nobody = {0};
+    struct client_credentials alice = {.user = "alice", .password = ""}, token = {.token = "T"}, nobody = {0};
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
     range.key = proto_binary(bytes_of_string("a"));
     expect(&alice, ETCD_RANGE, &range.base, ERR_DENIED,
@@ -77,7 +77,7 @@ static void a_denial_names_who_and_what(void **state)
 static void users_and_roles_are_named(void **state)
 {
     (void)state;
-    struct session_credentials root = {.user = "root", .password = ""};
+    struct client_credentials root = {.user = "root", .password = ""};
     Etcdserverpb__AuthUserGrantRoleRequest grant = ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
     grant.user = (char *)"alice";
     grant.role = (char *)"reader";

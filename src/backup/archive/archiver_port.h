@@ -1,0 +1,84 @@
+/*
+ * archiver_port.h - the interface between the archiver's core (archiver.h) and its host: options, port and status.
+ *
+ * The port provides everything that the core needs except storage. archiver_service.c implements it with threads and a
+ * real cluster, and the simulator with a model.
+ */
+#ifndef CORACLE_BACKUP_ARCHIVE_ARCHIVER_PORT_H
+#define CORACLE_BACKUP_ARCHIVE_ARCHIVER_PORT_H
+
+#include "api/backup_status.h"
+#include "backup/archive/base_backup.h"
+#include "backup/archive/change_feed.h"
+#include "backup/archive/retention.h"
+
+struct archive_job;
+
+struct archiver_options {
+    const char *location; /* for messages */
+    struct retention retention;
+    uint64_t copy_interval_ms;
+    uint64_t interval_ms;      /* from 1 s to ARCHIVE_INTERVAL_MS_MAX */
+    uint64_t new_timeline;     /* the only timeline that this archiver may start; 0 for none */
+    uint32_t merge_file_count; /* from 2 to ARCHIVE_MERGED_FILES_MAX */
+};
+
+/* Readings of both clocks, taken at the same instant. */
+struct archiver_clocks {
+    uint64_t wall_ms;      /* Unix time; may be wrong, and may jump */
+    uint64_t monotonic_ms; /* positive, and never decreases */
+};
+
+struct archiver_port {
+    /* Jobs call these two functions too, so they must be thread-safe. */
+    struct archiver_clocks (*read_clocks)(struct archiver_port *port);
+    /* Appends a snapshot with all acknowledged writes to `out`. Fails if the responding node isn't in cluster
+       `cluster_id`. Returns ERR_NO_PERMISSION for a permanent error. */
+    enum error (*download_snapshot)(struct archiver_port *port, uint64_t cluster_id, struct scratch_file *out,
+                                    char text[static ERROR_TEXT_BYTES]);
+
+    uint64_t (*random)(struct archiver_port *port);
+
+    /* These call change_feed_reset, change_feed_set_clock_offset and change_feed_take on the port's change feed. */
+    void (*reset_feed)(struct archiver_port *port, enum feed_mode mode, const struct archive_position *position);
+    void (*set_clock_offset)(struct archiver_port *port, int64_t offset_ms);
+    struct feed_status (*read_feed)(struct archiver_port *port, struct buffer *records);
+
+    /* Runs archive_job_run once, concurrently with the core. Returns false if the job can't be started now. */
+    bool (*start_job)(struct archiver_port *port, struct archive_job *job);
+};
+
+/* ---- the status ---- */
+
+/* The archiver exits after a permanent error has lasted this long. The delay allows for a rotation of credentials. */
+#define ARCHIVER_PERMANENT_ERROR_MS 15000u
+
+/* A standby archiver verifies the archive after this many intervals. */
+#define ARCHIVER_STANDBY_INTERVALS 5u
+
+enum archiver_state {
+    ARCHIVER_OPENING,
+    ARCHIVER_VERIFYING,
+    ARCHIVER_DIVERGED,
+    ARCHIVER_WRITING,
+    ARCHIVER_STANDBY,
+    ARCHIVER_STOPPED,
+    ARCHIVER_FAILED,
+};
+
+struct archiver_status {
+    enum archiver_state state;
+    enum backup_report_kind safety; /* VERIFYING, SAFE or UNRESTORABLE */
+    bool is_writer;
+
+    /* The newest safe point; all 0 if there is none. These fields keep their values while a new chain waits for its
+       base backup. */
+    uint64_t safe_revision, safe_timeline;
+    int64_t safe_monotonic_ms; /* every change from before this time is safe */
+    uint64_t backup_ms;        /* Unix time of the safe point's base backup */
+
+    uint64_t size_bytes, error_count;
+    char problem[ERROR_TEXT_BYTES]; /* a warning for the operator, or the reason for a failure; or "" */
+};
+
+#endif

@@ -1,5 +1,7 @@
 #include "base/arena.h"
 
+#include <string.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 
@@ -47,6 +49,14 @@ void *arena_alloc(struct arena *arena, size_t size_bytes)
     arena->at = chunk->data + rounded;
     arena->end = chunk->data + chunk->size_bytes;
     return chunk->data;
+}
+
+char *arena_copy(struct arena *arena, const void *data, size_t size)
+{
+    char *copy = arena_alloc(arena, size + 1);
+    if (size > 0) memcpy(copy, data, size);
+    copy[size] = '\0';
+    return copy;
 }
 
 void arena_adopt(struct arena *arena, void *object, void (*release)(void *object))

@@ -28,6 +28,8 @@ struct arena {
 
 /* Returns uninitialized memory that is valid until arena_reset or arena_free. Never returns NULL, even for 0 bytes. */
 void *arena_alloc(struct arena *arena, size_t size_bytes);
+/* Returns a copy of the bytes, followed by a NUL. `data` may be NULL if `size` is 0. */
+char *arena_copy(struct arena *arena, const void *data, size_t size);
 
 /* Transfers ownership of `object` to the arena: arena_reset or arena_free calls `release` on it. */
 void arena_adopt(struct arena *arena, void *object, void (*release)(void *object));

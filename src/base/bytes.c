@@ -145,6 +145,13 @@ void buffer_append_for_url(struct buffer *buffer, struct bytes bytes)
     }
 }
 
+const char *buffer_string(struct buffer *buffer)
+{
+    buffer_reserve(buffer, 1);
+    buffer->data[buffer->size] = '\0';
+    return (const char *)buffer->data;
+}
+
 void buffer_consume(struct buffer *buffer, size_t size)
 {
     CHECK(size <= buffer->size);

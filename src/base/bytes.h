@@ -100,6 +100,8 @@ void buffer_append_quoted(struct buffer *buffer, struct bytes bytes);
 void buffer_append_for_url(struct buffer *buffer, struct bytes bytes);
 /* Removes the first `size` bytes, moving the rest to the front. */
 void buffer_consume(struct buffer *buffer, size_t size);
+/* Returns the content as a NUL-terminated string, which is valid until the buffer changes. The size stays the same. */
+const char *buffer_string(struct buffer *buffer);
 static inline void buffer_clear(struct buffer *buffer)
 {
     buffer->size = 0;

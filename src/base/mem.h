@@ -16,6 +16,8 @@ void *mem_realloc(void *memory, size_t size_bytes);
 /* Returns memory that is aligned to `alignment`, a power of two. Free it with mem_free. */
 void *mem_alloc_aligned(size_t alignment, size_t size_bytes);
 char *mem_copy_string(const char *text);
+/* Returns a printf-style formatted string. Free it with mem_free. */
+char *mem_format(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void mem_free(void *memory);
 
 /* Grows `array`, which holds `count` of `capacity` items, if that is necessary to append one more. Both numbers can

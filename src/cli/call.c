@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/mem.h"
 #include "cli/cli.h"
 #include "client/response_text.h"
 
@@ -231,20 +232,18 @@ static bool check_argument_count(struct call_run *run, const char *usage, size_t
 bool call_read_arguments(struct call_run *run, const struct call *call, struct call_flags common, int count,
                          char **words)
 {
-    struct buffer full_usage = {0}, summary = {0};
     const char *usage = call_usage(call, run->as_etcdctl), *child = call->child != NULL ? call->child : "";
-    buffer_append_format(&full_usage, "%s %s [flags] %s", run->as_etcdctl ? "etcdctl" : "coracle", usage, child);
-    full_usage.data[full_usage.size - (child[0] == '\0')] = '\0';
-    buffer_append_format(&summary, "%c%s.\n", call->summary[0] - 'a' + 'A', call->summary + 1);
-    buffer_append_byte(&summary, '\0');
+    char *full_usage = mem_format("%s %s [flags]%s%s", run->as_etcdctl ? "etcdctl" : "coracle", usage,
+                                  child[0] != '\0' ? " " : "", child);
+    char *summary = mem_format("%c%s.\n", call->summary[0] - 'a' + 'A', call->summary + 1);
 
     size_t least, most;
     count_arguments(call, usage, &least, &most);
     struct call_flags own = run->as_etcdctl ? call->ctl_flags : call->own_flags;
     struct option_row *rows = arena_alloc(&run->arena, (call->flags.count + own.count + common.count) * sizeof *rows);
     struct option_table table = {
-        .usage = (const char *)full_usage.data,
-        .description = (const char *)summary.data,
+        .usage = full_usage,
+        .description = summary,
         .rows = rows,
         .row_count = add_flags(rows, add_flags(rows, add_flags(rows, 0, call->flags), own), common),
         .command = call->child != NULL ? &run->child : NULL,
@@ -266,7 +265,7 @@ bool call_read_arguments(struct call_run *run, const struct call *call, struct c
     enum options_outcome outcome = cli_read_options(&table, count, words, run->arguments, &run->argument_count);
     run->exit_code = run->as_etcdctl && outcome == OPTIONS_BAD ? CTL_FAILED : cli_exit_of_options(outcome);
     bool good = outcome == OPTIONS_OK && (!run->as_etcdctl || check_argument_count(run, table.usage, least, most));
-    buffer_free(&full_usage);
-    buffer_free(&summary);
+    mem_free(full_usage);
+    mem_free(summary);
     return good;
 }

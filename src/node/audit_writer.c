@@ -180,8 +180,7 @@ static const char *rotated_file_name(const struct audit_writer *writer, unsigned
     buffer_clear(storage);
     buffer_append_string(storage, writer->path);
     if (number > 0) buffer_append_format(storage, ".%u", number);
-    buffer_append_byte(storage, 0);
-    return (const char *)storage->data;
+    return buffer_string(storage);
 }
 
 /* Rotated files are shifted only up to the first unused number. Otherwise, if the current file can't be renamed (as
@@ -552,10 +551,7 @@ static const char *audit_read_marker(const char *path, uint64_t file_bytes)
 
 enum error audit_writer_resume(struct audit_sink *sink, const struct config *config, char text[static ERROR_TEXT_BYTES])
 {
-    struct buffer name = {0};
-    buffer_append_format(&name, "%s.audit", config->raft_state_file);
-    buffer_append_byte(&name, 0);
-    const char *path = (const char *)name.data;
+    char *path = mem_format("%s.audit", config->raft_state_file);
 
     int error = 0;
     if (sink != NULL) {
@@ -570,7 +566,7 @@ enum error audit_writer_resume(struct audit_sink *sink, const struct config *con
         error = audit_write_marker(path, "off\n");
     }
     if (error != 0) snprintf(text, ERROR_TEXT_BYTES, "%.300s can't be written: %s", path, strerror(error));
-    buffer_free(&name);
+    mem_free(path);
     return error != 0 ? ERR_IO : ERR_OK;
 }
 

@@ -324,8 +324,7 @@ static void validate_each_setting(struct config *config, struct buffer *problems
         if (value->valid) continue;
         buffer_clear(&remedy);
         settings_remedy((enum setting_id)i, &remedy);
-        buffer_append_byte(&remedy, '\0');
-        config_problem(config, problems, (enum setting_id)i, wrong, (const char *)remedy.data);
+        config_problem(config, problems, (enum setting_id)i, wrong, buffer_string(&remedy));
     }
     buffer_free(&remedy);
 }
@@ -443,11 +442,7 @@ static void resolve_paths(struct config *config, char *const *environment)
     config->log_metadata_file = config_resolve_path(config_text(config, SETTING_LOG_METADATA_PATH), "metadata");
     config->raft_state_file = config_resolve_path(config_text(config, SETTING_RAFT_STATE_PATH), "state");
     config->snapshot_directory = without_trailing_slashes(config_text(config, SETTING_SNAPSHOT_PATH));
-    struct buffer lock = {0};
-    buffer_append_string(&lock, config->raft_state_file);
-    buffer_append_string(&lock, ".lock");
-    buffer_append_byte(&lock, '\0');
-    config->lock_file = (char *)lock.data;
+    config->lock_file = mem_format("%s.lock", config->raft_state_file);
 }
 
 /* Checks that no two of the node's files and directories have the same path. */

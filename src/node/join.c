@@ -297,8 +297,7 @@ static void report_unlisted_node(const struct config *config, const struct confi
     }
     buffer_append_format(&remedy, "%sadd it to %s", remedy.size > 0 ? ", or " : "",
                          config_text(config, SETTING_CLUSTER_CONFIG_PATH));
-    buffer_append_byte(&remedy, '\0');
-    config_problem(config, problems, SETTING_NODE_ID, "is not in the cluster configuration", (const char *)remedy.data);
+    config_problem(config, problems, SETTING_NODE_ID, "is not in the cluster configuration", buffer_string(&remedy));
     buffer_free(&remedy);
 }
 

@@ -179,17 +179,12 @@ static struct bytes downward_api_text(const struct buffer *read)
 static char *downward_api_path(const char *path, const char *name)
 {
     struct stat about;
-    struct buffer out = {0};
     size_t size = strlen(path);
     /* If the path names a file, such as …/labels, use its directory. */
     if (stat(path, &about) == 0 && !S_ISDIR(about.st_mode)) {
         while (size > 0 && path[size - 1] != '/') size--;
     }
-    buffer_append(&out, path, size);
-    if (size > 0 && path[size - 1] != '/') buffer_append_byte(&out, '/');
-    buffer_append_string(&out, name);
-    buffer_append_byte(&out, '\0');
-    return (char *)out.data;
+    return mem_format("%.*s%s%s", (int)size, path, size > 0 && path[size - 1] != '/' ? "/" : "", name);
 }
 
 bool join_k8s_read(const char *path, uint16_t rpc_port, uint16_t api_port, struct configuration *out,

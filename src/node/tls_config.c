@@ -68,10 +68,7 @@ bool tls_config_identifies_nodes(const struct config *config)
 /* Returns "DATA/fixtures/client/NAME", as in etcd. The caller owns the path. */
 static char *auto_certificate_path(const struct config *config, const char *name)
 {
-    struct buffer path = {0};
-    buffer_append_format(&path, "%s/fixtures/client/%s", config_text(config, SETTING_DATA_DIR), name);
-    buffer_append_byte(&path, '\0');
-    return (char *)path.data;
+    return mem_format("%s/fixtures/client/%s", config_text(config, SETTING_DATA_DIR), name);
 }
 
 static bool auto_certificate_is_valid(const char *certificate_file, const char *key_file)

@@ -445,8 +445,7 @@ const char *session_call_rest(struct session *session, const char *method, const
         .idempotent = strcmp(method, "POST") != 0,
     };
     if (wait_for_response(session, &request, bytes_of_string(body))) {
-        buffer_append_byte(&session->response, '\0');
-        return (const char *)session->response.data;
+        return buffer_string(&session->response);
     }
     session->explained = session->error != ERR_TIMEOUT; /* the node's message is more specific than the standard text */
     explain_session_rejection(session, ETCD_METHOD_COUNT, NULL);

@@ -6,10 +6,8 @@
 
 static ProtobufCBinaryData copy_into_batch(struct mirror_batch *batch, struct bytes bytes)
 {
-    ProtobufCBinaryData kept = {.len = bytes.size, .data = arena_alloc(&batch->arena, bytes.size)};
-    if (bytes.size > 0) memcpy(kept.data, bytes.data, bytes.size);
     batch->bytes += bytes.size;
-    return kept;
+    return proto_binary(bytes_of(arena_copy(&batch->arena, bytes.data, bytes.size), bytes.size));
 }
 
 void mirror_batch_set(struct mirror_batch *batch, size_t index, struct bytes key, const ProtobufCBinaryData *value)

@@ -503,8 +503,7 @@ static struct archive_state *worker_load_state(struct worker *worker, bool is_fi
     if (!is_first_attempt || worker_claim_resources(worker, archive_state_input_bytes(archive))) {
         struct buffer problem = {0};
         state = archive_state_load(archive, (struct recovery_target){0}, &problem);
-        buffer_append_byte(&problem, '\0');
-        const char *lines = (const char *)problem.data;
+        const char *lines = buffer_string(&problem);
         if (state == NULL)
             drill_stop(&worker->result, DRILL_FAILED, ERR_CORRUPT_FILE, "%.*s", (int)strcspn(lines, "\n"), lines);
         buffer_free(&problem);

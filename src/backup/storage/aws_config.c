@@ -106,9 +106,7 @@ static void add_setting(struct aws_config *config, struct aws_setting setting)
 unsigned aws_config_parse(struct aws_config *config, enum aws_file file, struct bytes content)
 {
     config->files_hash = bytes_hash(content, config->files_hash + file);
-    char *rest = arena_alloc(&config->arena, content.size + 1);
-    if (content.size > 0) memcpy(rest, content.data, content.size);
-    rest[content.size] = '\0';
+    char *rest = arena_copy(&config->arena, content.data, content.size);
     if (strncmp(rest, "\xef\xbb\xbf", 3) == 0) rest += 3; /* a byte order mark */
 
     struct aws_section section = {SECTION_OTHER, ""};

@@ -308,8 +308,7 @@ void aws_redact(char *message, size_t size, const char *secret)
 static const char *trimmed_string(struct buffer *buffer)
 {
     while (buffer->size > 0 && isspace(buffer->data[buffer->size - 1])) buffer->size--;
-    buffer_append_byte(buffer, '\0');
-    return (const char *)buffer->data;
+    return buffer_string(buffer);
 }
 
 /* Kubernetes rotates token files, so they are reread for each request. */

@@ -370,8 +370,7 @@ static const json_t *request_forget_target(struct session *session, struct arena
     struct buffer path = {0};
     buffer_append_string(&path, BACKUPS_PATH "?target=");
     buffer_append_for_url(&path, bytes_of_string(name));
-    buffer_append_byte(&path, '\0');
-    root = session_call_json(session, "DELETE", (const char *)path.data, "", "archives", arena);
+    root = session_call_json(session, "DELETE", buffer_string(&path), "", "archives", arena);
     buffer_free(&path);
     return root;
 }

@@ -250,11 +250,8 @@ static bool load_node_paths(struct backup *backup)
     char *arguments[NODE_PATH_COUNT + 1], *no_environment[] = {NULL};
     int argument_count = 0;
     for (unsigned i = 0; i < NODE_PATH_COUNT; i++) {
-        struct buffer argument = {0};
         if (backup->paths[i] == NULL) continue;
-        buffer_append_format(&argument, "--%s=%s", path_flag_names[i], backup->paths[i]);
-        buffer_append_byte(&argument, '\0');
-        arguments[argument_count++] = (char *)argument.data;
+        arguments[argument_count++] = mem_format("--%s=%s", path_flag_names[i], backup->paths[i]);
     }
     if (backup->paths[SETTINGS_FILE] == NULL) arguments[argument_count++] = mem_copy_string("--id=any");
     struct buffer problems = {0};

@@ -392,8 +392,7 @@ static void field_urls(struct debug_print *print, const char *name, const struct
         if (i > 0) buffer_append_byte(&text, ',');
         member_url_append(&urls->items[i], &text);
     }
-    buffer_append_byte(&text, 0);
-    field_text(print, name, (const char *)text.data);
+    field_text(print, name, buffer_string(&text));
     buffer_free(&text);
 }
 
@@ -461,8 +460,7 @@ static void print_state_members(struct debug_print *print, const struct raft_sta
         address_format(address, sizeof address, member->peer_urls.items[0].host, member->peer_urls.items[0].port);
         buffer_append_format(&members, "%s%s@%s", i == 0 ? "" : ",", member->node_id, address);
     }
-    buffer_append_byte(&members, 0);
-    field_text(print, "members", (const char *)members.data);
+    field_text(print, "members", buffer_string(&members));
     buffer_free(&members);
 }
 

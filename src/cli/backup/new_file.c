@@ -70,10 +70,7 @@ static enum error open_temporary(struct new_file *file, const char *final_path)
 {
     uint32_t number = 0;
     if (getrandom(&number, sizeof number, 0) != sizeof number) number = (uint32_t)getpid();
-    struct buffer path = {0};
-    buffer_append_format(&path, "%s.%08x.tmp", final_path, number);
-    buffer_append_byte(&path, '\0');
-    unfinished = (char *)path.data;
+    unfinished = mem_format("%s.%08x.tmp", final_path, number);
     replace_handler(SIG_DFL, new_file_interrupted);
     return disk_open(file->disk, unfinished, DISK_WRITE | DISK_CREATE | DISK_EXCLUSIVE, &file->file);
 }

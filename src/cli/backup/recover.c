@@ -53,11 +53,10 @@ struct recover_run {
    false. */
 static bool inspect_node_files(struct recover_run *recovery, const char *flag, struct bytes value)
 {
-    struct buffer argument = {0}, problems = {0};
+    struct buffer problems = {0};
     struct config config;
     char any[] = "--id=any", *no_environment[] = {NULL};
-    buffer_append_format(&argument, "--%s=%.*s%c", flag, (int)value.size, (const char *)value.data, 0);
-    char *arguments[] = {(char *)argument.data, any};
+    char *arguments[] = {mem_format("--%s=%.*s", flag, (int)value.size, (const char *)value.data), any};
     bool good = config_load(&config, strcmp(flag, "data-dir") == 0 ? 2 : 1, arguments, no_environment, &problems);
     cli_print_error(buffer_bytes(&problems));
     if (good) {
@@ -68,7 +67,7 @@ static bool inspect_node_files(struct recover_run *recovery, const char *flag, s
         survey_read_files(&recovery->survey, &config);
     }
     config_free(&config);
-    buffer_free(&argument);
+    mem_free(arguments[0]);
     buffer_free(&problems);
     return good;
 }
@@ -424,9 +423,9 @@ static void print_recovery_text(struct recover_run *recovery)
              "authentication is enabled, `coracle member add` needs the root user.");
     }
     for (uint32_t i = 0; i < recovery->steps.count; i++) {
-        const struct recovery_step *step = &recovery->steps.items[i];
+        struct recovery_step *step = &recovery->steps.items[i];
         printf("\n%u. %s%s: %s\n", i + 1, step->machine != NULL ? "On " : "Here",
-               step->machine != NULL ? step->machine : "", (const char *)step->what.data);
+               step->machine != NULL ? step->machine : "", buffer_string(&step->what));
         print_step_commands(step, stdout);
     }
     if (!given.run) printf("\nNothing was changed.%s\n", recovery->is_local ? " Add --run to run these commands." : "");
@@ -455,8 +454,8 @@ static void print_recovery_json(struct recover_run *recovery, bool has_run)
     }
     json_append_format(&out, "],'steps':[");
     for (uint32_t i = 0; i < recovery->steps.count; i++) {
-        const struct recovery_step *step = &recovery->steps.items[i];
-        json_append_format(&out, ",{'machine':%s,'what':%s,'commands':", step->machine, (const char *)step->what.data);
+        struct recovery_step *step = &recovery->steps.items[i];
+        json_append_format(&out, ",{'machine':%s,'what':%s,'commands':", step->machine, buffer_string(&step->what));
         json_append_lines(&out, buffer_bytes(&step->commands));
         buffer_append_byte(&out, '}');
     }
@@ -468,12 +467,12 @@ static void print_recovery_json(struct recover_run *recovery, bool has_run)
 
 /* Runs exactly the commands that were printed, with `coracle` resolving to this executable. Returns false if one
    fails. */
-static bool run_step(const struct recovery_step *step, bool json)
+static bool run_step(struct recovery_step *step, bool json)
 {
     struct buffer script = {0};
     char *executable = cli_executable_path();
     int status = -1;
-    buffer_append_format(&script, "coracle() { command \"$0\" \"$@\"; }\n%s%c", (const char *)step->commands.data, 0);
+    buffer_append_format(&script, "coracle() { command \"$0\" \"$@\"; }\n%s%c", buffer_string(&step->commands), 0);
     fflush(NULL);
     pid_t child = fork();
     if (child == 0) {
@@ -488,13 +487,12 @@ static bool run_step(const struct recovery_step *step, bool json)
     return status == 0;
 }
 
-static int run_steps(const struct recovery_plan *steps, bool json)
+static int run_steps(struct recovery_plan *steps, bool json)
 {
     for (uint32_t i = 0; i < steps->count; i++) {
-        const struct recovery_step *step = &steps->items[i];
+        struct recovery_step *step = &steps->items[i];
         if (step->commands.size == 0) {
-            fprintf(json ? stderr : stdout, "\nStep %u must be done manually: %s\n", i + 1,
-                    (const char *)step->what.data);
+            fprintf(json ? stderr : stdout, "\nStep %u must be done manually: %s\n", i + 1, buffer_string(&step->what));
             continue;
         }
         fprintf(json ? stderr : stdout, "\nRunning step %u.\n", i + 1);

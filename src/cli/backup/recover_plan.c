@@ -108,11 +108,9 @@ bool preflight_read_backup(const char *path, const char *key_file, store_revisio
 
 static bool load_settings(const char *config_file, struct config *config, struct buffer *problems)
 {
-    struct buffer argument = {0};
-    buffer_append_format(&argument, "--config-file=%s%c", config_file, 0);
-    char *arguments[] = {(char *)argument.data};
+    char *arguments[] = {mem_format("--config-file=%s", config_file)};
     bool good = config_load(config, 1, arguments, environ, problems); /* the commands inherit the environment */
-    buffer_free(&argument);
+    mem_free(arguments[0]);
     return good;
 }
 
@@ -272,12 +270,6 @@ bool preflight_check_local_cluster(const struct local_cluster *cluster, const st
 
 /* ==== the steps ==== */
 
-static void nul_terminate(struct buffer *text)
-{
-    buffer_append_byte(text, '\0');
-    text->size--;
-}
-
 static void add_step(struct recovery_plan *steps, const char *machine, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 static void add_step(struct recovery_plan *steps, const char *machine, const char *format, ...)
@@ -288,7 +280,6 @@ static void add_step(struct recovery_plan *steps, const char *machine, const cha
     va_start(arguments, format);
     step->machine = machine;
     buffer_append_vformat(&step->what, format, arguments);
-    nul_terminate(&step->what);
     va_end(arguments);
 }
 
@@ -308,7 +299,6 @@ static void append_shell(struct recovery_plan *steps, const char *format, ...)
         }
     }
     va_end(arguments);
-    nul_terminate(out);
 }
 
 static void set_stamp(struct recovery_plan *steps, time_t now)
@@ -370,10 +360,9 @@ static void add_archiver_step(struct recovery_plan *steps)
 static bool has_stamped_file(const struct recovery_plan *steps, const char *directory, const char *prefix,
                              const char *suffix)
 {
-    struct buffer path = {0};
-    buffer_append_format(&path, "%s/%s-%s%s%c", directory, prefix, steps->stamp, suffix, 0);
-    bool exists = access((const char *)path.data, F_OK) == 0;
-    buffer_free(&path);
+    char *path = mem_format("%s/%s-%s%s", directory, prefix, steps->stamp, suffix);
+    bool exists = access(path, F_OK) == 0;
+    mem_free(path);
     return exists;
 }
 

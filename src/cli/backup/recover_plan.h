@@ -48,7 +48,6 @@ bool preflight_check_local_cluster(const struct local_cluster *cluster, const st
 /* Three steps per member (stop, add, start), and four more: save, restore, verify, and resume the archiver. */
 #define STEPS_MAX (3 * MEMBERS_MAX + 4)
 
-/* Both buffers are NUL-terminated; `size` excludes the NUL. */
 struct recovery_step {
     const char *machine; /* borrowed; the member on whose host to run it, or NULL for this host */
     struct buffer what;

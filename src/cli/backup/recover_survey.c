@@ -289,10 +289,9 @@ static bool survey_query_remaining(struct survey *survey, const struct remote_op
         buffer_append_format(&endpoints, "%s%s", count > 0 ? "," : "", address);
         members[count++] = sighting->member;
     }
-    buffer_append_byte(&endpoints, '\0');
     struct remote_options to_members = *options;
     remote_keep_scheme(&to_members);
-    to_members.endpoints = (const char *)endpoints.data;
+    to_members.endpoints = buffer_string(&endpoints);
     bool good = count == 0 || survey_query_endpoints(survey, &to_members, path, members);
     buffer_free(&endpoints);
     return good;

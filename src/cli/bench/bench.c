@@ -77,8 +77,7 @@ static int use_given_endpoints(const struct bench_options *options, struct bench
 {
     struct buffer problem = {0};
     out->count = client_endpoints_parse(options->remote.endpoints, CLIENT_PORT_DEFAULT, out->endpoints, &problem);
-    buffer_append_byte(&problem, '\0');
-    int exit_code = out->count > 0 ? CLI_OK : cli_fail(CLI_USAGE, "--endpoints: %s", (const char *)problem.data);
+    int exit_code = out->count > 0 ? CLI_OK : cli_fail(CLI_USAGE, "--endpoints: %s", buffer_string(&problem));
     buffer_free(&problem);
     for (uint32_t i = 0; i < out->count; i++) {
         const struct client_endpoint endpoint = out->endpoints[i];
@@ -132,9 +131,8 @@ static void read_usage(const struct bench_options *options, const struct bench_n
         client_endpoint_text(&nodes->endpoints[i], endpoint);
         buffer_append_format(&endpoints, "%s%s", i > 0 ? "," : "", endpoint);
     }
-    buffer_append_byte(&endpoints, '\0');
     struct remote_options remote = options->remote;
-    remote.endpoints = (const char *)endpoints.data;
+    remote.endpoints = buffer_string(&endpoints);
     struct node_response responses[CLIENT_ENDPOINTS_MAX];
     uint32_t count = query_nodes(&remote, "/metrics", responses);
     for (uint32_t i = 0; i < count; i++) {

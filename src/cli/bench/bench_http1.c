@@ -16,20 +16,19 @@ static void bench_http1_on_open(struct bench_load *load, struct bench_connection
     struct buffer authorization = {0};
     const char *token = load_options(load)->token;
     if (token != NULL) buffer_append_format(&authorization, "Authorization: Bearer %s\r\n", token);
-    buffer_append_byte(&authorization, '\0');
     memset(key, '0', BENCH_KEY_BYTES);
     address_format(host, sizeof host, endpoint->host, endpoint->port);
     buffer_clear(&connection->put);
     buffer_append_format(&connection->put,
                          "POST /v1/data HTTP/1.1\r\nHost: %s\r\n%sContent-Type: application/json\r\n"
                          "Content-Length: %u\r\n\r\n{\"k\":\"%s\",\"v\":\"",
-                         host, (const char *)authorization.data,
+                         host, buffer_string(&authorization),
                          (unsigned)(strlen("{\"k\":\"\",\"v\":\"\"}") + BENCH_KEY_BYTES + value_bytes), key);
     for (uint32_t i = 0; i < value_bytes; i++) buffer_append_byte(&connection->put, '.');
     buffer_append_string(&connection->put, "\"}");
     buffer_clear(&connection->get);
     buffer_append_format(&connection->get, "GET /v1/data/%s HTTP/1.1\r\nHost: %s\r\n%s\r\n", key, host,
-                         (const char *)authorization.data);
+                         buffer_string(&authorization));
     buffer_free(&authorization);
 }
 

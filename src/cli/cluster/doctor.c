@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "api/usage_report.h"
+#include "base/mem.h"
 #include "cli/backup/new_file.h"
 #include "cli/call.h"
 #include "cli/cli.h"
@@ -114,9 +115,8 @@ static bool bundle_append_nodes(struct new_file *tar, const struct remote_option
     struct buffer endpoints = {0};
     buffer_append_string(&endpoints, given->endpoints);
     append_member_endpoints(given, &endpoints);
-    buffer_append_byte(&endpoints, '\0');
     remote_keep_scheme(&options);
-    options.endpoints = (const char *)endpoints.data;
+    options.endpoints = buffer_string(&endpoints);
     bool good = bundle_append_responses(tar, &options, NODE_VIEW_PATH, "cluster.json") &&
                 bundle_append_responses(tar, &options, "/v1/findings", "findings.json") &&
                 bundle_append_responses(tar, &options, "/readyz?verbose", "readyz.txt") &&
@@ -144,16 +144,14 @@ static bool bundle_append_versions(struct new_file *tar)
 static bool bundle_append_settings(struct new_file *tar, const char *path)
 {
     struct config config;
-    struct buffer argument = {0}, problems = {0};
-    buffer_append_format(&argument, "--config-file=%s", path);
-    buffer_append_byte(&argument, '\0');
-    char *arguments[] = {(char *)argument.data}, *no_environment[] = {NULL};
+    struct buffer problems = {0};
+    char *arguments[] = {mem_format("--config-file=%s", path)}, *no_environment[] = {NULL};
     bool valid = config_load(&config, 1, arguments, no_environment, &problems);
     if (!valid) buffer_append_string(&config.given, "(this file has errors; run `coracle serve --check`)\n");
     bool good = tar_append_file(tar, "", "settings.txt", buffer_bytes(&config.given));
     config_free(&config);
     buffer_free(&problems);
-    buffer_free(&argument);
+    mem_free(arguments[0]);
     return good;
 }
 

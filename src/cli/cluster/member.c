@@ -186,8 +186,7 @@ static bool generate_join_token(const json_t *now, struct buffer *body, char tok
     struct public_key public = os_keys.public_of(&credential.key);
     struct buffer text = {0};
     base64_encode(bytes_of(public.bytes, KEY_BYTES), &text);
-    buffer_append_byte(&text, '\0');
-    json_append_format(body, ",'token_key':%s,'token_ends':%ld", (const char *)text.data,
+    json_append_format(body, ",'token_key':%s,'token_ends':%ld", buffer_string(&text),
                        (long)time(NULL) + TOKEN_SECONDS);
     buffer_free(&text);
     return true;

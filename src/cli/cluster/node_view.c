@@ -25,10 +25,7 @@ struct node_query {
 
 static char *copy_as_string(struct bytes text)
 {
-    char *copy = mem_alloc(text.size + 1);
-    if (text.size > 0) memcpy(copy, text.data, text.size);
-    copy[text.size] = '\0';
-    return copy;
+    return mem_format("%.*s", (int)text.size, text.size > 0 ? (const char *)text.data : "");
 }
 
 static void query_nodes_on_response(void *user, struct bytes body)

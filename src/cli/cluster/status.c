@@ -34,8 +34,7 @@ static void query_member_views(const struct remote_options *options, const struc
         buffer_append_format(&endpoints, "%s%s", count > 0 ? "," : "", view->members[i].api_address);
         members[count++] = i;
     }
-    buffer_append_byte(&endpoints, '\0');
-    to_members.endpoints = (const char *)endpoints.data;
+    to_members.endpoints = buffer_string(&endpoints);
     if (to_members.timeout_ms > MEMBERS_TIMEOUT_MS) to_members.timeout_ms = MEMBERS_TIMEOUT_MS;
     struct node_response responses[CLIENT_ENDPOINTS_MAX];
     if (count > 0) count = query_nodes(&to_members, NODE_VIEW_PATH, responses);

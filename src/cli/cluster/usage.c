@@ -81,9 +81,7 @@ static int run_usage(struct call_run *run)
     buffer_append_for_url(&path, bytes_of_string(separator));
     buffer_append_string(&path, "&prefix=");
     if (run->argument_count > 0) buffer_append_for_url(&path, bytes_of_string(run->arguments[0]));
-    buffer_append_byte(&path, '\0');
-    const json_t *response =
-        session_call_json(run->session, "GET", (const char *)path.data, "", "largest", &run->arena);
+    const json_t *response = session_call_json(run->session, "GET", buffer_string(&path), "", "largest", &run->arena);
     buffer_free(&path);
     if (response == NULL) return remote_fail(run->session, NULL);
     if (run->remote.json) {

@@ -206,11 +206,8 @@ static bool etcd_has_https(const struct member_urls *urls)
 /* Returns the value of --data-dir, or its default; owned by the caller. */
 static char *etcd_data_directory(const struct etcd_given *given)
 {
-    struct buffer path = {0};
-    buffer_append_string(&path, etcd_value_or(given, FLAG_DATA_DIR, etcd_value_or(given, FLAG_NAME, "default")));
-    if (given->values[FLAG_DATA_DIR] == NULL) buffer_append_string(&path, ".etcd");
-    buffer_append_byte(&path, '\0');
-    return (char *)path.data;
+    if (given->values[FLAG_DATA_DIR] != NULL) return mem_copy_string(given->values[FLAG_DATA_DIR]);
+    return mem_format("%s.etcd", etcd_value_or(given, FLAG_NAME, "default"));
 }
 
 /* ---- URLs ---- */
@@ -337,9 +334,8 @@ static void discover_members(struct etcd_given *given, struct configuration *out
     struct buffer why = {0};
     read_srv_records(given, true, out, &why);
     read_srv_records(given, false, out, &why);
-    buffer_append_byte(&why, '\0');
     if (out->count == 0) {
-        etcd_add_problem(given, FLAG_SRV, (const char *)why.data,
+        etcd_add_problem(given, FLAG_SRV, buffer_string(&why),
                          "create SRV records for _etcd-server._tcp or _etcd-server-ssl._tcp in that domain, or use "
                          "--initial-cluster");
     }
@@ -518,10 +514,7 @@ struct serve_arguments {
 
 static void forward_flag(struct serve_arguments *arguments, const char *flag, const char *value)
 {
-    struct buffer text = {0};
-    buffer_append_format(&text, "--%s=%s", flag, value);
-    buffer_append_byte(&text, '\0');
-    arguments->items[arguments->count++] = (char *)text.data;
+    arguments->items[arguments->count++] = mem_format("--%s=%s", flag, value);
 }
 
 /* Translates the few values whose syntax or meaning differs between etcd and Coracle. The result may point to
@@ -703,8 +696,7 @@ static bool redirect_log(struct etcd_given *given)
     const char *outputs = etcd_value_or(given, FLAG_LOG_OUTPUTS, "default");
     struct bytes output = {0};
     etcd_next_part(&outputs, &output);
-    char *path = mem_alloc(output.size + 1);
-    snprintf(path, output.size + 1, "%s", (const char *)output.data);
+    char *path = mem_format("%.*s", (int)output.size, (const char *)output.data);
     bool good = true;
     if (strcmp(path, "stdout") == 0) {
         good = dup2(STDOUT_FILENO, STDERR_FILENO) >= 0;
@@ -742,8 +734,7 @@ static int etcd_run_or_restore(struct etcd_given *given, const char *backup, boo
     if (given->warnings.size > 0) buffer_append(&config.warnings, given->warnings.data, given->warnings.size);
     if (backup == NULL) etcd_cluster_check(given, &config, &members, &listen);
     if (given->problems.size + problems.size == 0) config_check_paths(&config, &problems);
-    buffer_append_byte(&problems, '\0');
-    append_with_origins(given, (const char *)problems.data, &given->problems);
+    append_with_origins(given, buffer_string(&problems), &given->problems);
     int exit_code = CLI_USAGE;
     if (given->problems.size > 0 || (backup == NULL && !redirect_log(given))) {
         cli_print_error(buffer_bytes(&given->problems));
@@ -768,9 +759,7 @@ static char **with_two_dashes(int argument_count, char **arguments)
     for (int i = 0; i < argument_count; i++) {
         const char *argument = arguments[i];
         bool one_dash = argument[0] == '-' && argument[1] >= 'a' && argument[1] <= 'z' && argument[2] != '\0';
-        size_t size = strlen(argument) + 2;
-        changed[i] = mem_alloc(size);
-        snprintf(changed[i], size, "%s%s", one_dash ? "-" : "", argument);
+        changed[i] = mem_format("%s%s", one_dash ? "-" : "", argument);
     }
     return changed;
 }

@@ -77,9 +77,7 @@ char **ctl_with_variables(struct arena *arena, int *count, char **arguments)
         if (value != NULL && value[0] != '\0') {
             buffer_clear(&text);
             buffer_append_format(&text, "--%s=%s", name, value);
-            buffer_append_byte(&text, '\0');
-            all[all_count] = arena_alloc(arena, text.size);
-            memcpy(all[all_count++], text.data, text.size);
+            all[all_count++] = arena_copy(arena, text.data, text.size);
         }
         buffer_free(&text);
     }
@@ -124,11 +122,8 @@ static bool ctl_discover_endpoints(struct arena *arena)
         }
     }
     if (found.size == 0) return false;
-    char *endpoints = arena_alloc(arena, found.size + 1);
-    memcpy(endpoints, found.data, found.size);
-    endpoints[found.size] = '\0';
+    given.endpoints = arena_copy(arena, found.data, found.size);
     buffer_free(&found);
-    given.endpoints = endpoints;
     return true;
 }
 
@@ -174,9 +169,7 @@ void ctl_add_cell(struct ctl_cells *cells, const char *format, ...)
     va_start(arguments, format);
     buffer_append_vformat(&text, format, arguments);
     va_end(arguments);
-    buffer_append_byte(&text, '\0');
-    char *cell = arena_alloc(&cells->arena, text.size);
-    memcpy(cell, text.data, text.size);
+    char *cell = arena_copy(&cells->arena, text.data, text.size);
     buffer_append(&cells->cells, &cell, sizeof cell);
     buffer_free(&text);
 }

@@ -72,10 +72,8 @@ static bool endpoints_begin(struct endpoint_iterator *iterator, struct call_run 
     struct buffer endpoints = {0};
     if (!find_endpoints(run, &endpoints)) return false;
     run->remote.secured = remote_is_secured(&run->remote); /* also for addresses without a scheme */
-    char *copy = arena_alloc(&run->arena, endpoints.size);
-    if (endpoints.size > 0) memcpy(copy, endpoints.data, endpoints.size);
-    iterator->endpoints = copy;
-    iterator->end = copy + endpoints.size;
+    iterator->endpoints = arena_copy(&run->arena, endpoints.data, endpoints.size);
+    iterator->end = iterator->endpoints + endpoints.size;
     buffer_free(&endpoints);
     return true;
 }
@@ -212,8 +210,7 @@ static int endpoint_health(struct call_run *run)
         check_endpoint_health(run, &why);
         format_duration(session_now(run->session) - begin, took);
         if (why.size > 0) run->exit_code = CTL_FAILED;
-        buffer_append_byte(&why, '\0');
-        append_health(&iterator, took, (const char *)why.data);
+        append_health(&iterator, took, buffer_string(&why));
         buffer_free(&why);
     }
     return endpoints_finish(&iterator) == CTL_FAILED ? cli_fail(CTL_FAILED, "unhealthy cluster") : run->exit_code;

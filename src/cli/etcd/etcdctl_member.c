@@ -68,8 +68,7 @@ static size_t split_urls(struct call_run *run, char ***out)
         return 0;
     }
     size_t size = strlen(peer_urls) + 1, count = 1;
-    char *text = arena_alloc(&run->arena, size);
-    memcpy(text, peer_urls, size);
+    char *text = arena_copy(&run->arena, peer_urls, size);
     for (size_t i = 0; i < size; i++) count += text[i] == ',';
     *out = arena_alloc(&run->arena, count * sizeof **out);
     for (size_t i = 0; i < count; i++) {

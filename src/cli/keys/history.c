@@ -43,8 +43,7 @@ void history_append_path(struct call_run *run, struct bytes key, bool is_prefix,
 const json_t *history_query(struct call_run *run, struct bytes path, struct arena *arena)
 {
     if (!call_connect(run, false)) return NULL;
-    char *terminated = memcpy(arena_alloc(arena, path.size + 1), path.data, path.size);
-    terminated[path.size] = '\0';
+    const char *terminated = arena_copy(arena, path.data, path.size);
     const json_t *page = session_call_json(run->session, "GET", terminated, "", "changes", arena);
     if (page == NULL) {
         call_fail(run);
@@ -452,10 +451,9 @@ static store_revision writers_query_members_once(struct writers *writers, const 
             writers_skip_member(writers, i, &writers->unreachable);
         }
     }
-    buffer_append_byte(&endpoints, '\0');
     struct remote_options options = writers->run->remote;
     remote_keep_scheme(&options);
-    options.endpoints = (const char *)endpoints.data;
+    options.endpoints = buffer_string(&endpoints);
     if (options.timeout_ms > MEMBERS_TIMEOUT_MS) options.timeout_ms = MEMBERS_TIMEOUT_MS;
     struct node_response responses[CLIENT_ENDPOINTS_MAX];
     count = count > 0 && !writers->is_denied ? query_nodes(&options, path, responses) : 0;

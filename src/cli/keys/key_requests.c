@@ -49,8 +49,7 @@ bool range_read(const struct range_options *options, const char *const *keys, si
     } else if (last != NULL) {
         buffer_append_string(&text, last);
     }
-    *end = (ProtobufCBinaryData){.len = text.size, .data = arena_alloc(arena, text.size)};
-    if (text.size > 0) memcpy(end->data, text.data, text.size);
+    *end = proto_binary(bytes_of(arena_copy(arena, text.data, text.size), text.size));
     buffer_free(&text);
     if (key->len == 0) *key = proto_binary(bytes_of("", 1)); /* the first possible key */
     return true;

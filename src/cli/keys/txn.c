@@ -290,10 +290,7 @@ static char *txn_next_line(struct txn_text_parser *parser, struct bytes *text)
     *text = bytes_of(text->data + taken, text->size - taken);
     while (size > 0 && txn_is_space(*at)) at++, size--;
     while (size > 0 && txn_is_space(at[size - 1])) size--;
-    char *line = arena_alloc(parser->arena, size + 1);
-    memcpy(line, at, size);
-    line[size] = '\0';
-    return line;
+    return arena_copy(parser->arena, at, size);
 }
 
 Etcdserverpb__TxnRequest *txn_text_read(struct bytes text, struct arena *arena, struct buffer *problem)

@@ -32,11 +32,7 @@ static const char *event_type_name(const Mvccpb__Event *event)
 
 static char *format_variable(const char *name, struct bytes value)
 {
-    struct buffer text = {0};
-    buffer_append_format(&text, "%s=", name);
-    buffer_append(&text, value.data, value.size);
-    buffer_append_byte(&text, '\0');
-    return (char *)text.data;
+    return mem_format("%s=%.*s", name, (int)value.size, value.size > 0 ? (const char *)value.data : "");
 }
 
 /* Returns NAME="VALUE" with a quoted value, as etcdctl sets it. The caller frees the result. */

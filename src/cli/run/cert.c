@@ -127,12 +127,9 @@ static char *find_sibling_file(const char *path, const char *from, const char *t
 {
     size_t size = strlen(path), from_size = strlen(from);
     if (size <= from_size || strcmp(path + size - from_size, from) != 0) return NULL;
-    struct buffer other = {0};
-    buffer_append(&other, path, size - from_size);
-    buffer_append_string(&other, to);
-    buffer_append_byte(&other, '\0');
-    if (access((const char *)other.data, R_OK) == 0) return (char *)other.data;
-    buffer_free(&other);
+    char *other = mem_format("%.*s%s", (int)(size - from_size), path, to);
+    if (access(other, R_OK) == 0) return other;
+    mem_free(other);
     return NULL;
 }
 

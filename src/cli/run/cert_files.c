@@ -13,10 +13,7 @@
 
 char *cert_files_path(const char *directory, const char *name, const char *extension)
 {
-    struct buffer path = {0};
-    buffer_append_format(&path, "%s/%s%s", directory, name, extension);
-    buffer_append_byte(&path, '\0');
-    return (char *)path.data;
+    return mem_format("%s/%s%s", directory, name, extension);
 }
 
 void cert_result_free(struct cert_result *result)

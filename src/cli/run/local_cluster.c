@@ -38,11 +38,7 @@ const char *local_cluster_default_directory(void)
 
 char *local_cluster_path(const char *directory, const char *first, const char *second)
 {
-    struct buffer path = {0};
-    buffer_append_format(&path, "%s/%s", directory, first);
-    if (second != NULL) buffer_append_format(&path, "/%s", second);
-    buffer_append_byte(&path, '\0');
-    return (char *)path.data;
+    return second != NULL ? mem_format("%s/%s/%s", directory, first, second) : mem_format("%s/%s", directory, first);
 }
 
 static bool create_cluster_directory(const char *path)
@@ -131,10 +127,7 @@ static bool create_certificates(const char *directory, const struct configuratio
 
 static char *certificate_path(const char *directory, const char *name, const char *extension)
 {
-    char *certificates = local_cluster_path(directory, CERTIFICATES, NULL);
-    char *path = cert_files_path(certificates, name, extension);
-    mem_free(certificates);
-    return path;
+    return mem_format("%s/" CERTIFICATES "/%s%s", directory, name, extension);
 }
 
 /* Appends the settings for mutual TLS on both ports to `node`, an unfinished JSON object. */

@@ -935,7 +935,7 @@ class Bench:
         sys.path.insert(0, os.path.join(ROOT, "test", "e2e"))
         import cluster as e2e
 
-        if not e2e.long_cables_work():
+        if not e2e.link_delay_works():
             self.say("far: network namespaces can't be made here, skipped")
             return
         count = 20 if self.options.quick else 100
@@ -957,7 +957,7 @@ class Bench:
                 raise SystemExit(f"bench/run.py: {response}")
 
         with e2e.Network(4) as network, e2e.Cluster(3, network=network) as cluster:
-            network.move_away(3, 0.1)
+            network.add_link_delay(3, 0.1)
             cluster.start().wait_until_writable()
             leader = cluster.wait_for_leader()
             with leader.client() as near:

@@ -159,7 +159,7 @@ class Nemesis:
             self.aim(self.rng.choice(nodes))
         for node in nodes:
             node.assert_alive()
-            node.told_to_end = True
+            node.exit_expected = True
             node.process.kill()
         if loss:
             for node in nodes:
@@ -268,7 +268,7 @@ class Nemesis:
         part = self.rng.choice(("", "/log/", "/snapshot/", "/state"))
         before, log_bytes = node.disk.stats()[f"failed_{call}"], len(node.log())
         node.assert_alive()
-        node.told_to_end = True
+        node.exit_expected = True
         node.disk.command("fail", call, 1, *([part] if part else []))
         self.tell(f"{call} of {node.name}{part} shall fail")
         deadline = time.monotonic() + ERROR_WAIT_S
@@ -277,7 +277,7 @@ class Nemesis:
         if node.disk.stats()[f"failed_{call}"] == before:
             node.disk.command("fail", call, 0)
             if node.disk.stats()[f"failed_{call}"] == before:
-                node.told_to_end = False
+                node.exit_expected = False
                 node.assert_alive()
                 self.done["errors nobody met"] += 1
                 return
@@ -293,7 +293,7 @@ class Nemesis:
             raise Broken(f"{node.name} goes on after a failed {call}\n{node.tail()}") from None
         said = node.log().encode()[log_bytes:].decode(errors="replace")
         if code != 1:
-            raise e2e.EndedByItself(f"{node.name} ended with exit code {code}, not 1, after a failed {call}\n{node.tail()}")
+            raise e2e.UnexpectedExit(f"{node.name} ended with exit code {code}, not 1, after a failed {call}\n{node.tail()}")
         if "Input/output error" not in said or str(node.disk.mount) not in said:
             raise Broken(f"{node.name} doesn't say which file's {call} failed\n{node.tail()}")
 
@@ -388,7 +388,7 @@ class Nemesis:
         e2e.wait_until(lambda: wiped.assert_alive() or is_listening(wiped), f"{wiped.name} listens")
         deadline = time.monotonic() + 2 * ROUND_S
         while time.monotonic() < deadline:
-            if e2e.takes_a_write(wiped):
+            if e2e.accepts_write(wiped):
                 raise Broken(f"{wiped.name} is wiped, and took a write with only the witness beside it\n{wiped.tail()}")
             time.sleep(0.1)
 

@@ -353,7 +353,7 @@ def shown(value):
 def code_of(error):
     if isinstance(error, e2e.TimedOut):
         return LIVENESS
-    if isinstance(error, (e2e.EndedByItself, lossy.DiskFailed)):
+    if isinstance(error, (e2e.UnexpectedExit, lossy.DiskFailed)):
         return CRASH
     if isinstance(error, AssertionError) and "Sanitizer" in str(error):
         return CRASH

@@ -127,7 +127,7 @@ class Archiver:
         now = time.time() + 0.001
         return self.wait_until(lambda: self.metric("safe_timestamp_seconds") >= now, "the changes are safe")
 
-    def wait_for_copies(self, count):
+    def wait_for_base_backups(self, count):
         return self.wait_until(lambda: self.log().count("made a full copy") >= count, f"{count} full copies are made")
 
     def stop(self):

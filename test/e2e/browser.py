@@ -100,6 +100,6 @@ class Browser:
         entries = self._call("POST", "/se/log", {"type": "browser"})
         return [entry["message"] for entry in entries if entry["level"] == "SEVERE" and "Failed to load resource" not in entry["message"]]
 
-    def save_picture(self, path):
+    def save_screenshot(self, path):
         with open(path, "wb") as out:
             out.write(base64.b64decode(self._call("GET", "/screenshot")))

@@ -58,7 +58,7 @@ class TimedOut(AssertionError):
     """A wait has reached its limit."""
 
 
-class EndedByItself(AssertionError):
+class UnexpectedExit(AssertionError):
     """A node ended although no test ended it."""
 
 
@@ -242,7 +242,7 @@ def _clean_up():
             process.kill()
 
 
-def ends_with_test(process):
+def kill_at_exit(process):
     """Ends the process after the test, even if the test is interrupted and unittest cleans nothing up."""
     _processes[:] = [one for one in _processes if one.poll() is None] + [process]
 
@@ -269,7 +269,7 @@ class Node:
         self.tls = None  # for clients: an ssl.SSLContext, or None
         self.user = None  # the clients' user: "NAME:PASSWORD", or None
         self.process = None
-        self.paused = self.told_to_end = False
+        self.paused = self.exit_expected = False
         self.directory.mkdir(parents=True, exist_ok=True)
 
     def command(self):
@@ -277,7 +277,7 @@ class Node:
 
     def start(self):
         assert not self.running(), f"{self.name} runs already"
-        self.paused = self.told_to_end = False
+        self.paused = self.exit_expected = False
         with open(self.log_file, "ab") as log:
             self.process = subprocess.Popen(
                 self.command(),
@@ -286,19 +286,19 @@ class Node:
                 stderr=log,
                 env={**clean_environment(), **self.environment},
             )
-        ends_with_test(self.process)
+        kill_at_exit(self.process)
 
     def running(self):
         return self.process is not None and self.process.poll() is None
 
     def assert_alive(self):
         """Fails if the node has ended by itself."""
-        if self.process is not None and self.process.poll() is not None and not self.told_to_end:
-            raise EndedByItself(f"{self.name} ended by itself with exit code {self.process.returncode}\n{self.tail()}")
+        if self.process is not None and self.process.poll() is not None and not self.exit_expected:
+            raise UnexpectedExit(f"{self.name} ended by itself with exit code {self.process.returncode}\n{self.tail()}")
 
     def kill(self):
         self.assert_alive()
-        self.told_to_end = True
+        self.exit_expected = True
         self.process.kill()
         self.process.wait()
 
@@ -315,7 +315,7 @@ class Node:
     def stop(self, seconds=WAIT_S):
         """Sends SIGTERM. Returns the exit code."""
         self.resume()
-        self.told_to_end = True
+        self.exit_expected = True
         self.process.terminate()
         return self.process.wait(timeout=seconds)
 
@@ -323,7 +323,7 @@ class Node:
         return self.process.wait(timeout=seconds)
 
     def end(self):
-        self.told_to_end = True
+        self.exit_expected = True
         if COVERAGE and self.running():
             with contextlib.suppress(subprocess.TimeoutExpired):
                 self.stop(seconds=5)
@@ -420,7 +420,7 @@ def run(*command):
     return result.stdout
 
 
-def takes_a_write(node):
+def accepts_write(node):
     node.assert_alive()
     try:
         return node.request("POST", "/v1/data", {"k": "are-you-there", "v": "yes"}).status == 200
@@ -430,7 +430,7 @@ def takes_a_write(node):
 
 def wait_until_writable(node):
     """Waits until a write through `node` succeeds."""
-    wait_until(lambda: takes_a_write(node), f"a write through {node.name}")
+    wait_until(lambda: accepts_write(node), f"a write through {node.name}")
 
 
 def wait_until_equal(nodes):
@@ -452,7 +452,7 @@ def wait_until_equal(nodes):
     return statuses
 
 
-class Between(threading.Thread):
+class Interceptor(threading.Thread):
     """Passes a client's connection on to a node. When the client calls a method of gRPC, `act(client, server, data)` is called
     with both connections. `data` has the call, and goes on to the node if it returns True."""
 
@@ -633,8 +633,8 @@ def _carry_late(one, other, delay_s):
                 os.write(target, frame)
 
 
-def long_cables_work():
-    """Returns True if Network.move_away can be used."""
+def link_delay_works():
+    """Returns True if Network.add_link_delay can be used."""
     return namespaces_work() and os.access("/dev/net/tun", os.R_OK | os.W_OK)
 
 
@@ -703,7 +703,7 @@ class Network:
     def prefix(self, i):
         return ["ip", "netns", "exec", self.names[i]]
 
-    def move_away(self, i, round_trip_s):
+    def add_link_delay(self, i, round_trip_s):
         """Gives node i a long cable to the other nodes. Its clients stay near it. Not every kernel has netem, so a process
         carries the frames."""
         port, name, inner = self._port("p", i), self.names[i], self._port("f", i)

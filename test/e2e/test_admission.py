@@ -49,7 +49,7 @@ class AdmissionCase(e2e.TestCase):
     def begin(self, secret=None, size=3, settings=FAST):
         self.machines = Machines(self, 6, {**settings, **({"cluster-secret-file": self.secret_file(secret)} if secret else {})})
         self.attacker = peer.Attacker(self.directory() / "certificates")
-        return self.machines.found(size)
+        return self.machines.bootstrap(size)
 
     def secret_file(self, secret):
         path = self.directory() / "secret"
@@ -137,7 +137,7 @@ class AttackTest(AdmissionCase):
 
         victim.start()
         rounds = 0
-        while rounds < 3 or not e2e.takes_a_write(victim):
+        while rounds < 3 or not e2e.accepts_write(victim):
             with contextlib.suppress(ConnectionError):
                 for frames, authenticates in ((frames, flag) for frames in attacks for flag in (False, True)):
                     with self.attacker.dial(victim) as link:

@@ -41,7 +41,7 @@ class ArchiveTest(archiver.TestCase):
     def test_a_mistake_is_read_taken_back_and_restored(self):
         self.start()
         put(self.node, "app/old", "from the full copy")
-        writer = self.archiver().wait_for_copies(1)
+        writer = self.archiver().wait_for_base_backups(1)
         lease = call(self.node, "lease/grant", {"TTL": 777})["ID"]
         put(self.node, "app/leased", lease=lease)
         puts = [{"request_put": {"key": encoded(f"app/many/{i:03}"), "value": encoded("x" * i)}} for i in range(100)]
@@ -79,7 +79,7 @@ class ArchiveTest(archiver.TestCase):
 
     def test_members_that_are_restored_one_by_one_form_a_cluster(self):
         self.start(3)
-        writer = self.archiver("--copy-every=1s").wait_for_copies(1)
+        writer = self.archiver("--copy-every=1s").wait_for_base_backups(1)
         self.nodes.wait_for_leader().kill()
         self.nodes.wait_until_writable()
         node = self.nodes.wait_for_leader()
@@ -97,7 +97,7 @@ class ArchiveTest(archiver.TestCase):
 
     def test_the_archiver_leaves_a_node_that_hangs(self):
         self.start(3)
-        writer = self.archiver().wait_for_copies(1)
+        writer = self.archiver().wait_for_base_backups(1)
         for node in self.nodes.nodes:
             node.pause()
             other = self.nodes.wait_for_leader([n for n in self.nodes.nodes if n is not node])
@@ -109,7 +109,7 @@ class ArchiveTest(archiver.TestCase):
 
     def test_changes_that_were_caught_up_on_have_no_time(self):
         self.start()
-        self.archiver().wait_for_copies(1).wait_until_safe().end()
+        self.archiver().wait_for_base_backups(1).wait_until_safe().end()
         revision = put(self.node, "unseen")
         time.sleep(10)
         moment = next_second()
@@ -123,12 +123,12 @@ class ArchiveTest(archiver.TestCase):
 
     def test_a_compaction_leaves_a_gap(self):
         self.start()
-        writer = self.archiver().wait_for_copies(1)
+        writer = self.archiver().wait_for_base_backups(1)
         seen = put(self.node, "seen")
         writer.wait_until_safe().stop()
         lost = put(self.node, "lost")
         self.command("compact", put(self.node, "last"))
-        self.archiver().wait_for_copies(1).stop()
+        self.archiver().wait_for_base_backups(1).stop()
         first, second = self.check(self.target)["spans"]
         self.assertEqual((first["last_revision"], second["first_revision"]), (seen, lost + 1))
         self.assertIn("compacted", second["gap_before"])
@@ -141,7 +141,7 @@ class ArchiveTest(archiver.TestCase):
         shutil.copytree(self.node.data_dir, self.node.directory / "old")
         self.node.start()
         self.nodes.wait_until_writable()
-        writer = self.archiver().wait_for_copies(1)
+        writer = self.archiver().wait_for_base_backups(1)
         revision = put(self.node, "first past")
         writer.wait_until_safe().stop()
         self.node.stop()
@@ -152,17 +152,17 @@ class ArchiveTest(archiver.TestCase):
         for i in range(10):
             put(self.node, f"second past {i}")
         self.assertRegex(self.archiver().wait_for_failure(), "was restored or wiped since.*--new-timeline=2")
-        self.archiver("--new-timeline=2").wait_for_copies(1).stop()
+        self.archiver("--new-timeline=2").wait_for_base_backups(1).stop()
         self.assertIn("was restored", self.check(self.target)["spans"][1]["gap_before"])
         self.assertEqual(contents(self.restored(self.target)), contents(self.node))
         self.assertIn("state of timeline 1", self.restore_says(f"--revision={revision}"))
 
     def test_a_change_of_users_causes_a_full_copy(self):
         self.start()
-        writer = self.archiver().wait_for_copies(1)
+        writer = self.archiver().wait_for_base_backups(1)
         moment = next_second()
         self.command("role", "add", "reader")
-        writer.wait_for_copies(2).stop()
+        writer.wait_for_base_backups(2).stop()
         # The question that found the change has also told the node about the archive.
         said = e2e.coracle("doctor", f"--endpoints={self.endpoints}").stdout
         self.assertIn("The archive has", said)
@@ -179,7 +179,7 @@ class ArchiveTest(archiver.TestCase):
         stranger.wait_until(lambda: stranger.metric("errors_total") > 0, "an archiver without a user fails").stop()
         self.assertEqual(self.files("changes"), [])
         self.assertNotIn("archive", e2e.coracle("doctor", f"--endpoints={self.endpoints}", "--user=root:secret").stdout)
-        writer = self.archiver("--user=root:secret").wait_for_copies(1)
+        writer = self.archiver("--user=root:secret").wait_for_base_backups(1)
         self.command("put", "key", "value", "--user=root:secret")
         writer.wait_until_safe().stop()
         get = ("get", "key", f"--endpoints={self.restored(self.target).endpoint()}")
@@ -188,7 +188,7 @@ class ArchiveTest(archiver.TestCase):
 
     def test_changes_wait_in_the_cluster_while_the_target_is_away(self):
         self.start()
-        writer = self.archiver().wait_for_copies(1)
+        writer = self.archiver().wait_for_base_backups(1)
         away = self.target.rename(self.target.with_name("away"))
         self.target.write_text("no directory")
         put(self.node, "first")
@@ -205,7 +205,7 @@ class ArchiveTest(archiver.TestCase):
 
     def test_a_paused_archiver_is_replaced_and_does_no_harm(self):
         self.start()
-        first = self.archiver().wait_for_copies(1).wait_until_safe()
+        first = self.archiver().wait_for_base_backups(1).wait_until_safe()
         first.process.send_signal(signal.SIGSTOP)
         # The second one also removes the number that the first one will write next.
         paused_at = self.files("changes")[-1]
@@ -227,7 +227,7 @@ class ArchiveTest(archiver.TestCase):
 
     def test_damage_is_named_with_the_newest_whole_moment(self):
         self.start()
-        writer = self.archiver().wait_for_copies(1)
+        writer = self.archiver().wait_for_base_backups(1)
         whole = put(self.node, "whole")
         writer.wait_until_safe()
         put(self.node, "in the damaged file")
@@ -257,14 +257,14 @@ class ArchiveTest(archiver.TestCase):
         middle.unlink()
         self.assertEqual(contents(self.restored(self.target, f"--revision={whole}")), contents(self.node, whole))
         self.files("changes")[-1].unlink()
-        self.archiver().wait_for_copies(1).stop()
+        self.archiver().wait_for_base_backups(1).stop()
         self.assertEqual(contents(self.restored(self.target)), contents(self.node))
 
     def test_an_older_copy_stands_in_for_a_damaged_one(self):
         self.start()
-        writer = self.archiver("--copy-every=1s").wait_for_copies(1)
+        writer = self.archiver("--copy-every=1s").wait_for_base_backups(1)
         put(self.node, "key")
-        writer.wait_for_copies(2).wait_until_safe().stop()
+        writer.wait_for_base_backups(2).wait_until_safe().stop()
         for file in self.files("copy")[1:]:
             file.unlink()
         self.assertEqual(contents(self.restored(self.target)), contents(self.node))
@@ -273,7 +273,7 @@ class ArchiveTest(archiver.TestCase):
         self.start()
         for i in range(4):
             put(self.node, f"slow to read {i}", "x" * 1000000)
-        self.archiver().wait_for_copies(1).stop()
+        self.archiver().wait_for_base_backups(1).stop()
         old = self.files("changes")[-1]
 
         def pause_while_it_reads():
@@ -300,9 +300,9 @@ class ArchiveTest(archiver.TestCase):
 
     def test_a_lost_full_copy_is_made_again(self):
         self.start()
-        self.archiver().wait_for_copies(1).stop()
+        self.archiver().wait_for_base_backups(1).stop()
         self.files("copy")[0].unlink()
-        writer = self.archiver().wait_for_copies(1)
+        writer = self.archiver().wait_for_base_backups(1)
         shutil.rmtree(self.target, ignore_errors=True)
         self.target.mkdir(exist_ok=True)
         writer.wait_until(lambda: put(self.node, "key") and writer.log().count("made a full copy") > 1, "a new copy is made")
@@ -323,13 +323,13 @@ class ArchiveTest(archiver.TestCase):
 
     def test_a_restore_names_the_users_and_leases_that_it_lacks(self):
         self.start()
-        self.archiver().wait_for_copies(1).stop()
+        self.archiver().wait_for_base_backups(1).stop()
         self.assertEqual(self.restore_says(), "")
         lease = call(self.node, "lease/grant", {"TTL": 777})["ID"]
         revision = put(self.node, "leased", lease=lease)
         call(self.node, "lease/revoke", {"ID": lease})
         self.command("role", "add", "reader")
-        self.archiver().wait_for_copies(1).wait_until_safe().stop()
+        self.archiver().wait_for_base_backups(1).wait_until_safe().stop()
         self.assertEqual(self.restore_says(), "")
         self.assertIn("lacks the TTL of 1 lease", self.restore_says(f"--revision={revision}"))
         self.files("copy")[-1].unlink()

@@ -89,7 +89,7 @@ class ArchiveTest(e2e.TestCase):
         command = [e2e.BINARY, "archive", TARGET, f"--key-file={self.key}", f"--endpoints={self.source.endpoints()}", *flags]
         with open(self.log, "ab") as log:
             self.archiver = subprocess.Popen(command, stderr=log, env={**e2e.clean_environment(), **self.front.environment})
-        e2e.ends_with_test(self.archiver)
+        e2e.kill_at_exit(self.archiver)
 
     def kill_archiver(self):
         self.assertIsNone(self.archiver.poll(), self.log.read_text()[-4000:])

@@ -51,7 +51,7 @@ class SafetyTest(archiver.TestCase):
         self.assert_restores_the_cluster()
 
     def test_a_restored_cluster_continues_as_a_new_timeline(self):
-        writer = self.archiver().wait_for_copies(1)
+        writer = self.archiver().wait_for_base_backups(1)
         self.save(writer, "app/key", "good")
         good = self.save(writer, "other")
         self.save(writer, "app/key", "mistake")
@@ -100,7 +100,7 @@ class SafetyTest(archiver.TestCase):
         self.assertIn("has the keys of cluster", done.stderr)
 
     def test_stray_files_hide_nothing(self):
-        self.archiver().wait_for_copies(1).stop()
+        self.archiver().wait_for_base_backups(1).stop()
         for name in ("end-999999999999", "changes-000000777777", "merged-000000000900-000000000901", f"copy-000000888888-{'0' * 16}"):
             (self.target / name).touch()
         self.save(self.archiver(), "key")
@@ -130,12 +130,12 @@ class SafetyTest(archiver.TestCase):
         self.assertTrue(span["first_revision"] <= first and span["last_revision"] == last, span)
 
     def test_a_corrupt_file_is_found_by_reading_back(self):
-        writer = self.archiver().wait_for_copies(1)
+        writer = self.archiver().wait_for_base_backups(1)
         self.save(writer, "first")
         rotten = max(self.target.glob("changes-*"))
         self.save(writer, "second")
         rotten.write_bytes(bytes(rotten.stat().st_size))
-        writer.wait_for_copies(2).wait_until_safe().stop()
+        writer.wait_for_base_backups(2).wait_until_safe().stop()
         self.assertIn(rotten.name, writer.log())
         self.assert_restores_the_cluster()
 
@@ -168,7 +168,7 @@ class SafetyTest(archiver.TestCase):
     @unittest.skipIf(e2e.SANITIZED, "libfaketime doesn't work with sanitizers")
     def test_wrong_clocks_remove_nothing_and_give_no_wrong_state(self):
         clock = Clock(self)
-        writer = self.archiver(environment=clock.environment).wait_for_copies(1)
+        writer = self.archiver(environment=clock.environment).wait_for_base_backups(1)
         self.save(writer, "key", "first")
         right = next_second()
         time.sleep(1)
@@ -176,14 +176,14 @@ class SafetyTest(archiver.TestCase):
         files = list(self.target.glob("c*"))
 
         clock.set(-400 * DAY_S)
-        writer.wait_for_copies(2)
+        writer.wait_for_base_backups(2)
         time.sleep(archiver.UNSEEN_S_MAX)
         writer.wait_until(lambda: "clock was stepped" in e2e.coracle("doctor", "--json", f"--endpoints={self.node.endpoint()}").stdout, "the doctor warns")
         before_the_mistake = next_second()
         mistake = self.save(writer, "key", "mistake")
         for copies, offset_s in enumerate((400 * DAY_S, 0), start=3):
             clock.set(offset_s)
-            writer.wait_for_copies(copies)
+            writer.wait_for_base_backups(copies)
         writer.wait_until_safe().stop()
 
         self.assertEqual([file for file in files if not file.exists()], [])
@@ -196,14 +196,14 @@ class SafetyTest(archiver.TestCase):
     @unittest.skipIf(e2e.SANITIZED, "libfaketime doesn't work with sanitizers")
     def test_a_time_that_the_clock_showed_twice_is_ambiguous(self):
         clock = Clock(self)
-        writer = self.archiver(environment=clock.environment).wait_for_copies(1)
+        writer = self.archiver(environment=clock.environment).wait_for_base_backups(1)
         started = time.time()
         time.sleep(3)
         twice = next_second()
         time.sleep(1)
         self.save(writer, "key")
         clock.set(int(started - time.time()) - 3)
-        writer.wait_for_copies(2)
+        writer.wait_for_base_backups(2)
         writer.wait_until(lambda: "ambiguous" in self.read("key", f"--at={twice}").stderr, "the time has come again")
 
     @unittest.skipIf(e2e.SANITIZED, "libfaketime doesn't work with sanitizers")
@@ -234,7 +234,7 @@ class SafetyTest(archiver.TestCase):
         blocked = self.directory()
         (blocked / "changes-000000000002").mkdir()
         stuck = self.archiver(node=self.new_node(), target=blocked)
-        writer = self.archiver().wait_for_copies(1)
+        writer = self.archiver().wait_for_base_backups(1)
         for command in (("user", "add", "root:secret"), ("user", "grant-role", "root", "root"), ("auth", "enable")):
             self.succeeds(*command, f"--endpoints={self.node.endpoint()}")
         self.assertIn("check the archiver's user", writer.wait_for_failure())

@@ -8,7 +8,7 @@ import struct
 
 import cluster as e2e
 import header_blocks
-import test_rights as rights
+import test_permissions as rights
 from test_members import FAST, Machines
 from test_second_site import command, open_stream
 
@@ -185,7 +185,7 @@ class CatchingUpTest(e2e.TestCase):
         secret = self.directory() / "secret"
         secret.write_text("0123456789abcdef" * 4)
         machines = Machines(self, 5, {**PATIENT, "cluster-secret-file": secret})
-        first, _, wiped = nodes = machines.found(3)
+        first, _, wiped = nodes = machines.bootstrap(3)
         self.prepare(nodes)
         for i in range(20):  # many appends lie between the value and `auth enable`
             self.change(first, None, "PUT", f"/v1/data/filler/{i}", bytes(200_000))

@@ -217,7 +217,7 @@ class KeysTest(CommandLine):
             client.sendall(b"\0\0\4\3\0" + struct.pack(">II", 3, 2))  # RST_STREAM, since the lease was stream 1
             return False
 
-        between = e2e.Between(node, "KV/Put", reset_after_the_put)
+        between = e2e.Interceptor(node, "KV/Put", reset_after_the_put)
         self.run_failing(1, "internal", "put", "session", "alice", "--ttl=600", f"--endpoints={between.endpoint}")
         self.assertEqual(self.run_ok("get", "session"), "alice\n")
 

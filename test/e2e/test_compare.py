@@ -60,7 +60,7 @@ class CompareTest(e2e.TestCase):
             body = {"revision": self.new.cluster()["revision"]}
             return self.new.request("POST", "/v3/kv/compaction", body).status == 200
 
-        between = e2e.Between(self.new, "Watch/Watch", compact)
+        between = e2e.Interceptor(self.new, "Watch/Watch", compact)
         done = e2e.coracle("compare", between.endpoint, f"--endpoints={self.old.endpoint()}")
         self.assertEqual((done.returncode, done.stdout), (1, ""))
         self.assertIn("its history was compacted during the comparison; compare again", done.stderr)

@@ -95,7 +95,7 @@ class Watcher(threading.Thread):
         super().__init__(daemon=True)
         command = [e2e.BINARY, "watch", prefix, "--prefix", "--json", f"--rev={revision}"]
         self.process = subprocess.Popen(command, env=os.environ, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
-        e2e.ends_with_test(self.process)
+        e2e.kill_at_exit(self.process)
         self.seen = []
         self.start()
 
@@ -199,7 +199,7 @@ class EnduranceTest(CommandLine):
     def begin_with_an_upgrade(self):
         for node in self.machines.nodes[3:]:
             node.binary = e2e.BINARY_NEXT
-        founders = self.machines.found(3)
+        founders = self.machines.bootstrap(3)
         self.replacer = CalmReplacer(self.machines, founders, self.rng)
         self.lasting = founders[0]
         with Clients(self.machines, self.seed) as clients:
@@ -207,7 +207,7 @@ class EnduranceTest(CommandLine):
                 clients.wait_for_more(100)
                 self.restart(node, e2e.BINARY_NEXT)
             clients.wait_for_more(100)
-        clients.judge(founders)
+        clients.check_history(founders)
 
     def restart(self, node, program):
         self.assertEqual(node.stop(), 0)
@@ -254,7 +254,7 @@ class EnduranceTest(CommandLine):
             clients.wait_for_more(100)
             self.come_in_crowds(number)
         self.take_leases(number)
-        clients.judge(self.replacer.there)
+        clients.check_history(self.replacer.there)
         operations = (operation for worker in clients.workers for operation in worker.operations)
         return prefix, {(one.revision, one.key) for one in operations if one.revision > 0 and one.existed is not False}
 

@@ -27,7 +27,7 @@ class ForcedStartTest(e2e.TestCase):
         secret.write_text(secrets.token_hex(32))
         secret.chmod(0o600)
         self.machines = Machines(self, 5, {**FAST, "cluster-secret-file": secret})
-        nodes = self.machines.found(3)
+        nodes = self.machines.bootstrap(3)
         self.put(nodes[0], "first")
         e2e.wait_until_equal(nodes)
         return nodes

@@ -193,10 +193,10 @@ class K8sTest(e2e.TestCase):
         # To scale down, the last pod's member is removed first. Its container restarts until the pod is gone.
         last = pods.nodes[4]
         e2e.wait_until(lambda: self.remove(pods, last), "it is removed")
-        last.told_to_end = True
+        last.exit_expected = True
         self.assertEqual(last.wait(), 0)
         last.start()
-        last.told_to_end = True
+        last.exit_expected = True
         self.assertEqual(last.wait(), 2)
         self.wait_for_members(pods, 4)
         pods.publish(*range(4))

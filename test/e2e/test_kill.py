@@ -66,7 +66,7 @@ class Nemesis:
     def kill_all(self):
         for node in self.cluster.nodes:
             if node.running():
-                node.told_to_end = True
+                node.exit_expected = True
                 node.process.kill()
         for node in self.cluster.nodes:
             node.wait()

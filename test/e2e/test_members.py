@@ -26,7 +26,7 @@ ROUNDS = int(os.environ.get("CORACLE_TEST_ROUNDS", 20 if e2e.QUICK else 50))
 CLIENTS = 8
 
 FAST = {"election-timeout": 300, "heartbeat": 50, "rpc-timeout": 500}
-UNDER_FIRE = {
+STRESS_SETTINGS = {
     **FAST,
     "api-timeout": 900,
     "api-fwd-timeout": 700,
@@ -77,7 +77,7 @@ class Machines:
         """Starts an empty node, which asks these other nodes to add it."""
         return self.start(node, name, "--join=" + ",".join(map(peer_address, others)), *flags)
 
-    def found(self, count):
+    def bootstrap(self, count):
         """Founds a cluster of node-1 … node-N on the first machines."""
         founders = self.nodes[:count]
         path = self.write_configuration({f"node-{i + 1}": node for i, node in enumerate(founders)})
@@ -181,7 +181,7 @@ class Clients:
         before = self.succeeded()
         e2e.wait_until(lambda: self.succeeded() >= before + count, "clients are served")
 
-    def judge(self, nodes):
+    def check_history(self, nodes):
         """Must be called after the end. There must be one explanation for everything that clients saw, and all of these nodes
         must return this state."""
         self.succeeded()
@@ -196,7 +196,7 @@ class Clients:
 
 class GrowTest(e2e.TestCase):
     def test_from_one_to_five_and_back(self):
-        machines = Machines(self, 5, UNDER_FIRE, secret=True)
+        machines = Machines(self, 5, STRESS_SETTINGS, secret=True)
         one, *others = machines.nodes
         machines.start(one, "node-1")
         e2e.wait_until_writable(one)
@@ -212,11 +212,11 @@ class GrowTest(e2e.TestCase):
             while len(there) > 1:
                 leaves = there.pop(0)
                 change_members("remove", leaves.name, nodes=there)
-                leaves.told_to_end = True
+                leaves.exit_expected = True
                 self.assertEqual(leaves.wait(), 0)
                 wait_for_members(there)
                 clients.wait_for_more()
-        clients.judge(there)
+        clients.check_history(there)
 
 
 class Replacer:
@@ -355,7 +355,7 @@ class Replacer:
         new = how(old, new) or new
         self.there = [new if node is old else node for node in self.there]
         self.disturb()
-        old.told_to_end |= old is not new
+        old.exit_expected |= old is not new
         self.finish(self.there)
 
     def grow(self):
@@ -372,8 +372,8 @@ class ReplaceTest(e2e.TestCase):
         print(f"seed {seed}, {ROUNDS} rounds, {'cables are cut too' if network else 'no network namespaces: no cables are cut'}")
         rng = random.Random(seed)
         # Without the strict check, members count at once, and not only after they have been connected for 5 s.
-        machines = Machines(self, 7, {**UNDER_FIRE, "strict-reconfig-check": "false"}, network, secret=True)
-        replacer = Replacer(machines, machines.found(3), rng)
+        machines = Machines(self, 7, {**STRESS_SETTINGS, "strict-reconfig-check": "false"}, network, secret=True)
+        replacer = Replacer(machines, machines.bootstrap(3), rng)
         with Clients(machines, seed) as clients:
             for number in range(ROUNDS):
                 if number in (ROUNDS * 2 // 3, ROUNDS * 2 // 3 + 1):
@@ -385,14 +385,14 @@ class ReplaceTest(e2e.TestCase):
         for node in machines.nodes:
             if node not in replacer.there:
                 replacer.wait_for_end(node)
-        clients.judge(replacer.there)
+        clients.check_history(replacer.there)
         wait_for_members(replacer.there)
 
     def replace_in_a_row(self, count, rounds, replace):
         """Each machine dies as soon as the new one before it is ready. This is how orchestrators do it: they know nothing of votes,
         and wait for /readyz only."""
         machines = Machines(self, count + rounds, {**FAST, "snapshot-log-bytes": "256KiB"}, secret=True)
-        there = machines.found(count)
+        there = machines.bootstrap(count)
         with Clients(machines, random.randrange(1 << 32)) as clients:
             for number in range(rounds):
                 old = there.pop(0)
@@ -401,7 +401,7 @@ class ReplaceTest(e2e.TestCase):
                 there.append(new)
                 e2e.wait_until(lambda node=new: is_ready(node), f"{new.name} is ready")
             clients.wait_for_more()
-        clients.judge(there)
+        clients.check_history(there)
         wait_for_members(there)
 
     def test_machines_are_replaced_in_a_row(self):
@@ -444,7 +444,7 @@ class LearnerTest(e2e.TestCase):
 class LostMajorityTest(e2e.TestCase):
     def test_one_of_three_is_left(self):
         machines = Machines(self, 5, secret=True)
-        founders = machines.found(3)
+        founders = machines.bootstrap(3)
         survivor, *lost = founders
         with Clients(machines, 1) as clients:
             clients.wait_for_more(300)
@@ -471,22 +471,22 @@ class LostMajorityTest(e2e.TestCase):
             machines.join(node, name, [survivor])
             there.append(node)
             wait_for_members(there)
-        clients.judge(there)
+        clients.check_history(there)
 
         # The lost members could elect a leader by themselves. When they come back, they must notice that they were removed, and
         # stop.
         for node in lost:
             node.start()
         for node in lost:
-            node.told_to_end = True
+            node.exit_expected = True
             self.assertEqual(node.wait(), 0)
             self.assertIn("this member was removed from the cluster", node.log())
             node.start()
-            node.told_to_end = True
+            node.exit_expected = True
             self.assertEqual(node.wait(), 2)
             self.assertIn("`coracle member add`", node.tail())
         wait_for_members(there)
-        clients.judge(there)
+        clients.check_history(there)
 
 
 class AddressTest(e2e.TestCase):
@@ -499,7 +499,7 @@ class AddressTest(e2e.TestCase):
 
     def test_founders_move_one_after_the_other(self):
         machines = Machines(self, 3)
-        nodes = machines.found(3)
+        nodes = machines.bootstrap(3)
         for node in nodes:
             self.move(node)
             # Only the node's own file has the new address. The others' files don't change.
@@ -517,7 +517,7 @@ class AddressTest(e2e.TestCase):
 
     def test_all_founders_move_at_once(self):
         machines = Machines(self, 3)
-        nodes = machines.found(3)
+        nodes = machines.bootstrap(3)
         for node in nodes:
             self.move(node)
         path = machines.write_configuration({node.name: node for node in nodes})
@@ -593,7 +593,7 @@ class OperatorTest(e2e.TestCase):
 
         token = add(two, "add", peer_address(two))
         machines.join(two, "node-2", [one])  # at the right address, but without the token
-        two.told_to_end = True
+        two.exit_expected = True
         self.assertNotEqual(two.wait(), 0)
         self.assertIn("it has neither a join token nor the cluster secret", two.tail())
         machines.join(two, "node-2", [one], token)
@@ -608,7 +608,7 @@ class OperatorTest(e2e.TestCase):
         """With the cluster's secret it comes back by itself. Without one, root says that it may."""
         for secret in (True, False):
             machines = Machines(self, 3, {**FAST, "strict-reconfig-check": "false"}, secret=secret)
-            *rest, wiped = machines.found(3)
+            *rest, wiped = machines.bootstrap(3)
             self.enable_authentication(rest[0])
             for node in machines.nodes:
                 node.user = "root:secret"
@@ -627,10 +627,10 @@ class OperatorTest(e2e.TestCase):
     def test_a_token_is_checked_at_the_start_and_may_stay(self):
         machines = Machines(self, 2)
         one, two = machines.nodes
-        machines.found(1)
+        machines.bootstrap(1)
         join, token = join_flags(change_members("add", peer_address(two), "--force", nodes=[one]))
         machines.start(two, "node-2", join, token[:-1])
-        two.told_to_end = True
+        two.exit_expected = True
         self.assertEqual(two.wait(), 2)
         self.assertIn("join_token: is incomplete", two.tail())
 
@@ -655,13 +655,13 @@ class OperatorTest(e2e.TestCase):
 
         content = key + bytes.fromhex(members(one)[0]["key_id"])  # src/replog/cluster/join_token.h
         machines.join(two, "node-2", [one], "--join-token=cjt1" + (content + struct.pack("<I", peer.crc32c(content))).hex())
-        two.told_to_end = True
+        two.exit_expected = True
         self.assertNotEqual(two.wait(), 0)
         self.assertIn("the join token has expired", two.tail())
 
     def test_auth_enable_warns_if_wiped_members_will_need_a_token(self):
         for program, secret in ((), False), (("etcdctl",), False), ((), True):
-            one, _ = Machines(self, 2, secret=secret).found(2)
+            one, _ = Machines(self, 2, secret=secret).bootstrap(2)
             self.assertEqual(one.cluster()["admission"], {"policy": "credentials" if secret else "addresses", "secret": secret})
             self.assertEqual(one.request("POST", "/v3/auth/user/add", {"name": "root", "password": "secret"}).status, 200)
             done = e2e.coracle(*program, "auth", "enable", f"--endpoints={one.endpoint()}")
@@ -693,7 +693,7 @@ class OperatorTest(e2e.TestCase):
         e2e.wait_until_writable(one)
         self.enable_authentication(one)
         machines.join(two, "node-2", [one])
-        two.told_to_end = True
+        two.exit_expected = True
         self.assertNotEqual(two.wait(), 0)
         self.assertIn(f"`coracle member add {peer_address(two)}`", two.tail())
         self.assertNotIn("node-2", one.request("GET", "/v1/cluster", headers=root).body.decode())
@@ -712,21 +712,21 @@ class OperatorTest(e2e.TestCase):
 
     def test_a_removed_member(self):
         machines = Machines(self, 3, {**FAST, "strict-reconfig-check": "false"})
-        nodes = machines.found(3)
+        nodes = machines.bootstrap(3)
         *rest, leaves = nodes
         self.assertEqual(member_command("remove", "node-3", nodes=rest).returncode, 0)
-        leaves.told_to_end = True
+        leaves.exit_expected = True
         self.assertEqual(leaves.wait(), 0)
         self.assertRegex(leaves.log(), "WARN this member was removed from the cluster, and stops node=node-3")
         wait_for_members(rest)
 
         leaves.start()
-        leaves.told_to_end = True
+        leaves.exit_expected = True
         self.assertEqual(leaves.wait(), 2)
         self.assertIn("set its data aside and start it with the flags that `coracle member add` prints", leaves.tail())
         # A new name doesn't make it another node.
         machines.join(leaves, "node-4", rest)
-        leaves.told_to_end = True
+        leaves.exit_expected = True
         self.assertEqual(leaves.wait(), 2)
         self.assertIn("set its data aside and start it with the flags that `coracle member add` prints", leaves.tail())
         wait_for_members(rest)
@@ -744,7 +744,7 @@ class OperatorTest(e2e.TestCase):
         e2e.wait_until(lambda: "looking for a member" in new.log(), "node-2 tries to join")
         new.kill()
         machines.start(new, "node-2")
-        new.told_to_end = True
+        new.exit_expected = True
         self.assertEqual(new.wait(), 2)
         self.assertIn("stopped before it had joined its cluster", new.tail())
         # The remedy in the message must work.
@@ -769,18 +769,18 @@ class OperatorTest(e2e.TestCase):
 
     def test_a_member_that_was_away_hears_of_its_removal(self):
         machines = Machines(self, 3, {**FAST, "strict-reconfig-check": "false"})
-        *rest, leaves = machines.found(3)
+        *rest, leaves = machines.bootstrap(3)
         leaves.kill()
         self.assertEqual(member_command("remove", "node-3", nodes=rest).returncode, 0)
         leaves.start()
-        leaves.told_to_end = True
+        leaves.exit_expected = True
         self.assertEqual(leaves.wait(), 0)
         self.assertIn("this member was removed from the cluster", leaves.log())
         wait_for_members(rest)
 
     def test_a_lost_token(self):
         machines = Machines(self, 4)
-        nodes = machines.found(3)
+        nodes = machines.bootstrap(3)
         address = peer_address(machines.nodes[3])
         change_members("add", address, nodes=nodes)
 
@@ -808,7 +808,7 @@ class OperatorTest(e2e.TestCase):
 
     def test_requests_that_make_no_sense(self):
         machines = Machines(self, 4, secret=True)
-        nodes = machines.found(3)
+        nodes = machines.bootstrap(3)
         spare = machines.nodes[3]
         before = members(nodes[0])
         taken = peer_address(nodes[1])
@@ -824,7 +824,7 @@ class OperatorTest(e2e.TestCase):
 
         # A new node has the name or the address of a running node.
         machines.join(spare, "node-2", nodes)
-        spare.told_to_end = True
+        spare.exit_expected = True
         self.assertNotEqual(spare.wait(), 0)
         self.assertIn("a member that runs has that name already", spare.tail())
         self.assertEqual([row["member_id"] for row in members(nodes[0])], [row["member_id"] for row in before])
@@ -832,11 +832,11 @@ class OperatorTest(e2e.TestCase):
 
     def test_a_machine_with_another_name_in_a_dead_ones_place(self):
         machines = Machines(self, 3, secret=True)
-        *rest, dead = machines.found(3)
+        *rest, dead = machines.bootstrap(3)
         dead.kill()
         dead.wipe()
         machines.join(dead, "node-9", rest)
-        dead.told_to_end = True
+        dead.exit_expected = True
         self.assertNotEqual(dead.wait(), 0)
         self.assertIn("another member has that peer URL already", dead.tail())
         # The new node may replace the dead one if an operator allows it. The same command again reports the progress.
@@ -854,7 +854,7 @@ class OperatorTest(e2e.TestCase):
 
     def test_a_removal_that_would_stop_the_cluster(self):
         machines = Machines(self, 3)
-        *rest, dead = machines.found(3)
+        *rest, dead = machines.bootstrap(3)
         dead.kill()
         before = members(rest[0])
         e2e.wait_until(lambda: not members(rest[0])[2]["reachable"], "it is missed")
@@ -864,14 +864,14 @@ class OperatorTest(e2e.TestCase):
 
     def test_the_last_member_stays(self):
         machines = Machines(self, 1)
-        (one,) = machines.found(1)
+        (one,) = machines.bootstrap(1)
         self.assert_refused(member_command("remove", "node-1", nodes=[one]), 1, "no other member with data votes")
         self.assert_refused(member_command("remove", "node-1", "--force", nodes=[one]), 1, "no other member with data votes")
         e2e.wait_until_writable(one)
 
     def test_two_operators_at_once(self):
         machines = Machines(self, 6, {**FAST, "strict-reconfig-check": "false"}, secret=True)
-        nodes = machines.found(3)
+        nodes = machines.bootstrap(3)
         spares = machines.nodes[3:]
 
         def at_once(*commands):
@@ -889,7 +889,7 @@ class OperatorTest(e2e.TestCase):
         results = at_once(("remove", "node-5"), ("remove", "node-5"))
         self.assertIn(0, [result.returncode for result in results], results)
         self.assertLessEqual({result.returncode for result in results}, {0, 3}, results)
-        spares[1].told_to_end = True
+        spares[1].exit_expected = True
         self.assertEqual(spares[1].wait(), 0)
         wait_for_members([*nodes, spares[0]])
         # Both commands replace the same member by different nodes. One succeeds, and the other one reports this.
@@ -902,7 +902,7 @@ class OperatorTest(e2e.TestCase):
         self.assert_refused(results[1 - winner], 1, "another new member is already set to replace that member")
         spares[1].wipe()
         machines.join(spares[1 + winner], "node-6", nodes)
-        spares[0].told_to_end = True
+        spares[0].exit_expected = True
         self.assertEqual(spares[0].wait(), 0)
         wait_for_members([*nodes, spares[1 + winner]])
 
@@ -911,7 +911,7 @@ class EtcdWayTest(e2e.TestCase):
     def test_a_member_that_never_starts(self):
         """A member that loses its disk must hear from all others before it votes, but not from one that never took part."""
         machines = Machines(self, 4)
-        nodes = machines.found(3)
+        nodes = machines.bootstrap(3)
         change_members("add", peer_address(machines.nodes[3]), nodes=nodes)
         wiped = nodes[1]
         wiped.kill()
@@ -922,7 +922,7 @@ class EtcdWayTest(e2e.TestCase):
     def test_member_add_first(self):
         """Follows etcd's manual: `member add`, then a start with the settings that etcdctl prints."""
         machines = Machines(self, 4)
-        nodes = machines.found(3)
+        nodes = machines.bootstrap(3)
         new = machines.nodes[3]
         add = ("etcdctl", "member", "add", "node-4", f"--peer-urls=http://{peer_address(new)}", f"--endpoints={nodes[0].endpoint()}")
         e2e.wait_until(lambda: e2e.coracle(*add).returncode == 0, "the member is added", interval=0.2)

@@ -112,7 +112,7 @@ class MirrorTest(e2e.TestCase):
         log = self.directory() / "log"
         with open(log, "w") as file:
             process = subprocess.Popen([e2e.BINARY, *arguments], env=e2e.clean_environment(), stdout=file, stderr=file)
-        e2e.ends_with_test(process)
+        e2e.kill_at_exit(process)
         process.said = log.read_text
         process.end = lambda: (process.kill(), process.wait())
         self.addCleanup(process.end)

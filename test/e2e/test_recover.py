@@ -415,7 +415,7 @@ class WitnessTest(e2e.TestCase):
         site = Site(self, 3, witness=True)
         key = make_key(site.root / "archive.key")
         archiver = Archiver(self, site.root / "archive", f"127.0.0.1:{site.api['node-1']}", key)
-        archiver.wait_for_copies(1)
+        archiver.wait_for_base_backups(1)
         self.fill_until_the_witness_drops_its_log(site)
         site.put("second", "2")
         archiver.wait_until_safe()
@@ -511,7 +511,7 @@ class LocalClusterTest(e2e.TestCase):
     def test_an_encrypted_archive_fills_a_cluster_that_restarted_empty(self):
         endpoints, key, target = self.begin(), make_key(self.directory() / "key"), self.directory() / "archive"
         archiver = Archiver(self, target, endpoints.split("=")[1], key)
-        archiver.wait_for_copies(1)
+        archiver.wait_for_base_backups(1)
         archiver.wait_until_safe()
         archiver.stop()
         self.assertIn("A majority still has its data", self.local("recover", "--run", f"--from={target}", key, code=1))

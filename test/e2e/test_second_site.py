@@ -50,7 +50,7 @@ class Watchers:
         process = subprocess.Popen(
             [e2e.BINARY, "watch", "w/", "--prefix", "--rev=1", f"--endpoints={node.endpoint()}"],
             stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, env=e2e.clean_environment())
-        e2e.ends_with_test(process)
+        e2e.kill_at_exit(process)
         test.addCleanup(process.wait)
         test.addCleanup(process.kill)
         self.follow("gRPC", process.stdout, lambda line: [word for word in line.split() if word.startswith("w/")])
@@ -80,11 +80,11 @@ class Watchers:
 class LearnerTest(e2e.TestCase):
     def begin(self, *flags, settings=PATIENT):
         """Returns a voter and a learner. They are 100 ms apart if this machine can do that."""
-        self.cables = self.network(2) if e2e.long_cables_work() else None
+        self.cables = self.network(2) if e2e.link_delay_works() else None
         if self.cables is not None:
-            self.cables.move_away(1, ROUND_TRIP_S)
+            self.cables.add_link_delay(1, ROUND_TRIP_S)
         machines = Machines(self, 2, settings, self.cables, secret=True)
-        (voter,) = machines.found(1)
+        (voter,) = machines.bootstrap(1)
         learner = machines.join(machines.nodes[1], "far", [voter], "--learner", *flags)
         e2e.wait_until_writable(learner)
         return voter, learner

@@ -8,7 +8,7 @@ import re
 import time
 
 import cluster as e2e
-from test_members import UNDER_FIRE, Clients, Machines
+from test_members import STRESS_SETTINGS, Clients, Machines
 
 MAJOR, MINOR = map(int, re.search(r"(\d+)\.(\d+)", e2e.coracle("version").stdout).groups())
 THIS_RELEASE, NEXT_RELEASE = f"{MAJOR}.{MINOR}", f"{MAJOR}.{MINOR + 1}"
@@ -49,15 +49,15 @@ class UpgradeTest(e2e.TestCase):
         self.assertEqual(node.stop(), 0)
         node.binary = program
         node.start()
-        node.told_to_end = True
+        node.exit_expected = True
         self.assertNotEqual(node.wait(), 0)
         for text in texts:
             self.assertIn(text, node.log())
 
     def test_there_and_back_and_there_for_good(self):
         old, new = e2e.BINARY, e2e.BINARY_NEXT
-        machines = Machines(self, 3, UNDER_FIRE)
-        nodes = machines.found(3)
+        machines = Machines(self, 3, STRESS_SETTINGS)
+        nodes = machines.bootstrap(3)
         with Clients(machines, self.seed) as clients:
             clients.wait_for_more(200)
             self.roll(nodes, new, clients)
@@ -69,7 +69,7 @@ class UpgradeTest(e2e.TestCase):
             self.assertIn("old_members", self.finish(nodes).stderr)
             self.roll(nodes, new, clients)
             clients.wait_for_more(200)
-        clients.judge(nodes)
+        clients.check_history(nodes)
         e2e.wait_until(lambda: self.finish(nodes).returncode == 0, "the upgrade is finished")
         e2e.wait_until(lambda: all(node.cluster()["cluster_release"] == NEXT_RELEASE for node in nodes), "all nodes know it")
         self.assert_refuses(nodes[1], old, f"upgraded to release {NEXT_RELEASE}")
@@ -84,7 +84,7 @@ class UpgradeTest(e2e.TestCase):
         self.assertEqual(node.cluster()["cluster_release"], THIS_RELEASE)
 
     def test_a_new_cluster_has_the_newest_format(self):
-        for node in Machines(self, 3).found(3):
+        for node in Machines(self, 3).bootstrap(3):
             self.assertEqual(node.cluster()["cluster_release"], THIS_RELEASE)
 
     def test_a_new_cluster_of_two_releases(self):
@@ -96,7 +96,7 @@ class UpgradeTest(e2e.TestCase):
             node.binary = new
         last = machines.nodes[0]
         last.binary = old
-        nodes = machines.found(3)
+        nodes = machines.bootstrap(3)
         self.assertEqual(nodes[1].cluster()["cluster_release"], THIS_RELEASE)
         self.set_program(last, new)
         e2e.wait_until_writable(last)
@@ -105,7 +105,7 @@ class UpgradeTest(e2e.TestCase):
     def test_the_wait_outlasts_restarts(self):
         """No process lives for as long as the wait."""
         machines = Machines(self, 3)
-        nodes = machines.found(3)
+        nodes = machines.bootstrap(3)
         for node in nodes:
             node.environment["CORACLE_UPGRADE_WAIT"] = "4000"
             self.set_program(node, e2e.BINARY_NEXT)

@@ -117,7 +117,7 @@ class OpenCluster(Fixture, e2e.TestCase):
         before = files()
         node.binary = e2e.BINARY_NEXT
         node.start()
-        node.told_to_end = True
+        node.exit_expected = True
         self.assertEqual(node.wait(), 1)
         self.assertRegex(node.log(), "the cluster is at release 0.4, .* first run release 0.5 on all nodes")
         self.assertTrue(files() == before)

@@ -32,7 +32,7 @@ def wait_for_doctor(nodes, text):
 
 
 class TwoAndOne(e2e.TestCase):
-    def found(self, witness_prefix=(), **settings):
+    def bootstrap(self, witness_prefix=(), **settings):
         """Sets self.leader, self.other and self.witness."""
         self.all = self.cluster(3, SMALL | settings)
         members = json.loads(self.all.config_file.read_text())
@@ -69,7 +69,7 @@ class TwoAndOne(e2e.TestCase):
 
 class FailuresTest(TwoAndOne):
     def test_the_log_stays_short_without_a_snapshot_also_after_a_crash(self):
-        self.found()
+        self.bootstrap()
         for _ in range(2):
             self.write(self.leader, 400)
             self.wait_until_log_is_short(2 * SMALL["log-segment-bytes"])
@@ -100,13 +100,13 @@ class FailuresTest(TwoAndOne):
         self.assert_complete(self.leader)
 
     def test_a_member_gets_what_it_missed_from_the_log_of_the_witness(self):
-        self.found()
+        self.bootstrap()
         self.write_without_the_other_member(20)
         self.assertEqual(self.files("*.snap"), [])
         self.lose_the_leaders_disk()
 
     def test_a_member_gets_what_it_missed_from_a_snapshot_that_the_witness_keeps(self):
-        self.found(**{"snapshot-state-percent": 10})
+        self.bootstrap(**{"snapshot-state-percent": 10})
         self.write_without_the_other_member(1000)
         e2e.wait_until(lambda: "snapshot counts" in self.witness.log(), "the witness has a snapshot")
         self.wait_until_log_is_short(36 << 20)
@@ -115,7 +115,7 @@ class FailuresTest(TwoAndOne):
         self.assertNotIn("snapshot begins", self.witness.log())
 
     def test_a_wiped_member_and_the_witness_wait_for_the_other_one(self):
-        self.found()
+        self.bootstrap()
         self.write(self.leader, 100)
         self.other.kill()
         self.leader.kill()
@@ -128,7 +128,7 @@ class FailuresTest(TwoAndOne):
         self.assert_complete(self.leader)
 
     def test_a_wiped_witness_votes_again(self):
-        self.found()
+        self.bootstrap()
         self.write(self.leader, 300)
         self.witness.kill()
         self.witness.wipe()
@@ -138,7 +138,7 @@ class FailuresTest(TwoAndOne):
         self.assert_complete(self.other)
 
     def test_an_orderly_stop_hands_over_to_the_other_data_member(self):
-        self.found()
+        self.bootstrap()
         self.write(self.leader, 20)
         term = self.leader.cluster()["term"]
         self.assertEqual(self.leader.stop(), 0)
@@ -148,7 +148,7 @@ class FailuresTest(TwoAndOne):
         self.assertNotIn("became leader", self.witness.log())
 
     def test_a_lock_is_kept_while_the_witness_leads(self):
-        self.found()
+        self.bootstrap()
         held = self.directory() / "held"
         holder = subprocess.Popen([e2e.BINARY, "lock", "--ttl=12", f"--endpoints={self.all.endpoints()}", "job", "--", "sh", "-c",
                                    f"touch {held}; exec sleep 1000"], env=e2e.clean_environment())
@@ -166,7 +166,7 @@ class FailuresTest(TwoAndOne):
         self.assertEqual(len(self.other.request("GET", "/v1/data?prefix=job/").json()["data"]), 1)
 
     def test_both_data_members_stop_if_their_contents_differ(self):
-        self.found(**FAST)
+        self.bootstrap(**FAST)
         value = b"a value that goes bad in memory"
         self.assertEqual(self.leader.request("PUT", "/v1/data/a", value).status, 200)
         self.assertEqual(self.other.request("GET", "/v1/data/a").status, 200)
@@ -191,7 +191,7 @@ class FailuresTest(TwoAndOne):
             self.assertNotEqual(node.request("POST", "/v3/kv/txn", {"success": [{"request_range": local}]}).status, 200)
 
     def test_it_stays_small(self):
-        self.found(**{"snapshot-state-percent": 10})
+        self.bootstrap(**{"snapshot-state-percent": 10})
         self.write_without_the_other_member(1000)
         e2e.wait_until(lambda: "snapshot counts" in self.witness.log(), "the witness has a snapshot")
         self.assert_memory(self.witness.peak_bytes(), 20e6)
@@ -201,7 +201,7 @@ class FailuresTest(TwoAndOne):
 
 class ClientsTest(TwoAndOne):
     def test_a_stranger_gets_nothing_from_it(self):
-        self.found(**FAST)
+        self.bootstrap(**FAST)
         self.assertEqual(self.leader.request("PUT", "/v1/data/classified", b"classified").status, 200)
         switch_users_on(self.leader)
         e2e.wait_until(lambda: is_ready(self.witness), "the witness knows the leader")
@@ -233,12 +233,12 @@ class ClientsTest(TwoAndOne):
 
         machines = Machines(self, 1)
         stranger = machines.join(machines.nodes[0], "stranger", [self.witness])
-        stranger.told_to_end = True
+        stranger.exit_expected = True
         e2e.wait_until(lambda: "neither a join token nor the cluster secret" in stranger.log(), "the stranger is rejected")
         self.witness.kill()  # now it hasn't heard yet that the cluster is closed
         stranger.wait()
         stranger.start()
-        stranger.told_to_end = True
+        stranger.exit_expected = True
         self.witness.start()
         e2e.wait_until(lambda: is_ready(self.witness), "the witness is back")
         self.assertNotEqual(stranger.wait(), 0)
@@ -247,7 +247,7 @@ class ClientsTest(TwoAndOne):
         self.assertIsNone(stranger.cluster())
 
     def test_commands_go_on_to_another_member(self):
-        self.found()
+        self.bootstrap()
         nodes, directory = [self.witness, self.other, self.leader], self.directory()
         for user in ((), (f"--user={ROOT}",)):
             if user:
@@ -269,7 +269,7 @@ class ClientsTest(TwoAndOne):
             self.assertEqual(len(run("hashkv").splitlines()), 2)
             self.assertIn("data members serve", command(nodes, "doctor", *user).stdout)
             endpoints = ",".join(node.endpoint() for node in nodes)
-            archiver.Archiver(self, directory / f"archive-{len(user)}", endpoints, *user).wait_for_copies(1).wait_until_safe().stop()
+            archiver.Archiver(self, directory / f"archive-{len(user)}", endpoints, *user).wait_for_base_backups(1).wait_until_safe().stop()
             for alone in (["get", "a"], ["put", "a", "b"], ["watch", "a"], ["lock", "a"], ["history", "a"], ["doctor"], ["hashkv"],
                           ["backup", directory / "none"]):
                 done = command([self.witness], *alone, *user)
@@ -287,7 +287,7 @@ class ClientsTest(TwoAndOne):
         return "".join(lines)
 
     def test_operators_see_what_it_is(self):
-        self.found(**FAST)
+        self.bootstrap(**FAST)
         nodes = [self.leader, self.other]
         self.write(self.leader, 1)
         said = wait_for_doctor(nodes, "Both data members serve, and the witness votes.\n")
@@ -313,7 +313,7 @@ class ClientsTest(TwoAndOne):
     @unittest.skipUnless(e2e.mounts_work(), "needs mount namespaces")
     def test_the_doctor_warns_if_two_snapshots_do_not_fit(self):
         script = 'for a; do case $a in --data-dir=*) d=${a#*=};; esac; done; mkdir -p $d; mount -t tmpfs -o size=60m none $d; exec "$@"'
-        self.found(["unshare", "--mount", "sh", "-c", script, "sh"])
+        self.bootstrap(["unshare", "--mount", "sh", "-c", script, "sh"])
         self.assertNotIn("The disk of", wait_for_doctor([self.leader], "the witness votes"))
         self.write(self.leader, 500)
         self.assertIn("two snapshots of the cluster's data", " ".join(wait_for_doctor([self.leader], "The disk of node-3 has").split()))
@@ -417,7 +417,7 @@ class MembersTest(e2e.TestCase):
 
     def test_it_joins_with_a_token_if_users_are_on(self):
         machines = self.machines(3, secret=False)
-        one, two = machines.found(2)
+        one, two = machines.bootstrap(2)
         switch_users_on(one)
         one.user = two.user = ROOT
         witness = machines.join(machines.nodes[2], "node-3", [one], "--witness")

@@ -19,7 +19,7 @@ VALUE_BYTES = (0, 0, 100, 2000)
 PAUSE_S = 0.012  # pause between a client's requests, so that the nodes and not this program limit the speed
 CLIENT_TIMEOUT_S = 1.0
 # Errors that guarantee that nothing was done. After any other error, the write may have happened.
-NOTHING_DONE = ("no_leader", "too_many_requests", "not_ready", "shutting_down", "no_space")
+DEFINITE_FAILURES = ("no_leader", "too_many_requests", "not_ready", "shutting_down", "no_space")
 
 
 class Keys:
@@ -127,7 +127,7 @@ class Worker(threading.Thread):
             code = body["error"]["code"]
             self.failures[code] += 1
             assert response.status >= 500 or response.status == 429, response
-            if code not in NOTHING_DONE:
+            if code not in DEFINITE_FAILURES:
                 self.unknown(kind, key, value, begin, where)
 
     def unknown(self, kind, key, value, begin, where):

@@ -139,7 +139,7 @@ def kill(nodes):
     """Kills the nodes at the same moment."""
     for node in nodes:
         node.assert_alive()
-        node.told_to_end = True
+        node.exit_expected = True
         node.process.kill()
     for node in nodes:
         node.wait()
@@ -151,7 +151,7 @@ def lose_power(nodes):
         (node.disk.mount / "unsynced").write_text("lost")
     for node in nodes:
         node.assert_alive()
-        node.told_to_end = True
+        node.exit_expected = True
         node.process.kill()
         node.disk.command("cut")
     for node in nodes:
@@ -258,7 +258,7 @@ class Replay(e2e.TestCase):
             leader = self.members.wait_for_leader()
             if leader is not node:
                 leader.request("POST", "/v3/maintenance/transfer-leadership", {"targetID": int(status(node)["member_id"], 16)})
-            return leader is node and e2e.takes_a_write(node)
+            return leader is node and e2e.accepts_write(node)
 
         e2e.wait_until(leads, f"{node.name} leads")
 

@@ -46,7 +46,7 @@ class Crashes(Replay):
                 node.kill()
                 node.start()
                 e2e.wait_until_writable(node)
-        clients.judge(nodes)
+        clients.check_history(nodes)
         self.assert_same_history(nodes)
         for node in nodes:
             self.assertGreater(status(node)["snapshot_index"], 0)

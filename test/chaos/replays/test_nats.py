@@ -58,7 +58,7 @@ class Nats(Replay):
                 self.start(victims)
                 self.members.wait_until_writable()
                 self.assert_hold(nodes[:1], written)
-        clients.judge(nodes)
+        clients.check_history(nodes)
 
     def test_one_power_failure(self):
         nodes = self.begin(5, cables=True, disks=True)

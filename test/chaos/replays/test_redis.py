@@ -177,7 +177,7 @@ class Redis(Replay):
         print("seed", seed)
         rng = random.Random(seed)
         machines = self.members = Machines(self, 5, {**HASTY, "strict-reconfig-check": "false"}, self.cables(5), secret=True)
-        nodes = self.nodes = machines.found(5)
+        nodes = self.nodes = machines.bootstrap(5)
 
         def served(some):
             e2e.wait_until_writable(rng.choice(some))
@@ -209,7 +209,7 @@ class Redis(Replay):
                 served(majority)
                 paused = rng.choice(majority)
                 paused.pause()
-                leaving.told_to_end = True
+                leaving.exit_expected = True
                 self.heal()
                 served([node for node in (leader, *majority) if node is not paused])
                 self.assertEqual(leaving.wait(), 0)
@@ -221,7 +221,7 @@ class Redis(Replay):
                 victim.kill()
                 victim.start()
                 wait_for_members(nodes)
-        clients.judge(nodes)
+        clients.check_history(nodes)
         self.assertTrue(any("installed a leader's snapshot" in node.log() for node in nodes))
 
 

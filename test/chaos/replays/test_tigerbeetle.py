@@ -32,7 +32,7 @@ class Clients(Replay):
         waiting = [self.enterContext(send(leader, f"{method} /v1/data/key-{i}")) for i in range(20) for method in ("PUT", "GET")]
         command = [e2e.BINARY, "put", "key", "x", f"--endpoints={leader.endpoint()}", "--timeout=60000"]
         program = subprocess.Popen(["env", "--default-signal=INT", *command], env=e2e.clean_environment())
-        e2e.ends_with_test(program)
+        e2e.kill_at_exit(program)
         e2e.wait_until(lambda: leader.metrics()["etcd_server_proposals_pending"] > 20, "all writes wait")
         program.send_signal(signal.SIGINT)
         self.assertIn(program.wait(e2e.WAIT_S), (-signal.SIGINT, 128 + signal.SIGINT))

@@ -6,7 +6,7 @@ import threading
 import time
 
 from replay import Replay, e2e, get, put
-from workload import NOTHING_DONE, PAUSE_S
+from workload import DEFINITE_FAILURES, PAUSE_S
 
 
 class Appender:
@@ -29,7 +29,7 @@ class Appender:
             answer = self.node.request("PUT", "/v1/data/list", value, {"If-Match": got.headers["etag"]})
             if answer.status == 200:
                 self.added.append(number)
-            elif answer.status != 412 and answer.json()["error"]["code"] not in NOTHING_DONE:
+            elif answer.status != 412 and answer.json()["error"]["code"] not in DEFINITE_FAILURES:
                 self.unknown.append(number)
 
 

@@ -63,13 +63,13 @@ class ArchiveTest(archiver.TestCase):
         for _ in range(REQUESTS // 4):
             self.change()
         targets = [self.directory() / "archive" for _ in range(2)]
-        self.writers = [Archiver(self, *pair).wait_for_copies(1) for pair in zip(targets, (self.etcd.endpoint, self.node.endpoint()))]
+        self.writers = [Archiver(self, *pair).wait_for_base_backups(1) for pair in zip(targets, (self.etcd.endpoint, self.node.endpoint()))]
         revisions = [self.change() for _ in range(REQUESTS // 2)]
         self.etcd.end()
         self.etcd.start()
         self.both("auth/role/add", {"name": "later"})
         for writer in self.writers:
-            writer.wait_for_copies(2)
+            writer.wait_for_base_backups(2)
         revisions += [self.change() for _ in range(REQUESTS // 4)]
         for writer in self.writers:
             writer.wait_until_safe().stop()
@@ -106,7 +106,7 @@ class ArchiveTest(archiver.TestCase):
         etcd.start()
         self.assertIn("restored or wiped since", Archiver(self, target, etcd.endpoint).wait_for_failure())
 
-        writer = Archiver(self, target, etcd.endpoint, "--new-timeline=2").wait_for_copies(1)
+        writer = Archiver(self, target, etcd.endpoint, "--new-timeline=2").wait_for_base_backups(1)
         put(etcd, "after")
         writer.wait_until_safe().stop()
         self.assertEqual(contents(self.restored(target)), contents(etcd))

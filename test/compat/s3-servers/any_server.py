@@ -83,7 +83,7 @@ class Checks:
         with open(place / "log", "wb") as log:
             command = [e2e.BINARY, "archive", target, f"--endpoints={cluster.endpoints()}"]
             archiver = subprocess.Popen(command, stderr=log, env=e2e.clean_environment() | self.environment)
-        e2e.ends_with_test(archiver)
+        e2e.kill_at_exit(archiver)
         self.addCleanup(archiver.wait)
         self.addCleanup(archiver.kill)
 

@@ -79,7 +79,7 @@ def start_process(command, port, log_file, **options):
     """Returns a server's process, once it listens."""
     with open(log_file, "ab") as log:
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, **options)
-    e2e.ends_with_test(process)
+    e2e.kill_at_exit(process)
 
     def listens():
         assert process.poll() is None, log_file.read_text()[-4000:]

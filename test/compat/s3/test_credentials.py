@@ -133,7 +133,7 @@ class Credentials(e2e.TestCase):
     def start(self, verb="repeat"):
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
         self.tool = subprocess.Popen([TOOL, "s3://bucket", "", verb, "", ""], env=e2e.clean_environment() | self.environment, **pipes)
-        e2e.ends_with_test(self.tool)
+        e2e.kill_at_exit(self.tool)
         self.addCleanup(self.stop, self.tool)
 
     def stop(self, tool):

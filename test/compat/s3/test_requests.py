@@ -40,7 +40,7 @@ class RequestsTest(archiver.TestCase):
 
     def test_a_restore_reads_merged_files(self):
         directory = self.server.bucket / "prod"  # the server's objects are these files
-        Archiver(self, directory, self.node.endpoint()).wait_for_copies(1).stop()
+        Archiver(self, directory, self.node.endpoint()).wait_for_base_backups(1).stop()
         archiver.append_idle_files(directory, FILES)
         writer = Archiver(self, directory, self.node.endpoint())
         revision = put(self.node, "after a day")
@@ -59,7 +59,7 @@ class RequestsTest(archiver.TestCase):
         writes = {}
         for interval_s in (1, 10):
             flags = (f"{TARGET}{interval_s}", self.node.endpoint(), f"--interval={interval_s}s")
-            writer = Archiver(self, *flags, environment=self.front.environment).wait_for_copies(1)
+            writer = Archiver(self, *flags, environment=self.front.environment).wait_for_base_backups(1)
             self.requests.clear()
             started = time.monotonic()
             while time.monotonic() < started + STEADY_S:

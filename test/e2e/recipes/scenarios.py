@@ -129,7 +129,7 @@ class Program:
             self.process = subprocess.Popen(
                 command, env=environment, stdin=subprocess.PIPE, stdout=out, stderr=err, bufsize=0, start_new_session=True
             )
-        e2e.ends_with_test(self.process)
+        e2e.kill_at_exit(self.process)
 
     def __str__(self):
         return f"{self.process.args} ({self.process.poll()}) printed:\n{self.out.read_text()}{self.err.read_text()[-2000:]}"

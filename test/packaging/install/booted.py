@@ -56,7 +56,7 @@ class Booted:
         namespaces = ["unshare", "--cgroup", "--ipc", "--mount", "--net", "--pid", "--uts", "--kill-child"]
         command = ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', group, *namespaces, "sh", "-ec", BOOT, self.root]
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, start_new_session=True)
-        e2e.ends_with_test(process)
+        e2e.kill_at_exit(process)
         test.addCleanup(process.wait)
         test.addCleanup(process.kill)
         children = pathlib.Path(f"/proc/{process.pid}/task/{process.pid}/children")

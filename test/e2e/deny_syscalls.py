@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs a program to which the system refuses some calls, as containers and old kernels do. For x86-64.
 
-  refuse_calls.py CALL=ERRNO... -- COMMAND...     such as clone3=EPERM
+  deny_syscalls.py CALL=ERRNO... -- COMMAND...     such as clone3=EPERM
 """
 
 import ctypes

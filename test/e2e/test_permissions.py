@@ -411,7 +411,7 @@ class RightsTest(e2e.TestCase):
         fresh = page[: page.index("-->\n") + 4] + tables
         if os.environ.get("CORACLE_REWRITE"):
             PAGE.write_text(page := fresh)
-        self.assertEqual(page, fresh, "rights have changed. If that is intended: CORACLE_REWRITE=1 ./dev test e2e/rights")
+        self.assertEqual(page, fresh, "rights have changed. If that is intended: CORACLE_REWRITE=1 ./dev test e2e/permissions")
 
 
 if __name__ == "__main__":

@@ -12,7 +12,7 @@ import unittest
 
 import cluster as e2e
 
-REFUSE_CALLS = pathlib.Path(__file__).with_name("refuse_calls.py")
+REFUSE_CALLS = pathlib.Path(__file__).with_name("deny_syscalls.py")
 ANOTHER_USER = 54321  # has no other processes, which would count
 
 # A node serves in all of these places.

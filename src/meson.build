@@ -28,7 +28,7 @@ libraries = {
     'etcd_files': [etcd_files_sources, [], ['kv', 'replog', 'store', 'codec', 'base']],
     'console': [console_sources, [], []],
     'api': [api_sources, [], ['kv', 'store', 'replog', 'http', 'codec', 'console', 'base']],
-    'server': [server_sources, [], ['api', 'etcd_files', 'http', 'kv', 'replog', 'base']],
+    'server': [server_sources, [], ['api', 'etcd_files', 'http', 'codec', 'kv', 'replog', 'base']],
     'os': [os_sources, os_dependencies, ['base']],
     'client': [client_sources, [], ['http', 'codec', 'base']],
     'node': [node_sources, [], ['server', 'replog', 'os', 'codec', 'base']],

@@ -17,7 +17,7 @@ MAY_INCLUDE = {
     "etcd_files": {"kv", "replog", "store", "codec", "port", "base"},
     "console": set(),
     "api": {"kv", "store", "replog", "http", "codec", "console", "base"},
-    "server": {"api", "etcd_files", "http", "kv", "replog", "port", "base"},
+    "server": {"api", "etcd_files", "http", "codec", "kv", "replog", "port", "base"},
     "os": {"port", "base"},
     "client": {"http", "codec", "port", "base"},
     "embed": {"include", "replog", "os", "port", "base"},

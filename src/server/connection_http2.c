@@ -33,16 +33,16 @@
 
 struct plain_request {
     struct http_call call;
-    struct client_call *owner;
+    struct http2_call *owner;
     struct http_response response;
 };
 
 /* A gRPC call or plain request in flight. */
-struct client_call {
+struct http2_call {
     struct pending pending;        /* for a unary call or a plain request */
     struct request_group requests; /* for a streamed response */
     struct client_connection *client;
-    LIST_ENTRY(client_call) in_list; /* in client->http2->listed, or in clients->spares */
+    LIST_ENTRY(http2_call) in_list; /* in client->http2->listed, or in clients->spares */
     bool is_listed;
     struct http2_stream *http;
     struct plain_request *plain; /* NULL for a gRPC call; most fields below are only for gRPC */
@@ -87,13 +87,13 @@ static bool exceeds_waiting_limit(const struct client_connection *client, size_t
 }
 
 /* Records the memory that the call retains while it waits. */
-static void count_waiting(struct client_call *call, size_t bytes)
+static void count_waiting(struct http2_call *call, size_t bytes)
 {
     call->client->http2->waiting_bytes += bytes - call->waiting_bytes;
     call->waiting_bytes = bytes;
 }
 
-static void call_submit_request(struct client_call *call, const struct awaited_request *request, size_t waiting_bytes)
+static void call_submit_request(struct http2_call *call, const struct awaited_request *request, size_t waiting_bytes)
 {
     struct awaited_request own = *request;
     own.deadline = call->deadline;
@@ -102,7 +102,7 @@ static void call_submit_request(struct client_call *call, const struct awaited_r
     awaited_requests_submit(&call->client->clients->awaited_requests, &call->pending, &own);
 }
 
-static void forget_request(struct client_call *call)
+static void forget_request(struct http2_call *call)
 {
     awaited_requests_cancel(&call->client->clients->awaited_requests, &call->pending);
     count_waiting(call, 0);
@@ -110,7 +110,7 @@ static void forget_request(struct client_call *call)
 
 /* ---- metrics ---- */
 
-static void count_call_start(struct client_call *call)
+static void count_call_start(struct http2_call *call)
 {
     call->is_counted = true;
     call->calls = &call->client->clients->api->host->calls[etcd_method_number(call->method)];
@@ -118,7 +118,7 @@ static void count_call_start(struct client_call *call)
 }
 
 /* Logs a slow unary call. Streams and lock calls aren't logged, because their duration depends on other clients. */
-static void log_if_slow(const struct client_call *call, time_ns now, enum grpc_status status)
+static void log_if_slow(const struct http2_call *call, time_ns now, enum grpc_status status)
 {
     struct connections *clients = call->client->clients;
     time_ns duration = now - call->began, slow = clients->config->slow_call;
@@ -136,7 +136,7 @@ static void log_if_slow(const struct client_call *call, time_ns now, enum grpc_s
 }
 
 /* Counts the call as handled. Only the first status counts. */
-static void count_call_end(struct client_call *call, enum grpc_status status)
+static void count_call_end(struct http2_call *call, enum grpc_status status)
 {
     if (!call->is_counted) return;
     time_ns now = connection_now(call->client);
@@ -149,7 +149,7 @@ static void count_call_end(struct client_call *call, enum grpc_status status)
 /* ---- call lifecycle ---- */
 
 /* Adds a long-running call to the list that the periodic sweep visits. */
-static void list_call(struct client_call *call)
+static void list_call(struct http2_call *call)
 {
     struct client_http2 *http2 = call->client->http2;
     if (call->is_listed) return;
@@ -157,7 +157,7 @@ static void list_call(struct client_call *call)
     LIST_INSERT_HEAD(&http2->listed, call, in_list);
 }
 
-static void unlist_call(struct client_call *call)
+static void unlist_call(struct http2_call *call)
 {
     if (!call->is_listed) return;
     call->is_listed = false;
@@ -167,12 +167,12 @@ static void unlist_call(struct client_call *call)
 static void http2_on_result(struct pending *pending, const struct kv_result *result);
 static void http2_on_stream_result(void *user, uint64_t tag, const struct kv_result *result);
 
-static struct client_call *http2_call_new(struct client_connection *client)
+static struct http2_call *http2_call_new(struct client_connection *client)
 {
     struct connections *clients = client->clients;
     client->http2->had_request = true;
-    client->http2->calls_bytes += sizeof(struct client_call);
-    struct client_call *call = LIST_FIRST(&clients->spares);
+    client->http2->calls_bytes += sizeof(struct http2_call);
+    struct http2_call *call = LIST_FIRST(&clients->spares);
     if (call == NULL) {
         call = mem_alloc_zero(sizeof *call);
     } else {
@@ -192,7 +192,7 @@ static struct client_call *http2_call_new(struct client_connection *client)
 }
 
 /* Returns the call struct to the pool that all connections share. `message` is its request buffer. */
-static void recycle_call(struct client_call *call, struct buffer message)
+static void recycle_call(struct http2_call *call, struct buffer message)
 {
     struct connections *clients = call->client->clients;
     if (message.capacity > SPARE_MESSAGE_BYTES_MAX) buffer_free(&message);
@@ -206,7 +206,7 @@ static void recycle_call(struct client_call *call, struct buffer message)
 static void free_spares(struct connections *clients, uint32_t count)
 {
     for (; count > 0; count--) {
-        struct client_call *call = LIST_FIRST(&clients->spares);
+        struct http2_call *call = LIST_FIRST(&clients->spares);
         LIST_REMOVE(call, in_list);
         clients->spare_count--;
         buffer_free(&call->etcd.message);
@@ -226,7 +226,7 @@ void connection_http2_free_spares(struct connections *clients)
     buffer_free(&clients->scratch);
 }
 
-static void http2_call_free(struct client_call *call)
+static void http2_call_free(struct http2_call *call)
 {
     struct client_http2 *http2 = call->client->http2;
     /* If the call has no status yet, the client canceled it or its deadline expired. */
@@ -250,12 +250,12 @@ static void http2_call_free(struct client_call *call)
 
 /* ---- streamed responses ---- */
 
-static bool is_streaming_call(const struct client_call *call)
+static bool is_streaming_call(const struct http2_call *call)
 {
     return call->stream != NULL || (call->plain != NULL && call->plain->call.api.stream != NULL);
 }
 
-static void pause_call_stream(struct client_call *call)
+static void pause_call_stream(struct http2_call *call)
 {
     if (call->stream != NULL) {
         etcd_stream_full(call->stream);
@@ -269,7 +269,7 @@ static void pause_call_stream(struct client_call *call)
  * about to go to each of them. Streams opened later pause after their first send. The streams resume one at a time as
  * the client reads (http2_on_drained).
  */
-static void call_apply_backpressure(struct client_call *call)
+static void call_apply_backpressure(struct http2_call *call)
 {
     struct client_connection *client = call->client;
     notify_output(client);
@@ -278,13 +278,13 @@ static void call_apply_backpressure(struct client_call *call)
     uint64_t full_count = http2_full_count(http2_of(client));
     if (client->http2->stopped_at == full_count) return;
     client->http2->stopped_at = full_count;
-    struct client_call *other;
+    struct http2_call *other;
     LIST_FOREACH (other, &client->http2->listed, in_list) pause_call_stream(other);
 }
 
 static void http2_on_submit(void *user, const struct awaited_request *request)
 {
-    struct client_call *call = user;
+    struct http2_call *call = user;
     struct awaited_request own = *request;
     own.deadline = call->deadline;
     request_group_submit(&call->requests, &own);
@@ -292,7 +292,7 @@ static void http2_on_submit(void *user, const struct awaited_request *request)
 
 static void http2_on_stream_result(void *user, uint64_t tag, const struct kv_result *result)
 {
-    struct client_call *call = user;
+    struct http2_call *call = user;
     if (call->stream != NULL) {
         etcd_stream_result(call->stream, tag, result);
     } else {
@@ -302,7 +302,7 @@ static void http2_on_stream_result(void *user, uint64_t tag, const struct kv_res
 
 static void http2_on_report_memory(void *user, size_t bytes)
 {
-    struct client_call *call = user;
+    struct http2_call *call = user;
     call->client->http2->kept_bytes += bytes - call->kept_bytes;
     call->kept_bytes = bytes;
     notify_output(call->client);
@@ -310,12 +310,12 @@ static void http2_on_report_memory(void *user, size_t bytes)
 
 static struct buffer *http2_on_begin_message(void *user)
 {
-    return grpc_message_begin(((struct client_call *)user)->http);
+    return grpc_message_begin(((struct http2_call *)user)->http);
 }
 
 static void http2_on_message_sent(void *user)
 {
-    struct client_call *call = user;
+    struct http2_call *call = user;
     call->calls->messages_sent++;
     grpc_message_end(call->http);
     call_apply_backpressure(call);
@@ -324,10 +324,10 @@ static void http2_on_message_sent(void *user)
 static void http2_on_announce(void *user, uint64_t size_bytes)
 {
     CHECK(size_bytes <= UINT32_MAX);
-    grpc_begin_large_message(((struct client_call *)user)->http, (uint32_t)size_bytes);
+    grpc_begin_large_message(((struct http2_call *)user)->http, (uint32_t)size_bytes);
 }
 
-static void finish_grpc_call(struct client_call *call, enum grpc_status status, struct bytes text)
+static void finish_grpc_call(struct http2_call *call, enum grpc_status status, struct bytes text)
 {
     if (status != GRPC_OK) call->client->clients->failed++;
     if (status != GRPC_OK) audit_rejected_grpc(call->caller.audit, status, text);
@@ -343,19 +343,19 @@ static void http2_on_finish(void *user, int status, struct bytes text)
 
 static size_t http2_on_waiting_bytes(const void *user)
 {
-    return http2_stream_waiting_bytes(((const struct client_call *)user)->http);
+    return http2_stream_waiting_bytes(((const struct http2_call *)user)->http);
 }
 
 static void http2_on_await_drain(void *user, size_t bytes)
 {
-    struct client_call *call = user;
+    struct http2_call *call = user;
     http2_stream_set_low_water_mark(call->http, bytes);
     notify_output(call->client);
 }
 
 static void http2_on_hold(void *user, bool held)
 {
-    struct http2_stream *http = ((struct client_call *)user)->http;
+    struct http2_stream *http = ((struct http2_call *)user)->http;
     if (held) {
         grpc_pause(http);
     } else {
@@ -375,7 +375,7 @@ static const struct api_carrier grpc_carrier = {.begin = http2_on_begin_message,
 
 static struct buffer *http2_on_begin_piece(void *user)
 {
-    const struct client_call *call = user;
+    const struct http2_call *call = user;
     const struct api_call *api = &call->plain->call.api;
     if (!http2_stream_begun(call->http)) {
         struct http2_field type = {bytes_of_string("content-type"), bytes_of_string(api->content_type), true};
@@ -386,7 +386,7 @@ static struct buffer *http2_on_begin_piece(void *user)
 
 static void http2_on_piece_sent(void *user)
 {
-    struct client_call *call = user;
+    struct http2_call *call = user;
     http2_send_commit(call->http);
     call_apply_backpressure(call);
 }
@@ -394,7 +394,7 @@ static void http2_on_piece_sent(void *user)
 static void http2_on_pieces_finished(void *user, int status, struct bytes text)
 {
     (void)text;
-    struct client_call *call = user;
+    struct http2_call *call = user;
     if (status != GRPC_OK) call->client->clients->failed++;
     http2_finish(call->http, NULL, 0);
     notify_output(call->client);
@@ -410,13 +410,13 @@ static const struct api_carrier body_carrier = {.begin = http2_on_begin_piece,
 
 /* ---- gRPC calls ---- */
 
-static void fail_grpc_call(struct client_call *call, enum etcd_error error)
+static void fail_grpc_call(struct http2_call *call, enum etcd_error error)
 {
     finish_grpc_call(call, etcd_error_status(error), bytes_of_string(etcd_error_text(error)));
 }
 
 /* Sends the response to a unary call. */
-static void send_unary_response(struct client_call *call, struct buffer *out)
+static void send_unary_response(struct http2_call *call, struct buffer *out)
 {
     if (call->etcd.status != GRPC_OK) {
         finish_grpc_call(call, call->etcd.status, bytes_of_string(call->etcd.text));
@@ -430,7 +430,7 @@ static void send_unary_response(struct client_call *call, struct buffer *out)
     notify_output(call->client);
 }
 
-static void open_grpc_stream(struct client_call *call)
+static void open_grpc_stream(struct http2_call *call)
 {
     etcd_stream_open(call->client->clients->api, call->method, &call->caller, &grpc_carrier, call, &call->stream);
     list_call(call);
@@ -447,14 +447,14 @@ static bool lacks_a_leader(const struct connections *clients)
     return clients->leader_is_away || (api->reaches_quorum != NULL && !api->reaches_quorum(api->user));
 }
 
-static void update_call_owner(const struct client_call *call)
+static void update_call_owner(const struct http2_call *call)
 {
     if (etcd_is_check(call->method)) return;
     authenticator_set_owner(call->client->clients->authenticator, &call->caller, &call->client->flow);
 }
 
 /* Starts the call's audit record. Call it once, after authentication has finished or was skipped. */
-static void begin_audit(struct client_call *call, struct bytes token)
+static void begin_audit(struct http2_call *call, struct bytes token)
 {
     struct audit *audit = call->client->clients->api->audit;
     call->caller.origin = call->client->flow.origin;
@@ -465,7 +465,7 @@ static void begin_audit(struct client_call *call, struct bytes token)
 
 /* Authenticates the call, and opens its stream if the method has one. `result` is for authenticator_identify. Returns
    false if the call's messages must wait until authentication has finished. */
-static bool authenticate_grpc_call(struct client_call *call, struct bytes token, const struct kv_result *result)
+static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, const struct kv_result *result)
 {
     struct client_connection *client = call->client;
     struct credentials credentials = credentials_of(token);
@@ -492,7 +492,7 @@ static bool authenticate_grpc_call(struct client_call *call, struct bytes token,
 }
 
 /* Starts a call, or rejects it if the node can't serve it. Returns the same values as authenticate_grpc_call. */
-static bool begin_grpc_call(struct client_call *call, struct bytes token)
+static bool begin_grpc_call(struct http2_call *call, struct bytes token)
 {
     const struct connections *clients = call->client->clients;
     if (call->needs_leader && lacks_a_leader(clients)) {
@@ -511,7 +511,7 @@ static bool begin_grpc_call(struct client_call *call, struct bytes token)
 }
 
 /* Returns true if the call must be deferred until the node can serve it (connections_serve). */
-static bool should_hold_call(const struct client_call *call, time_ns now)
+static bool should_hold_call(const struct http2_call *call, time_ns now)
 {
     const struct connections *clients = call->client->clients;
     if (clients->stopped || !api_is_worth_waiting(clients->api, call->method->needs)) return false;
@@ -540,7 +540,7 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
 {
     struct client_connection *client = user;
     struct connections *clients = client->clients;
-    struct client_call *call = http2_call_new(client);
+    struct http2_call *call = http2_call_new(client);
     clients->requests_total++;
     call->http = http;
     call->deadline = request->timeout > TIMEOUT_MAX ? TIME_NS_NEVER : call->began + request->timeout;
@@ -572,7 +572,7 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
 }
 
 /* Continues a call after etcd_begin or etcd_finish returned `wait`. `message` is the call's request. */
-static void continue_unary_call(struct client_call *call, enum api_wait wait, struct bytes message, struct buffer *out)
+static void continue_unary_call(struct http2_call *call, enum api_wait wait, struct bytes message, struct buffer *out)
 {
     if (wait == API_DONE) {
         send_unary_response(call, out);
@@ -591,7 +591,7 @@ static void http2_on_message(void *user, struct http2_stream *http, struct bytes
 {
     struct client_connection *client = user;
     struct connections *clients = client->clients;
-    struct client_call *call = http2_stream_user(http);
+    struct http2_call *call = http2_stream_user(http);
     if (http2_stream_finished(http) || call->pending.number != 0) return; /* a unary call has only one message */
     call->calls->messages_received++;
     if (call->stream != NULL) {
@@ -607,7 +607,7 @@ static void http2_on_message(void *user, struct http2_stream *http, struct bytes
 static void http2_on_half_closed(void *user, struct http2_stream *http)
 {
     (void)user;
-    struct client_call *call = http2_stream_user(http);
+    struct http2_call *call = http2_stream_user(http);
     if (call->stream != NULL) {
         etcd_stream_half_closed(call->stream);
         return;
@@ -620,7 +620,7 @@ static void http2_on_half_closed(void *user, struct http2_stream *http)
 static void http2_on_drained(void *user, struct http2_stream *http)
 {
     (void)user;
-    struct client_call *call = http2_stream_user(http);
+    struct http2_call *call = http2_stream_user(http);
     if (call->stream != NULL) {
         etcd_stream_drained(call->stream);
     } else {
@@ -632,14 +632,14 @@ static void http2_on_closed(void *user, struct http2_stream *http, uint32_t erro
 {
     (void)user;
     (void)error;
-    struct client_call *call = http2_stream_user(http);
+    struct http2_call *call = http2_stream_user(http);
     if (grpc_rejection(http) != ERR_OK) audit_rejected(call->caller.audit, grpc_rejection(http));
     http2_call_free(call);
 }
 
 static void http2_on_result(struct pending *pending, const struct kv_result *result)
 {
-    struct client_call *call = CONTAINER_OF(pending, struct client_call, pending);
+    struct http2_call *call = CONTAINER_OF(pending, struct http2_call, pending);
     struct connections *clients = call->client->clients;
     forget_request(call);
     if (call->plain != NULL) {
@@ -658,7 +658,7 @@ static void http2_on_result(struct pending *pending, const struct kv_result *res
 
 /* ---- plain requests ---- */
 
-static struct client_call *call_of(struct http_call *http_call)
+static struct http2_call *call_of(struct http_call *http_call)
 {
     return CONTAINER_OF(http_call, struct plain_request, call)->owner;
 }
@@ -683,14 +683,14 @@ static void http2_on_response(struct http_call *http_call, struct buffer *body)
 
 static void http2_on_open_stream(struct http_call *http_call)
 {
-    struct client_call *call = call_of(http_call);
+    struct http2_call *call = call_of(http_call);
     call->deadline = TIME_NS_NEVER;
     list_call(call);
 }
 
 static void http2_on_wait(struct http_call *http_call, const struct awaited_request *request)
 {
-    struct client_call *call = call_of(http_call);
+    struct http2_call *call = call_of(http_call);
     size_t held_bytes = http_call->held != NULL ? call->waiting_bytes : 0;
     call_submit_request(call, request, held_bytes + api_call_memory_bytes(&http_call->api));
 }
@@ -719,7 +719,7 @@ static void http2_on_http_head(void *user, const struct http1_request *head)
 static void http2_on_http_request(void *user, struct http2_stream *stream, const struct http1_request *request)
 {
     struct client_connection *client = user;
-    struct client_call *call = http2_call_new(client);
+    struct http2_call *call = http2_call_new(client);
     struct plain_request *plain = call->plain = mem_alloc_zero(sizeof *plain);
     plain->owner = call;
     call->http = stream;
@@ -793,7 +793,7 @@ void connection_http2_flush(struct client_connection *client)
 }
 
 /* Starts a call that was deferred until the node is ready, if its wait is over. */
-static void resume_held_call(struct client_call *call, time_ns now)
+static void resume_held_call(struct http2_call *call, time_ns now)
 {
     if (call->plain != NULL && http_call_wait_is_over(&call->plain->call, now)) {
         count_waiting(call, 0);
@@ -805,7 +805,7 @@ static void resume_held_call(struct client_call *call, time_ns now)
     }
 }
 
-static void sweep_call(struct client_call *call, time_ns now)
+static void sweep_call(struct http2_call *call, time_ns now)
 {
     const struct connections *clients = call->client->clients;
     resume_held_call(call, now);
@@ -824,7 +824,7 @@ static void sweep_call(struct client_call *call, time_ns now)
 
 void connection_http2_sweep(struct client_connection *client, time_ns now)
 {
-    struct client_call *call;
+    struct http2_call *call;
     LIST_FOREACH (call, &client->http2->listed, in_list) sweep_call(call, now);
     http2_sweep(http2_of(client), now);
     notify_output(client);
@@ -832,7 +832,7 @@ void connection_http2_sweep(struct client_connection *client, time_ns now)
 
 void connection_http2_resume_held(struct client_connection *client)
 {
-    struct client_call *call;
+    struct http2_call *call;
     LIST_FOREACH (call, &client->http2->listed, in_list) resume_held_call(call, connection_now(client));
     notify_output(client);
 }
@@ -843,7 +843,7 @@ void connection_http2_stop(struct client_connection *client)
     if (http2->shutting_down) return;
     http2->shutting_down = true;
     connection_http2_resume_held(client);
-    struct client_call *call;
+    struct http2_call *call;
     LIST_FOREACH (call, &http2->listed, in_list) {
         if (call->plain != NULL && is_streaming_call(call)) api_stream_stop(&call->plain->call.api);
         if (call->stream != NULL && !etcd_stream_ends(call->stream)) etcd_stream_fail(call->stream, ETCD_ERROR_STOPPED);

@@ -153,7 +153,7 @@ struct connections {
     uint64_t bytes_sent, bytes_received, requests_total, failed;
     /* For connection_http2.c: */
     struct buffer scratch;
-    LIST_HEAD(, http2_call) spares;       /* free list of call structs */
+    LIST_HEAD(, http2_call) spares;        /* free list of call structs */
     uint32_t spare_count, spare_low_water; /* its length, and the minimum length since the last trim */
     time_ns slow_logged;                   /* when a slow call was last logged */
     uint64_t slow_unlogged;

@@ -182,7 +182,4 @@ uint64_t store_used_bytes(const struct store *store);
  */
 uint64_t store_digest(const struct store *store, struct buffer *next_key, uint32_t keys_max, uint64_t bytes_max);
 
-/* CHECKs all invariants: order, counts, version chains, history and byte totals. For tests. O(n). */
-void store_verify(const struct store *store);
-
 #endif

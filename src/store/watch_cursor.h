@@ -200,4 +200,11 @@ bool watch_gather_resume(struct watch_registry *registry);
 /* Seals the batch, and charges it to the iteration's budget. Also call it to abort gathering. */
 void watch_gather_end(struct watch_registry *registry);
 
+/* Returns the last revision that a newly scheduled watcher can no longer receive as a live watcher. It includes a live
+   batch in progress, whose recipients are already fixed. */
+static inline store_revision watch_live_boundary(const struct watch_registry *registry)
+{
+    return registry->phase == WATCH_PHASE_LIVE ? registry->batch_revision : registry->live_revision;
+}
+
 #endif

@@ -73,13 +73,6 @@ static void cursor_set_state(struct watch_registry *registry, struct watch_curso
     TAILQ_FOREACH (watcher, &cursor->watchers, in_list) watcher_set_state(registry, watcher, state);
 }
 
-/* Returns the last revision that a newly scheduled watcher can no longer receive as a live watcher. It includes a live
-   batch in progress, whose recipients are already fixed. */
-static store_revision watch_live_boundary(const struct watch_registry *registry)
-{
-    return registry->phase == WATCH_PHASE_LIVE ? registry->batch_revision : registry->live_revision;
-}
-
 /* Returns true if watchers that need `revision` next can become live now. */
 static bool watch_can_go_live(const struct watch_registry *registry, store_revision revision)
 {
@@ -658,73 +651,4 @@ uint64_t watch_memory_bytes(const struct watch_registry *registry)
            registry->cursor_count * (sizeof(struct watch_cursor) + WATCH_ALLOCATION_OVERHEAD_BYTES) +
            registry->watcher_count * (sizeof(struct watcher) + WATCH_ALLOCATION_OVERHEAD_BYTES) +
            watch_batch_memory_bytes(&registry->batch);
-}
-
-/* ---- verifying ---- */
-
-struct watch_verify_totals {
-    uint32_t behind;
-    uint32_t cursors;
-    uint32_t catch_up_queue;
-};
-
-static void watch_verify_cursor(const struct watch_registry *registry, struct watch_cursor *cursor,
-                                struct watch_verify_totals *totals)
-{
-    CHECK(!TAILQ_EMPTY(&cursor->watchers));
-    CHECK(cursor->state == WATCHER_BEHIND || cursor->state == WATCHER_FUTURE);
-    CHECK((cursor->revision <= watch_live_boundary(registry)) == (cursor->state == WATCHER_BEHIND));
-    CHECK(registry->phase == WATCH_PHASE_LIVE || cursor->revision != registry->live_revision + 1);
-    if (cursor->sequence != SEQUENCE_UNKNOWN && cursor->revision >= store_compacted_revision(registry->store)) {
-        CHECK(cursor->sequence == history_after(&registry->store->history, cursor->revision - 1));
-    }
-    const struct watcher *watcher;
-    TAILQ_FOREACH (watcher, &cursor->watchers, in_list) {
-        CHECK(watcher->cursor == cursor);
-        if (watcher->state == WATCHER_REMOVED) continue;
-        CHECK(watcher->state == cursor->state);
-        totals->behind += cursor->state == WATCHER_BEHIND;
-    }
-    totals->cursors++;
-    totals->catch_up_queue += cursor->state == WATCHER_BEHIND;
-}
-
-void watch_verify(const struct watch_registry *registry)
-{
-    watch_index_verify(&registry->index);
-    struct watch_verify_totals totals = {.cursors = 0};
-    store_revision before = INT64_MIN;
-    for (struct watch_cursor *cursor; (cursor = watch_cursor_from(registry, before + 1)) != NULL;
-         before = cursor->revision) {
-        CHECK(cursor->revision > before);
-        watch_verify_cursor(registry, cursor, &totals);
-    }
-    const struct watch_cursor *behind;
-    TAILQ_FOREACH (behind, &registry->catch_up_queue, in_queue) {
-        CHECK(behind->state == WATCHER_BEHIND && watch_cursor_from(registry, behind->revision) == behind);
-        CHECK(totals.catch_up_queue-- > 0);
-    }
-    CHECK(totals.catch_up_queue == 0);
-    CHECK(registry->cursor_count == totals.cursors + (registry->cursor ? 1 : 0));
-    CHECK(registry->behind_count >= totals.behind);
-
-    uint32_t live = 0;
-    uint32_t watchers = 0;
-    struct watch_target *target;
-    TAILQ_FOREACH (target, &registry->index.targets, in_index) {
-        if (!registry->gathering) CHECK(target->group == WATCH_GROUP_NONE);
-        if (registry->phase != WATCH_PHASE_CATCH_UP) CHECK(!target->catch_up_ring);
-        watchers += target->watcher_count;
-        struct watcher *watcher;
-        TAILQ_FOREACH (watcher, &target->live, in_list) {
-            CHECK(watcher->target == target);
-            live += watcher->state == WATCHER_LIVE;
-        }
-    }
-    CHECK(live == registry->live_count);
-    for (const struct watcher *removed = registry->removed; removed; removed = removed->next_removed) watchers--;
-    CHECK(watchers == registry->watcher_count);
-    CHECK(registry->live_count == 0 || registry->pin != PIN_NONE);
-    CHECK(registry->live_revision <= store_current_revision(registry->store));
-    if (registry->phase == WATCH_PHASE_IDLE) CHECK(!registry->removed && registry->batch.event_count == 0);
 }

@@ -167,7 +167,4 @@ bool watch_holds_compacted(const struct watch_registry *registry);
 /* Returns an estimate of the memory that the hub has allocated. */
 uint64_t watch_memory_bytes(const struct watch_registry *registry);
 
-/* CHECKs all invariants. For tests. O(n). */
-void watch_verify(const struct watch_registry *registry);
-
 #endif

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "store/store_snapshot.h"
+#include "test/unit/store/store_invariants.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -59,6 +59,8 @@ fuzz_sources = {
     'client': files('../unit/http/http2_frames.c'),
     'json_body': files('../unit/api/fixture.c'),
     'peers': files('../unit/replog/peer_rig.c'),
+    'store_snapshot': files('../unit/store/store_invariants.c'),
+    'txn_format': files('../unit/store/store_invariants.c'),
 }
 
 foreach name, fuzz_dependencies : fuzz_targets

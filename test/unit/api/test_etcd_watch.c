@@ -15,6 +15,7 @@
 #include "fake_carrier.h"
 #include "fixture.h"
 #include "proto/etcd/rpc.pb-c.h"
+#include "test/unit/store/store_invariants.h"
 
 #define WATCH "/etcdserverpb.Watch/Watch"
 #define MINUTE (60 * TIME_NS_PER_S)

@@ -18,6 +18,7 @@
 #include "os/disk.h"
 #include "store/store_leases.h"
 #include "store/store_snapshot.h"
+#include "test/unit/store/store_invariants.h"
 
 static struct os_disk disk;
 

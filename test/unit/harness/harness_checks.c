@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "harness_internal.h"
 #include "test/sim/checks/sim_contents.h"
+#include "test/unit/store/store_invariants.h"
 
 void harness_key_text(uint32_t key, char *out)
 {

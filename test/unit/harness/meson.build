@@ -10,5 +10,6 @@ harness_library = static_library(
     'harness_trace.c',
     'log_disk.c',
     'script.c',
+    '../store/store_invariants.c',
     dependencies: sim_dep,
 )

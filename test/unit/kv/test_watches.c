@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "../harness/harness.h"
+#include "test/unit/store/store_invariants.h"
 
 static struct watch_owner owner;
 static struct watcher *watcher;

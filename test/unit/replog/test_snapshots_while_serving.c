@@ -10,6 +10,7 @@
 #include "../quick.h"
 #include "base/mem.h"
 #include "replog/command_sessions.h"
+#include "test/unit/store/store_invariants.h"
 
 static void end(struct harness *harness)
 {

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
+#include "test/unit/store/store_invariants.h"
 
 #define KEY_BYTES_MAX 40u
 

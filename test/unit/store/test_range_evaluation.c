@@ -13,6 +13,7 @@
 #include "../txn_maker.h"
 #include "base/mem.h"
 #include "store_model.h"
+#include "test/unit/store/store_invariants.h"
 
 #define TEXT(text) bytes_of_string(text)
 #define ZERO bytes_of("\0", 1)

@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "base/work.h"
 #include "store/store_leases.h"
+#include "test/unit/store/store_invariants.h"
 
 #define TEXT(text) bytes_of_string(text)
 

@@ -11,6 +11,7 @@
 
 #include "store/store_snapshot.h"
 #include "store_model.h"
+#include "test/unit/store/store_invariants.h"
 
 #define CURSORS 3u
 

@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "base/random.h"
+#include "test/unit/store/store_invariants.h"
 
 #define TEXT(text) bytes_of_string(text)
 

@@ -15,6 +15,7 @@
 #include "base/mem.h"
 #include "store/store_snapshot.h"
 #include "store_model.h"
+#include "test/unit/store/store_invariants.h"
 
 #define OWNERS 6u
 #define WATCHERS_MAX 150u

@@ -1,0 +1,16 @@
+/*
+ * store_invariants.h - checks the internal consistency of a store and of a watch registry. A violation aborts.
+ */
+#ifndef CORACLE_TEST_STORE_INVARIANTS_H
+#define CORACLE_TEST_STORE_INVARIANTS_H
+
+#include "store/store.h"
+#include "store/watch_registry.h"
+
+/* Checks the key order, counts, version chains, history and byte totals. O(n). */
+void store_verify(const struct store *store);
+
+/* Checks the watch index, the catch-up cursors and the watcher counts. O(n). */
+void watch_verify(const struct watch_registry *registry);
+
+#endif

@@ -202,11 +202,11 @@ const char *wal_block_state_name(enum wal_block_state state)
     case WAL_BLOCK_GOOD:
         return "good";
     case WAL_BLOCK_UNWRITTEN:
-        return "unwritten";
+        return "untouched";
     case WAL_BLOCK_PARTIAL:
-        return "partial";
+        return "cut";
     case WAL_BLOCK_CORRUPT:
-        return "corrupt";
+        return "damaged";
     }
     return "unknown";
 }

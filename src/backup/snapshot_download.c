@@ -65,15 +65,12 @@ enum error snapshot_download(struct session *session, struct snapshot_download *
     digest_free(check.sha);
 
     if (!written || (!ended && session_signal(session) != 0)) return ERR_IO;
-    if (!ended) {
-        snprintf(download->text, sizeof download->text, "the node sent nothing for ten minutes");
-        return ERR_TIMEOUT;
-    }
+    if (!ended) return error_format(download->text, ERR_TIMEOUT, "the node sent nothing for ten minutes");
     if (session_error(session) != ERR_OK) {
         session_explain_error(session, "the snapshot is incomplete", download->text);
         return session_error(session);
     }
     if (check.matches) return ERR_OK;
-    snprintf(download->text, sizeof download->text, "the snapshot was corrupted in transit: its SHA-256 doesn't match");
-    return ERR_CORRUPT_FILE;
+    return error_format(download->text, ERR_CORRUPT_FILE,
+                        "the snapshot was corrupted in transit: its SHA-256 doesn't match");
 }

@@ -35,15 +35,29 @@ void cli_fail_as_etcd(void)
     failure_prefix = "Error: ";
 }
 
+__attribute__((format(printf, 1, 0))) static void print_error_line(const char *format, va_list arguments)
+{
+    fputs(failure_prefix, stderr);
+    vfprintf(stderr, format, arguments);
+    fputc('\n', stderr);
+}
+
 int cli_fail(int code, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    fputs(failure_prefix, stderr);
-    vfprintf(stderr, format, arguments);
-    fputc('\n', stderr);
+    print_error_line(format, arguments);
     va_end(arguments);
     return code;
+}
+
+bool cli_error(const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    print_error_line(format, arguments);
+    va_end(arguments);
+    return false;
 }
 
 enum cli_exit cli_exit_of(enum error error)
@@ -137,8 +151,7 @@ bool cli_flush(void)
 {
     errno = 0;
     if (fflush(stdout) == 0 && !ferror(stdout)) return true;
-    cli_fail(CLI_FAILED, "can't write to stdout: %s", errno != 0 ? strerror(errno) : "unknown error");
-    return false;
+    return cli_error("can't write to stdout: %s", errno != 0 ? strerror(errno) : "unknown error");
 }
 
 void cli_print(struct bytes text)
@@ -158,10 +171,7 @@ bool cli_read_file(const char *path, size_t bytes_max, struct buffer *out)
 {
     FILE *stream = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
     char chunk[65536];
-    if (stream == NULL) {
-        cli_fail(CLI_FAILED, "%s: %s", path, strerror(errno));
-        return false;
-    }
+    if (stream == NULL) return cli_error("%s: %s", path, strerror(errno));
     /* Check for EOF first: reading a terminal again after EOF would block. */
     while (out->size <= bytes_max && !feof(stream) && !ferror(stream)) {
         buffer_append(out, chunk, fread(chunk, 1, sizeof chunk, stream));

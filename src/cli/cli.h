@@ -59,6 +59,8 @@ static inline const char *cli_plural(uint64_t count)
 void cli_fail_as_etcd(void);
 /* Prints "coracle: …" to stderr and returns `code`, so that a command can `return cli_fail(…)`. */
 int cli_fail(int code, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Like cli_fail, for a function that reports success as a bool. Returns false. */
+bool cli_error(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 /* Prints a failure. With `json`, {"error": {"code", "message"}} goes to stdout; otherwise the text is printed as by
    cli_fail. Returns cli_exit_of(error). */

@@ -78,8 +78,7 @@ static bool prompt_for_new_password(int terminal, const char *user, struct buffe
     if (!good) {
         cli_fail(CLI_USAGE, "no password was given for %s", user);
     } else if (!bytes_equal(buffer_bytes(out), buffer_bytes(&again))) {
-        good = false;
-        cli_fail(CLI_USAGE, "the passwords don't match; try again");
+        good = cli_error("the passwords don't match; try again");
     }
     buffer_free(&again);
     return good;
@@ -88,10 +87,7 @@ static bool prompt_for_new_password(int terminal, const char *user, struct buffe
 bool password_prompt(const char *user, bool is_new, const char *instead, struct buffer *out)
 {
     int terminal = open("/dev/tty", O_RDWR | O_NOCTTY | O_CLOEXEC);
-    if (terminal < 0) {
-        cli_fail(CLI_USAGE, "can't prompt for the password of %s without a terminal; use %s", user, instead);
-        return false;
-    }
+    if (terminal < 0) return cli_error("can't prompt for the password of %s without a terminal; use %s", user, instead);
     char prompt[512];
     snprintf(prompt, sizeof prompt, "Password for %s: ", user);
     bool good = is_new ? prompt_for_new_password(terminal, user, out) : read_without_echo(terminal, prompt, out);
@@ -112,9 +108,8 @@ bool password_read(const char *path, struct buffer *out)
     out->size = size;
     buffer_append_byte(out, '\0');
     if (size > 0) return true;
-    cli_fail(CLI_USAGE, "%s: the first line is empty; it must contain the password",
-             strcmp(path, "-") == 0 ? "stdin" : path);
-    return false;
+    return cli_error("%s: the first line is empty; it must contain the password",
+                     strcmp(path, "-") == 0 ? "stdin" : path);
 }
 
 void password_warn(const char *flag, const char *instead)

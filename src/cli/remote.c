@@ -111,8 +111,7 @@ bool remote_resolve(const struct remote_options *options, struct session_options
 {
     if (options->write_out != NULL && strcmp(options->write_out, "json") != 0 &&
         strcmp(options->write_out, "simple") != 0) {
-        cli_fail(CLI_USAGE, "--write-out: unknown format \"%s\"; use json or simple", options->write_out);
-        return false;
+        return cli_error("--write-out: unknown format \"%s\"; use json or simple", options->write_out);
     }
     *out = (struct session_options){
         .uses_tls = remote_is_secured(options),

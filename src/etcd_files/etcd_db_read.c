@@ -453,9 +453,9 @@ enum error etcd_db_check_digest(struct bytes *file, uint8_t *digest, char text[s
     size_t over = file->size % SNAPSHOT_COPY_ALIGNMENT;
     bool has_digest = over == SHA256_BYTES;
     if (over != 0 && !has_digest && bolt_has_magic(*file)) {
-        snprintf(text, ERROR_TEXT_BYTES,
-                 "the file is truncated: %zu bytes follow the last page, instead of a SHA-256 checksum", over);
-        return ERR_CORRUPT_FILE;
+        return error_format(text, ERR_CORRUPT_FILE,
+                            "the file is truncated: %zu bytes follow the last page, instead of a SHA-256 checksum",
+                            over);
     }
     if (has_digest) file->size -= SHA256_BYTES;
     digest_sha256(*file, digest);
@@ -465,9 +465,8 @@ enum error etcd_db_check_digest(struct bytes *file, uint8_t *digest, char text[s
     char expected_hex[HEX_TEXT_BYTES(SHA256_BYTES)], actual_hex[HEX_TEXT_BYTES(SHA256_BYTES)];
     hex_encode(bytes_of(expected, SHA256_BYTES), expected_hex);
     hex_encode(bytes_of(digest, SHA256_BYTES), actual_hex);
-    snprintf(text, ERROR_TEXT_BYTES, "expected sha256 %s, got %s: the file is corrupt or truncated", expected_hex,
-             actual_hex);
-    return ERR_CORRUPT_FILE;
+    return error_format(text, ERR_CORRUPT_FILE, "expected sha256 %s, got %s: the file is corrupt or truncated",
+                        expected_hex, actual_hex);
 }
 
 static enum error import_emit_sessions(struct etcd_db_importer *importer)

@@ -112,8 +112,7 @@ uint64_t etcd_db_writer_file_bytes(const struct etcd_db_writer *writer)
 
 static enum error export_set_corrupt(const struct etcd_db_writer *writer, uint64_t offset, const char *what, char *text)
 {
-    snprintf(text, ERROR_TEXT_BYTES, "%.500s: offset %" PRIu64 ": %s", writer->path, offset, what);
-    return ERR_CORRUPT_FILE;
+    return error_format(text, ERR_CORRUPT_FILE, "%.500s: offset %" PRIu64 ": %s", writer->path, offset, what);
 }
 
 /* ---- reading the snapshot ---- */

@@ -16,8 +16,7 @@ enum record_type { ENTRY = 2, CHECKSUM = 4, SNAPSHOT = 5 }; /* other types are i
 
 static enum error etcd_wal_set_corrupt(size_t offset, const char *what, char *text)
 {
-    snprintf(text, ERROR_TEXT_BYTES, "offset %zu: %s", offset, what);
-    return ERR_CORRUPT_FILE;
+    return error_format(text, ERR_CORRUPT_FILE, "offset %zu: %s", offset, what);
 }
 
 /* Returns a struct of `type` in `arena`, or NULL if the message is invalid. */

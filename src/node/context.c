@@ -181,9 +181,8 @@ static enum error apply_open_files_limit(struct context *context, char text[stat
        can still close idle connections to accept new ones. */
     uint64_t limit = os_raise_open_files_limit(), reserve = 2 * OTHER_FILES_COUNT;
     if (limit < OTHER_FILES_COUNT) {
-        snprintf(text, ERROR_TEXT_BYTES, "the open files limit must be at least %u, but is %u; %s", OTHER_FILES_COUNT,
-                 (unsigned)limit, OS_OPEN_FILES_REMEDY);
-        return ERR_CONFIG;
+        return error_format(text, ERR_CONFIG, "the open files limit must be at least %u, but is %u; %s",
+                            OTHER_FILES_COUNT, (unsigned)limit, OS_OPEN_FILES_REMEDY);
     }
     if (limit >= server->connections_max + reserve) return ERR_OK;
     uint64_t capacity = limit > 2 * reserve ? limit - reserve : limit / 4;
@@ -209,12 +208,6 @@ static enum error context_start_limits(void *user, char text[static ERROR_TEXT_B
     if (context_is_witness(context)) os_keep_heap_small();
     memory_budget_apply(context->config, os_memory_limit(), &context->server_config, context->logger);
     return apply_open_files_limit(context, text);
-}
-
-static enum error report_thread_failure(char text[static ERROR_TEXT_BYTES])
-{
-    snprintf(text, ERROR_TEXT_BYTES, "%s", OS_THREAD_START_FAILED);
-    return ERR_OVERLOADED;
 }
 
 /* Returns true if other hosts can connect to the client port without TLS. */
@@ -317,7 +310,7 @@ static enum error context_start_loop(void *user, char text[static ERROR_TEXT_BYT
     context->loop = os_loop_new(context_on_signal, context);
     if (os_thread_start_pool(os_loop_uv(context->loop))) return ERR_OK;
     context_stop_loop(context, text);
-    return report_thread_failure(text);
+    return error_format(text, ERR_OVERLOADED, OS_THREAD_START_FAILED);
 }
 
 /* ---- disk ---- */
@@ -359,7 +352,7 @@ static enum error context_start_disk_queue(void *user, char text[static ERROR_TE
     context->disk_queue = os_disk_queue_new(context->loop, &context->writer_disk);
     if (context->disk_queue == NULL) {
         free_disk_queue(context);
-        return report_thread_failure(text);
+        return error_format(text, ERR_OVERLOADED, OS_THREAD_START_FAILED);
     }
     os_disk_queue_watch_space(context->disk_queue, context->config->log_directory, context->config->snapshot_directory);
     return ERR_OK;
@@ -575,7 +568,7 @@ static enum error context_start_server(void *user, char text[static ERROR_TEXT_B
     if (!context_is_witness(context)) context->passwords = os_passwords_new(context->loop, cost);
     if (!context_is_witness(context) && context->passwords == NULL) {
         context_free_server(context);
-        return report_thread_failure(text);
+        return error_format(text, ERR_OVERLOADED, OS_THREAD_START_FAILED);
     }
     struct server_ports ports = {
         .disk = &context->bootstrap_disk.port,
@@ -613,8 +606,7 @@ static enum error context_stop_server(void *user, char text[static ERROR_TEXT_BY
     }
     context_free_server(context);
     if (had_exited || context->exit_code == NODE_EXIT_OK) return ERR_OK;
-    snprintf(text, ERROR_TEXT_BYTES, "it exited with code %d; see the log for the cause", context->exit_code);
-    return ERR_INTERNAL;
+    return error_format(text, ERR_INTERNAL, "it exited with code %d; see the log for the cause", context->exit_code);
 }
 
 /* ---- public functions ---- */

@@ -55,14 +55,14 @@ static enum error load_cluster_secret(const struct config *config, struct node_c
     while (line_bytes < rest.size && rest.data[line_bytes] != '\n' && rest.data[line_bytes] != '\r') line_bytes++;
     struct bytes secret = trim_credential(bytes_of(rest.data, line_bytes));
     if (secret.size < CLUSTER_SECRET_BYTES_MIN) {
-        snprintf(text, ERROR_TEXT_BYTES,
-                 "cluster_secret_file: the secret in %.500s is shorter than %u characters and could be guessed; "
-                 "generate one with `openssl rand -hex 32`, and give it to all nodes%s",
-                 path, CLUSTER_SECRET_BYTES_MIN,
-                 has_raft_state(config)
-                     ? ". Keep their data: existing members authenticate each other by key, not by the secret"
-                     : "");
-        return ERR_CONFIG;
+        return error_format(
+            text, ERR_CONFIG,
+            "cluster_secret_file: the secret in %.500s is shorter than %u characters and could be guessed; "
+            "generate one with `openssl rand -hex 32`, and give it to all nodes%s",
+            path, CLUSTER_SECRET_BYTES_MIN,
+            has_raft_state(config)
+                ? ". Keep their data: existing members authenticate each other by key, not by the secret"
+                : "");
     }
     out->secret = os_key_derive(secret);
     out->has_secret = true;
@@ -84,11 +84,11 @@ static enum error load_join_token(const struct config *config, struct node_crede
         token.size == TOKEN_OF_0_4_BYTES && strspn((const char *)token.data, "0123456789abcdef") == token.size;
     if (is_of_0_4 && has_raft_state(config)) return ERR_OK;
 
-    snprintf(text, ERROR_TEXT_BYTES,
-             "join_token: is truncated, mistyped, or from another release; copy the complete join token printed by "
-             "`coracle member add`, which begins with " JOIN_TOKEN_PREFIX
-             ". A node that has already joined needs no join token");
-    return ERR_CONFIG;
+    return error_format(
+        text, ERR_CONFIG,
+        "join_token: is truncated, mistyped, or from another release; copy the complete join token printed by "
+        "`coracle member add`, which begins with " JOIN_TOKEN_PREFIX
+        ". A node that has already joined needs no join token");
 }
 
 enum error credentials_load(const struct config *config, struct node_credentials *out,
@@ -130,19 +130,16 @@ static enum error open_jwt_signer(const char *const values[OPTION_COUNT], struct
 {
     uint64_t ttl_ms = TTL_DEFAULT_MS;
     if (values[METHOD] == NULL) {
-        snprintf(text, ERROR_TEXT_BYTES, "auth_token: jwt needs sign-method=, for example RS256");
-        return ERR_CONFIG;
+        return error_format(text, ERR_CONFIG, "auth_token: jwt needs sign-method=, for example RS256");
     }
     if (values[TTL] != NULL && !settings_parse_duration(values[TTL], TTL_MAX_MS, &ttl_ms)) {
-        snprintf(text, ERROR_TEXT_BYTES, "auth_token: ttl=%.100s isn't a valid duration; use a value such as 10m",
-                 values[TTL]);
-        return ERR_CONFIG;
+        return error_format(text, ERR_CONFIG, "auth_token: ttl=%.100s isn't a valid duration; use a value such as 10m",
+                            values[TTL]);
     }
     char why[ERROR_TEXT_BYTES] = "";
     *out =
         os_signer_new(values[METHOD], values[PRIVATE_KEY], values[PUBLIC_KEY], (time_ns)ttl_ms * TIME_NS_PER_MS, why);
-    if (*out == NULL) snprintf(text, ERROR_TEXT_BYTES, "auth_token: %.700s", why);
-    return *out != NULL ? ERR_OK : ERR_CONFIG;
+    return *out != NULL ? ERR_OK : error_format(text, ERR_CONFIG, "auth_token: %.700s", why);
 }
 
 enum error credentials_open_jwt_signer(const char *setting, struct os_signer **out, char text[static ERROR_TEXT_BYTES])
@@ -150,8 +147,8 @@ enum error credentials_open_jwt_signer(const char *setting, struct os_signer **o
     *out = NULL;
     if (strcmp(setting, "simple") == 0) return ERR_OK;
     if (strncmp(setting, "jwt,", 4) != 0) {
-        snprintf(text, ERROR_TEXT_BYTES, "auth_token: \"%.200s\" is neither simple nor jwt,sign-method=…", setting);
-        return ERR_CONFIG;
+        return error_format(text, ERR_CONFIG, "auth_token: \"%.200s\" is neither simple nor jwt,sign-method=…",
+                            setting);
     }
     char *copy = mem_copy_string(setting + 4), *rest = copy, *option;
     const char *values[OPTION_COUNT] = {NULL};

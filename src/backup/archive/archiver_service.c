@@ -602,7 +602,7 @@ static struct archiver_clocks service_read_clocks(struct archiver_port *port)
 
 static enum error fail_for_session(struct session *session, const char *reason, char *text)
 {
-    return storage_fail(text, session_failed_permanently(session) ? ERR_NO_PERMISSION : ERR_NETWORK, "%s", reason);
+    return error_format(text, session_failed_permanently(session) ? ERR_NO_PERMISSION : ERR_NETWORK, "%s", reason);
 }
 
 /* The read is linearizable, so it also waits until the node has caught up. */
@@ -615,7 +615,7 @@ static enum error check_cluster_id(struct session *session, uint64_t cluster_id,
     if (response == NULL) return fail_for_session(session, session_error_text(session), text);
     if (response->header->cluster_id == cluster_id) return ERR_OK;
     session_use_next_node(session);
-    return storage_fail(text, ERR_WRONG_CLUSTER, "%s belongs to another cluster", session_endpoint(session));
+    return error_format(text, ERR_WRONG_CLUSTER, "%s belongs to another cluster", session_endpoint(session));
 }
 
 struct scratch_writer {

@@ -23,12 +23,12 @@ enum error scratch_file_open(struct scratch_file *file, char text[static ERROR_T
     if (directory == NULL || directory[0] == '\0') directory = "/var/tmp";
     snprintf(name, sizeof name, "%s/coracle-copy-XXXXXX", directory);
     *file = (struct scratch_file){.fd = mkostemp(name, O_CLOEXEC)};
-    if (file->fd < 0) return storage_fail(text, ERR_IO, "%.300s: %s; " SCRATCH_ADVICE, directory, strerror(errno));
+    if (file->fd < 0) return error_format(text, ERR_IO, "%.300s: %s; " SCRATCH_ADVICE, directory, strerror(errno));
 
     unlink(name);
     snprintf(file->path, sizeof file->path, "/proc/self/fd/%d", file->fd);
     if (access(file->path, R_OK | W_OK) == 0) return ERR_OK;
-    storage_fail(text, ERR_IO, "%s: %s; base backups need /proc to be mounted", file->path, strerror(errno));
+    error_format(text, ERR_IO, "%s: %s; base backups need /proc to be mounted", file->path, strerror(errno));
     close(file->fd);
     return ERR_IO;
 }
@@ -36,7 +36,7 @@ enum error scratch_file_open(struct scratch_file *file, char text[static ERROR_T
 enum error scratch_file_append(struct scratch_file *file, struct bytes data, char text[static ERROR_TEXT_BYTES])
 {
     if (!storage_write_at(file->fd, file->size_bytes, data)) {
-        return storage_fail(text, ERR_IO, "can't write a temporary file: %s; " SCRATCH_ADVICE, strerror(errno));
+        return error_format(text, ERR_IO, "can't write a temporary file: %s; " SCRATCH_ADVICE, strerror(errno));
     }
     file->size_bytes += data.size;
     return ERR_OK;
@@ -62,7 +62,7 @@ static enum error decompress_piece(struct backup_download *download, struct byte
         ZSTD_outBuffer out = {plain, sizeof plain, 0};
         if (ZSTD_isError(ZSTD_decompressStream(download->decompressor, &out, &in)) ||
             out.pos > download->backup->plain_bytes - download->snapshot->size_bytes) {
-            return storage_fail(text, ERR_CORRUPT_FILE, "it is corrupt, and can't be decompressed");
+            return error_format(text, ERR_CORRUPT_FILE, "it is corrupt, and can't be decompressed");
         }
         enum error error = scratch_file_append(download->snapshot, bytes_of(plain, out.pos), text);
         if (error != ERR_OK) return error;
@@ -168,7 +168,7 @@ static enum error compress_snapshot(const struct scratch_file *snapshot, struct 
         uint8_t plain[STORAGE_PIECE_BYTES], packed[STORAGE_PIECE_BYTES];
         ssize_t size = pread(snapshot->fd, plain, MIN(sizeof plain, snapshot->size_bytes - offset), (off_t)offset);
         if (size <= 0) {
-            error = storage_fail(text, ERR_IO, "can't read a temporary file; check the disk of $TMPDIR or /var/tmp");
+            error = error_format(text, ERR_IO, "can't read a temporary file; check the disk of $TMPDIR or /var/tmp");
             break;
         }
         offset += (uint64_t)size;

@@ -50,7 +50,7 @@ static enum error fetch_snapshot(struct archive_job *job, struct scratch_file *s
     }
     job->backup.revision = (uint64_t)summary.header.position;
     return job->backup.revision < head->position.revision
-               ? storage_fail(text, ERR_NOT_READY, "the node's snapshot is older than the archive's newest change file")
+               ? error_format(text, ERR_NOT_READY, "the node's snapshot is older than the archive's newest change file")
                : ERR_OK;
 }
 
@@ -73,7 +73,7 @@ static enum error scan_own_archive(struct archive_job *job)
     }
     return is_own
                ? ERR_OK
-               : storage_fail(archive->text, ERR_PRECONDITION, "the archive in the target was replaced or rolled back");
+               : error_format(archive->text, ERR_PRECONDITION, "the archive in the target was replaced or rolled back");
 }
 
 static enum error create_base_backup(struct archive_job *job)
@@ -400,7 +400,7 @@ static enum error maintain_archive(struct archive_job *job)
     if (error == ERR_OK) sweep_obsolete(job);
     if (error == ERR_OK && !job->maintenance.frees_space) error = merge_changes(job);
     if (error != ERR_OK || job->maintenance.removal.failed_count == 0) return error;
-    return storage_fail(job->archive->text, job->maintenance.removal.error, "%s", job->maintenance.removal.text);
+    return error_format(job->archive->text, job->maintenance.removal.error, "%s", job->maintenance.removal.text);
 }
 
 void archive_job_run(struct archive_job *job)

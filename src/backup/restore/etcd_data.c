@@ -247,21 +247,19 @@ static enum error replay_etcd_wal(struct etcd_data_reader *reading, struct bytes
     /* The first entry adds a member, so a database with keys has an index above 1. Index 1 therefore means that the
        index is missing. */
     if (reading->header->index == 1 && reading->header->position > 1) {
-        snprintf(reading->error_text, ERROR_TEXT_BYTES, "the database is corrupt: it has no consistent index");
-        return ERR_CORRUPT_FILE;
+        return error_format(reading->error_text, ERR_CORRUPT_FILE,
+                            "the database is corrupt: it has no consistent index");
     }
     if (reading->next_index <= wal->snapshot_index) {
-        snprintf(reading->error_text, ERROR_TEXT_BYTES,
-                 "the database ends at entry %" PRIu64 ", but the WAL records a snapshot at entry %" PRIu64
-                 ": the member was stopped while catching up. Use the data of another member",
-                 reading->next_index - 1, wal->snapshot_index);
-        return ERR_CORRUPT_FILE;
+        return error_format(reading->error_text, ERR_CORRUPT_FILE,
+                            "the database ends at entry %" PRIu64 ", but the WAL records a snapshot at entry %" PRIu64
+                            ": the member was stopped while catching up. Use the data of another member",
+                            reading->next_index - 1, wal->snapshot_index);
     }
     if (wal->count > 0 && wal->entries[0].index > reading->next_index) {
-        snprintf(reading->error_text, ERROR_TEXT_BYTES,
-                 "its WAL starts at entry %" PRIu64 ", but the database needs entry %" PRIu64, wal->entries[0].index,
-                 reading->next_index);
-        return ERR_CORRUPT_FILE;
+        return error_format(reading->error_text, ERR_CORRUPT_FILE,
+                            "its WAL starts at entry %" PRIu64 ", but the database needs entry %" PRIu64,
+                            wal->entries[0].index, reading->next_index);
     }
     for (size_t i = 0; i < wal->count; i++) {
         if (wal->entries[i].index >= reading->next_index) apply_etcd_entry(reading, &wal->entries[i]);
@@ -286,9 +284,8 @@ static enum error map_file(const char *path, struct mapped_file *out, char text[
     *out = (struct mapped_file){.descriptor = file};
     bool ok = file >= 0 && fstat(file, &status) == 0;
     if (ok && flock(file, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
-        snprintf(text, ERROR_TEXT_BYTES,
-                 "%.500s is in use by an etcd; stop it, or use a backup from `etcdctl snapshot save`", path);
-        return ERR_LOCKED;
+        return error_format(text, ERR_LOCKED,
+                            "%.500s is in use by an etcd; stop it, or use a backup from `etcdctl snapshot save`", path);
     }
     if (ok && status.st_size > 0) {
         void *data = mmap(NULL, (size_t)status.st_size, PROT_READ, MAP_PRIVATE, file, 0);
@@ -296,8 +293,7 @@ static enum error map_file(const char *path, struct mapped_file *out, char text[
         if (ok) out->bytes = bytes_of(data, (size_t)status.st_size);
     }
     if (ok) return ERR_OK;
-    snprintf(text, ERROR_TEXT_BYTES, "%.500s: %s", path, strerror(errno));
-    return ERR_IO;
+    return error_format(text, ERR_IO, "%.500s: %s", path, strerror(errno));
 }
 
 static void unmap_file(struct mapped_file *file)
@@ -370,12 +366,12 @@ static enum error read_etcd_wal(const char *directory, struct mapped_file **file
     int count = scandir(directory, &names, is_wal_file, alphasort);
     enum error error = ERR_OK;
     if (count <= 0) {
-        snprintf(text, ERROR_TEXT_BYTES,
-                 "etcd's WAL, which has its newest writes, can't be read: %.400s: %s. If etcd ran with --wal-dir, "
-                 "create a symlink from this path to that directory. If the WAL is lost, copy snap/db elsewhere, "
-                 "and use that file",
-                 directory, count < 0 ? strerror(errno) : "there are no WAL files");
-        error = ERR_NO_FILE;
+        error = error_format(
+            text, ERR_NO_FILE,
+            "etcd's WAL, which has its newest writes, can't be read: %.400s: %s. If etcd ran with --wal-dir, "
+            "create a symlink from this path to that directory. If the WAL is lost, copy snap/db elsewhere, "
+            "and use that file",
+            directory, count < 0 ? strerror(errno) : "there are no WAL files");
     }
     *files = mem_alloc_zero(((size_t)(count > 0 ? count : 0) + 1) * sizeof **files);
     for (int i = 0; i < count; i++) {

@@ -206,8 +206,7 @@ static enum error create_snapshot_file(struct restore *restore, const char *path
     if (target == NULL)
         return disk_open(restore->disk, path, DISK_WRITE | DISK_CREATE | DISK_EXCLUSIVE, &restore->file);
     if (symlink(target, path) == 0) return disk_open(restore->disk, path, DISK_WRITE, &restore->file);
-    disk_text_format(restore->disk->error_text, "%s: %s", path, strerror(errno));
-    return ERR_IO;
+    return error_format(restore->disk->error_text, ERR_IO, "%s: %s", path, strerror(errno));
 }
 
 /* Rewrites the source as the new cluster's snapshot at `path`, durably. */
@@ -326,9 +325,9 @@ enum error restore_check_destination(const struct config *config, char text[stat
     os_disk_destroy(&disk);
     if (!used) return ERR_OK;
 
-    disk_text_format(text, "a node's data already exists (%s, %s, %s); move it away, or use another --data-dir",
-                     config->raft_state_file, config->log_directory, config->snapshot_directory);
-    return ERR_EXISTS;
+    return error_format(text, ERR_EXISTS,
+                        "a node's data already exists (%s, %s, %s); move it away, or use another --data-dir",
+                        config->raft_state_file, config->log_directory, config->snapshot_directory);
 }
 
 /* ---- the restore ---- */

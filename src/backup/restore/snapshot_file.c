@@ -38,8 +38,7 @@ struct snapshot_file_reader {
 
 static enum error fail_as_corrupt_at(struct snapshot_file_reader *reading, uint64_t offset, const char *what)
 {
-    snprintf(reading->text, ERROR_TEXT_BYTES, "%.500s: offset %" PRIu64 ": %s", reading->path, offset, what);
-    return ERR_CORRUPT_FILE;
+    return error_format(reading->text, ERR_CORRUPT_FILE, "%.500s: offset %" PRIu64 ": %s", reading->path, offset, what);
 }
 
 static enum error consume_file_chunks(struct snapshot_file_reader *reading)

@@ -192,10 +192,10 @@ static enum error load_aws_file(struct aws_config *config, enum aws_file file, c
     enum error error = ERR_OK;
     if (aws_read_file(path, &content)) {
         unsigned line = aws_config_parse(config, file, buffer_bytes(&content));
-        if (line > 0) error = storage_fail(text, ERR_CONFIG, "%.200s, line %u: expected NAME = VALUE", path, line);
+        if (line > 0) error = error_format(text, ERR_CONFIG, "%.200s, line %u: expected NAME = VALUE", path, line);
     } else if (errno != ENOENT && errno != ENOTDIR && (named != NULL || errno != EACCES)) {
         /* A service often has no access to its home directory. */
-        error = storage_fail(text, ERR_CONFIG, "%.200s can't be read: %s; check %s", path, strerror(errno), variable);
+        error = error_format(text, ERR_CONFIG, "%.200s can't be read: %s; check %s", path, strerror(errno), variable);
     }
     buffer_free(&content);
     return error;
@@ -213,7 +213,7 @@ enum error aws_config_load(struct aws_config *out, char *text)
     if (error != ERR_OK) return error;
 
     if (strcmp(out->profile, "default") == 0 || aws_config_get(out, AWS_FILE_ANY, "") != NULL) return ERR_OK;
-    return storage_fail(text, ERR_CONFIG,
+    return error_format(text, ERR_CONFIG,
                         "the AWS profile %.100s doesn't exist; check AWS_PROFILE, AWS_CONFIG_FILE and "
                         "AWS_SHARED_CREDENTIALS_FILE",
                         out->profile);
@@ -230,7 +230,7 @@ enum error aws_config_region(const struct aws_config *config, char out[static AW
     if (region == NULL) region = aws_config_resolve(config, "AWS_DEFAULT_REGION", "region");
     if (region == NULL) region = "us-east-1";
     if (strlen(region) >= AWS_REGION_BYTES || region[strspn(region, ALPHANUMERIC "-_.")] != '\0') {
-        return storage_fail(text, ERR_CONFIG,
+        return error_format(text, ERR_CONFIG,
                             "AWS_REGION, or the profile's region, must be the name of a region, such as eu-west-1");
     }
     strcpy(out, region);
@@ -312,7 +312,7 @@ enum error aws_config_endpoint(const struct aws_config *config, enum aws_service
     }
 
     if (!aws_url_parse(url, out) || out->path[strspn(out->path, ALPHANUMERIC "-_.~/")] != '\0') {
-        return storage_fail(text, ERR_CONFIG,
+        return error_format(text, ERR_CONFIG,
                             "%s, AWS_ENDPOINT_URL or the profile's endpoint_url must have the form https://HOST[:PORT]",
                             services[service].variable);
     }

@@ -82,19 +82,19 @@ static enum error collect_output(pid_t pid, int fd, unsigned timeout_ms, struct 
     if (!has_exited && kill(-pid, SIGKILL) == 0) TEMP_FAILURE_RETRY(waitpid(pid, NULL, 0));
 
     if (out->size > CREDENTIAL_PROCESS_OUTPUT_BYTES_MAX) {
-        return storage_fail(text, ERR_CONFIG, "credential_process printed more than %u bytes; check the command",
+        return error_format(text, ERR_CONFIG, "credential_process printed more than %u bytes; check the command",
                             CREDENTIAL_PROCESS_OUTPUT_BYTES_MAX);
     }
     if (!has_exited) {
-        return storage_fail(text, ERR_NETWORK, "credential_process timed out after %g s; run it by hand to see why",
+        return error_format(text, ERR_NETWORK, "credential_process timed out after %g s; run it by hand to see why",
                             timeout_ms / 1000.0);
     }
     int code = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
     if (code == 126 || code == 127) {
-        return storage_fail(text, ERR_CONFIG, "credential_process wasn't found or isn't executable; check the command");
+        return error_format(text, ERR_CONFIG, "credential_process wasn't found or isn't executable; check the command");
     }
     if (code == 0) return ERR_OK;
-    return storage_fail(text, ERR_NO_PERMISSION, "credential_process exited with status %d; run it by hand to see why",
+    return error_format(text, ERR_NO_PERMISSION, "credential_process exited with status %d; run it by hand to see why",
                         code);
 }
 
@@ -102,7 +102,7 @@ enum error credential_process_run(const char *command, unsigned timeout_ms, stru
 {
     int fds[2];
     if (pipe2(fds, O_CLOEXEC) != 0) {
-        return storage_fail(text, ERR_IO, "credential_process can't be started: %s", strerror(errno));
+        return error_format(text, ERR_IO, "credential_process can't be started: %s", strerror(errno));
     }
     fcntl(fds[0], F_SETFL, O_NONBLOCK);
     pid_t pid;
@@ -111,7 +111,7 @@ enum error credential_process_run(const char *command, unsigned timeout_ms, stru
 
     enum error error = problem == 0
                            ? collect_output(pid, fds[0], timeout_ms, out, text)
-                           : storage_fail(text, problem == ENOENT || problem == EACCES ? ERR_CONFIG : ERR_IO,
+                           : error_format(text, problem == ENOENT || problem == EACCES ? ERR_CONFIG : ERR_IO,
                                           "credential_process can't be started with /bin/sh: %s", strerror(problem));
     close(fds[0]);
     return error;
@@ -138,7 +138,7 @@ static enum error choose_keys(const char *source, const char *key_id, const char
 {
     *out = (struct aws_provider){AWS_PROVIDER_KEYS, source, .keys = {key_id, secret, session_token}};
     if (key_id != NULL && secret != NULL) return ERR_OK;
-    return storage_fail(text, ERR_CONFIG, "the credentials in %s are incomplete; set %s too", source,
+    return error_format(text, ERR_CONFIG, "the credentials in %s are incomplete; set %s too", source,
                         key_id == NULL ? "AWS_ACCESS_KEY_ID" : "AWS_SECRET_ACCESS_KEY");
 }
 
@@ -163,7 +163,7 @@ static enum error reject_unsupported_profile(const struct aws_config *config, ch
                                         "sso_session",    "sso_start_url",     "login_session"};
     for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
         if (aws_config_get(config, AWS_FILE_ANY, names[i]) == NULL) continue;
-        return storage_fail(text, ERR_CONFIG,
+        return error_format(text, ERR_CONFIG,
                             "the AWS profile %.100s has %s, which isn't supported; use another profile with "
                             "`credential_process = aws configure export-credentials --profile %.100s`",
                             config->profile, names[i], config->profile);
@@ -189,11 +189,11 @@ static enum error choose_container(const char *relative, const char *full, struc
         char url[AWS_URL_BYTES];
         snprintf(url, sizeof url, "http://" ECS_HOST "%s", relative);
         if (relative[0] == '/' && aws_url_parse(url, &out->url)) return ERR_OK;
-        return storage_fail(text, ERR_CONFIG,
+        return error_format(text, ERR_CONFIG,
                             "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI must be a path that begins with /");
     }
     if (aws_url_parse(full, &out->url) && (out->url.is_https || is_container_host(out->url.host))) return ERR_OK;
-    return storage_fail(text, ERR_CONFIG,
+    return error_format(text, ERR_CONFIG,
                         "AWS_CONTAINER_CREDENTIALS_FULL_URI must be an https URL, or an http URL of a loopback address "
                         "or of the agent of ECS or EKS");
 }
@@ -203,7 +203,7 @@ static enum error choose_imds(const struct aws_config *config, struct aws_provid
     *out = (struct aws_provider){.kind = AWS_PROVIDER_IMDS, .source = "the instance metadata service"};
     const char *url = aws_config_resolve(config, "AWS_EC2_METADATA_SERVICE_ENDPOINT", "ec2_metadata_service_endpoint");
     if (aws_url_parse(url != NULL ? url : IMDS_URL, &out->url)) return ERR_OK;
-    return storage_fail(text, ERR_CONFIG, "AWS_EC2_METADATA_SERVICE_ENDPOINT must have the form http://HOST[:PORT]");
+    return error_format(text, ERR_CONFIG, "AWS_EC2_METADATA_SERVICE_ENDPOINT must have the form http://HOST[:PORT]");
 }
 
 enum error aws_provider_choose(const struct aws_config *config, struct aws_provider *out, char *text)
@@ -221,7 +221,7 @@ enum error aws_provider_choose(const struct aws_config *config, struct aws_provi
         const char *role_arn = aws_config_resolve(config, "AWS_ROLE_ARN", "role_arn");
         *out = (struct aws_provider){AWS_PROVIDER_WEB_IDENTITY, "STS", .web_identity = {token_file, role_arn}};
         return role_arn != NULL ? ERR_OK
-                                : storage_fail(text, ERR_CONFIG, "a web identity needs a role; set AWS_ROLE_ARN");
+                                : error_format(text, ERR_CONFIG, "a web identity needs a role; set AWS_ROLE_ARN");
     }
 
     enum error error = reject_unsupported_profile(config, text);
@@ -240,7 +240,7 @@ enum error aws_provider_choose(const struct aws_config *config, struct aws_provi
 
     const char *imds_disabled = aws_variable("AWS_EC2_METADATA_DISABLED");
     if (imds_disabled != NULL && strcasecmp(imds_disabled, "false") == 0) return choose_imds(config, out, text);
-    return storage_fail(text, ERR_CONFIG,
+    return error_format(text, ERR_CONFIG,
                         "no AWS credentials found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, or "
                         "AWS_EC2_METADATA_DISABLED=false to use an EC2 instance's role");
 }
@@ -315,11 +315,11 @@ static const char *trimmed_string(struct buffer *buffer)
 static enum error read_token_file(const char *path, struct buffer *out, char *text)
 {
     if (!aws_read_file(path, out)) {
-        return storage_fail(text, ERR_CONFIG, "the token file %.200s can't be read: %s", path, strerror(errno));
+        return error_format(text, ERR_CONFIG, "the token file %.200s can't be read: %s", path, strerror(errno));
     }
     const char *token = trimmed_string(out);
     if (token[0] != '\0' && is_printable(token)) return ERR_OK;
-    return storage_fail(text, ERR_CONFIG, "the token file %.200s must have one line of text", path);
+    return error_format(text, ERR_CONFIG, "the token file %.200s must have one line of text", path);
 }
 
 /* ---- fetching credentials ---- */
@@ -382,13 +382,13 @@ static enum error call_expect_ok(struct credential_request *call, const struct a
     enum error error = call_send(call, config, text);
     if (error != ERR_OK || call->status == 200) return error;
     error = error_of_status(call->status);
-    return storage_fail(text, error, "%s responded with %ld; %s", call->server, call->status,
+    return error_format(text, error, "%s responded with %ld; %s", call->server, call->status,
                         error == ERR_NETWORK ? "check the server" : remedy);
 }
 
 static enum error fail_as_malformed(const char *server, char *text)
 {
-    return storage_fail(text, ERR_NETWORK, "%s sent no valid credentials; check the server", server);
+    return error_format(text, ERR_NETWORK, "%s sent no valid credentials; check the server", server);
 }
 
 static enum error explain_sts_rejection(const struct credential_request *call, const char *token, char *text)
@@ -399,7 +399,7 @@ static enum error explain_sts_rejection(const struct credential_request *call, c
     aws_redact(message, sizeof message, token);
     bool is_transient = strstr(code, "Throttl") != NULL || strstr(code, "IDPCommunicationError") != NULL;
     enum error error = is_transient ? ERR_NETWORK : error_of_status(call->status);
-    return storage_fail(text, error, "STS responded with %ld %s (%.300s); %s", call->status, code,
+    return error_format(text, error, "STS responded with %ld %s (%.300s); %s", call->status, code,
                         message[0] != '\0' ? message : "no reason given",
                         error == ERR_NETWORK ? "try again later" : "check the token, the role and its trust policy");
 }
@@ -439,7 +439,7 @@ static enum error fetch_from_process(const char *command, struct aws_credentials
     struct buffer output = {0};
     enum error error = credential_process_run(command, PROCESS_TIMEOUT_MS, &output, text);
     if (error == ERR_OK && !aws_credentials_from_json(buffer_bytes(&output), true, out)) {
-        error = storage_fail(text, ERR_CONFIG,
+        error = error_format(text, ERR_CONFIG,
                              "credential_process must print JSON with Version 1, AccessKeyId and SecretAccessKey, and "
                              "may add SessionToken and Expiration (RFC 3339)");
     }
@@ -463,7 +463,7 @@ static enum error fetch_from_container(const struct aws_provider *provider, cons
         error = read_token_file(token_file, &token, text);
         call.header_value = (const char *)token.data;
     } else if (call.header_value != NULL && !is_printable(call.header_value)) {
-        error = storage_fail(text, ERR_CONFIG, "AWS_CONTAINER_AUTHORIZATION_TOKEN must be one line of text");
+        error = error_format(text, ERR_CONFIG, "AWS_CONTAINER_AUTHORIZATION_TOKEN must be one line of text");
     }
 
     if (error == ERR_OK)
@@ -518,7 +518,7 @@ static enum error copy_keys(const struct aws_provider *provider, struct aws_cred
 {
     const char *token = provider->keys.session_token != NULL ? provider->keys.session_token : "";
     if (set_credentials(out, provider->keys.key_id, provider->keys.secret, token, "")) return ERR_OK;
-    return storage_fail(text, ERR_CONFIG,
+    return error_format(text, ERR_CONFIG,
                         "the credentials in %s are too long, or have a line break or another character that isn't "
                         "printable ASCII; check them",
                         provider->source);
@@ -618,7 +618,7 @@ static void cache_refresh(int64_t now_ms, bool is_forced)
     bool is_due = cache.error != ERR_OK ? !cache_is_valid(now_ms) || storage_monotonic_ms() >= cache.retry_at_ms
                                         : !cache.has_credentials || now_ms >= cache.refresh_ms;
     if (load_error != ERR_OK) {
-        cache.error = storage_fail(cache.text, load_error, "%s", text);
+        cache.error = error_format(cache.text, load_error, "%s", text);
     } else if (is_forced || is_due || config.files_hash != cache.files_hash) {
         cache.files_hash = config.files_hash;
         cache_fetch(&config, now_ms);
@@ -651,7 +651,7 @@ enum error aws_credentials_get(int64_t now_ms, struct aws_credentials *out, char
     if (error == ERR_OK) {
         *out = cache.current;
     } else {
-        storage_fail(text, error, "%s", cache.text);
+        error_format(text, error, "%s", cache.text);
     }
     pthread_mutex_unlock(&cache.refresh_lock);
     return error;
@@ -675,7 +675,7 @@ enum error aws_credentials_replace(int64_t now_ms, const struct aws_credentials 
     }
     *are_new = !cache_holds(credentials);
     enum error error = *are_new ? ERR_OK : cache.error;
-    if (error != ERR_OK) storage_fail(text, error, "the server rejected the credentials, and %s", cache.text);
+    if (error != ERR_OK) error_format(text, error, "the server rejected the credentials, and %s", cache.text);
     pthread_mutex_unlock(&cache.refresh_lock);
     return error;
 }

@@ -86,7 +86,7 @@ static enum error bucket_list(struct storage *storage, const char *prefix, const
         enum error error = send_with_query(bucket, &request, &query, text);
         if (error != ERR_OK || paging.token[0] == '\0') return error;
     }
-    return storage_fail(text, ERR_IO, "the listing has too many objects; give the archive its own prefix");
+    return error_format(text, ERR_IO, "the listing has too many objects; give the archive its own prefix");
 }
 
 static enum error bucket_read(struct storage *storage, const char *name, struct storage_sink *sink, char *text)
@@ -105,7 +105,7 @@ static enum error test_conditional_writes(struct bucket *bucket, char *text)
     enum error error = s3_client_send(bucket->client, &request, text);
     if (error == ERR_OK) error = s3_client_send(bucket->client, &request, text);
     if (error == ERR_OK) {
-        return storage_fail(text, ERR_CONFIG,
+        return error_format(text, ERR_CONFIG,
                             "the server ignores If-None-Match, so archivers could overwrite each other's files; use a "
                             "server that supports conditional writes, or a directory");
     }
@@ -241,7 +241,7 @@ enum error bucket_open(const char *path, struct storage **out, char *text)
     const char *prefix = path + name_size + (path[name_size] == '/');
     size_t prefix_size = strlen(prefix);
     if (!is_plain_path(path) || name_size >= sizeof name || prefix_size + 1 >= sizeof bucket.key_prefix) {
-        return storage_fail(text, ERR_CONFIG,
+        return error_format(text, ERR_CONFIG,
                             "expected s3://BUCKET/PREFIX, with only letters, digits, '-', '_' and '.' between slashes");
     }
     snprintf(name, sizeof name, "%.*s", (int)name_size, path);

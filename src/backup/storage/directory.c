@@ -39,7 +39,7 @@ static enum error open_directory(struct storage *storage, int *fd, char *text)
     int flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC;
     *fd = directory->pinned_fd >= 0 ? openat(directory->pinned_fd, ".", flags) : open(directory->path, flags);
     if (*fd >= 0) return ERR_OK;
-    return errno == ENOENT ? storage_fail(text, ERR_IO, "the directory no longer exists; mount it, or create it again")
+    return errno == ENOENT ? error_format(text, ERR_IO, "the directory no longer exists; mount it, or create it again")
                            : storage_fail_system(text, "opendir");
 }
 
@@ -192,7 +192,7 @@ static enum error prepare_for_writes(struct directory *directory, char *text)
     enum error error = disk_make_directories(&disk.port, directory->path);
     if (error == ERR_OK) error = disk_list(&disk.port, directory->path, remove_if_abandoned, directory);
     if (error != ERR_OK)
-        storage_fail(text, error, "%s; specify a directory that this user can write to", disk.port.error_text);
+        error_format(text, error, "%s; specify a directory that this user can write to", disk.port.error_text);
     os_disk_destroy(&disk);
     return error;
 }
@@ -208,14 +208,14 @@ enum error directory_open(const char *path, bool writes, struct storage **out, c
                                               .unpin = directory_unpin,
                                               .allows_concurrent_reads = true},
                                   .pinned_fd = -1};
-    if (strlen(path) >= sizeof directory.path) return storage_fail(text, ERR_CONFIG, "the path is too long");
+    if (strlen(path) >= sizeof directory.path) return error_format(text, ERR_CONFIG, "the path is too long");
     strcpy(directory.path, path);
     struct stat status;
     if (stat(path, &status) != 0) {
         if (errno != ENOENT) return storage_fail_system(text, "stat");
-        if (!writes) return storage_fail(text, ERR_NO_FILE, "there is no such directory; check the path");
+        if (!writes) return error_format(text, ERR_NO_FILE, "there is no such directory; check the path");
     } else if (!S_ISDIR(status.st_mode)) {
-        return storage_fail(text, ERR_CONFIG, "this isn't a directory; specify a directory or s3://BUCKET/PREFIX");
+        return error_format(text, ERR_CONFIG, "this isn't a directory; specify a directory or s3://BUCKET/PREFIX");
     }
     enum error error = writes ? prepare_for_writes(&directory, text) : ERR_OK;
     if (error == ERR_OK) *out = memcpy(mem_alloc(sizeof directory), &directory, sizeof directory);

@@ -145,7 +145,7 @@ struct opening {
 
 static enum error fail_as_corrupt(char *text)
 {
-    return storage_fail(text, ERR_CORRUPT_FILE, "the file was truncated, modified or renamed after it was encrypted");
+    return error_format(text, ERR_CORRUPT_FILE, "the file was truncated, modified or renamed after it was encrypted");
 }
 
 static enum error check_header(struct opening *opening, char *text)
@@ -162,7 +162,7 @@ static enum error check_header(struct opening *opening, char *text)
         return fail_as_corrupt(text);
     }
     opening->is_foreign = true;
-    return storage_fail(
+    return error_format(
         text, ERR_CONFIG, "%s",
         has_magic ? "the file was encrypted with another key; pass the archive's key with --key-file"
                   : "the file isn't encrypted; omit --key-file, or use a new target for an encrypted archive");
@@ -223,7 +223,7 @@ static enum error verify_key_on_other_files(struct encrypted *encrypted, char *t
         if (error != ERR_NETWORK && error != ERR_IO) error = ERR_OK;
     }
     mem_free(listing.files);
-    return error == ERR_OK ? ERR_OK : storage_fail(text, error, "%s", cause);
+    return error == ERR_OK ? ERR_OK : error_format(text, error, "%s", cause);
 }
 
 static enum error encrypted_read(struct storage *storage, const char *name, struct storage_sink *sink, char *text)
@@ -241,7 +241,7 @@ static enum error encrypted_read(struct storage *storage, const char *name, stru
     enum error proof_error = verify_key_on_other_files(encrypted, text);
     if (proof_error != ERR_OK) return proof_error;
     if (!encrypted->is_key_verified) return error;
-    return storage_fail(text, ERR_CORRUPT_FILE,
+    return error_format(text, ERR_CORRUPT_FILE,
                         "unlike the archive's other files, this file isn't encrypted with this key; it was replaced");
 }
 
@@ -269,7 +269,7 @@ static enum error read_archive_key(const char *path, uint8_t secret[static AEAD_
     char digits[4 * AEAD_KEY_BYTES];
     FILE *file = fopen(path, "re");
     if (file == NULL) {
-        return storage_fail(text, ERR_CONFIG, "the key file %.200s can't be read: %s", path, strerror(errno));
+        return error_format(text, ERR_CONFIG, "the key file %.200s can't be read: %s", path, strerror(errno));
     }
     size_t size = fread(digits, 1, sizeof digits, file), digit_count = 0;
     fclose(file);
@@ -279,7 +279,7 @@ static enum error read_archive_key(const char *path, uint8_t secret[static AEAD_
         if (!isspace((unsigned char)digits[i])) digits[digit_count++] = (char)tolower((unsigned char)digits[i]);
     }
     if (size == sizeof digits || !hex_decode(bytes_of(digits, digit_count), secret, AEAD_KEY_BYTES)) {
-        return storage_fail(
+        return error_format(
             text, ERR_CONFIG,
             "the key file %.200s must have 64 hexadecimal digits; generate a key with `openssl rand -hex 32`", path);
     }
@@ -298,7 +298,7 @@ static enum error check_key_file(const struct encrypted *encrypted, char *text)
     enum error error = read_archive_key(encrypted->key_file, secret, text);
     if (error == ERR_OK && memcmp(secret, encrypted->secret, sizeof secret) != 0) {
         error =
-            storage_fail(text, ERR_CONFIG, "the key in %.200s has changed; restore the old key, or use a new target",
+            error_format(text, ERR_CONFIG, "the key in %.200s has changed; restore the old key, or use a new target",
                          encrypted->key_file);
     }
     explicit_bzero(secret, sizeof secret);

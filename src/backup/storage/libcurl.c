@@ -44,7 +44,7 @@ enum error libcurl_load(char *text)
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, load_library);
     if (load_problem[0] == '\0') return ERR_OK;
-    return storage_fail(text, ERR_CONFIG, "S3 needs libcurl 7.87 or later (%s); install the package libcurl4",
+    return error_format(text, ERR_CONFIG, "S3 needs libcurl 7.87 or later (%s); install the package libcurl4",
                         load_problem);
 }
 
@@ -73,11 +73,11 @@ enum error libcurl_perform(CURL *curl, const char *server, const char *ca_bundle
 
     const char *cause = details[0] != '\0' ? details : libcurl.easy_strerror(code);
     if (code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE) {
-        return storage_fail(text, ERR_CONFIG, "%s: %s; set AWS_CA_BUNDLE to the server's CA certificate", server,
+        return error_format(text, ERR_CONFIG, "%s: %s; set AWS_CA_BUNDLE to the server's CA certificate", server,
                             cause);
     }
-    if (code == CURLE_URL_MALFORMAT) return storage_fail(text, ERR_CONFIG, "%s: %s; check the URL", server, cause);
-    return storage_fail(text, ERR_NETWORK, "%s: %s; check the server and the network", server, cause);
+    if (code == CURLE_URL_MALFORMAT) return error_format(text, ERR_CONFIG, "%s: %s; check the URL", server, cause);
+    return error_format(text, ERR_NETWORK, "%s: %s; check the server and the network", server, cause);
 }
 
 long libcurl_status(CURL *curl)

@@ -152,7 +152,7 @@ enum error s3_bucket_address(const struct aws_config *config, const char *bucket
     if (style == NULL) style = aws_config_get(config, AWS_FILE_ANY, "addressing_style");
     if (style == NULL || strcmp(style, "auto") == 0) style = is_custom ? "path" : "virtual";
     if (strcmp(style, "path") != 0 && strcmp(style, "virtual") != 0) {
-        return storage_fail(
+        return error_format(
             text, ERR_CONFIG,
             "AWS_S3_ADDRESSING_STYLE, or the profile's addressing_style, must be auto, path or virtual");
     }
@@ -161,7 +161,7 @@ enum error s3_bucket_address(const struct aws_config *config, const char *bucket
     bool fits = strcmp(style, "virtual") == 0 && allows_virtual_host(&endpoint, bucket)
                     ? (size_t)snprintf(out->host, sizeof out->host, "%s.%s", bucket, endpoint.host) < sizeof out->host
                     : (size_t)snprintf(out->path, sizeof out->path, "%s/%s", endpoint.path, bucket) < sizeof out->path;
-    return fits ? ERR_OK : storage_fail(text, ERR_CONFIG, "the endpoint's URL is too long; check AWS_ENDPOINT_URL");
+    return fits ? ERR_OK : error_format(text, ERR_CONFIG, "the endpoint's URL is too long; check AWS_ENDPOINT_URL");
 }
 
 static enum error read_s3_settings(struct s3_client *client, const char *bucket, char *text)
@@ -415,7 +415,7 @@ static enum error exchange_perform(struct exchange *exchange)
     buffer_free(&url);
 
     if (exchange->local_error != ERR_OK) return exchange->local_error;
-    return error == ERR_OK ? ERR_OK : storage_fail(exchange->text, error, "%s", text);
+    return error == ERR_OK ? ERR_OK : error_format(exchange->text, error, "%s", text);
 }
 
 #define REMEDY_SPACE "free up space in the bucket, or lower --keep"
@@ -530,7 +530,7 @@ static enum error explain_s3_error(struct exchange *exchange, long status)
     aws_redact(message, sizeof message, exchange->credentials.secret);
     aws_redact(message, sizeof message, exchange->credentials.session_token);
     snprintf(remedy, sizeof remedy, "check the credentials from %s", exchange->credentials.source);
-    return storage_fail(exchange->text, rejection.error, "%s responded with %ld %s (%.300s); %s", exchange->client->url,
+    return error_format(exchange->text, rejection.error, "%s responded with %ld %s (%.300s); %s", exchange->client->url,
                         status, code, message[0] != '\0' ? message : "no reason given",
                         rejection.remedy != NULL ? rejection.remedy : remedy);
 }
@@ -556,7 +556,7 @@ static enum error exchange_attempt(struct exchange *exchange)
     uint64_t first, total;
     if ((request->sink != NULL && (!response_range(exchange, &first, &total) || exchange->delivered_bytes < total)) ||
         (request->accept != NULL && !request->accept(request->user, response))) {
-        return storage_fail(exchange->text, ERR_NETWORK, "%s sent a truncated or malformed response; check the server",
+        return error_format(exchange->text, ERR_NETWORK, "%s sent a truncated or malformed response; check the server",
                             exchange->client->url);
     }
     strcpy(request->response_etag, response_header(exchange, "etag"));

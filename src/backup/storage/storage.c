@@ -36,30 +36,21 @@ void storage_add_file(struct target_listing *listing, const char *name, uint64_t
     file->size_bytes = size_bytes;
 }
 
-enum error storage_fail(char *text, enum error error, const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(text, ERROR_TEXT_BYTES, format, arguments);
-    va_end(arguments);
-    return error;
-}
-
 enum error storage_fail_system(char *text, const char *what)
 {
     int number = errno;
     const char *cause = strerror(number);
     if (number == ENOSPC || number == EDQUOT) {
-        return storage_fail(text, ERR_NO_SPACE, "%s: %s; free up space on this disk", what, cause);
+        return error_format(text, ERR_NO_SPACE, "%s: %s; free up space on this disk", what, cause);
     }
     if (number == EROFS) {
-        return storage_fail(text, ERR_NO_PERMISSION, "%s: %s; check the mount, and a service's ReadWritePaths=", what,
+        return error_format(text, ERR_NO_PERMISSION, "%s: %s; check the mount, and a service's ReadWritePaths=", what,
                             cause);
     }
     if (number == EACCES || number == EPERM) {
-        return storage_fail(text, ERR_NO_PERMISSION, "%s: %s; give the user with id %u access", what, cause, geteuid());
+        return error_format(text, ERR_NO_PERMISSION, "%s: %s; give the user with id %u access", what, cause, geteuid());
     }
-    return storage_fail(text, ERR_IO, "%s: %s; check the path and its disk", what, cause);
+    return error_format(text, ERR_IO, "%s: %s; check the path and its disk", what, cause);
 }
 
 bool storage_write_at(int fd, uint64_t offset, struct bytes bytes)

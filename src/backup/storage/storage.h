@@ -64,8 +64,6 @@ bool storage_name_matches(const char *name, const char *prefix, const char *afte
 /* The name must be valid. */
 void storage_add_file(struct target_listing *listing, const char *name, uint64_t size_bytes);
 
-/* Formats a message into `text`, which has ERROR_TEXT_BYTES, and returns `error`. */
-enum error storage_fail(char *text, enum error error, const char *format, ...) __attribute__((format(printf, 3, 4)));
 /* Maps `errno` to an error and a message, after the system call `what` has failed. */
 enum error storage_fail_system(char *text, const char *what);
 

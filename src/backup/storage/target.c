@@ -31,8 +31,8 @@ static enum error add_target_context(const char *location, const char *verb, con
     char cause[ERROR_TEXT_BYTES];
     bool is_plain = name != NULL && (error == ERR_NO_FILE || error == ERR_EXISTS);
     snprintf(cause, sizeof cause, "%s", is_plain ? error_text(error) : text);
-    if (name == NULL) return storage_fail(text, error, "can't %s the archive %.200s: %s", verb, location, cause);
-    return storage_fail(text, error, "can't %s %s in the archive %.200s: %s", verb, name, location, cause);
+    if (name == NULL) return error_format(text, error, "can't %s the archive %.200s: %s", verb, location, cause);
+    return error_format(text, error, "can't %s %s in the archive %.200s: %s", verb, name, location, cause);
 }
 
 enum error target_open(const char *location, const struct target_options *options, struct target **out,
@@ -44,7 +44,7 @@ enum error target_open(const char *location, const struct target_options *option
     if (strncmp(location, "s3://", 5) == 0) {
         error = bucket_open(location + 5, &target->storage, text);
     } else if (location[0] == '\0' || strstr(location, "://") != NULL) {
-        error = storage_fail(text, ERR_CONFIG,
+        error = error_format(text, ERR_CONFIG,
                              "this kind of target isn't supported; specify a directory or s3://BUCKET/PREFIX");
     } else {
         error = directory_open(location, options->writes, &target->storage, text);
@@ -123,10 +123,10 @@ static enum error download_write(struct storage_sink *sink, struct bytes piece, 
         download->start[download->size_bytes + i] = piece.data[i];
     }
     if (download->lacks_key && memcmp(download->start, ENCRYPTED_MAGIC, sizeof download->start) == 0) {
-        return storage_fail(text, ERR_CONFIG, "the file is encrypted; pass the archive's key with --key-file");
+        return error_format(text, ERR_CONFIG, "the file is encrypted; pass the archive's key with --key-file");
     }
     if (piece.size > download->bytes_max - download->size_bytes) {
-        return storage_fail(text, ERR_CORRUPT_FILE, "the file is larger than expected; it was replaced");
+        return error_format(text, ERR_CORRUPT_FILE, "the file is larger than expected; it was replaced");
     }
     download->size_bytes += piece.size;
     if (download->buffer == NULL) return download->next->write(download->next, piece, text);
@@ -166,7 +166,7 @@ static void *read_batch_work(void *user)
         struct target_read *read = &batch->reads[i];
         const struct target_read *unreachable = batch->unreachable;
         if (unreachable != NULL) {
-            read->error = storage_fail(read->text, ERR_NETWORK, "%s", unreachable->text);
+            read->error = error_format(read->text, ERR_NETWORK, "%s", unreachable->text);
             continue;
         }
         read->error = target_read(batch->target, read->name, read->bytes_max, &read->content, read->text);

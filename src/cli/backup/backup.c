@@ -181,9 +181,9 @@ static enum error read_newest_snapshot(struct backup *backup, char text[static E
         char reason[ERROR_TEXT_BYTES];
         char *path = snapshot_file_newest(backup->config.snapshot_directory, reason);
         if (path == NULL) {
-            disk_text_format(text, "the node has no snapshot yet (%s); omit --data-dir to back up the running cluster",
-                             reason);
-            return ERR_NO_FILE;
+            return error_format(text, ERR_NO_FILE,
+                                "the node has no snapshot yet (%s); omit --data-dir to back up the running cluster",
+                                reason);
         }
         error =
             snapshot_file_read_observed(path, backup_append_chunk, backup, cli_observer(), "saving", &summary, text);

@@ -165,8 +165,7 @@ static bool apply_gone_flag(struct recover_run *recovery)
             sighting->is_gone = !sighting->responded; /* a node that responds isn't gone, despite --gone */
         }
         if (found) continue;
-        cli_fail(CLI_USAGE, "--gone: the cluster has no member \"%.*s\"", (int)name.size, (const char *)name.data);
-        return false;
+        return cli_error("--gone: the cluster has no member \"%.*s\"", (int)name.size, (const char *)name.data);
     }
     return true;
 }

@@ -78,8 +78,7 @@ static bool preflight_read_snapshot_file(struct recovery_source *source)
     char text[ERROR_TEXT_BYTES];
     if (snapshot_file_read_observed(source->path, measure_chunk, source, cli_observer(), "checking", &summary, text) !=
         ERR_OK) {
-        cli_fail(CLI_FAILED, "--from: %s", text);
-        return false;
+        return cli_error("--from: %s", text);
     }
     source->revision = summary.header.position;
     source->cluster_id = summary.is_etcd ? 0 : summary.header.cluster_id;
@@ -92,13 +91,11 @@ bool preflight_read_backup(const char *path, const char *key_file, store_revisio
     out->key_file = key_file != NULL ? absolute_path(key_file) : NULL;
     out->is_archive = archive_exists_at(path);
     if (!out->is_archive && access(path, R_OK) != 0) {
-        cli_fail(CLI_FAILED, "--from: can't read %s: %s. Run this command on a host that has the backup or archive",
-                 path, strerror(errno));
-        return false;
+        return cli_error("--from: can't read %s: %s. Run this command on a host that has the backup or archive", path,
+                         strerror(errno));
     }
     if (!out->is_archive && (key_file != NULL || revision != 0)) {
-        cli_fail(CLI_FAILED, "--key-file and --revision require an archive, but %s isn't one", path);
-        return false;
+        return cli_error("--key-file and --revision require an archive, but %s isn't one", path);
     }
 
     bool good = out->is_archive ? preflight_read_archive(out, revision) : preflight_read_snapshot_file(out);

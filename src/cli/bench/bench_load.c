@@ -469,10 +469,7 @@ static bool resolve_endpoints(struct bench_load *load)
         char port[8];
         snprintf(port, sizeof port, "%u", endpoint->port);
         int failure = getaddrinfo(endpoint->host, port, &hints, &found);
-        if (failure != 0) {
-            cli_fail(CLI_FAILED, "%s: %s", endpoint->host, gai_strerror(failure));
-            return false;
-        }
+        if (failure != 0) return cli_error("%s: %s", endpoint->host, gai_strerror(failure));
         /* Prefer IPv4: "localhost" often resolves to ::1 first, where the node may not be listening. */
         const struct addrinfo *chosen = found;
         for (const struct addrinfo *at = found; at != NULL; at = at->ai_next) {

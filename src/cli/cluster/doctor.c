@@ -184,10 +184,7 @@ static bool bundle_append_log(struct new_file *tar, FILE *log)
 static bool bundle_append_log_file(struct new_file *tar, const char *path)
 {
     FILE *log = fopen(path, "re");
-    if (log == NULL) {
-        cli_fail(CLI_FAILED, "can't read %s: %s", path, strerror(errno));
-        return false;
-    }
+    if (log == NULL) return cli_error("can't read %s: %s", path, strerror(errno));
     /* Skip the partial first line, which could start in the middle of a key. */
     if (fseek(log, -LOG_BYTES, SEEK_END) == 0) {
         for (int byte = 0; byte != '\n' && byte != EOF;) byte = fgetc(log);

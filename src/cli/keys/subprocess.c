@@ -16,9 +16,7 @@ bool subprocess_start(struct subprocess *child, struct session *session, char **
     enum error error =
         os_process_start(session_loop(session), command, variables, subprocess_on_exit, child, &child->process);
     if (error == ERR_OK) return true;
-    cli_fail(CLI_FAILED, "can't run %s: %s", command[0],
-             error == ERR_NO_FILE ? "command not found" : error_text(error));
-    return false;
+    return cli_error("can't run %s: %s", command[0], error == ERR_NO_FILE ? "command not found" : error_text(error));
 }
 
 void subprocess_forward_signal(struct subprocess *child)

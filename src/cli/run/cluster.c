@@ -49,8 +49,7 @@ static bool set_ports(struct configuration *members, uint64_t api, uint64_t rpc)
 {
     uint32_t count = members->count;
     if (api + count > 65536 || rpc + count > 65536) {
-        cli_fail(CLI_USAGE, "the last node's port would exceed 65535; use a lower start port");
-        return false;
+        return cli_error("the last node's port would exceed 65535; use a lower start port");
     }
     for (uint32_t i = 0; i < count; i++) {
         if (api > 0) members->items[i].client_urls.items[0].port = (uint16_t)(api + i);
@@ -59,8 +58,7 @@ static bool set_ports(struct configuration *members, uint64_t api, uint64_t rpc)
     for (uint32_t i = 0; i < count * count; i++) {
         const struct member_urls *clients = &members->items[i / count].client_urls;
         if (clients->items[0].port != members->items[i % count].peer_urls.items[0].port) continue;
-        cli_fail(CLI_USAGE, "the API ports and the RPC ports overlap; choose start ports that are further apart");
-        return false;
+        return cli_error("the API ports and the RPC ports overlap; choose start ports that are further apart");
     }
     return true;
 }
@@ -85,17 +83,14 @@ static bool list_members(const struct init_options *options, struct configuratio
         char node_id[NODE_ID_BYTES_MAX + 1];
         int size = snprintf(node_id, sizeof node_id, "%s%s%u", options->prefix, separator, i + 1);
         if (size >= (int)sizeof node_id || !node_id_is_valid(bytes_of_string(node_id))) {
-            cli_fail(CLI_USAGE, "invalid node name prefix \"%s\": use letters, digits, '-', '_' and '.'",
-                     options->prefix);
-            return false;
+            return cli_error("invalid node name prefix \"%s\": use letters, digits, '-', '_' and '.'", options->prefix);
         }
         configured_member_set_name(member, node_id);
         member->peer_urls = member->client_urls = member_urls_of("127.0.0.1", 0);
         member->client_urls.items[0].https = options->secure;
     }
     if (options->witness && out->count < 3) {
-        cli_fail(CLI_USAGE, "--witness requires at least three nodes; use --cluster-size=3 or 5");
-        return false;
+        return cli_error("--witness requires at least three nodes; use --cluster-size=3 or 5");
     }
     out->items[out->count - 1].witness = options->witness;
     return set_ports(out, options->api_port_start, options->rpc_port_start);

@@ -44,8 +44,7 @@ char *local_cluster_path(const char *directory, const char *first, const char *s
 static bool create_cluster_directory(const char *path)
 {
     if (mkdir(path, 0755) == 0 || errno == EEXIST) return true;
-    cli_fail(CLI_FAILED, "can't create the directory %s: %s", path, strerror(errno));
-    return false;
+    return cli_error("can't create the directory %s: %s", path, strerror(errno));
 }
 
 /* Creates the directory and its parents. */
@@ -202,19 +201,15 @@ static bool create_node(const char *directory, const char *cluster_file, const s
 static bool check_no_cluster_exists(const char *cluster_file, const char *directory)
 {
     if (access(cluster_file, F_OK) != 0) return true;
-    cli_fail(CLI_FAILED, "a cluster already exists in %s; start it with `coracle cluster up --cluster-dir=%s`",
-             directory, directory);
-    return false;
+    return cli_error("a cluster already exists in %s; start it with `coracle cluster up --cluster-dir=%s`", directory,
+                     directory);
 }
 
 bool local_cluster_create(const char *directory, const struct configuration *members)
 {
     if (!create_cluster_directories(directory)) return false;
     char *base = resolve_existing_path(directory);
-    if (base == NULL) {
-        cli_fail(CLI_FAILED, "can't find %s: %s", directory, strerror(errno));
-        return false;
-    }
+    if (base == NULL) return cli_error("can't find %s: %s", directory, strerror(errno));
     char *cluster_file = local_cluster_path(base, "cluster.json", NULL);
     bool good = check_no_cluster_exists(cluster_file, directory) && create_secret(base);
     if (good && local_cluster_is_secure(members)) good = create_certificates(base, members);
@@ -283,9 +278,8 @@ bool local_cluster_ports_are_free(const struct local_cluster *cluster)
                  api ? client->port : peer->port);
     }
     if (all_free) return true;
-    cli_fail(CLI_FAILED, "nothing was started; stop the process that uses the port, or choose other ports, for example "
-                         "--api-port-start=17777 --rpc-port-start=16666");
-    return false;
+    return cli_error("nothing was started; stop the process that uses the port, or choose other ports, for example "
+                     "--api-port-start=17777 --rpc-port-start=16666");
 }
 
 /* Returns the absolute path of a directory that may not exist yet. */
@@ -465,10 +459,7 @@ bool local_cluster_start_node(struct local_cluster *cluster, uint32_t i, bool bo
     pid_t pid = fork();
     if (pid == 0) exec_node(executable, node, bound, parent);
     mem_free(executable);
-    if (pid < 0) {
-        cli_fail(CLI_FAILED, "can't start a process: %s", strerror(errno));
-        return false;
-    }
+    if (pid < 0) return cli_error("can't start a process: %s", strerror(errno));
     node->pid = pid;
     node->is_child = true;
     FILE *stream = fopen(node->pid_file, "we");
@@ -483,10 +474,9 @@ static bool signal_node(const struct local_cluster *cluster, uint32_t i, int sig
 {
     pid_t pid = cluster->nodes[i].pid;
     if (pid == 0 || kill(pid, signal_number) == 0 || errno == ESRCH) return true;
-    cli_fail(CLI_FAILED, "can't %s %s, process %d: %s",
-             signal_number == SIGTERM || signal_number == SIGKILL ? "stop" : "signal",
-             cluster->members.items[i].node_id, (int)pid, strerror(errno));
-    return false;
+    return cli_error("can't %s %s, process %d: %s",
+                     signal_number == SIGTERM || signal_number == SIGKILL ? "stop" : "signal",
+                     cluster->members.items[i].node_id, (int)pid, strerror(errno));
 }
 
 static bool signal_all_nodes(const struct local_cluster *cluster, int signal_number)
@@ -525,9 +515,8 @@ bool local_cluster_set_cut(struct local_cluster *cluster, uint32_t i, bool cut)
     struct local_node *node = &cluster->nodes[i];
     for (uint64_t waited_ms = 0; node->is_cut != cut; waited_ms += POLL_MS) {
         if (node->pid == 0 || waited_ms >= CUT_TIMEOUT_MS) {
-            cli_fail(CLI_FAILED, "%s hasn't confirmed that it is %s; see its log, %s",
-                     cluster->members.items[i].node_id, cut ? "partitioned" : "reconnected", node->log_file);
-            return false;
+            return cli_error("%s hasn't confirmed that it is %s; see its log, %s", cluster->members.items[i].node_id,
+                             cut ? "partitioned" : "reconnected", node->log_file);
         }
         /* The signal is repeated, since a node that is still starting ignores it. */
         if (!signal_node(cluster, i, cut ? PARTITION_SIGNAL : PARTITION_HEAL_SIGNAL)) return false;

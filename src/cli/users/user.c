@@ -25,10 +25,7 @@ static bool interactive = true, no_password, detail;
    usually comes from an unset variable, and anyone could log in with it. */
 static bool new_password_from_argument(const char *where, const char *text, struct buffer *out)
 {
-    if (text[0] == '\0') {
-        cli_fail(CLI_USAGE, "%s: the new password is empty", where);
-        return false;
-    }
+    if (text[0] == '\0') return cli_error("%s: the new password is empty", where);
     password_warn(where, PASSWORD_INSTEAD);
     buffer_append(out, text, strlen(text) + 1);
     return true;
@@ -60,8 +57,7 @@ static bool read_new_password(struct call_run *run, const char *after_name, stru
     if (run->as_etcdctl) return new_password_as_etcdctl(user, after_name != NULL ? after_name : password, out);
     if (after_name != NULL) return new_password_from_argument("NAME:PASSWORD", after_name, out);
     if (password != NULL && password_file != NULL) {
-        cli_fail(CLI_USAGE, "--new-user-password and --new-user-password-file are mutually exclusive");
-        return false;
+        return cli_error("--new-user-password and --new-user-password-file are mutually exclusive");
     }
     if (password != NULL) return new_password_from_argument("--new-user-password", password, out);
     if (password_file != NULL) return password_read(password_file, out);

@@ -25,9 +25,9 @@ static enum error process_download_snapshot(struct archiver_port *port, uint64_t
     const struct site *site = &sites[process->feed_client.site];
     if (!process->client.is_dead) world.block(false);
     if (process->client.is_dead || world.now_ms < site->unreachable_until_ms) {
-        return storage_fail(text, ERR_NETWORK, "the cluster is unreachable");
+        return error_format(text, ERR_NETWORK, "the cluster is unreachable");
     }
-    if (site->cluster->id != cluster_id) return storage_fail(text, ERR_WRONG_CLUSTER, "it is another cluster");
+    if (site->cluster->id != cluster_id) return error_format(text, ERR_WRONG_CLUSTER, "it is another cluster");
 
     struct buffer snapshot = {0};
     cluster_encode_snapshot(site->cluster, &snapshot);

@@ -126,7 +126,7 @@ static enum error fail_call(struct handle *handle, enum error error, char *text)
 {
     handle->client->troubled_ms = world.now_ms;
     handle->client->failure_count++;
-    return storage_fail(text, error, "%s", error_text(error));
+    return error_format(text, error, "%s", error_text(error));
 }
 
 /* Simulates the transit of a request or a response, which may block or fail. */

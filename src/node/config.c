@@ -33,7 +33,8 @@
 const struct setting settings_table[SETTING_COUNT] = {
     [SETTING_NODE_ID] = {
         "node_id", "id", NULL, "NODE_ID", SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "Name of this node, as listed in the cluster configuration. Defaults to the host name, but is " "required for a single-node cluster."},
+        "Name of this node, as listed in the cluster configuration. Defaults to the host name, but is "
+        "required for a single-node cluster."},
     [SETTING_API_PORT] = {
         "api_port", "api-port", NULL, NULL, SETTING_IS_PORT, "7777", 1, 65535, NULL,
         "Port for client connections."},
@@ -42,31 +43,43 @@ const struct setting settings_table[SETTING_COUNT] = {
         "Port for peer connections."},
     [SETTING_LISTEN_HOST] = {
         "listen_host", "listen-host", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "Address to listen on, for both ports. Defaults to loopback, unless the cluster configuration lists " "another address for this node."},
+        "Address to listen on, for both ports. Defaults to loopback, unless the cluster configuration lists "
+        "another address for this node."},
     [SETTING_LISTEN_METRICS_URLS] = {
         "listen_metrics_urls", "listen-metrics-urls", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "Comma-separated list of additional URLs (http://HOST:PORT) that serve only /metrics, /health, /livez " "and /readyz, so that Prometheus and probes need no certificate."},
+        "Comma-separated list of additional URLs (http://HOST:PORT) that serve only /metrics, /health, /livez "
+        "and /readyz, so that Prometheus and probes need no certificate."},
     [SETTING_HOST_WHITELIST] = {
         "host_whitelist", "host-whitelist", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "Comma-separated list of Host headers to accept in HTTP requests without TLS; * accepts all. By " "default, a loopback listener accepts localhost, IP addresses and the node's own names, and other " "listeners accept all."},
+        "Comma-separated list of Host headers to accept in HTTP requests without TLS; * accepts all. By "
+        "default, a loopback listener accepts localhost, IP addresses and the node's own names, and other "
+        "listeners accept all."},
     [SETTING_CLUSTER_MODE] = {
         "cluster_mode", "join-mode", NULL, NULL, SETTING_IS_CHOICE, "static", 0, 0, "static|cluster-file|k8s",
-        "How to discover the initial members: from a JSON file (static, or its alias cluster-file), or from " "Kubernetes downward API files (k8s)."},
+        "How to discover the initial members: from a JSON file (static, or its alias cluster-file), or from "
+        "Kubernetes downward API files (k8s)."},
     [SETTING_CLUSTER_CONFIG_PATH] = {
         "cluster_config_path", "cluster-config-path", NULL, "CLUSTER_CONFIG_PATH", SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "File (in mode k8s, directory) that lists the cluster's initial members. Without it or --join, this " "node forms a single-node cluster."},
+        "File (in mode k8s, directory) that lists the cluster's initial members. Without it or --join, this "
+        "node forms a single-node cluster."},
     [SETTING_JOIN] = {
         "join", "join", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "Join an existing cluster through these comma-separated peer addresses (HOST:PORT of a member's " "rpc_port). Requires a join token or the cluster secret. If a member with the same name is down, this " "node replaces it. Keep this setting after joining: without it, the node listens only on loopback."},
+        "Join an existing cluster through these comma-separated peer addresses (HOST:PORT of a member's "
+        "rpc_port). Requires a join token or the cluster secret. If a member with the same name is down, this "
+        "node replaces it. Keep this setting after joining: without it, the node listens only on loopback."},
     [SETTING_JOIN_TOKEN] = {
         "join_token", "join-token", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "Join token printed by `coracle member add`. It admits one node, expires after an hour, and may stay " "in the settings after use. Not needed with the cluster secret."},
+        "Join token printed by `coracle member add`. It admits one node, expires after an hour, and may stay "
+        "in the settings after use. Not needed with the cluster secret."},
     [SETTING_CLUSTER_SECRET_FILE] = {
         "cluster_secret_file", "cluster-secret-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "File whose first line is a secret of at least 32 characters, shared by all nodes. The secret admits " "new and wiped nodes. A cluster with a secret never admits a node by its address alone."},
+        "File whose first line is a secret of at least 32 characters, shared by all nodes. The secret admits "
+        "new and wiped nodes. A cluster with a secret never admits a node by its address alone."},
     [SETTING_DATA_DIR] = {
         "data_dir", "data-dir", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "Data directory. As in etcd, the files are stored in its subdirectory member/; the next four settings " "can move them elsewhere. Defaults to <id>.coracle or, if that doesn't exist, the systemd service's " "StateDirectory=."},
+        "Data directory. As in etcd, the files are stored in its subdirectory member/; the next four settings "
+        "can move them elsewhere. Defaults to <id>.coracle or, if that doesn't exist, the systemd service's "
+        "StateDirectory=."},
     [SETTING_LOG_ENTRY_PATH] = {
         "write_ahead_log_entry_path", "log-entry-path", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
         "Directory for the write-ahead log's segments. Defaults to DATA/member/log."},
@@ -81,7 +94,8 @@ const struct setting settings_table[SETTING_COUNT] = {
         "Directory for snapshots. Defaults to DATA/member/snapshot."},
     [SETTING_ELECTION_TIMEOUT] = {
         "election_timeout_in_millis", "election-timeout", NULL, NULL, SETTING_IS_MILLIS, "1000", 20, HOUR_MS, NULL,
-        "A follower starts an election after receiving nothing from the leader for a random time between one " "and two times this timeout."},
+        "A follower starts an election after receiving nothing from the leader for a random time between one "
+        "and two times this timeout."},
     [SETTING_HEARTBEAT] = {
         "heartbeat_interval_in_millis", "heartbeat", "heartbeat-interval", NULL, SETTING_IS_MILLIS, "100", 5,
         HOUR_MS, NULL,
@@ -91,16 +105,20 @@ const struct setting settings_table[SETTING_COUNT] = {
         "Timeout for the peer handshake, and for closing a peer connection that receives nothing."},
     [SETTING_API_TIMEOUT] = {
         "api_timeout_in_millis", "api-timeout", NULL, NULL, SETTING_IS_MILLIS, NULL, 10, HOUR_MS, NULL,
-        "Request timeout. A request that exceeds it fails with 504, or with 503 if there was no leader. " "Defaults to the client's own timeout or, as in etcd, to 5 s plus two election timeouts."},
+        "Request timeout. A request that exceeds it fails with 504, or with 503 if there was no leader. "
+        "Defaults to the client's own timeout or, as in etcd, to 5 s plus two election timeouts."},
     [SETTING_API_FWD_TIMEOUT] = {
         "api_fwd_timeout_in_millis", "api-fwd-timeout", NULL, NULL, SETTING_IS_MILLIS, NULL, 10, HOUR_MS, NULL,
-        "How long a follower waits for the leader's response to a forwarded request. Defaults to the request " "timeout."},
+        "How long a follower waits for the leader's response to a forwarded request. Defaults to the request "
+        "timeout."},
     [SETTING_CONN_RETRY_ATTEMPTS] = {
         "max_conn_retry_attempts", "max-conn-retry-attempts", NULL, NULL, SETTING_IS_NUMBER, "5", 1, 1000, NULL,
-        "Failed connection attempts before a peer is reported as unreachable. Attempts continue afterward, " "with backoff."},
+        "Failed connection attempts before a peer is reported as unreachable. Attempts continue afterward, "
+        "with backoff."},
     [SETTING_MAX_REQUEST_BYTES] = {
         "max_request_bytes", "max-request-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, KIB, REQUEST_BYTES_HIGH, NULL,
-        "Maximum size of a request, and therefore of a value. Larger requests are rejected with 413. Use the " "same value on all nodes."},
+        "Maximum size of a request, and therefore of a value. Larger requests are rejected with 413. Use the "
+        "same value on all nodes."},
     [SETTING_MAX_TXN_OPS] = {
         "max_txn_ops", "max-txn-ops", NULL, NULL, SETTING_IS_NUMBER, NULL, 1, UINT16_MAX, NULL,
         "Maximum number of operations, and of comparisons, in a transaction."},
@@ -112,7 +130,8 @@ const struct setting settings_table[SETTING_COUNT] = {
         "Size of a write-ahead log segment. The first few segments are smaller."},
     [SETTING_SNAPSHOT_LOG_BYTES] = {
         "snapshot_log_bytes", "snapshot-log-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, 64 * KIB, 1024 * GIB, NULL,
-        "Take a snapshot once the log written since the last one exceeds both this size and " "snapshot_state_percent of the state's size."},
+        "Take a snapshot once the log written since the last one exceeds both this size and "
+        "snapshot_state_percent of the state's size."},
     [SETTING_SNAPSHOT_STATE_PERCENT] = {
         "snapshot_state_percent", "snapshot-state-percent", NULL, NULL, SETTING_IS_PERCENT, NULL, 1, 10000, NULL,
         "See snapshot_log_bytes. A lower value makes restarts faster, but causes more disk writes."},
@@ -130,30 +149,37 @@ const struct setting settings_table[SETTING_COUNT] = {
         "Maximum read rate of a scrub."},
     [SETTING_QUOTA] = {
         "quota_bytes", "quota-bytes", "quota-backend-bytes", NULL, SETTING_IS_BYTES, NULL, 0, 1024 * GIB, NULL,
-        "Raise the NOSPACE alarm, and reject puts until it is disarmed, when keys, values and history use " "more memory than this. 0 disables the quota. Capped at a third of the process's memory limit."},
+        "Raise the NOSPACE alarm, and reject puts until it is disarmed, when keys, values and history use "
+        "more memory than this. 0 disables the quota. Capped at a third of the process's memory limit."},
     [SETTING_HISTORY] = {
         "history_bytes", "history-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, MIB, 1024 * GIB, NULL,
-        "Maximum size of the history, which counts toward the quota. The smallest value among the members " "applies to the whole cluster. Unless set, capped at a quarter of the process's memory limit."},
+        "Maximum size of the history, which counts toward the quota. The smallest value among the members "
+        "applies to the whole cluster. Unless set, capped at a quarter of the process's memory limit."},
     [SETTING_COMPACTION_MODE] = {
         "auto_compaction_mode", "auto-compaction-mode", NULL, NULL, SETTING_IS_CHOICE, "periodic", 0, 0, "periodic|revision",
         "Whether auto_compaction_retention is a duration (periodic) or a number of revisions."},
     [SETTING_COMPACTION_RETENTION] = {
         "auto_compaction_retention", "auto-compaction-retention", NULL, NULL, SETTING_IS_TEXT, "0", 0, 0, NULL,
-        "How much history to retain: hours, a duration such as 30m, or a number of revisions. 0 leaves " "compaction to clients; if none compacts, at least the last ten minutes are retained."},
+        "How much history to retain: hours, a duration such as 30m, or a number of revisions. 0 leaves "
+        "compaction to clients; if none compacts, at least the last ten minutes are retained."},
     [SETTING_MAX_CONNECTIONS] = {
         "max_connections", "max-connections", NULL, NULL, SETTING_IS_NUMBER, NULL, 1, 1000000, NULL,
-        "Maximum number of client connections. At the limit, unauthenticated connections are closed first, " "then those of the user or host that has the most."},
+        "Maximum number of client connections. At the limit, unauthenticated connections are closed first, "
+        "then those of the user or host that has the most."},
     [SETTING_CONNECTION_MEMORY] = {
         "connection_memory_bytes", "connection-memory-bytes", NULL, NULL, SETTING_IS_BYTES, NULL, 4 * MIB,
         1024 * GIB, NULL,
-        "Memory limit for all client connections together. At the limit, the largest unauthenticated " "connection is closed first, then the largest one of the user or host that uses the most. Unless set, " "capped at an eighth of the process's memory limit."},
+        "Memory limit for all client connections together. At the limit, the largest unauthenticated "
+        "connection is closed first, then the largest one of the user or host that uses the most. Unless set, "
+        "capped at an eighth of the process's memory limit."},
     [SETTING_IDLE_TIMEOUT] = {
         "idle_timeout_in_millis", "idle-timeout", NULL, NULL, SETTING_IS_MILLIS, NULL, 100, 24 * HOUR_MS, NULL,
         "Close a client connection that has been idle for this long."},
     [SETTING_WATCH_PROGRESS] = {
         "watch_progress_notify_interval_in_millis", "watch-progress-notify-interval", NULL, NULL, SETTING_IS_MILLIS, NULL,
         10, 24 * HOUR_MS, NULL,
-        "Interval between progress notifications to idle watchers that requested them. Below one second, the " "node scans all connections at this interval."},
+        "Interval between progress notifications to idle watchers that requested them. Below one second, the "
+        "node scans all connections at this interval."},
     [SETTING_SLOW_CALL] = {
         "slow_request_in_millis", "slow-request", NULL, NULL, SETTING_IS_MILLIS, NULL, 0, HOUR_MS, NULL,
         "Log gRPC calls that take at least this long as `request stats`, at most one per second. 0 disables this."},
@@ -162,13 +188,15 @@ const struct setting settings_table[SETTING_COUNT] = {
         "Serve the web console at /console/ on api_port. It has the permissions of the signed-in user."},
     [SETTING_CERT_FILE] = {
         "cert_file", "cert-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "TLS certificate for client connections, followed by its intermediate certificates (PEM). If set, " "clients must use https://."},
+        "TLS certificate for client connections, followed by its intermediate certificates (PEM). If set, "
+        "clients must use https://."},
     [SETTING_KEY_FILE] = {
         "key_file", "key-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
         "Private key for cert_file."},
     [SETTING_CLIENT_CERT_AUTH] = {
         "client_cert_auth", "client-cert-auth", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Require client certificates issued by a CA in trusted_ca_file. With authentication enabled, the " "certificate's common name is the user name."},
+        "Require client certificates issued by a CA in trusted_ca_file. With authentication enabled, the "
+        "certificate's common name is the user name."},
     [SETTING_TRUSTED_CA_FILE] = {
         "trusted_ca_file", "trusted-ca-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
         "CA certificates for verifying clients. If set, all clients must present a certificate."},
@@ -180,13 +208,15 @@ const struct setting settings_table[SETTING_COUNT] = {
         "Accept only client certificates that are valid for one of these comma-separated hosts."},
     [SETTING_PEER_CERT_FILE] = {
         "peer_cert_file", "peer-cert-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "TLS certificate for peer connections, including outgoing ones unless peer_client_cert_file is set. " "Without it, peers use TLS with a self-signed certificate."},
+        "TLS certificate for peer connections, including outgoing ones unless peer_client_cert_file is set. "
+        "Without it, peers use TLS with a self-signed certificate."},
     [SETTING_PEER_KEY_FILE] = {
         "peer_key_file", "peer-key-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
         "Private key for peer_cert_file."},
     [SETTING_PEER_CLIENT_CERT_FILE] = {
         "peer_client_cert_file", "peer-client-cert-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "Separate TLS certificate for outgoing peer connections, for CAs that issue single-purpose " "certificates. It must be valid for the same hosts as peer_cert_file."},
+        "Separate TLS certificate for outgoing peer connections, for CAs that issue single-purpose "
+        "certificates. It must be valid for the same hosts as peer_cert_file."},
     [SETTING_PEER_CLIENT_KEY_FILE] = {
         "peer_client_key_file", "peer-client-key-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
         "Private key for peer_client_cert_file."},
@@ -210,16 +240,20 @@ const struct setting settings_table[SETTING_COUNT] = {
         "Don't verify that a peer's certificate is valid for its address."},
     [SETTING_PEER_TLS_OPTIONAL] = {
         "peer_tls_optional", "peer-tls-optional", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Also accept peers with self-signed certificates. Use only while migrating a running cluster to " "CA-issued certificates."},
+        "Also accept peers with self-signed certificates. Use only while migrating a running cluster to "
+        "CA-issued certificates."},
     [SETTING_AUTO_TLS] = {
         "auto_tls", "auto-tls", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Use TLS for clients with a generated self-signed certificate, unless cert_file is set. Clients can't " "verify it."},
+        "Use TLS for clients with a generated self-signed certificate, unless cert_file is set. Clients can't "
+        "verify it."},
     [SETTING_PEER_AUTO_TLS] = {
         "peer_auto_tls", "peer-auto-tls", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Allow https:// peer URLs without peer_cert_file. Peers then use self-signed certificates, as they do " "with http:// URLs."},
+        "Allow https:// peer URLs without peer_cert_file. Peers then use self-signed certificates, as they do "
+        "with http:// URLs."},
     [SETTING_SELF_SIGNED_CERT_VALIDITY] = {
         "self_signed_cert_validity", "self-signed-cert-validity", NULL, NULL, SETTING_IS_NUMBER, "1", 1, 99, NULL,
-        "Validity of the auto_tls certificate, in years. It is regenerated at startup if it expires within 30 " "days."},
+        "Validity of the auto_tls certificate, in years. It is regenerated at startup if it expires within 30 "
+        "days."},
     [SETTING_TLS_MIN_VERSION] = {
         "tls_min_version", "tls-min-version", NULL, NULL, SETTING_IS_CHOICE, "TLS1.2", 0, 0, "TLS1.2|TLS1.3",
         "Minimum TLS version for clients. Peers always use TLS 1.3."},
@@ -231,37 +265,51 @@ const struct setting settings_table[SETTING_COUNT] = {
         "Comma-separated list of TLS cipher suites for clients, such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256."},
     [SETTING_CLUSTER_TOKEN] = {
         "initial_cluster_token", "initial-cluster-token", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "Cluster token: a name that all initial members of a new cluster share. It keeps a wiped node with a " "different cluster token from rejoining the old cluster. Ignored if the node has data."},
+        "Cluster token: a name that all initial members of a new cluster share. It keeps a wiped node with a "
+        "different cluster token from rejoining the old cluster. Ignored if the node has data."},
     [SETTING_FORCE_START] = {
         "force_start", "force-start", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Vote without waiting for the other members, even if this node has lost data. Writes that only this " "node stored are lost. Takes effect once, and again only after a start without it; see " "docs/OPERATIONS.md."},
+        "Vote without waiting for the other members, even if this node has lost data. Writes that only this "
+        "node stored are lost. Takes effect once, and again only after a start without it; see "
+        "docs/OPERATIONS.md."},
     [SETTING_FORCE_NEW_CLUSTER] = {
         "force_new_cluster", "force-new-cluster", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Form a new single-member cluster from this node's data, after a majority is permanently lost. Use it " "on only one node. Takes effect once, and again only after a start without it; see " "docs/OPERATIONS.md."},
+        "Form a new single-member cluster from this node's data, after a majority is permanently lost. Use it "
+        "on only one node. Takes effect once, and again only after a start without it; see "
+        "docs/OPERATIONS.md."},
     [SETTING_LEARNER] = {
         "learner", "learner", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Join as a learner, which replicates all data but doesn't vote until `coracle member promote`. " "Ignored if the node is already a member."},
+        "Join as a learner, which replicates all data but doesn't vote until `coracle member promote`. "
+        "Ignored if the node is already a member."},
     [SETTING_SERVE_CLIENTS] = {
         "serve_clients", "serve-clients", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Serve clients even as a learner: serializable reads and watches are served locally, and other " "requests are forwarded to the leader. See docs/SECOND-SITE.md."},
+        "Serve clients even as a learner: serializable reads and watches are served locally, and other "
+        "requests are forwarded to the leader. See docs/SECOND-SITE.md."},
     [SETTING_PRIORITY] = {
         "priority", "priority", NULL, NULL, SETTING_IS_NUMBER, "0", 0, 100, NULL,
-        "Leader priority, from 0 to 100. Leadership moves to the healthy voter with the highest priority, at " "most once a minute."},
+        "Leader priority, from 0 to 100. Leadership moves to the healthy voter with the highest priority, at "
+        "most once a minute."},
     [SETTING_WITNESS] = {
         "witness", "witness", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Join as a witness: a lightweight tiebreaker for two or four data members that votes and keeps recent " "log entries, but stores no data and serves no clients. For an initial member, set \"witness\": true " "in the cluster configuration instead."},
+        "Join as a witness: a lightweight tiebreaker for two or four data members that votes and keeps recent "
+        "log entries, but stores no data and serves no clients. For an initial member, set \"witness\": true "
+        "in the cluster configuration instead."},
     [SETTING_MAX_LEARNERS] = {
         "max_learners", "max-learners", NULL, NULL, SETTING_IS_NUMBER, "1", 0, 2, NULL,
         "Maximum number of learners in the cluster. Use the same value on all nodes."},
     [SETTING_STRICT_CHANGES] = {
         "strict_reconfig_check", "strict-reconfig-check", NULL, NULL, SETTING_IS_SWITCH, "true", 0, 1, NULL,
-        "Reject membership changes unless a majority of the resulting voters has been connected for 5 s. Use " "the same value on all nodes."},
+        "Reject membership changes unless a majority of the resulting voters has been connected for 5 s. Use "
+        "the same value on all nodes."},
     [SETTING_UPGRADE_WAIT] = {
         "upgrade_wait_in_millis", "upgrade-wait", NULL, NULL, SETTING_IS_MILLIS, NULL, 0, 365 * 24 * HOUR_MS, NULL,
-        "How long all members must run a new release before the upgrade is finalized, which enables its new " "formats and prevents downgrades. 0 waits for `coracle upgrade finish`. Use the same value on all " "nodes."},
+        "How long all members must run a new release before the upgrade is finalized, which enables its new "
+        "formats and prevents downgrades. 0 waits for `coracle upgrade finish`. Use the same value on all "
+        "nodes."},
     [SETTING_AUTH_TOKEN] = {
         "auth_token", "auth-token", NULL, NULL, SETTING_IS_TEXT, "simple", 0, 0, NULL,
-        "Type of auth tokens: simple, or jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=10m. Use the " "same value on all nodes."},
+        "Type of auth tokens: simple, or jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=10m. Use the "
+        "same value on all nodes."},
     [SETTING_AUTH_TOKEN_TTL] = {
         "auth_token_ttl_in_seconds", "auth-token-ttl", NULL, NULL, SETTING_IS_NUMBER, "300", 1, 86400 * 365, NULL,
         "Seconds after its last use until a simple auth token expires."},
@@ -270,7 +318,9 @@ const struct setting settings_table[SETTING_COUNT] = {
         "bcrypt cost factor for hashing passwords. Each increment doubles the work."},
     [SETTING_AUDIT_LOG] = {
         "audit_log", "audit-log", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "Audit log destination: a file, syslog, or syslog:SOCKET. Records one JSON line per change and per " "denied request that this node receives, with user, client address and key, but no values. Set it on " "all nodes. SIGUSR1 reopens the file."},
+        "Audit log destination: a file, syslog, or syslog:SOCKET. Records one JSON line per change and per "
+        "denied request that this node receives, with user, client address and key, but no values. Set it on "
+        "all nodes. SIGUSR1 reopens the file."},
     [SETTING_AUDIT_READS] = {
         "audit_reads", "audit-reads", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
         "Also audit reads, watches, logins and other read-only requests."},

@@ -63,6 +63,9 @@ struct option_table {
     char ***command;
 };
 
+/* Initializes `rows` and `row_count` from an array. */
+#define OPTION_ROWS(array) .rows = (array), .row_count = ARRAY_COUNT(array)
+
 enum options_outcome {
     OPTIONS_OK,
     OPTIONS_HELP, /* --help was given */

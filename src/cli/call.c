@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "cli/cli.h"
 #include "client/response_text.h"
+#include "codec/transcode.h"
 
 const char *const call_format_names[] = {"simple", "fields", "json", "table", "protobuf"};
 
@@ -111,7 +112,7 @@ bool call_print_response(struct call_run *run, enum client_method method, const 
     if (!run->as_etcdctl) {
         struct buffer packed = {0};
         protobuf_pack(response, &packed);
-        if (client_to_json(client_method_row(method)->response, buffer_bytes(&packed), &out)) {
+        if (transcode_to_json(client_method_row(method)->response, buffer_bytes(&packed), &out, NULL)) {
             buffer_append_byte(&out, '\n');
         } else {
             run->exit_code = cli_fail(CLI_FAILED, "can't convert the server's response to JSON");

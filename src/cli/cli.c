@@ -10,14 +10,8 @@
 
 #include "base/mem.h"
 #include "base/options.h"
-#include "base/release.h"
 #include "base/types.h"
 #include "codec/json.h"
-
-const char *cli_version(void)
-{
-    return version_string();
-}
 
 char *cli_executable_path(void)
 {
@@ -145,6 +139,13 @@ enum options_outcome cli_read_options(const struct option_table *table, int argu
 int cli_exit_of_options(enum options_outcome outcome)
 {
     return outcome == OPTIONS_BAD ? CLI_USAGE : CLI_OK;
+}
+
+unsigned cli_find_word(const char *word, const char *const *words, unsigned count)
+{
+    unsigned index = 0;
+    while (index < count && strcmp(word, words[index]) != 0) index++;
+    return index;
 }
 
 bool cli_flush(void)

@@ -37,9 +37,6 @@ struct cli_subcommand {
 int cli_run_subcommand(const char *command, const char *about, const struct cli_subcommand *rows, size_t row_count,
                        int argument_count, char **arguments);
 
-/* Returns static text such as "0.1.0". */
-const char *cli_version(void);
-
 /* Returns the path of the running executable, or "coracle" if /proc doesn't provide it. The caller frees it. */
 char *cli_executable_path(void);
 
@@ -54,6 +51,9 @@ static inline const char *cli_plural(uint64_t count)
 {
     return count == 1 ? "" : "s";
 }
+
+/* Returns the index of `word` in `words`, or `count` if it isn't there. */
+unsigned cli_find_word(const char *word, const char *const *words, unsigned count);
 
 /* Prefixes all errors with "Error: ", as etcd's tools do. */
 void cli_fail_as_etcd(void);

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/options.h"
+#include "base/release.h"
 #include "base/types.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
@@ -118,12 +119,11 @@ static int version_command(int argument_count, char **arguments)
     const struct option_table table = {
         .usage = "coracle version [flags]",
         .description = "Prints Coracle's version.\n",
-        .rows = rows,
-        .row_count = ARRAY_COUNT(rows),
+        OPTION_ROWS(rows),
     };
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
-    printf(json ? "{\"coracle\": \"%s\"}\n" : "coracle %s\n", cli_version());
+    printf(json ? "{\"coracle\": \"%s\"}\n" : "coracle %s\n", version_string());
     return CLI_OK;
 }
 

@@ -168,8 +168,7 @@ int connection_command(int argument_count, char **arguments)
             "A connection uses TLS if its endpoint begins with https://, or if a TLS flag is set.\n",
         .examples = "  coracle status --endpoints=10.0.0.1:7777,10.0.0.2:7777\n"
                     "  coracle get message --endpoints=https://db.example.org --cacert=ca.crt --user=alice\n",
-        .rows = rows,
-        .row_count = ARRAY_COUNT(rows),
+        OPTION_ROWS(rows),
     };
     char help_flag[] = "--help";
     char *only_help[] = {help_flag, NULL};

@@ -1,5 +1,6 @@
 #include "client/client.h"
 
+#include <sys/param.h>
 #include <sys/queue.h>
 
 #include "base/check.h"
@@ -128,7 +129,7 @@ static void client_free_call(struct client_call *call)
 }
 
 /* Stops all callbacks for the call. If it has a stream, the call is freed when that stream closes. */
-static void detach_call(struct client_call *call)
+void client_cancel(struct client_call *call)
 {
     TAILQ_REMOVE(deadline_list_of(call), call, in_all);
     call->handler = NULL;
@@ -202,7 +203,7 @@ static void time_out_call(struct client_call *call)
         outcome.text = bytes_of_string("timed out waiting for a response");
     }
     call->text = (struct buffer){0};
-    detach_call(call);
+    client_cancel(call);
     handler->closed(user, &outcome);
     buffer_free(&text);
 }
@@ -646,11 +647,6 @@ static bool service_connection(struct endpoint_connection *connection)
     return true;
 }
 
-static time_ns earlier(time_ns a, time_ns b)
-{
-    return a < b ? a : b;
-}
-
 time_ns client_process(struct client *client)
 {
     do {
@@ -667,12 +663,12 @@ time_ns client_process(struct client *client)
 
     time_ns deadline = !TAILQ_EMPTY(&client->timed) ? TAILQ_FIRST(&client->timed)->deadline : TIME_NS_NEVER;
     if (!TAILQ_EMPTY(&client->waiting) && loop_now(client->loop) < client->resume_at) {
-        deadline = earlier(deadline, client->resume_at);
+        deadline = MIN(deadline, client->resume_at);
     }
-    if (client->current != NULL) deadline = earlier(deadline, connection_deadline(client->current));
+    if (client->current != NULL) deadline = MIN(deadline, connection_deadline(client->current));
     const struct endpoint_connection *connection;
     LIST_FOREACH (connection, &client->draining, in_draining) {
-        deadline = earlier(deadline, connection_deadline(connection));
+        deadline = MIN(deadline, connection_deadline(connection));
     }
     return deadline;
 }
@@ -695,8 +691,8 @@ struct client *client_new(struct net *net, struct loop *loop, const struct clien
 void client_free(struct client *client)
 {
     if (client == NULL) return;
-    while (!TAILQ_EMPTY(&client->timed)) detach_call(TAILQ_FIRST(&client->timed));
-    while (!TAILQ_EMPTY(&client->untimed)) detach_call(TAILQ_FIRST(&client->untimed));
+    while (!TAILQ_EMPTY(&client->timed)) client_cancel(TAILQ_FIRST(&client->timed));
+    while (!TAILQ_EMPTY(&client->untimed)) client_cancel(TAILQ_FIRST(&client->untimed));
     if (client->current != NULL) client_close_connection(client->current);
     while (!LIST_EMPTY(&client->draining)) client_close_connection(LIST_FIRST(&client->draining));
     buffer_free(&client->out);
@@ -819,9 +815,4 @@ void client_end(struct client_call *call)
     call->ended = true;
     if (call->http2 != NULL) http2_finish(call->http2, NULL, 0);
     call->client->due = true;
-}
-
-void client_cancel(struct client_call *call)
-{
-    detach_call(call);
 }

@@ -105,9 +105,7 @@ void load_call_watch(struct load_calls *calls, struct load_caller *caller, struc
     create.key = proto_binary(key);
     create.start_revision = (int64_t)from_revision;
 
-    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
-    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
-    request.create_request = &create;
+    Etcdserverpb__WatchRequest request = client_watch_request(&create);
     send_on_stream(calls, caller, ETCD_WATCH, &request.base);
 }
 

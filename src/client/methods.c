@@ -2,7 +2,6 @@
 
 #include "base/check.h"
 #include "codec/protobuf_message.h"
-#include "codec/transcode.h"
 
 #define METHOD_ROW(name, path, response, traits) [ETCD_##name] = {path, &response##__descriptor, traits},
 static const struct client_method_row rows[ETCD_METHOD_COUNT] = {ETCD_METHODS(METHOD_ROW)};
@@ -22,15 +21,12 @@ ProtobufCMessage *client_unpack(const ProtobufCMessageDescriptor *type, struct b
     return verdict == PROTOBUF_OK ? unpacked : NULL;
 }
 
-bool client_to_json(const ProtobufCMessageDescriptor *type, struct bytes message, struct buffer *out)
+Etcdserverpb__WatchRequest client_watch_request(Etcdserverpb__WatchCreateRequest *create)
 {
-    return transcode_to_json(type, message, out, NULL);
-}
-
-bool client_from_json(const ProtobufCMessageDescriptor *type, struct bytes text, struct buffer *out,
-                      struct buffer *problem)
-{
-    return transcode_from_json(type, text, NULL, out, problem);
+    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
+    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
+    request.create_request = create;
+    return request;
 }
 
 int64_t client_watch_next(int64_t start_revision, const Etcdserverpb__WatchResponse *response)

@@ -102,12 +102,8 @@ const struct client_method_row *client_method_row(enum client_method method);
 /* Returns a struct of `type`, which is entirely in `arena`. Returns NULL if the bytes are malformed. */
 ProtobufCMessage *client_unpack(const ProtobufCMessageDescriptor *type, struct bytes message, struct arena *arena);
 
-/* Convert to and from the JSON of etcd's gateway (codec/transcode.h). If the text is invalid, client_from_json returns
-   false and appends a message to `problem`. */
-bool client_to_json(const ProtobufCMessageDescriptor *type, struct bytes message, struct buffer *out);
-bool client_from_json(const ProtobufCMessageDescriptor *type, struct bytes text, struct buffer *out,
-                      struct buffer *problem);
-
+/* Returns the request that creates this watch. It borrows `create`. */
+Etcdserverpb__WatchRequest client_watch_request(Etcdserverpb__WatchCreateRequest *create);
 /*
  * Returns the revision from which to resume a watch whose stream closes after `response`, without missing or repeating
  * an event. `start_revision` is the watch's current start revision; 0 means now. Not for watches with `fragment`. The

@@ -69,10 +69,8 @@ struct etcd_db_importer {
     uint64_t users_revision;
 };
 
-static enum error import_set_corrupt(struct etcd_db_importer *importer, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-
-static enum error import_set_corrupt(struct etcd_db_importer *importer, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static enum error import_set_corrupt(struct etcd_db_importer *importer,
+                                                                           const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);

@@ -599,7 +599,7 @@ void config_problem(const struct config *config, struct buffer *problems, enum s
 {
     const struct setting_value *value = &config->values[id];
     enum setting_kind kind = settings_table[id].kind;
-    bool quoted = kind == SETTING_IS_TEXT || kind == SETTING_IS_PATH || kind == SETTING_IS_CHOICE;
+    bool quoted = setting_kind_is_string(kind);
     if (value->text == NULL) {
         config_add_problem(problems, "%s: %s (not set); %s", config_field(id), what, remedy);
     } else if (quoted || value->text[0] == '\0') {

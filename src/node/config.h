@@ -258,6 +258,12 @@ json_t *settings_file_parse(enum settings_file file, const char *path, struct by
 
 /* ---- loading, validating and printing (config_load.c) ---- */
 
+/* Returns true for the kinds whose values are strings, rather than numbers or switches. */
+static inline bool setting_kind_is_string(enum setting_kind kind)
+{
+    return kind == SETTING_IS_TEXT || kind == SETTING_IS_PATH || kind == SETTING_IS_CHOICE;
+}
+
 /*
  * Loads and validates the settings from `arguments` (without the binary and the subcommand), from `environment`
  * (NULL-terminated, like environ), and from the config file that they name. Returns false after adding one line per

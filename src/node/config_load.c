@@ -82,34 +82,20 @@ static void config_set_defaults(struct config *config)
 
 /* ---- flags ---- */
 
-static const char *placeholder(const struct setting *setting)
-{
-    switch (setting->kind) {
-    case SETTING_IS_TEXT:
-        return "NAME";
-    case SETTING_IS_PATH:
-        return "PATH";
-    case SETTING_IS_PORT:
-        return "PORT";
-    case SETTING_IS_MILLIS:
-        return "MS";
-    case SETTING_IS_BYTES:
-        return "BYTES";
-    case SETTING_IS_PERCENT:
-        return "PERCENT";
-    case SETTING_IS_CHOICE:
-        return setting->choices;
-    case SETTING_IS_NUMBER:
-        return "N";
-    case SETTING_IS_SWITCH:
-        break;
-    }
-    return NULL;
-}
-
 /* The number of flags that aren't settings. */
 #define REQUEST_COUNT 4u
 #define FLAG_COUNT (REQUEST_COUNT + SETTING_COUNT)
+
+/* Returns the word that stands for the setting's value in --help, or NULL for a switch. */
+static const char *placeholder(const struct setting *setting)
+{
+    static const char *const words[] = {
+        [SETTING_IS_TEXT] = "NAME", [SETTING_IS_PATH] = "PATH",   [SETTING_IS_PORT] = "PORT",
+        [SETTING_IS_MILLIS] = "MS", [SETTING_IS_BYTES] = "BYTES", [SETTING_IS_PERCENT] = "PERCENT",
+        [SETTING_IS_NUMBER] = "N",  [SETTING_IS_CHOICE] = NULL,   [SETTING_IS_SWITCH] = NULL,
+    };
+    return setting->kind == SETTING_IS_CHOICE ? setting->choices : words[setting->kind];
+}
 
 /* Builds the option table of `serve`, whose rows write into `config` and `flags`. All values are kept as strings, so
    that they can be validated together with those from the config file and the environment. */
@@ -221,23 +207,11 @@ static void config_apply_environment(struct config *config, char *const *environ
 static bool json_to_text(enum setting_kind kind, const json_t *value, const char **text, char *number, size_t capacity)
 {
     *text = json_text(value);
-    bool is_text = *text != NULL;
-    switch (kind) {
-    case SETTING_IS_TEXT:
-    case SETTING_IS_PATH:
-    case SETTING_IS_CHOICE:
-        return is_text;
-    case SETTING_IS_SWITCH:
+    if (setting_kind_is_string(kind)) return *text != NULL;
+    if (kind == SETTING_IS_BYTES && *text != NULL) return true;
+    if (kind == SETTING_IS_SWITCH) {
         *text = json_is_true(value) ? "true" : "false";
         return json_is_boolean(value);
-    case SETTING_IS_BYTES:
-        if (is_text) return true;
-        break;
-    case SETTING_IS_PORT:
-    case SETTING_IS_MILLIS:
-    case SETTING_IS_NUMBER:
-    case SETTING_IS_PERCENT:
-        break;
     }
     if (!json_is_integer(value)) return false;
     snprintf(number, capacity, "%lld", (long long)json_integer_value(value));
@@ -247,21 +221,9 @@ static bool json_to_text(enum setting_kind kind, const json_t *value, const char
 
 static const char *expected_json_type(enum setting_kind kind)
 {
-    switch (kind) {
-    case SETTING_IS_TEXT:
-    case SETTING_IS_PATH:
-    case SETTING_IS_CHOICE:
-        return "a string";
-    case SETTING_IS_SWITCH:
-        return "true or false, without quotes";
-    case SETTING_IS_BYTES:
-        return "an integer, or a string such as \"64MiB\"";
-    case SETTING_IS_PORT:
-    case SETTING_IS_MILLIS:
-    case SETTING_IS_NUMBER:
-    case SETTING_IS_PERCENT:
-        break;
-    }
+    if (setting_kind_is_string(kind)) return "a string";
+    if (kind == SETTING_IS_SWITCH) return "true or false, without quotes";
+    if (kind == SETTING_IS_BYTES) return "an integer, or a string such as \"64MiB\"";
     return "an integer, without quotes";
 }
 
@@ -524,7 +486,7 @@ static void append_setting_value(const struct config *config, enum setting_id id
     if (id == SETTING_LOG_METADATA_PATH) text = config->log_metadata_file;
     if (id == SETTING_RAFT_STATE_PATH) text = config->raft_state_file;
     enum setting_kind kind = settings_table[id].kind;
-    if (text == NULL || kind == SETTING_IS_TEXT || kind == SETTING_IS_PATH || kind == SETTING_IS_CHOICE) {
+    if (text == NULL || setting_kind_is_string(kind)) {
         json_append_format(out, "%s", text);
     } else if (kind == SETTING_IS_SWITCH) {
         json_append_format(out, "%hhd", (bool)value->number);

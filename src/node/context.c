@@ -52,8 +52,10 @@ struct context {
     struct os_disk_queue *disk_queue;
     struct os_net *net;
     struct net *member_net;
-    struct partition_switch *partition_switch; /* NULL unless `coracle cluster` started the node */
-    struct os_tls *client_tls;                 /* NULL if the port isn't encrypted */
+    const char *partition_file;                       /* exists while the node is partitioned */
+    struct os_signal *partition_signal, *heal_signal; /* NULL unless simulated partitions are enabled */
+    bool is_partitioned;
+    struct os_tls *client_tls; /* NULL if the port isn't encrypted */
     struct os_tls *member_tls;
     struct os_passwords *passwords;
     struct os_signer *signer; /* signs JWTs; NULL for simple auth tokens */
@@ -367,60 +369,34 @@ static enum error context_stop_disk_queue(void *user, char text[static ERROR_TEX
 
 /* ---- simulated partitions (context.h) ---- */
 
-struct partition_switch {
-    struct net *members;
-    struct logger *logger;
-    const char *file;
-    struct os_signal *partition_signal, *heal_signal;
-    bool is_partitioned;
-};
-
-static void partition_switch_on_signal(void *user, int signal_number)
+static void context_on_partition_signal(void *user, int signal_number)
 {
-    struct partition_switch *partition_switch = user;
+    struct context *context = user;
     bool partitioned = signal_number == PARTITION_SIGNAL;
-    if (partitioned == partition_switch->is_partitioned) return;
-    partition_switch->is_partitioned = partitioned;
-    os_net_set_partitioned(partition_switch->members, partitioned);
+    if (partitioned == context->is_partitioned) return;
+    context->is_partitioned = partitioned;
+    os_net_set_partitioned(context->member_net, partitioned);
     if (partitioned) {
-        logger_warn(partition_switch->logger, "partitioned from the other members", "remedy=\"coracle cluster start\"");
+        logger_warn(context->logger, "partitioned from the other members", "remedy=\"coracle cluster start\"");
     } else {
-        logger_info(partition_switch->logger, "no longer partitioned from the other members", "signal=%d",
-                    signal_number);
+        logger_info(context->logger, "no longer partitioned from the other members", "signal=%d", signal_number);
     }
-    int result = partitioned ? open(partition_switch->file, O_WRONLY | O_CREAT | O_CLOEXEC, 0644)
-                             : unlink(partition_switch->file);
+    int result = partitioned ? open(context->partition_file, O_WRONLY | O_CREAT | O_CLOEXEC, 0644)
+                             : unlink(context->partition_file);
     if (result < 0) {
-        logger_warn(partition_switch->logger, "can't update the partition marker file", "file=%s error=\"%s\"",
-                    partition_switch->file, strerror(errno));
+        logger_warn(context->logger, "can't update the partition marker file", "file=%s error=\"%s\"",
+                    context->partition_file, strerror(errno));
     } else if (partitioned) {
         close(result);
     }
 }
 
-/* Returns NULL unless PARTITION_FILE_VARIABLE is set. `members` is the peer network port. All arguments are borrowed. */
-static struct partition_switch *partition_switch_new(struct os_loop *loop, struct net *members, struct logger *logger)
+static void enable_simulated_partitions(struct context *context)
 {
-    const char *file = getenv(PARTITION_FILE_VARIABLE);
-    if (file == NULL || file[0] == '\0') return NULL;
-    struct partition_switch *partition_switch = mem_alloc(sizeof *partition_switch);
-    *partition_switch = (struct partition_switch){
-        .members = members,
-        .logger = logger,
-        .file = file,
-        .partition_signal = os_signal_new(loop, PARTITION_SIGNAL, partition_switch_on_signal, partition_switch),
-        .heal_signal = os_signal_new(loop, PARTITION_HEAL_SIGNAL, partition_switch_on_signal, partition_switch),
-    };
-    return partition_switch;
-}
-
-/* Call this before the network and the loop are freed. Accepts NULL. */
-static void partition_switch_free(struct partition_switch *partition_switch)
-{
-    if (partition_switch == NULL) return;
-    os_signal_free(partition_switch->partition_signal);
-    os_signal_free(partition_switch->heal_signal);
-    mem_free(partition_switch);
+    context->partition_file = getenv(PARTITION_FILE_VARIABLE);
+    if (context->partition_file == NULL || context->partition_file[0] == '\0') return;
+    context->partition_signal = os_signal_new(context->loop, PARTITION_SIGNAL, context_on_partition_signal, context);
+    context->heal_signal = os_signal_new(context->loop, PARTITION_HEAL_SIGNAL, context_on_partition_signal, context);
 }
 
 /* ---- network ---- */
@@ -455,8 +431,8 @@ static enum error context_stop_net(void *user, char text[static ERROR_TEXT_BYTES
 {
     (void)text;
     struct context *context = user;
-    partition_switch_free(context->partition_switch);
-    context->partition_switch = NULL;
+    if (context->partition_signal != NULL) os_signal_free(context->partition_signal);
+    if (context->heal_signal != NULL) os_signal_free(context->heal_signal);
     os_net_free(context->net);
     context->net = NULL;
     context_free_tls(context);
@@ -478,7 +454,7 @@ static enum error context_start_net(void *user, char text[static ERROR_TEXT_BYTE
     warn_about_missing_tls(context);
     context->net = os_net_new(context->loop, context->logger);
     context->member_net = new_tls_port(context, context->member_tls);
-    context->partition_switch = partition_switch_new(context->loop, context->member_net, context->logger);
+    enable_simulated_partitions(context);
     return ERR_OK;
 }
 

@@ -33,7 +33,8 @@ static bool is_numeric_address(const char *host)
     return inet_pton(AF_INET, host, &address) == 1 || inet_pton(AF_INET6, host, &address) == 1;
 }
 
-bool join_parse_metrics_urls(const struct config *config, struct member_urls *out, struct buffer *problems)
+/* Parses listen_metrics_urls. Returns false if it added a problem. */
+static bool join_parse_metrics_urls(const struct config *config, struct member_urls *out, struct buffer *problems)
 {
     const char *text = config_text(config, SETTING_LISTEN_METRICS_URLS);
     *out = (struct member_urls){0};
@@ -261,12 +262,6 @@ static void choose_listen_host(const struct config *config, const struct configu
     }
 }
 
-/* Checks only that the path is readable, for when the join mode is invalid. */
-static void check_cluster_config_readable(const char *path, struct buffer *problems)
-{
-    if (access(path, R_OK) != 0) settings_file_unreadable(SETTINGS_FILE_CLUSTER, path, errno, problems);
-}
-
 /*
  * Reads the members according to the join mode. Returns false if the list is incomplete, in which case a problem has
  * been added, here or when the setting was validated. Members whose names are known are listed anyway.
@@ -276,7 +271,7 @@ static bool read_initial_members(const struct config *config, struct configurati
     const char *path = config_text(config, SETTING_CLUSTER_CONFIG_PATH);
     if (path == NULL || !config->values[SETTING_CLUSTER_CONFIG_PATH].valid) return false;
     if (!config->values[SETTING_CLUSTER_MODE].valid) {
-        check_cluster_config_readable(path, problems);
+        if (access(path, R_OK) != 0) settings_file_unreadable(SETTINGS_FILE_CLUSTER, path, errno, problems);
         return false;
     }
     if (config_number(config, SETTING_CLUSTER_MODE) != CLUSTER_MODE_K8S) return join_static_read(path, out, problems);

@@ -27,8 +27,6 @@ struct join_listen {
     struct member_urls peers, clients;
     struct member_urls metrics; /* serve only health checks and metrics */
 };
-/* Parses listen_metrics_urls. Returns false if it added a problem. */
-bool join_parse_metrics_urls(const struct config *config, struct member_urls *out, struct buffer *problems);
 /* Returns the listen addresses for using `listen_host` on both the client port and the peer port. */
 struct join_listen join_listen_on(const struct config *config, const char *listen_host);
 

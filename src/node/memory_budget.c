@@ -2,6 +2,7 @@
 
 #include "server/server_config.h"
 #include <inttypes.h>
+#include <sys/param.h>
 
 /* With less memory, the process risks being OOM-killed under a typical load. */
 #define LIMIT_BYTES_ADVISED (128u * 1024 * 1024)
@@ -16,11 +17,6 @@
 static bool is_setting_given(const struct config *config, enum setting_id id)
 {
     return config->values[id].source != CONFIG_DEFAULT;
-}
-
-static void clamp_budget(uint64_t *value, uint64_t high)
-{
-    if (*value > high) *value = high;
 }
 
 static void apply_witness_budgets(const struct config *config, struct server_config *server)
@@ -50,7 +46,7 @@ void memory_budget_apply(const struct config *config, uint64_t limit_bytes, stru
                     limit_bytes, (uint64_t)LIMIT_BYTES_ADVISED);
     }
     uint64_t quota_bytes = server->quota_bytes;
-    clamp_budget(&server->quota_bytes, limit_bytes / STORE_SHARE);
+    server->quota_bytes = MIN(server->quota_bytes, limit_bytes / STORE_SHARE);
     server->quota_is_lowered = is_setting_given(config, SETTING_QUOTA) && server->quota_bytes < quota_bytes;
     if (server->quota_is_lowered) {
         logger_warn(logger, "lowered the quota to fit the memory limit",
@@ -59,9 +55,9 @@ void memory_budget_apply(const struct config *config, uint64_t limit_bytes, stru
                     quota_bytes, server->quota_bytes, limit_bytes);
     }
     if (!is_setting_given(config, SETTING_HISTORY))
-        clamp_budget(&server->member.memory_budget, limit_bytes / HISTORY_SHARE);
+        server->member.memory_budget = MIN(server->member.memory_budget, limit_bytes / HISTORY_SHARE);
     if (!is_setting_given(config, SETTING_CONNECTION_MEMORY)) {
-        clamp_budget(&server->connection_memory_max, limit_bytes / CLIENTS_SHARE);
+        server->connection_memory_max = MIN(server->connection_memory_max, limit_bytes / CLIENTS_SHARE);
         /* Leave space for the largest request, which may arrive base64-encoded in a buffer that grows by doubling. */
         uint64_t minimum = 4 * server->value_bytes_max;
         if (server->connection_memory_max < minimum) server->connection_memory_max = minimum;

@@ -39,7 +39,7 @@ struct archiver_port {
 
     uint64_t (*random)(struct archiver_port *port);
 
-    /* These call change_feed_reset, change_feed_set_clock_offset and change_feed_take on the port's change feed. */
+    /* These act on the port's change feed: change_feed_reset, its clock_offset_ms, and change_feed_take. */
     void (*reset_feed)(struct archiver_port *port, enum feed_mode mode, const struct archive_position *position);
     void (*set_clock_offset)(struct archiver_port *port, int64_t offset_ms);
     struct feed_status (*read_feed)(struct archiver_port *port, struct buffer *records);

@@ -401,11 +401,9 @@ static void feed_client_open_watch(struct feed_client *feed_client)
     static const struct client_handler handler = {.message = feed_client_watch_message,
                                                   .closed = feed_client_watch_closed};
     Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
-    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
     create.key = create.range_end = proto_binary(bytes_of("", 1));
     create.start_revision = (int64_t)change_feed_begin_watch(&feed_client->feed);
-    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
-    request.create_request = &create;
+    Etcdserverpb__WatchRequest request = client_watch_request(&create);
     feed_client->watch = feed_client_send(feed_client, ETCD_WATCH, &request.base, &handler);
 }
 
@@ -662,7 +660,7 @@ static void service_set_clock_offset(struct archiver_port *port, int64_t offset_
 {
     struct feed_client *feed_client = CONTAINER_OF(port, struct archiver_service, port)->feed_client;
     pthread_mutex_lock(&feed_client->lock);
-    change_feed_set_clock_offset(&feed_client->feed, offset_ms);
+    feed_client->feed.clock_offset_ms = offset_ms;
     pthread_mutex_unlock(&feed_client->lock);
 }
 

@@ -28,11 +28,6 @@ void change_feed_reset(struct change_feed *feed, enum feed_mode mode, const stru
     feed->status.revision_before = feed->status.position.revision;
 }
 
-void change_feed_set_clock_offset(struct change_feed *feed, int64_t offset_ms)
-{
-    feed->clock_offset_ms = offset_ms;
-}
-
 static bool feed_is_active(const struct change_feed *feed)
 {
     return feed->status.state == FEED_VERIFYING || feed->status.state == FEED_FOLLOWING;

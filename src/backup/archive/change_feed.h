@@ -75,7 +75,6 @@ void change_feed_free(struct change_feed *feed);
 
 /* Drops all records. The caller must then cancel its watch and its probe. `position` is ignored with FEED_IDLE. */
 void change_feed_reset(struct change_feed *feed, enum feed_mode mode, const struct archive_position *position);
-void change_feed_set_clock_offset(struct change_feed *feed, int64_t offset_ms);
 
 struct feed_probe change_feed_begin_probe(struct change_feed *feed, uint64_t monotonic_ms);
 /* Processes the response to a probe. `users` is a version of the users and roles, or 0 if unknown. */

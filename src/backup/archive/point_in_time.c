@@ -508,29 +508,10 @@ uint64_t archive_state_input_bytes(const struct archive *archive)
            MIN(archive_listed_bytes(archive, backup->first_file, archive->last_number), backup_bytes / 2 + (64u << 20));
 }
 
-uint64_t archive_state_timeline(const struct archive_state *state)
+struct archive_point archive_state_point(const struct archive_state *state)
 {
-    return state->timeline;
-}
-
-uint64_t archive_state_newest_timeline(const struct archive_state *state)
-{
-    return state->newest_timeline;
-}
-
-uint64_t archive_state_cluster_id(const struct archive_state *state)
-{
-    return state->cluster_id;
-}
-
-store_revision archive_state_revision(const struct archive_state *state)
-{
-    return store_current_revision(state->store);
-}
-
-uint64_t archive_state_time_ms(const struct archive_state *state)
-{
-    return state->complete_until_ms;
+    return (struct archive_point){state->cluster_id, state->timeline, state->newest_timeline,
+                                  store_current_revision(state->store), state->complete_until_ms};
 }
 
 void archive_state_warn(const struct archive_state *state, const struct observer *observer)

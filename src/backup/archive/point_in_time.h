@@ -32,14 +32,14 @@ uint64_t archive_state_input_bytes(const struct archive *archive);
 /* Accepts NULL. */
 void archive_state_free(struct archive_state *state);
 
-/* Returns the id of the cluster that had this state. */
-uint64_t archive_state_cluster_id(const struct archive_state *state);
-uint64_t archive_state_timeline(const struct archive_state *state);
-/* Returns the number of the archive's newest timeline. */
-uint64_t archive_state_newest_timeline(const struct archive_state *state);
-store_revision archive_state_revision(const struct archive_state *state);
-/* Returns the Unix time before which the state has all changes. */
-uint64_t archive_state_time_ms(const struct archive_state *state);
+/* Where in the archive a state comes from. */
+struct archive_point {
+    uint64_t cluster_id;                /* of the cluster that had this state */
+    uint64_t timeline, newest_timeline; /* of the state; of the archive */
+    store_revision revision;
+    uint64_t time_ms; /* the Unix time before which the state has all changes */
+};
+struct archive_point archive_state_point(const struct archive_state *state);
 /* Warns if the state's users or leases may differ from those at the recovery target. */
 void archive_state_warn(const struct archive_state *state, const struct observer *observer);
 /* Serves a range request from the state, ignoring the request's revision. The response is valid until the next call. */

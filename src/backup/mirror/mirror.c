@@ -53,11 +53,9 @@ static bool is_source_plausible(const struct mirror_status *status, struct buffe
 static struct session_stream *mirror_history_watch(struct session *source, store_revision start)
 {
     Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
-    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
     create.key = create.range_end = (ProtobufCBinaryData){.data = (uint8_t[]){0}, .len = 1};
     create.start_revision = start;
-    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
-    request.create_request = &create;
+    Etcdserverpb__WatchRequest request = client_watch_request(&create);
     return session_stream_open(source, ETCD_WATCH, &request.base);
 }
 

@@ -180,31 +180,6 @@ struct drill_comparison {
     struct store *queried_leases; /* used as a set of lease ids */
 };
 
-/* Resets `tally`. Borrows it and `session` until drill_comparison_free. */
-static struct drill_comparison *drill_comparison_new(struct session *session, store_revision revision,
-                                                     struct drill_stats *tally)
-{
-    struct drill_comparison *comparison = mem_alloc(sizeof *comparison);
-    *tally = (struct drill_stats){.key_count = 0};
-    *comparison = (struct drill_comparison){
-        .session = session,
-        .revision = revision,
-        .tally = tally,
-        .live = key_pages_of(session, bytes_of(NULL, 0), revision),
-        .leases = store_new(),
-        .queried_leases = store_new(),
-    };
-    return comparison;
-}
-
-static void drill_comparison_free(struct drill_comparison *comparison)
-{
-    key_pages_free(&comparison->live);
-    store_free(comparison->leases);
-    store_free(comparison->queried_leases);
-    mem_free(comparison);
-}
-
 static void record_drill_difference(struct drill_comparison *comparison, struct bytes key, const char *what)
 {
     uint64_t index = comparison->tally->difference_count++;
@@ -418,7 +393,7 @@ struct worker {
     struct drill_directory directory;
     struct config config; /* of the temporary node in `directory` */
     struct restore_result restored;
-    struct drill_comparison *comparison;
+    struct drill_comparison comparison;
 };
 
 static void worker_send_progress(void *user, const struct observer_progress *progress)
@@ -513,19 +488,19 @@ static struct archive_state *worker_load_state(struct worker *worker, bool is_fi
 }
 
 /* Checks that the state belongs to this cluster, and is recent. */
-static bool worker_check_origin(struct worker *worker, const struct archive_state *state)
+static bool worker_check_origin(struct worker *worker, struct archive_point point)
 {
     struct drill_result *result = &worker->result;
-    result->revision = archive_state_revision(state);
-    result->time_ms = archive_state_time_ms(state);
+    result->revision = point.revision;
+    result->time_ms = point.time_ms;
     const Etcdserverpb__ResponseHeader *live = worker_read_cluster_header(worker);
     if (live == NULL) return false;
 
-    if (archive_state_cluster_id(state) != live->cluster_id) {
+    if (point.cluster_id != live->cluster_id) {
         return drill_stop(result, DRILL_FAILED, ERR_WRONG_CLUSTER,
                           "the archive belongs to cluster %016" PRIx64 ", but this is cluster %016" PRIx64
                           "; check the target and --endpoints",
-                          archive_state_cluster_id(state), live->cluster_id);
+                          point.cluster_id, live->cluster_id);
     }
     if (result->revision > live->revision) {
         return drill_stop(result, DRILL_FAILED, ERR_FUTURE_REVISION,
@@ -583,7 +558,7 @@ static bool worker_compare_chunk(void *user, const struct snapshot_header *heade
     drill_directory_remove(&worker->directory); /* all files are loaded before the first chunk arrives */
     observer_progress(&worker->observer, "comparing", PROGRESS_KEYS, worker->result.tally.key_count,
                       worker->restored.key_count);
-    return drill_comparison_feed(worker->comparison, chunk);
+    return drill_comparison_feed(&worker->comparison, chunk);
 }
 
 /* Forwards progress only while the files are loading. This hides node_data_read's "saving" phase, which is the
@@ -601,9 +576,19 @@ static bool worker_load_and_compare(struct worker *worker)
     const struct observer loading = {.progress = worker_send_loading_progress, .user = worker};
     struct node_data_report report;
     char text[ERROR_TEXT_BYTES];
-    worker->comparison = drill_comparison_new(worker->session, result->revision, &result->tally);
+    result->tally = (struct drill_stats){0};
+    worker->comparison = (struct drill_comparison){
+        .session = worker->session,
+        .revision = result->revision,
+        .tally = &result->tally,
+        .live = key_pages_of(worker->session, bytes_of(NULL, 0), result->revision),
+        .leases = store_new(),
+        .queried_leases = store_new(),
+    };
     enum error error = node_data_read(&worker->config, worker_compare_chunk, worker, &loading, &report, text);
-    drill_comparison_free(worker->comparison);
+    key_pages_free(&worker->comparison.live);
+    store_free(worker->comparison.leases);
+    store_free(worker->comparison.queried_leases);
 
     bool is_intact = report.missing.size == 0 && report.revision == worker->restored.revision &&
                      report.identity.cluster_id == worker->restored.cluster_id;
@@ -639,7 +624,7 @@ static void worker_attempt(struct worker *worker, bool is_first_attempt)
     struct archive_state *state = worker_load_state(worker, is_first_attempt);
     if (state == NULL) return;
     archive_state_warn(state, &worker->observer);
-    bool is_restored = worker_check_origin(worker, state) && worker_restore(worker, state);
+    bool is_restored = worker_check_origin(worker, archive_state_point(state)) && worker_restore(worker, state);
     archive_state_free(state); /* so that only one copy of the data is in memory */
 
     if (is_restored && worker_load_and_compare(worker)) drill_stop(result, DRILL_PASSED, ERR_OK, "");

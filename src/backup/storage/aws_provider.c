@@ -542,8 +542,10 @@ static enum error fetch_once(const struct aws_provider *provider, const struct a
     return fetch_from_imds(provider, config, out, text);
 }
 
-enum error aws_provider_fetch(const struct aws_provider *provider, const struct aws_config *config,
-                              struct aws_credentials *out, char *text)
+/* Fetches credentials, bypassing the cache. Blocks for a bounded time. Returns the errors of target.h. libcurl must be
+   loaded. */
+static enum error aws_provider_fetch(const struct aws_provider *provider, const struct aws_config *config,
+                                     struct aws_credentials *out, char *text)
 {
     out->source = provider->source;
     int64_t deadline_ms = storage_monotonic_ms() + RETRY_WINDOW_MS;

@@ -51,11 +51,6 @@ struct aws_provider {
 /* Selects the provider without using the network or running a command. Returns ERR_CONFIG if there is no usable one. */
 enum error aws_provider_choose(const struct aws_config *config, struct aws_provider *out, char *text);
 
-/* Fetches credentials, bypassing the cache. Blocks for a bounded time. Returns the errors of target.h. libcurl must be
-   loaded. */
-enum error aws_provider_fetch(const struct aws_provider *provider, const struct aws_config *config,
-                              struct aws_credentials *out, char *text);
-
 /* Parses the JSON from credential_process (`is_process`), or from the container endpoint or IMDS. Doesn't set
    out->source. */
 bool aws_credentials_from_json(struct bytes json, bool is_process, struct aws_credentials *out);

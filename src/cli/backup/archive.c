@@ -333,8 +333,7 @@ static int archive_list_command(int argument_count, char **arguments)
         .description =
             "Lists the archives that the cluster has recorded, with their restore drills, and its last backup.\n",
         .examples = "  coracle archive list\n",
-        .rows = rows,
-        .row_count = ARRAY_COUNT(rows),
+        OPTION_ROWS(rows),
         .environment = REMOTE_FLAGS_TEXT,
     };
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
@@ -395,8 +394,7 @@ static int archive_forget_command(int argument_count, char **arguments)
             "Prints the remaining records.\n",
         .examples = "  coracle archive forget s3://backups/coracle\n"
                     "  coracle archive forget --last-backup\n",
-        .rows = rows,
-        .row_count = ARRAY_COUNT(rows),
+        OPTION_ROWS(rows),
         .positional_max = 1,
         .environment = REMOTE_FLAGS_TEXT,
     };
@@ -542,8 +540,7 @@ int archive_command(int argument_count, char **arguments)
             "  forget  remove one of these records, which stops its alerts\n",
         .examples = "  coracle archive /backup/coracle\n"
                     "  coracle archive s3://backups/coracle --keep=2d,14d,8w --endpoints=10.0.0.1:7777,10.0.0.2:7777\n",
-        .rows = rows,
-        .row_count = ARRAY_COUNT(rows),
+        OPTION_ROWS(rows),
         .positional_min = 1,
         .positional_max = 1,
         .environment = TARGET_HELP "\n" REMOTE_FLAGS_TEXT,

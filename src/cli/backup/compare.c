@@ -152,12 +152,10 @@ struct change_stream {
 static struct change_stream open_change_stream(struct compared_cluster *side, store_revision after, store_revision end)
 {
     Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
-    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
     create.key = create.range_end = (ProtobufCBinaryData){.data = (uint8_t[]){0}, .len = 1}; /* all keys */
     create.start_revision = after + 1;
     create.prev_kv = true;
-    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
-    request.create_request = &create;
+    Etcdserverpb__WatchRequest request = client_watch_request(&create);
     return (struct change_stream){
         .stream = session_stream_open(side->session, ETCD_WATCH, &request.base), .last = after, .end = end};
 }

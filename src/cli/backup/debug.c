@@ -127,15 +127,12 @@ static void print_failure(struct debug_print *print, uint64_t offset, const char
 
 static const char *entry_type_name(enum entry_type type)
 {
-    switch (type) {
-    case ENTRY_EMPTY:
-        return "empty";
-    case ENTRY_COMMAND:
-        return "command";
-    case ENTRY_MEMBERSHIP:
-        return "membership";
-    }
-    return "unknown";
+    static const char *const names[] = {
+        [ENTRY_EMPTY] = "empty",
+        [ENTRY_COMMAND] = "command",
+        [ENTRY_MEMBERSHIP] = "membership",
+    };
+    return type < ARRAY_COUNT(names) && names[type] != NULL ? names[type] : "unknown";
 }
 
 static void print_segment_header(struct debug_print *print, const uint8_t *block)
@@ -358,31 +355,20 @@ static void print_log(struct debug_print *print, struct bytes file)
 
 static const char *chunk_type_name(uint8_t type)
 {
-    switch (type) {
-    case SNAPSHOT_CHUNK_HEADER:
-        return "header";
-    case SNAPSHOT_CHUNK_SESSIONS:
-        return "sessions";
-    case KV_CHUNK_LEASES:
-        return "leases";
-    case KV_CHUNK_USERS:
-        return "users";
-    case KV_CHUNK_ALARMS:
-        return "alarms";
-    case KV_CHUNK_TIMES:
-        return "times";
-    case KV_CHUNK_BACKUPS:
-        return "backups";
-    case KV_CHUNK_KEYS:
-        return "keys";
-    case KV_CHUNK_CONTENT_SCRUB:
-        return "content scrub";
-    case KV_CHUNK_TOKEN_SECRET:
-        return "secret of tokens";
-    case SNAPSHOT_CHUNK_END:
-        return "end";
-    }
-    return "unknown";
+    static const char *const names[UINT8_MAX + 1] = {
+        [SNAPSHOT_CHUNK_HEADER] = "header",
+        [SNAPSHOT_CHUNK_SESSIONS] = "sessions",
+        [KV_CHUNK_LEASES] = "leases",
+        [KV_CHUNK_USERS] = "users",
+        [KV_CHUNK_ALARMS] = "alarms",
+        [KV_CHUNK_TIMES] = "times",
+        [KV_CHUNK_BACKUPS] = "backups",
+        [KV_CHUNK_KEYS] = "keys",
+        [KV_CHUNK_CONTENT_SCRUB] = "content scrub",
+        [KV_CHUNK_TOKEN_SECRET] = "secret of tokens",
+        [SNAPSHOT_CHUNK_END] = "end",
+    };
+    return names[type] != NULL ? names[type] : "unknown";
 }
 
 static void field_urls(struct debug_print *print, const char *name, const struct member_urls *urls)
@@ -564,20 +550,6 @@ bool debug_print(const struct debug_print_options *options, struct bytes file, s
 
 /* ==== the command ==== */
 
-static bool kind_parse(const char *name, enum debug_print_kind *out)
-{
-    static const struct {
-        const char *name;
-        enum debug_print_kind kind;
-    } kinds[] = {{"log", DEBUG_PRINT_LOG}, {"snapshot", DEBUG_PRINT_SNAPSHOT}, {"state", DEBUG_PRINT_STATE}};
-    for (size_t i = 0; i < ARRAY_COUNT(kinds); i++) {
-        if (strcmp(kinds[i].name, name) != 0) continue;
-        *out = kinds[i].kind;
-        return true;
-    }
-    return false;
-}
-
 /* Maps a snapshot, which may be too large to copy into memory. Reads it once first, since an I/O error on a mapping
    would raise SIGBUS. If the file is valid, any bytes after the snapshot are excluded. */
 static bool map_snapshot(const char *path, struct bytes *out)
@@ -631,15 +603,17 @@ int debug_command(int argument_count, char **arguments)
             "Exit code 0: the file is intact; 1: it is corrupt or unreadable.\n",
         .examples = "  coracle debug state one.coracle/member/state\n"
                     "  coracle debug log one.coracle/member/log/log-0000000000000001.seg --entries\n",
-        .rows = rows,
-        .row_count = ARRAY_COUNT(rows),
+        OPTION_ROWS(rows),
         .positional_min = 2,
         .positional_max = 2,
     };
     const char *positional[2];
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, positional, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
-    if (!kind_parse(positional[0], &options.kind)) {
+    static const char *const kinds[] = {
+        [DEBUG_PRINT_LOG] = "log", [DEBUG_PRINT_SNAPSHOT] = "snapshot", [DEBUG_PRINT_STATE] = "state"};
+    options.kind = cli_find_word(positional[0], kinds, ARRAY_COUNT(kinds));
+    if (options.kind == ARRAY_COUNT(kinds)) {
         return cli_fail(CLI_USAGE, "debug: unknown file type \"%s\"; use log, snapshot or state", positional[0]);
     }
     if (log_id != NULL) {

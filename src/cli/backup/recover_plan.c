@@ -64,8 +64,8 @@ static bool preflight_read_archive(struct recovery_source *source, store_revisio
 
     struct snapshot_summary summary;
     archive_state_warn(state, cli_observer());
-    source->revision = archive_state_revision(state);
-    source->cluster_id = archive_state_cluster_id(state);
+    source->revision = archive_state_point(state).revision;
+    source->cluster_id = archive_state_point(state).cluster_id;
     enum error error = archive_state_write(state, measure_chunk, source, &summary);
     archive_state_free(state);
     if (error != ERR_OK) cli_fail(CLI_FAILED, "--from: %s can't be restored: %s", source->path, error_text(error));
@@ -267,9 +267,8 @@ bool preflight_check_local_cluster(const struct local_cluster *cluster, const st
 
 /* ==== the steps ==== */
 
-static void add_step(struct recovery_plan *steps, const char *machine, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-static void add_step(struct recovery_plan *steps, const char *machine, const char *format, ...)
+__attribute__((format(printf, 3, 4))) static void add_step(struct recovery_plan *steps, const char *machine,
+                                                           const char *format, ...)
 {
     CHECK(steps->count < STEPS_MAX);
     struct recovery_step *step = &steps->items[steps->count++];
@@ -281,8 +280,7 @@ static void add_step(struct recovery_plan *steps, const char *machine, const cha
 }
 
 /* Appends to the commands of the last step. The only conversion is %s, whose text is quoted for the shell. */
-static void append_shell(struct recovery_plan *steps, const char *format, ...) __attribute__((format(printf, 2, 3)));
-static void append_shell(struct recovery_plan *steps, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void append_shell(struct recovery_plan *steps, const char *format, ...)
 {
     struct buffer *out = &steps->items[steps->count - 1].commands;
     va_list arguments;

@@ -112,22 +112,20 @@ static int restore_archive(const char *location, const char *key_file, struct re
     if (state == NULL)
         return cli_fail(CLI_FAILED,
                         "nothing was restored; choose another point in time with --revision=N or --at=TIME");
-    store_revision revision = archive_state_revision(state);
-    uint64_t time_ms = archive_state_time_ms(state);
+    const struct archive_point restored = archive_state_point(state);
     char timeline[48] = "";
-    if (archive_state_newest_timeline(state) > 1)
-        snprintf(timeline, sizeof timeline, " --timeline=%" PRIu64, archive_state_timeline(state));
+    if (restored.newest_timeline > 1) snprintf(timeline, sizeof timeline, " --timeline=%" PRIu64, restored.timeline);
     archive_state_warn(state, cli_observer());
     int exit_code = restore_from(location, state, what, config, cluster);
     archive_state_free(state);
     if (exit_code != CLI_OK) return exit_code;
     char text[CALENDAR_TEXT_BYTES];
-    printf("  includes the archive's changes up to revision %" PRId64 ", and all changes from before %s\n", revision,
-           timestamp_format((int64_t)(time_ms / 1000), text));
+    printf("  includes the archive's changes up to revision %" PRId64 ", and all changes from before %s\n",
+           restored.revision, timestamp_format((int64_t)(restored.time_ms / 1000), text));
     if (cluster->count > 1 && point.has_time) {
         printf("  restore the other members with --at=%s%s\n", calendar_format(point.time_s, text), timeline);
     } else if (cluster->count > 1) {
-        printf("  restore the other members with --revision=%" PRId64 "%s\n", revision, timeline);
+        printf("  restore the other members with --revision=%" PRId64 "%s\n", restored.revision, timeline);
     }
     return CLI_OK;
 }

@@ -47,16 +47,6 @@ static const char *const operation_names[] = {
     [BENCH_VERIFY] = "verify", [BENCH_TXN] = "txn", [BENCH_LEASE] = "lease", [BENCH_WATCH] = "watch",
 };
 
-static bool operation_parse(const char *name, enum bench_operation *out)
-{
-    for (size_t i = 0; i < ARRAY_COUNT(operation_names); i++) {
-        if (strcmp(operation_names[i], name) != 0) continue;
-        *out = (enum bench_operation)i;
-        return true;
-    }
-    return false;
-}
-
 /* ---- the nodes ---- */
 
 static void add_node(struct bench_nodes *nodes, const char *name, const char *address)
@@ -473,13 +463,12 @@ int bench_command(int argument_count, char **arguments)
                     "  coracle bench --grpc --op=watch --watchers=10000 --rate=500\n"
                     "  coracle bench --fill --op=mixed --count=1000000 --verify --json\n",
         .environment = REMOTE_ENVIRONMENT_TEXT,
-        .rows = rows,
-        .row_count = ARRAY_COUNT(rows),
+        OPTION_ROWS(rows),
     };
-    enum bench_operation operation;
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
-    if (!operation_parse(options.operation, &operation)) {
+    enum bench_operation operation = cli_find_word(options.operation, operation_names, ARRAY_COUNT(operation_names));
+    if (operation == ARRAY_COUNT(operation_names)) {
         return cli_fail(CLI_USAGE,
                         "--op: unknown operation \"%s\"; use put, get, mixed, fill, verify, txn, lease or watch",
                         options.operation);

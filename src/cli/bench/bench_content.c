@@ -114,15 +114,11 @@ enum bench_verdict bench_content_verify(const struct bench_content *content, uin
 
 const char *bench_verdict_name(enum bench_verdict verdict)
 {
-    switch (verdict) {
-    case BENCH_GOOD:
-        return "good";
-    case BENCH_FOREIGN:
-        return "not what was written";
-    case BENCH_STALE:
-        return "older than an acknowledged write";
-    case BENCH_LOST:
-        return "lost";
-    }
-    return "?";
+    static const char *const names[] = {
+        [BENCH_GOOD] = "good",
+        [BENCH_FOREIGN] = "not what was written",
+        [BENCH_STALE] = "older than an acknowledged write",
+        [BENCH_LOST] = "lost",
+    };
+    return names[verdict];
 }

@@ -11,6 +11,7 @@
 
 #include "api/usage_report.h"
 #include "base/mem.h"
+#include "base/release.h"
 #include "cli/backup/new_file.h"
 #include "cli/call.h"
 #include "cli/cli.h"
@@ -132,7 +133,7 @@ static bool bundle_append_versions(struct new_file *tar)
     struct utsname system;
     struct buffer text = {0};
     uname(&system);
-    buffer_append_format(&text, "coracle %s\n%s %s %s\n", cli_version(), system.sysname, system.release,
+    buffer_append_format(&text, "coracle %s\n%s %s %s\n", version_string(), system.sysname, system.release,
                          system.machine);
     bool good = tar_append_file(tar, "", "versions.txt", buffer_bytes(&text));
     buffer_free(&text);
@@ -216,7 +217,8 @@ static int write_report(void *user, struct new_file *tar)
     return good ? CLI_OK : CLI_FAILED;
 }
 
-int bug_report_write(const struct bug_report *report, const char *path)
+/* Writes the bundle, even if no node responds. Returns the exit code. */
+static int bug_report_write(const struct bug_report *report, const char *path)
 {
     int exit_code = new_file_create(path, report->remote->json, write_report, (void *)report);
     if (exit_code == CLI_OK && !new_file_is_stdout(path)) {

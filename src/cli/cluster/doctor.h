@@ -16,9 +16,6 @@ struct bug_report {
     const char *log_file;    /* NULL selects the systemd journal */
 };
 
-/* Writes the bundle, even if no node responds. Returns the exit code. */
-int bug_report_write(const struct bug_report *report, const char *path);
-
 /* Appends a log line with any key redacted. */
 void bug_report_append_log_line(const char *line, struct buffer *out);
 

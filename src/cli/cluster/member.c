@@ -362,7 +362,7 @@ static int run_upgrade_finish(struct call_run *run)
     /* Send this binary's release, since the node that receives the request may still run the old one. */
     char release[RELEASE_TEXT_BYTES];
     struct buffer body = {0};
-    release_format(release_of(cli_version()), release);
+    release_format(release_of(version_string()), release);
     json_append_format(&body, "{'release':%s}", release);
     buffer_append_byte(&body, '\0');
     send_member_change(run, "POST", "/v1/cluster/upgrade", &body, "the cluster is at release", "cluster_release");

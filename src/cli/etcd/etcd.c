@@ -23,6 +23,7 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "base/options.h"
+#include "base/release.h"
 #include "base/types.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
@@ -488,14 +489,6 @@ static void check_https_flags(struct etcd_given *given, const struct config *con
     }
 }
 
-/* Checks that the flags are consistent with the node's data and certificates. Appends any errors to given->problems. */
-static void etcd_cluster_check(struct etcd_given *given, const struct config *config,
-                               const struct configuration *members, const struct join_listen *listen)
-{
-    check_initial_state(given, config, members);
-    check_https_flags(given, config, members, listen);
-}
-
 /* ==== running the node ==== */
 
 /* ---- settings ---- */
@@ -612,7 +605,7 @@ static int explain_etcd_flags(void)
 
 static int print_version(void)
 {
-    printf("etcd Version: %s\nServed by: coracle %s\n", ETCD_VERSION, cli_version());
+    printf("etcd Version: %s\nServed by: coracle %s\n", ETCD_VERSION, version_string());
     return CLI_OK;
 }
 
@@ -732,7 +725,10 @@ static int etcd_run_or_restore(struct etcd_given *given, const char *backup, boo
     }
     list_given(given, &config);
     if (given->warnings.size > 0) buffer_append(&config.warnings, given->warnings.data, given->warnings.size);
-    if (backup == NULL) etcd_cluster_check(given, &config, &members, &listen);
+    if (backup == NULL) {
+        check_initial_state(given, &config, &members);
+        check_https_flags(given, &config, &members, &listen);
+    }
     if (given->problems.size + problems.size == 0) config_check_paths(&config, &problems);
     append_with_origins(given, buffer_string(&problems), &given->problems);
     int exit_code = CLI_USAGE;

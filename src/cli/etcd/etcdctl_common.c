@@ -135,7 +135,7 @@ int ctl_apply_flags(struct call_run *run)
         return cli_fail(CTL_FAILED, "--command-timeout: invalid duration \"%s\"; use one such as 5s or 300ms",
                         given.timeout);
     }
-    while (run->format < CALL_FORMAT_COUNT && strcmp(given.format, call_format_names[run->format]) != 0) run->format++;
+    run->format = cli_find_word(given.format, call_format_names, CALL_FORMAT_COUNT);
     if (run->format == CALL_FORMAT_COUNT) {
         return cli_fail(CTL_BAD_FORMAT,
                         "--write-out: unknown format \"%s\"; use simple, fields, json, table or protobuf",

@@ -145,10 +145,7 @@ static void fill_downgrade(struct call_run *run, void *message)
 {
     static const char *const actions[] = {"validate", "enable", "cancel"}; /* in the order of etcd's numbers */
     Etcdserverpb__DowngradeRequest *request = message;
-    for (size_t i = 0; i < ARRAY_COUNT(actions); i++) {
-        if (strcmp(actions[i], run->call->ctl_done) == 0)
-            request->action = (Etcdserverpb__DowngradeRequest__DowngradeAction)i;
-    }
+    request->action = cli_find_word(run->call->ctl_done, actions, ARRAY_COUNT(actions));
     if (run->argument_count > 0) request->version = (char *)run->arguments[0];
 }
 

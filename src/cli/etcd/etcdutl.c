@@ -46,8 +46,6 @@ static void etcdutl_print_status(enum call_format format, const struct snapshot_
 
 static int etcdutl_snapshot_status(int argument_count, char **arguments)
 {
-    static const char *const names[] = {
-        [CALL_SIMPLE] = "simple", [CALL_FIELDS] = "fields", [CALL_JSON] = "json", [CALL_TABLE] = "table"};
     const char *path;
     const struct option_row rows[] = {WRITE_OUT_ROW};
     const struct option_table table = {
@@ -55,16 +53,14 @@ static int etcdutl_snapshot_status(int argument_count, char **arguments)
         .description =
             "Checks an etcd snapshot, and prints a summary. `coracle backup --check` also accepts Coracle's own\n"
             "format.\n",
-        .rows = rows,
-        .row_count = ARRAY_COUNT(rows),
+        OPTION_ROWS(rows),
         .positional_min = 1,
         .positional_max = 1,
     };
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &path, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
-    enum call_format format = CALL_SIMPLE;
-    while (format < ARRAY_COUNT(names) && strcmp(names[format], write_out) != 0) format++;
-    if (format == ARRAY_COUNT(names))
+    enum call_format format = cli_find_word(write_out, call_format_names, CALL_FORMAT_COUNT);
+    if (format == CALL_FORMAT_COUNT || format == CALL_PROTOBUF)
         return cli_fail(CLI_USAGE, "--write-out: unknown format \"%s\"; use simple, fields, json or table", write_out);
 
     struct snapshot_summary summary;
@@ -110,8 +106,7 @@ static int etcdutl_defrag(int argument_count, char **arguments)
     };
     const struct option_table table = {.usage = "etcdutl defrag [flags]",
                                        .description = "Does nothing, since a node's files need no defragmentation.\n",
-                                       .rows = rows,
-                                       .row_count = ARRAY_COUNT(rows)};
+                                       OPTION_ROWS(rows)};
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
     if (directory == NULL) return cli_fail(CLI_USAGE, "--data-dir=DIR is required");
@@ -160,7 +155,7 @@ int etcdutl_command(int argument_count, char **arguments)
         OPT_TEXT("timeout", &timeout, "TIME", "has no effect"),
     };
     const struct option_table table = {
-        .usage = "etcdutl COMMAND", .description = "", .rows = rows, .row_count = ARRAY_COUNT(rows), .command = &words};
+        .usage = "etcdutl COMMAND", .description = "", OPTION_ROWS(rows), .command = &words};
     struct buffer problems = {0}, help = {0};
     write_out = "simple";
     cli_fail_as_etcd();

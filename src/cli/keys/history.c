@@ -26,7 +26,10 @@
 /* A key of this size fits into a path even if every byte is percent-encoded. */
 #define KEY_BYTES_THAT_FIT (16u * 1024)
 
-void history_append_path(struct call_run *run, struct bytes key, bool is_prefix, const char *at, struct buffer *path)
+/* Appends the URL path of the first page of changes of a key or a prefix, before the time `at` unless that is NULL.
+   Records a usage error in `run` if the time is invalid or the key is too long. */
+static void history_append_path(struct call_run *run, struct bytes key, bool is_prefix, const char *at,
+                                struct buffer *path)
 {
     char text[CALENDAR_TEXT_BYTES];
     int64_t second;
@@ -40,7 +43,9 @@ void history_append_path(struct call_run *run, struct bytes key, bool is_prefix,
     buffer_append_format(path, "&at=%s", at[0] == '-' ? at : calendar_format(second, text));
 }
 
-const json_t *history_query(struct call_run *run, struct bytes path, struct arena *arena)
+/* Connects if necessary, and fetches a page, which is allocated in `arena`. On failure, prints the error and returns
+   NULL. */
+static const json_t *history_query(struct call_run *run, struct bytes path, struct arena *arena)
 {
     if (!call_connect(run, false)) return NULL;
     const char *terminated = arena_copy(arena, path.data, path.size);
@@ -84,7 +89,8 @@ struct archive_state *history_load_archive(struct call_run *run, const struct hi
     return state;
 }
 
-const char *history_time_text(const json_t *object, const char *name, char out[static CALENDAR_TEXT_BYTES])
+/* Formats the timestamp field `name` of `object` for display. Returns `out`, or NULL if the field is missing. */
+static const char *history_time_text(const json_t *object, const char *name, char out[static CALENDAR_TEXT_BYTES])
 {
     int64_t second;
     return calendar_parse(bytes_of_string(json_get_text(object, name)), 0, &second) ? timestamp_format(second, out)

@@ -10,12 +10,6 @@
 #include "cli/call.h"
 #include "codec/json.h"
 
-/* Appends the URL path of the first page of changes of a key or a prefix, before the time `at` unless that is NULL.
-   Records a usage error in `run` if the time is invalid or the key is too long. */
-void history_append_path(struct call_run *run, struct bytes key, bool is_prefix, const char *at, struct buffer *path);
-/* Connects if necessary, and fetches a page, which is allocated in `arena`. On failure, prints the error and returns
-   NULL. */
-const json_t *history_query(struct call_run *run, struct bytes path, struct arena *arena);
 /* Fetches a minimal page whose "revision" is the store's revision at the time `at`. Needs read permission for `key`. */
 const json_t *history_query_at(struct call_run *run, struct bytes key, const char *at);
 
@@ -37,8 +31,6 @@ struct history_archive {
 struct archive_state *history_load_archive(struct call_run *run, const struct history_archive *archive, const char *at,
                                            store_revision revision);
 
-/* Formats the timestamp field `name` of `object` for display. Returns `out`, or NULL if the field is missing. */
-const char *history_time_text(const json_t *object, const char *name, char out[static CALENDAR_TEXT_BYTES]);
 /* Appends a line that says how far back the history goes, and which settings retain more. */
 void history_append_extent(const json_t *page, struct buffer *out);
 

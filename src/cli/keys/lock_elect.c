@@ -148,18 +148,6 @@ static struct lease_keep_alive *keep_alive_new(struct session *session, uint64_t
     return keep_alive;
 }
 
-/* The time at which the holder must begin to stop unless the lease is renewed. It must have exited by
-   keep_alive_kill_at. */
-static time_ns keep_alive_stop_at(const struct lease_keep_alive *keep_alive)
-{
-    return keep_alive->renewed_at + STOP_AFTER(keep_alive->ttl);
-}
-
-static time_ns keep_alive_kill_at(const struct lease_keep_alive *keep_alive)
-{
-    return keep_alive->renewed_at + KILL_AFTER(keep_alive->ttl);
-}
-
 static bool keep_alive_revoke_lease(struct session *session, int64_t id)
 {
     Etcdserverpb__LeaseRevokeRequest request = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
@@ -180,6 +168,24 @@ static bool keep_alive_free(struct lease_keep_alive *keep_alive)
     return gone;
 }
 
+/* ==== the campaign ==== */
+
+/* One run of `lock` or `elect`. It waits until it has acquired the lock or the leadership, and then holds it for as
+   long as its lease is kept alive. */
+struct campaign {
+    struct call_run *run;
+    uint64_t ttl_s, wait_s; /* wait_s 0 means no limit */
+    const char *what;       /* for messages: "the lock" or "the leadership" */
+
+    time_ns until; /* the deadline for acquiring the key */
+    struct session *session;
+    struct lease_keep_alive *keep_alive;
+    struct buffer key; /* the acquired key */
+    /* The key's create revision, which serves as a fencing token: every later holder has a larger one, so the protected
+       resource can reject earlier holders. */
+    int64_t revision;
+};
+
 /* ==== holding the lock ==== */
 
 /*
@@ -188,20 +194,8 @@ static bool keep_alive_free(struct lease_keep_alive *keep_alive)
  * stopped, because a separate supervisor process enforces the deadlines.
  */
 
-struct holding {
-    struct session *session;
-    struct lease_keep_alive *keep_alive;
-    const char *what; /* for messages: "the lock" or "the leadership" */
-    struct bytes key; /* borrowed */
-    /* The key's create revision, which serves as a fencing token: every later holder has a larger one, so the protected
-       resource can reject earlier holders. */
-    int64_t revision;
-    char **command;         /* the child's argv; NULL holds the lock until a signal arrives */
-    char *const *variables; /* added to the child's environment; NULL-terminated */
-};
-
 struct holder {
-    const struct holding *holding;
+    const struct campaign *campaign;
     struct session_stream *watch; /* waits for the key's deletion */
     struct subprocess child;
     bool lost;
@@ -213,14 +207,12 @@ static void holder_watch_key(struct holder *run)
 {
     Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
     Etcdserverpb__WatchCreateRequest__FilterType no_puts = ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT;
-    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
-    create.key = proto_binary(run->holding->key);
-    create.start_revision = run->holding->revision;
+    create.key = proto_binary(buffer_bytes(&run->campaign->key));
+    create.start_revision = run->campaign->revision;
     create.n_filters = 1;
     create.filters = &no_puts;
-    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
-    request.create_request = &create;
-    run->watch = session_stream_open(run->holding->session, ETCD_WATCH, &request.base);
+    Etcdserverpb__WatchRequest request = client_watch_request(&create);
+    run->watch = session_stream_open(run->campaign->session, ETCD_WATCH, &request.base);
 }
 
 /* Returns true if the key was deleted. The watch may fail, for example after a compaction. That is tolerated, because
@@ -242,7 +234,7 @@ static bool holder_key_was_deleted(struct holder *run)
 
 static bool holder_check_loss(struct holder *run)
 {
-    if (!run->lost) run->lost = run->holding->keep_alive->state != LEASE_KEPT || holder_key_was_deleted(run);
+    if (!run->lost) run->lost = run->campaign->keep_alive->state != LEASE_KEPT || holder_key_was_deleted(run);
     return run->lost;
 }
 
@@ -250,11 +242,12 @@ static bool holder_check_loss(struct holder *run)
    lost, SIGTERM is due now. */
 static void holder_update_deadlines(struct holder *run, bool just_lost)
 {
-    struct session *session = run->holding->session;
-    time_ns stop_at = keep_alive_stop_at(run->holding->keep_alive),
-            kill_at = keep_alive_kill_at(run->holding->keep_alive);
+    const struct lease_keep_alive *keep_alive = run->campaign->keep_alive;
+    /* Unless the lease is renewed, the child must begin to stop at stop_at, and must have exited by kill_at. */
+    time_ns stop_at = keep_alive->renewed_at + STOP_AFTER(keep_alive->ttl);
+    time_ns kill_at = keep_alive->renewed_at + KILL_AFTER(keep_alive->ttl);
     if (just_lost) {
-        time_ns now = session_now(session);
+        time_ns now = session_now(keep_alive->session);
         if (now + kill_at - stop_at < kill_at) kill_at = now + kill_at - stop_at;
         stop_at = now;
     }
@@ -265,15 +258,15 @@ static void holder_update_deadlines(struct holder *run, bool just_lost)
 
 static void holder_supervise_child(struct holder *run)
 {
-    const struct holding *holding = run->holding;
+    const struct campaign *campaign = run->campaign;
     struct subprocess *child = &run->child;
     for (;;) {
         bool just_lost = !run->lost && holder_check_loss(run);
-        if (just_lost) cli_fail(CLI_FAILED, "%s was lost; terminating %s", holding->what, holding->command[0]);
+        if (just_lost) cli_fail(CLI_FAILED, "%s was lost; terminating %s", campaign->what, campaign->run->child[0]);
         if (child->exited) break;
         if (just_lost || !run->lost) holder_update_deadlines(run, just_lost);
         subprocess_forward_signal(child);
-        session_wait(holding->session, TIME_NS_NEVER);
+        session_wait(campaign->session, TIME_NS_NEVER);
     }
     os_process_free(child->process);
 }
@@ -282,21 +275,22 @@ static void holder_supervise_child(struct holder *run)
  * Blocks until the child exits or, without a child, until a signal arrives or the lock is lost. Returns the child's
  * exit code, or CLI_FAILED after printing that the child couldn't start or the lock was lost. The caller must still
  * release the lock.
+ * `variables` is NULL-terminated, and is added to the child's environment.
  */
-static int holding_run(const struct holding *holding)
+static int holder_run(const struct campaign *campaign, char *const *variables)
 {
-    struct holder run = {.holding = holding};
-    if (holding->command != NULL &&
-        !subprocess_start(&run.child, holding->session, holding->command, holding->variables)) {
+    struct holder run = {.campaign = campaign};
+    if (campaign->run->child != NULL &&
+        !subprocess_start(&run.child, campaign->session, campaign->run->child, variables)) {
         return CLI_FAILED;
     }
     holder_watch_key(&run);
-    if (holding->command != NULL) {
+    if (campaign->run->child != NULL) {
         holder_supervise_child(&run);
     } else {
-        while (session_signal(holding->session) == 0 && !holder_check_loss(&run))
-            session_wait(holding->session, TIME_NS_NEVER);
-        if (run.lost) cli_fail(CLI_FAILED, "%s was lost", holding->what);
+        while (session_signal(campaign->session) == 0 && !holder_check_loss(&run))
+            session_wait(campaign->session, TIME_NS_NEVER);
+        if (run.lost) cli_fail(CLI_FAILED, "%s was lost", campaign->what);
     }
     session_stream_free(run.watch);
     return run.lost && run.child.exit_code == 0 ? CLI_FAILED : run.child.exit_code;
@@ -304,29 +298,9 @@ static int holding_run(const struct holding *holding)
 
 /* ==== acquiring the lock ==== */
 
-/*
- * A campaign waits until it has acquired the lock or the leadership, and then holds it for as long as its lease is kept
- * alive.
- */
-
-struct campaign {
-    const struct remote_options *remote;
-    uint64_t ttl_s, wait_s; /* wait_s 0 means no limit */
-    /* Prints the acquired key, or the current leader. */
-    void (*print)(void *user, const Etcdserverpb__RangeResponse *response);
-    void *user;
-
-    /* Internal state; the caller zeroes it. */
-    time_ns until; /* the deadline for acquiring the key */
-    struct session *session;
-    struct lease_keep_alive *keep_alive;
-    struct buffer key; /* the acquired key */
-    int64_t revision;  /* the revision at which the key was created */
-};
-
 static int campaign_start(struct campaign *campaign)
 {
-    campaign->session = remote_connect(campaign->remote, true);
+    campaign->session = remote_connect(&campaign->run->remote, true);
     if (campaign->session == NULL) return CLI_USAGE;
     campaign->until = TIME_NS_NEVER;
     if (campaign->wait_s > 0) {
@@ -380,38 +354,30 @@ static void *campaign_wait_for_win(struct campaign *campaign, enum client_method
 }
 
 /* Runs the command, or waits for a signal if there is none. */
-static int campaign_hold(struct campaign *campaign, const char *what, char **command)
+static int campaign_hold(struct campaign *campaign)
 {
+    const char *key = buffer_string(&campaign->key);
     /* Includes etcdctl's names, for scripts that were written for it. */
-    static const char *const names[] = {"CORACLE_LOCK_KEY", "CORACLE_LOCK_REVISION", "ETCD_LOCK_KEY", "ETCD_LOCK_REV"};
-    struct buffer texts[ARRAY_COUNT(names)] = {0};
-    char *variables[ARRAY_COUNT(names) + 1] = {0};
-    for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
-        buffer_append_format(&texts[i], "%s=", names[i]);
-        if (i % 2 == 0) {
-            buffer_append(&texts[i], campaign->key.data, campaign->key.size);
-        } else {
-            buffer_append_format(&texts[i], "%" PRId64, campaign->revision);
-        }
-        buffer_append_byte(&texts[i], '\0');
-        variables[i] = (char *)texts[i].data;
-    }
-    struct holding holding = {
-        .session = campaign->session,
-        .keep_alive = campaign->keep_alive,
-        .what = what,
-        .key = buffer_bytes(&campaign->key),
-        .revision = campaign->revision,
-        .command = command,
-        .variables = variables,
-    };
-    int exit_code = holding_run(&holding);
-    for (size_t i = 0; i < ARRAY_COUNT(names); i++) buffer_free(&texts[i]);
+    char *variables[] = {
+        mem_format("CORACLE_LOCK_KEY=%s", key), mem_format("CORACLE_LOCK_REVISION=%" PRId64, campaign->revision),
+        mem_format("ETCD_LOCK_KEY=%s", key), mem_format("ETCD_LOCK_REV=%" PRId64, campaign->revision), NULL};
+    int exit_code = holder_run(campaign, variables);
+    for (size_t i = 0; i < ARRAY_COUNT(variables); i++) mem_free(variables[i]);
     return exit_code;
 }
 
+static void print_holder(struct call_run *run, const Etcdserverpb__RangeResponse *response)
+{
+    struct key_style style = call_key_style(run);
+    struct buffer out = {0};
+    if (call_print_response(run, ETCD_RANGE, &response->base)) return;
+    if (response->kvs[0]->value.len == 0 && !run->as_etcdctl) style.parts = KEY_ONLY;
+    key_print_all(&style, response->kvs, response->n_kvs, &out);
+    cli_print_and_free(&out);
+}
+
 /* Reads the create revision of `key`, which was just acquired, and holds the key until the command exits. */
-static int campaign_hold_key(struct campaign *campaign, const char *what, ProtobufCBinaryData key, char **command)
+static int campaign_hold_key(struct campaign *campaign, ProtobufCBinaryData key)
 {
     buffer_append(&campaign->key, key.data, key.len); /* copied, since the next request invalidates the response */
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
@@ -422,43 +388,36 @@ static int campaign_hold_key(struct campaign *campaign, const char *what, Protob
         return remote_fail_with(campaign->session, ERR_LEASE_NOT_FOUND,
                                 "the lock or leadership was lost right after it was acquired");
     campaign->revision = response->kvs[0]->create_revision;
-    if (command == NULL) campaign->print(campaign->user, response);
-    return campaign_hold(campaign, what, command);
+    if (campaign->run->child == NULL) print_holder(campaign->run, response);
+    return campaign_hold(campaign);
 }
 
-/*
- * Acquires the lock, runs `command`, and releases the lock. If `command` is NULL, prints the key and holds it until a
- * signal arrives. Prints any error, and returns the exit code. campaign_elect does the same for an election.
- */
-static int campaign_lock(struct campaign *campaign, const char *name, char **command)
+/* Acquires the lock in a campaign that has started, and holds it. Prints any error, and returns the exit code.
+   campaign_elect does the same for an election. */
+static int campaign_lock(struct campaign *campaign, const char *name)
 {
-    int exit_code = campaign_start(campaign);
-    if (exit_code != CLI_OK) return campaign_release(campaign, exit_code);
     V3lockpb__LockRequest request = V3LOCKPB__LOCK_REQUEST__INIT;
     request.name = proto_binary(bytes_of_string(name));
     V3lockpb__LockResponse *response = campaign_wait_for_win(campaign, ETCD_LOCK, &request.base, &request.lease);
-    exit_code = response != NULL ? campaign_hold_key(campaign, "the lock", response->key, command)
-                                 : campaign_fail(campaign, "can't acquire the lock");
-    return campaign_release(campaign, exit_code);
+    return response != NULL ? campaign_hold_key(campaign, response->key)
+                            : campaign_fail(campaign, "can't acquire the lock");
 }
 
-static int campaign_elect(struct campaign *campaign, const char *name, const char *value, char **command)
+static int campaign_elect(struct campaign *campaign, const char *name, const char *value)
 {
-    int exit_code = campaign_start(campaign);
-    if (exit_code != CLI_OK) return campaign_release(campaign, exit_code);
     V3electionpb__CampaignRequest request = V3ELECTIONPB__CAMPAIGN_REQUEST__INIT;
     request.name = proto_binary(bytes_of_string(name));
     request.value = proto_binary(bytes_of_string(value));
     V3electionpb__CampaignResponse *response =
         campaign_wait_for_win(campaign, ETCD_CAMPAIGN, &request.base, &request.lease);
-    exit_code = response != NULL ? campaign_hold_key(campaign, "the leadership", response->leader->key, command)
-                                 : campaign_fail(campaign, "can't win the election");
-    return campaign_release(campaign, exit_code);
+    return response != NULL ? campaign_hold_key(campaign, response->leader->key)
+                            : campaign_fail(campaign, "can't win the election");
 }
 
+/* Prints each new leader until a signal arrives, without campaigning. */
 static int campaign_print_leaders(struct campaign *campaign, const char *name)
 {
-    campaign->session = remote_connect(campaign->remote, true);
+    campaign->session = remote_connect(&campaign->run->remote, true);
     if (campaign->session == NULL) return CLI_USAGE;
     if (!session_can_serve(campaign->session)) return remote_fail(campaign->session, NULL);
     V3electionpb__LeaderRequest request = V3ELECTIONPB__LEADER_REQUEST__INIT;
@@ -475,7 +434,7 @@ static int campaign_print_leaders(struct campaign *campaign, const char *name)
             response.header = leader->header;
             response.kvs = &leader->kv;
             response.n_kvs = 1;
-            campaign->print(campaign->user, &response);
+            print_holder(campaign->run, &response);
         }
         if (session_stream_ended(stream) && !session_stream_is_resumable(stream))
             exit_code = remote_fail(campaign->session, NULL);
@@ -484,29 +443,12 @@ static int campaign_print_leaders(struct campaign *campaign, const char *name)
     return exit_code;
 }
 
-/* Prints each new leader until a signal arrives, without campaigning. */
-static int campaign_observe(struct campaign *campaign, const char *name)
-{
-    return campaign_release(campaign, campaign_print_leaders(campaign, name));
-}
-
 /* ==== the commands ==== */
 
 #define CTL_ELECTION_TTL_S 60u
 
 static bool listens;
 static uint64_t ttl_s = 10, wait_s;
-
-static void print_holder(void *user, const Etcdserverpb__RangeResponse *response)
-{
-    struct call_run *run = user;
-    struct key_style style = call_key_style(run);
-    struct buffer out = {0};
-    if (call_print_response(run, ETCD_RANGE, &response->base)) return;
-    if (response->kvs[0]->value.len == 0 && !run->as_etcdctl) style.parts = KEY_ONLY;
-    key_print_all(&style, response->kvs, response->n_kvs, &out);
-    cli_print_and_free(&out);
-}
 
 /* Maps the exit code for etcdctl. Without a child process, etcdctl reports every failure as CTL_FAILED, including a
    signal during the wait (a code above 128). */
@@ -518,25 +460,24 @@ static int lock_exit_code(const struct call_run *run, int exit_code)
 
 static int run_lock(struct call_run *run)
 {
-    struct campaign campaign = {
-        .remote = &run->remote, .ttl_s = ttl_s, .wait_s = wait_s, .print = print_holder, .user = run};
-    return lock_exit_code(run, campaign_lock(&campaign, run->arguments[0], run->child));
+    struct campaign campaign = {.run = run, .ttl_s = ttl_s, .wait_s = wait_s, .what = "the lock"};
+    int exit_code = campaign_start(&campaign);
+    if (exit_code == CLI_OK) exit_code = campaign_lock(&campaign, run->arguments[0]);
+    return lock_exit_code(run, campaign_release(&campaign, exit_code));
 }
 
 static int run_elect(struct call_run *run)
 {
-    struct campaign campaign = {.remote = &run->remote,
-                                .ttl_s = run->as_etcdctl ? CTL_ELECTION_TTL_S : ttl_s,
-                                .wait_s = wait_s,
-                                .print = print_holder,
-                                .user = run};
+    struct campaign campaign = {
+        .run = run, .ttl_s = run->as_etcdctl ? CTL_ELECTION_TTL_S : ttl_s, .wait_s = wait_s, .what = "the leadership"};
     if (listens != (run->argument_count == 1)) {
         call_reject(run, CTL_BAD_ARGUMENTS, "specify either a VALUE to campaign with, or --listen");
         call_connect(run, false);
         return run->exit_code;
     }
-    return lock_exit_code(run, listens ? campaign_observe(&campaign, run->arguments[0])
-                                       : campaign_elect(&campaign, run->arguments[0], run->arguments[1], run->child));
+    int exit_code = listens ? campaign_print_leaders(&campaign, run->arguments[0]) : campaign_start(&campaign);
+    if (!listens && exit_code == CLI_OK) exit_code = campaign_elect(&campaign, run->arguments[0], run->arguments[1]);
+    return lock_exit_code(run, campaign_release(&campaign, exit_code));
 }
 
 #define TTL_ROW                                                                                                        \

@@ -12,6 +12,7 @@
 #include "cli/cli.h"
 #include "cli/keys/key_requests.h"
 #include "cli/keys/txn.h"
+#include "codec/transcode.h"
 #include "codec/utf8.h"
 
 /* ==== the text format ==== */
@@ -353,7 +354,7 @@ static Etcdserverpb__TxnRequest *parse_txn_json(struct bytes text, struct arena 
     static const ProtobufCMessageDescriptor *const type = &etcdserverpb__txn_request__descriptor;
     struct buffer packed = {0};
     ProtobufCMessage *request = NULL;
-    if (client_from_json(type, text, &packed, problem)) {
+    if (transcode_from_json(type, text, NULL, &packed, problem)) {
         request = client_unpack(type, buffer_bytes(&packed), arena);
         if (request == NULL) buffer_append_string(problem, "the transaction is nested too deeply");
     }

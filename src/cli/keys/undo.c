@@ -295,12 +295,6 @@ static bool undo_plan_step(struct undo_plan *plan, struct session *session)
     return true;
 }
 
-static void undo_plan_free(struct undo_plan *plan)
-{
-    mem_free(plan->steps);
-    arena_free(&plan->arena);
-}
-
 /* ==== the command ==== */
 
 /* At most this many re-created keys are listed. All other steps are always listed, since they discard data or skip a
@@ -504,24 +498,23 @@ static void undo_check_arguments(struct call_run *run)
 
 /* Rejects an archive of another cluster or of an earlier timeline, unless --timeline was given. Returns an exit
    code. */
-static int undo_check_archive_cluster(struct call_run *run, const struct archive_state *state)
+static int undo_check_archive_cluster(struct call_run *run, struct archive_point point)
 {
     if (archive.timeline != 0) return CLI_OK;
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
     const Etcdserverpb__StatusResponse *status = session_call(run->session, ETCD_STATUS, &request.base, 0);
     if (status == NULL) return remote_fail(run->session, NULL);
 
-    uint64_t live_id = status->header != NULL ? status->header->cluster_id : 0,
-             archived_id = archive_state_cluster_id(state);
-    uint64_t timeline = archive_state_timeline(state);
-    if ((archived_id == live_id || archived_id == 0) && timeline == archive_state_newest_timeline(state)) return CLI_OK;
+    uint64_t live_id = status->header != NULL ? status->header->cluster_id : 0;
+    if ((point.cluster_id == live_id || point.cluster_id == 0) && point.timeline == point.newest_timeline)
+        return CLI_OK;
     return cli_fail_with(run->remote.json, ERR_WRONG_CLUSTER,
                          "nothing was changed: at that point in time, %s contains %s cluster %016" PRIx64
                          ", but the endpoints belong to cluster %016" PRIx64
                          ". Check --archive and --endpoints. If you do want those keys, for example after a restore, "
                          "add --timeline=%" PRIu64,
-                         archive.location, archived_id == live_id ? "an earlier timeline of" : "the keys of",
-                         archived_id, live_id, timeline);
+                         archive.location, point.cluster_id == live_id ? "an earlier timeline of" : "the keys of",
+                         point.cluster_id, live_id, point.timeline);
 }
 
 static int run_undo(struct call_run *run)
@@ -536,8 +529,8 @@ static int run_undo(struct call_run *run)
     if (archive.location != NULL) {
         plan.archived = history_load_archive(run, &archive, to, plan.then);
         if (plan.archived == NULL) return run->exit_code;
-        plan.then = archive_state_revision(plan.archived);
-        if ((run->exit_code = undo_check_archive_cluster(run, plan.archived)) != CLI_OK) {
+        plan.then = archive_state_point(plan.archived).revision;
+        if ((run->exit_code = undo_check_archive_cluster(run, archive_state_point(plan.archived))) != CLI_OK) {
             archive_state_free(plan.archived);
             return run->exit_code;
         }
@@ -564,7 +557,8 @@ static int run_undo(struct call_run *run)
         }
     }
     archive_state_free(plan.archived);
-    undo_plan_free(&plan);
+    mem_free(plan.steps);
+    arena_free(&plan.arena);
     return run->exit_code;
 }
 

@@ -106,7 +106,9 @@ static int watch_handle_cancel(struct resumable_watch *watch, const Etcdserverpb
     return watch->again ? CLI_OK : remote_fail(session, NULL);
 }
 
-int watch_handle_response(struct resumable_watch *watch, const Etcdserverpb__WatchResponse *response)
+/* Handles one response: records the revision to resume at, calls `print`, and runs the command for each event. For
+   callers that run their own loop instead of watch_follow. */
+static int watch_handle_response(struct resumable_watch *watch, const Etcdserverpb__WatchResponse *response)
 {
     watch->renewed = false;
     watch->create.start_revision = client_watch_next(watch->create.start_revision, response);
@@ -122,9 +124,7 @@ int watch_follow(struct resumable_watch *watch)
 {
     struct session *session = watch->session;
     int exit_code = CLI_OK;
-    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
-    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
-    request.create_request = &watch->create;
+    Etcdserverpb__WatchRequest request = client_watch_request(&watch->create);
     while (exit_code == CLI_OK && !watch->stopped && session_signal(session) == 0) {
         watch->again = false;
         struct session_stream *stream = session_stream_open(session, ETCD_WATCH, &request.base);
@@ -164,9 +164,7 @@ struct interactive_watches {
 
 static void interactive_open_stream(struct interactive_watches *watches, size_t i)
 {
-    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
-    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
-    request.create_request = &watches->items[i].watch.create;
+    Etcdserverpb__WatchRequest request = client_watch_request(&watches->items[i].watch.create);
     watches->items[i].stream = session_stream_open(watches->run->session, ETCD_WATCH, &request.base);
 }
 
@@ -181,8 +179,7 @@ static void interactive_add_watch(struct interactive_watches *watches, int count
     const struct option_row rows[] = {WATCH_ROWS(&options)};
     const struct option_table table = {.usage = "watch KEY [END] [flags]",
                                        .description = "",
-                                       .rows = rows,
-                                       .row_count = ARRAY_COUNT(rows),
+                                       OPTION_ROWS(rows),
                                        .positional_max = ARRAY_COUNT(keys),
                                        .command = &child};
     enum options_outcome outcome = options_parse(&table, count, words, keys, &key_count, problem, &help);

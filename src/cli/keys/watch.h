@@ -25,8 +25,4 @@ struct resumable_watch {
 /* Runs the watch until a signal arrives or an error occurs, which it prints. Returns the exit code. */
 int watch_follow(struct resumable_watch *watch);
 
-/* Handles one response: records the revision to resume at, calls `print`, and runs the command for each event. For
-   callers that run their own loop instead of watch_follow. */
-int watch_handle_response(struct resumable_watch *watch, const Etcdserverpb__WatchResponse *response);
-
 #endif

@@ -103,9 +103,7 @@ struct cert_show {
     struct buffer warnings; /* lines of text, or with `json`, array items */
 };
 
-static void cert_show_warn(struct cert_show *show, const char *format, ...) __attribute__((format(printf, 2, 3)));
-
-static void cert_show_warn(struct cert_show *show, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void cert_show_warn(struct cert_show *show, const char *format, ...)
 {
     va_list arguments;
     char text[ERROR_TEXT_BYTES];
@@ -292,8 +290,7 @@ static int cert_show_command(int argument_count, char **arguments)
             "problem.\n",
         .examples = "  coracle cert show certs/*\n"
                     "  coracle cert show /etc/coracle/node-1.crt --warn-days=14 || mail -s 'renew it' ops\n",
-        .rows = rows,
-        .row_count = ARRAY_COUNT(rows),
+        OPTION_ROWS(rows),
         .positional_min = 1,
         .positional_max = FILES_MAX,
     };
@@ -455,8 +452,7 @@ static int cert_init_command(int argument_count, char **arguments)
         .examples = "  coracle cert init node-1=10.0.0.1 node-2=10.0.0.2 node-3=10.0.0.3,db3.example.org\n"
                     "  coracle cert init --cluster-config-path=cluster.json\n"
                     "  coracle cert init --renew\n",
-        .rows = rows,
-        .row_count = ARRAY_COUNT(rows),
+        OPTION_ROWS(rows),
         .positional_max = MEMBERS_MAX,
     };
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, named, &named_count);
@@ -507,8 +503,7 @@ static int cert_node_command(int argument_count, char **arguments)
             "The node presents it to both clients and peers.\n",
         .examples = "  coracle cert node node-4 --host=10.0.0.4,db4.example.org\n"
                     "  coracle cert node node-4 --renew\n",
-        .rows = rows,
-        .row_count = ARRAY_COUNT(rows),
+        OPTION_ROWS(rows),
         .positional_min = 1,
         .positional_max = 1,
     };
@@ -534,8 +529,7 @@ static int cert_client_command(int argument_count, char **arguments)
                        "If authentication is enabled, it authenticates the user NAME: see `coracle user add --help`.\n",
         .examples = "  coracle cert client alice\n"
                     "  coracle cert client backup --days=30\n",
-        .rows = rows,
-        .row_count = ARRAY_COUNT(rows),
+        OPTION_ROWS(rows),
         .positional_min = 1,
         .positional_max = 1,
     };

@@ -116,8 +116,7 @@ static int cluster_init_command(int argument_count, char **arguments)
         .examples = "  coracle cluster init\n"
                     "  coracle cluster init --secure && coracle cluster up\n"
                     "  coracle cluster init --cluster-size=5 --cluster-dir=five --api-port-start=9001\n",
-        .rows = rows,
-        .row_count = ARRAY_COUNT(rows),
+        OPTION_ROWS(rows),
     };
     struct configuration members;
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
@@ -407,8 +406,7 @@ static int cluster_up_command(int argument_count, char **arguments)
         .examples = "  coracle cluster up\n"
                     "  coracle cluster up --detach && coracle put message hello && coracle cluster down\n"
                     "  coracle cluster up --api-port-start=17777 --rpc-port-start=16666\n",
-        .rows = rows,
-        .row_count = ARRAY_COUNT(rows),
+        OPTION_ROWS(rows),
     };
     struct local_cluster cluster;
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
@@ -616,8 +614,7 @@ static int cluster_start_command(int argument_count, char **arguments)
         .examples = "  coracle cluster start\n"
                     "  coracle cluster start node-2\n",
         .positional_max = 1,
-        .rows = rows,
-        .row_count = ARRAY_COUNT(rows),
+        OPTION_ROWS(rows),
     };
     struct local_cluster cluster;
     int exit_code;
@@ -639,8 +636,7 @@ static int cluster_down_command(int argument_count, char **arguments)
             "Stops the nodes of a local cluster gracefully. Their data is kept. The exit code is 0 even if no\n"
             "node was running.\n",
         .examples = "  coracle cluster down\n",
-        .rows = rows,
-        .row_count = ARRAY_COUNT(rows),
+        OPTION_ROWS(rows),
     };
     struct local_cluster cluster;
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
@@ -729,8 +725,7 @@ static int cluster_status_command(int argument_count, char **arguments)
                        "Exit code 0: all nodes responded; 1: some didn't.\n",
         .environment = REMOTE_FLAGS_TEXT,
         .examples = "  coracle cluster status\n",
-        .rows = rows,
-        .row_count = ARRAY_COUNT(rows),
+        OPTION_ROWS(rows),
     };
     struct local_cluster cluster;
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);

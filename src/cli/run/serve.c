@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/release.h"
 #include "node/context.h"
 
 static const char usage[] =
@@ -52,7 +53,7 @@ static int print_config(const struct config *config)
 int serve_run(const struct config *config, const struct configuration *cluster, const struct join_listen *listen)
 {
     struct lifecycle_error error = {0};
-    struct context *context = context_new(config, cluster, listen, cli_version());
+    struct context *context = context_new(config, cluster, listen, version_string());
     int exit_code = NODE_EXIT_FAILED;
     if (context_start(context, &error)) exit_code = context_run(context);
     enum error code = lifecycle_error_code(&error);
@@ -73,7 +74,7 @@ int serve_command(int argument_count, char **arguments)
     if (config.help) {
         exit_code = print_serve_help();
     } else if (config.version) {
-        printf("coracle %s\n", cli_version());
+        printf("coracle %s\n", version_string());
         exit_code = NODE_EXIT_OK;
     } else {
         join_resolve(&config, &cluster, listen_host, &problems);

@@ -136,8 +136,8 @@ bool cluster_shares_revision(const struct cluster *a, const struct cluster *b, u
 
 bool cluster_had_state(const struct cluster *cluster, struct archive_state *state)
 {
-    uint64_t revision = (uint64_t)archive_state_revision(state);
-    if (archive_state_cluster_id(state) != cluster->id || revision > cluster->revision) return false;
+    uint64_t revision = (uint64_t)archive_state_point(state).revision;
+    if (archive_state_point(state).cluster_id != cluster->id || revision > cluster->revision) return false;
 
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = request.range_end = proto_binary(bytes_of("", 1));

@@ -82,8 +82,8 @@ static void load_state(struct archive *archive, struct recovery_target target_po
     if (state == NULL) return;
 
     out->has_state = true;
-    out->timeline = archive_state_timeline(state);
-    out->revision = (uint64_t)archive_state_revision(state);
+    out->timeline = archive_state_point(state).timeline;
+    out->revision = (uint64_t)archive_state_point(state).revision;
     for (size_t i = 0; i < cluster_count; i++)
         out->cluster_set |= (uint32_t)cluster_had_state(&clusters[i], state) << i;
     archive_state_free(state);

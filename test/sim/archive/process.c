@@ -52,7 +52,7 @@ static void process_reset_feed(struct archiver_port *port, enum feed_mode mode, 
 
 static void process_set_clock_offset(struct archiver_port *port, int64_t offset_ms)
 {
-    change_feed_set_clock_offset(&((struct process *)port)->feed_client.feed, offset_ms);
+    ((struct process *)port)->feed_client.feed.clock_offset_ms = offset_ms;
 }
 
 static struct feed_status process_take_feed(struct archiver_port *port, struct buffer *records)

@@ -10,6 +10,7 @@
 
 #include "base/types.h"
 #include "cli/keys/txn.h"
+#include "codec/transcode.h"
 
 static void check(const char *text, const char *json, const char *expected_problem)
 {
@@ -21,7 +22,7 @@ static void check(const char *text, const char *json, const char *expected_probl
     assert_int_equal(request != NULL, json != NULL);
     if (request != NULL) {
         protobuf_pack(&request->base, &packed);
-        assert_true(client_to_json(&etcdserverpb__txn_request__descriptor, buffer_bytes(&packed), &out));
+        assert_true(transcode_to_json(&etcdserverpb__txn_request__descriptor, buffer_bytes(&packed), &out, NULL));
         buffer_append_byte(&out, '\0');
         assert_string_equal((char *)out.data, json);
     }

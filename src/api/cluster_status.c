@@ -101,8 +101,7 @@ static struct member_report build_own_report(const struct api *api)
 {
     const struct api_host *host = api->host;
     const struct store *store = kv_store(api->kv);
-    struct kv_status status;
-    kv_status(api->kv, &status);
+    struct kv_status status = kv_status(api->kv);
     struct disk_headroom headroom = api_disk_headroom(api);
     struct audit_status audit =
         api->audit != NULL ? audit_status(api->audit) : (struct audit_status){.level = AUDIT_OFF};

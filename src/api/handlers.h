@@ -13,9 +13,9 @@
 
 /* Returns the replog's current status. Valid until the next call. */
 const struct replog_status *api_log(const struct api *api);
-/* Sets *out to the replicated alarms, plus local ones if this member's disk is full or its state has diverged. A local
+/* Returns the replicated alarms, plus local ones if this member's disk is full or its state has diverged. A local
    alarm clears when its cause does. */
-void api_alarms(const struct api *api, struct alarms *out);
+struct alarms api_alarms(const struct api *api);
 
 /* Starts handling a request for one route (api/routes.c). Returns the same values as api_begin. */
 typedef enum api_wait api_handler(struct api_call *call, const struct http1_request *request);

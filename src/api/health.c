@@ -40,12 +40,13 @@ const struct replog_status *api_log(const struct api *api)
     return &api->host->log;
 }
 
-void api_alarms(const struct api *api, struct alarms *out)
+struct alarms api_alarms(const struct api *api)
 {
     const struct replog_status *log = api_log(api);
-    *out = *kv_alarms(api->kv);
-    if (log->disk_full) alarms_set(out, (struct alarm){log->self, ALARM_NO_SPACE}, true);
-    if (log->diverged) alarms_set(out, (struct alarm){log->self, ALARM_CORRUPT}, true);
+    struct alarms alarms = *kv_alarms(api->kv);
+    if (log->disk_full) alarms_set(&alarms, (struct alarm){log->self, ALARM_NO_SPACE}, true);
+    if (log->diverged) alarms_set(&alarms, (struct alarm){log->self, ALARM_CORRUPT}, true);
+    return alarms;
 }
 
 /* Returns why the node is unhealthy according to its local state, or "" if it is healthy. The texts are etcd's, because
@@ -54,8 +55,7 @@ static const char *health_problem(const struct api *api, struct bytes query, boo
 {
     if (api->kv == NULL) return "WAITING FOR MEMBERS";
     if (api->host->shutting_down) return "SHUTTING DOWN";
-    struct alarms alarms;
-    api_alarms(api, &alarms);
+    struct alarms alarms = api_alarms(api);
     if (alarms_any(&alarms, ALARM_NO_SPACE) && !is_excluded(query, "NOSPACE")) return "ALARM NOSPACE";
     if (alarms_any(&alarms, ALARM_CORRUPT) && !is_excluded(query, "CORRUPT")) return "ALARM CORRUPT";
     if (!serializable && api_log(api)->raft.leader == 0) return "RAFT NO LEADER";

@@ -130,8 +130,7 @@ static void metrics_write_alarms(struct buffer *out, const struct api *api)
 {
     static const char name[] = "coracle_alarms";
     static const char *const types[] = {[ALARM_NO_SPACE] = "NOSPACE", [ALARM_CORRUPT] = "CORRUPT"};
-    struct alarms alarms;
-    api_alarms(api, &alarms);
+    struct alarms alarms = api_alarms(api);
     metric_header(out, name, "gauge",
                   "Number of members with the alarm raised. NOSPACE blocks puts; CORRUPT blocks all writes.");
     for (uint64_t type = ALARM_NO_SPACE; type < ARRAY_COUNT(types); type++) {
@@ -546,8 +545,7 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
                      kv_users(api->kv)->revision);
         metric_counter(&body, "coracle_logins_refused_total", "Logins with a wrong password or an unknown user.",
                        api->host->logins_rejected);
-        struct kv_status kv;
-        kv_status(api->kv, &kv);
+        struct kv_status kv = kv_status(api->kv);
         write_limits(&body, &kv, api->host);
         write_watches(&body, api);
         write_backups(&body, api);

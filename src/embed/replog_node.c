@@ -345,8 +345,7 @@ static bool embed_may_close(struct replog_node *node)
     if (replog == NULL || !member_can_transfer_leadership(node->member) ||
         loop_now(embed_loop(node)) >= node->stop_deadline)
         return true;
-    struct raft_status status;
-    replog_consensus(replog, &status);
+    struct raft_status status = replog_consensus(replog);
     return status.role != RAFT_LEADER && status.leader != 0;
 }
 
@@ -598,8 +597,7 @@ void replog_look(const struct replog_node *node, struct replog_report *out)
     *out = (struct replog_report){.leader = NULL};
     const struct replog *replog = member_replog(node->member);
     if (replog == NULL) return;
-    struct replog_status status;
-    replog_status(replog, &status);
+    struct replog_status status = replog_status(replog);
     out->term = status.raft.term;
     out->applied = status.raft.applied;
     out->leads = status.raft.role == RAFT_LEADER;

@@ -108,9 +108,9 @@ uint64_t kv_new_lease_id(const struct kv *kv, uint64_t count)
     return (random_mix(incarnation_hash + count) & INT64_MAX) | KV_NEW_LEASE_ID_MIN;
 }
 
-void kv_status(const struct kv *kv, struct kv_status *out)
+struct kv_status kv_status(const struct kv *kv)
 {
-    *out = (struct kv_status){
+    return (struct kv_status){
         .history_bytes_budget = replog_machine_number(kv->replog),
         .early_compactions = kv->retention.early_count,
         .leases_expired = kv->lessor.expired,

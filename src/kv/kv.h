@@ -168,6 +168,6 @@ struct kv_status {
     uint64_t early_compactions;              /* compactions forced by the history budget, counted on the leader */
     uint64_t leases_expired, leases_renewed; /* counted on the leader */
 };
-void kv_status(const struct kv *kv, struct kv_status *out);
+struct kv_status kv_status(const struct kv *kv);
 
 #endif

@@ -108,8 +108,7 @@ static void kv_before_flush(void *machine, struct replog_effects *effects)
 static void kv_after_step(void *machine, struct replog_effects *effects)
 {
     struct kv *kv = machine;
-    struct raft_status status;
-    replog_consensus(kv->replog, &status);
+    struct raft_status status = replog_consensus(kv->replog);
     lease_requests_track_leadership(kv, &status, effects);
     if (kv->leases_applied_index == kv->time->applied) return;
     kv->leases_applied_index = kv->time->applied;

@@ -90,8 +90,7 @@ static void lease_request_remove(struct lease_requests *requests, struct lease_r
 static void lease_request_reply_to_peer(struct kv *kv, const struct lease_request *request, bool rejected,
                                         enum error error, struct replog_effects *effects)
 {
-    struct raft_status status;
-    replog_consensus(kv->replog, &status);
+    struct raft_status status = replog_consensus(kv->replog);
     struct peer_message message = {.type = PEER_MACHINE_REPLY,
                                    .from = kv->replog_config->raft.self,
                                    .to = request->from,
@@ -223,8 +222,7 @@ static void lease_request_await_leader(struct kv *kv, struct lease_request *requ
 
 static void lease_request_dispatch(struct kv *kv, struct lease_request *request, struct replog_effects *effects)
 {
-    struct raft_status status;
-    replog_consensus(kv->replog, &status);
+    struct raft_status status = replog_consensus(kv->replog);
     if (status.role == RAFT_LEADER) {
         lease_request_extend_early(kv, request);
         lease_request_set_state(&kv->lease_requests, request, LEASE_CONFIRMING);
@@ -311,8 +309,7 @@ void lease_requests_leadership_checked(void *machine, uint64_t sequence, bool le
     struct lease_request *request = lease_request_find(&kv->lease_requests, sequence);
     if (request == NULL || request->state != LEASE_CONFIRMING) return;
     if (leads) {
-        struct raft_status status;
-        replog_consensus(kv->replog, &status);
+        struct raft_status status = replog_consensus(kv->replog);
         lease_requests_track_leadership(kv, &status, effects);
     }
     if (leads && kv->lessor.leads) {

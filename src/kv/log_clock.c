@@ -21,8 +21,7 @@
 
 static bool log_clock_is_proposer(const struct kv *kv)
 {
-    struct raft_status status;
-    replog_consensus(kv->replog, &status);
+    struct raft_status status = replog_consensus(kv->replog);
     return status.role == RAFT_LEADER && status.term == kv->clock.proposed_term;
 }
 
@@ -64,9 +63,7 @@ static void log_clock_propose(struct kv *kv, struct clock_reading reading, struc
     /* Members would reject an out-of-range second as malformed. */
     if (reading.second <= 0 || reading.second > CALENDAR_SECONDS_MAX) return;
     if (kv_propose(kv, &(struct command){COMMAND_CLOCK, .clock = reading}, effects) != ERR_OK) return;
-    struct raft_status status;
-    replog_consensus(kv->replog, &status);
-    kv->clock.proposed_term = status.term;
+    kv->clock.proposed_term = replog_consensus(kv->replog).term;
     kv->clock.proposed_second = reading.second;
     kv->clock.proposed_offset = kv->clock.own_offset;
 }
@@ -99,8 +96,7 @@ void log_clock_flush(struct kv *kv, struct replog_effects *effects)
     log_clock_track_contact(kv);
 
     /* A new leader must first apply its predecessor's entries, which may contain a clock step. */
-    struct raft_status status;
-    replog_consensus(kv->replog, &status);
+    struct raft_status status = replog_consensus(kv->replog);
     if (!status.may_serve || kv->time->applied_term != status.term || kv->clock.own_offset == 0) return;
     struct clock_reading reading = log_clock_next_reading(kv);
     if (reading.change == CLOCK_STEPPED) log_clock_propose(kv, reading, effects);
@@ -121,8 +117,7 @@ static void log_clock_estimate_offset(struct kv *kv, struct clock_reading readin
        sample is the best estimate. */
     time_ns sample = reading.second * TIME_NS_PER_S + TIME_NS_PER_S / 2 - kv->time->now;
     if (reading.change != CLOCK_CONTINUES) clock->has_log_offset = false;
-    struct raft_status status;
-    replog_consensus(kv->replog, &status);
+    struct raft_status status = replog_consensus(kv->replog);
     if (quiet >= QUIET_MIN && kv->time->applied_term == status.term) {
         time_ns aged = clock->log_offset - quiet / DRIFT_DIVISOR;
         clock->log_offset = clock->has_log_offset && aged > sample ? aged : sample;

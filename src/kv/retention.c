@@ -130,8 +130,7 @@ void retention_flush(struct kv *kv, struct replog_effects *effects)
         kv->compaction_pending = store_compact_step(kv->store, COMPACT_STEP_SLOTS + more);
     }
     kv->changes_seen += changes;
-    struct raft_status status;
-    replog_consensus(kv->replog, &status);
+    struct raft_status status = replog_consensus(kv->replog);
     retention_take_sample(kv);
     if (status.may_serve) {
         retention_propose_budget(kv, effects);

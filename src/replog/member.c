@@ -117,8 +117,7 @@ static raft_index witness_files_covered(const struct witness_files *files)
 /* Returns true if there is no gap between the snapshot and the log. Only then may the snapshot be sent. */
 static bool witness_files_are_complete(const struct witness_files *files, const struct replog *replog)
 {
-    struct raft_status status;
-    replog_consensus(replog, &status);
+    struct raft_status status = replog_consensus(replog);
     raft_index snapshot = snapshot_store_current(files->snapshots)->index;
     return snapshot > 0 && snapshot + 1 >= status.first_index;
 }
@@ -149,8 +148,7 @@ static struct snapshot_demand witness_snapshot_demand(const struct witness_files
    is recorded as the next base, and takes effect once all data members have it. */
 static bool witness_advance_base(struct witness_files *files, const struct replog *replog, raft_index oldest_end)
 {
-    struct replog_status status;
-    replog_status(replog, &status);
+    struct replog_status status = replog_status(replog);
     const struct replog_current *current = replog_current(replog);
     if (oldest_end <= files->state->base.index || oldest_end > current->applied) return false;
     if (files->next.index < oldest_end) {
@@ -200,8 +198,7 @@ static uint64_t member_log_tail_bytes(const struct member *member, raft_index in
 static raft_index member_compact_log(struct member *member)
 {
     raft_index index = witness_files_covered(&member->witness);
-    struct raft_status status;
-    replog_consensus(member->replog, &status);
+    struct raft_status status = replog_consensus(member->replog);
     if (index > status.applied) index = status.applied; /* the snapshot was received, but not installed */
     raft_index first = wal_remove_before(member->wal, index, member_log_tail_bytes(member, index));
     struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_LOG_REMOVED, .index = first}};
@@ -247,13 +244,6 @@ static void member_on_snapshot_sent(void *user, member_id peer, raft_index index
     member_step(member, &event);
 }
 
-static raft_term member_current_term(const struct member *member)
-{
-    struct raft_status status;
-    replog_consensus(member->replog, &status);
-    return status.term;
-}
-
 static void member_on_log_reset(void *user)
 {
     struct member *member = user;
@@ -266,9 +256,8 @@ static void member_on_log_reset(void *user)
     member->stepped = true;
     member->stats.snapshots_installed++;
     PROBE(SNAPSHOT_INSTALLED);
-    snapshot_store_installed(member->snapshots, member_current_term(member));
-    struct replog_status status;
-    replog_status(member->replog, &status);
+    snapshot_store_installed(member->snapshots, replog_consensus(member->replog).term);
+    struct replog_status status = replog_status(member->replog);
     logger_info(member->ports.logger, "installed a snapshot from the leader", "index=%" PRIu64, status.snapshot_index);
 }
 
@@ -292,7 +281,7 @@ static void member_on_snapshot_received(void *user, raft_index index, raft_term 
     if (!replog_install_prepare(member->replog)) {
         if (member->is_witness) PROBE(WITNESS_FETCHED_SNAPSHOT);
         replog_load_abort(member->replog);
-        snapshot_store_installed(member->snapshots, member_current_term(member));
+        snapshot_store_installed(member->snapshots, replog_consensus(member->replog).term);
         return;
     }
     member->install_waits = true;
@@ -434,9 +423,7 @@ static void member_execute_effects(struct member *member)
 {
     struct raft_effects *effects = &member->executing.raft;
     if (effects->role_changed) {
-        struct raft_status status;
-        replog_consensus(member->replog, &status);
-        if (status.role != RAFT_LEADER) snapshot_store_stop_sending(member->snapshots);
+        if (replog_consensus(member->replog).role != RAFT_LEADER) snapshot_store_stop_sending(member->snapshots);
     }
     if (effects->save.number != 0 && !member->closing) member_save_state(member, &effects->save);
     bool awaited = false;
@@ -461,7 +448,7 @@ static void member_execute_effects(struct member *member)
         /* The snapshot is useless without the entries that follow it. The next leader will send one. */
         if (member->is_witness && !witness_files_are_complete(&member->witness, member->replog)) break;
         if (member->is_witness) PROBE(WITNESS_SENT_SNAPSHOT);
-        snapshot_store_send(member->snapshots, effects->snapshot_peers[i], member_current_term(member));
+        snapshot_store_send(member->snapshots, effects->snapshot_peers[i], replog_consensus(member->replog).term);
     }
     if (member->executing.snapshot_due && !member->failed) snapshot_store_create(member->snapshots, member->replog);
 }
@@ -724,8 +711,7 @@ void member_get_stats(const struct member *member, struct member_stats *out)
     out->secret_key = member->membership.secret_key;
     out->log_bytes = wal_bytes(member->wal);
     out->snapshot_bytes = snapshot_store_current(member->snapshots)->size_bytes;
-    struct scrub_status scrub;
-    scrub_status(member->scrub, &scrub);
+    struct scrub_status scrub = scrub_status(member->scrub);
     out->scrub_passes = scrub.passes;
     out->scrub_bytes = scrub.bytes;
     if (scrub.last_pass != 0) {

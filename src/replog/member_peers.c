@@ -34,8 +34,7 @@ static void forced_start_save(struct member *member)
    includes the new configuration and marks force_new_cluster as used. */
 static void remove_other_members(struct member *member)
 {
-    struct replog_status status;
-    replog_status(member->replog, &status);
+    struct replog_status status = replog_status(member->replog);
     const struct configured_member *self = configuration_find(replog_members(member->replog), member->state.member);
     struct configured_member own = self != NULL ? *self : *member_config_self(member->config);
     own.id = member->state.member;
@@ -123,8 +122,7 @@ void member_forced_start_step(struct member *member)
 {
     if (!member_is_forcing(member)) return;
 
-    struct replog_status status;
-    replog_status(member->replog, &status);
+    struct replog_status status = replog_status(member->replog);
     bool is_stale = status.raft.recovering || status.members->index > member->forced_members_index;
     if (status.raft.leader != 0 || is_stale) {
         forced_start_ignore(member->config, &member->state, member->ports.logger, SPENT_FORCE_NEW_CLUSTER,
@@ -322,8 +320,7 @@ void member_update_admission(struct member *member)
     const struct replog_current *current = replog_current(member->replog);
     time_ns now = member_now(member);
     if (current->leader != member->state.member || member->is_witness || now < member->policy_after) return;
-    struct raft_status status;
-    replog_consensus(member->replog, &status);
+    struct raft_status status = replog_consensus(member->replog);
     /* This leader may not have applied an entry that enables authentication. */
     if (current->applied_term != status.term) return;
 
@@ -369,7 +366,6 @@ static void log_policy_change(const struct member *member, const struct configur
 void member_sync_membership(struct member *member)
 {
     struct membership *membership = &member->membership;
-    struct replog_status status;
     char text[ERROR_TEXT_BYTES];
     member_advance_verification(member);
     if (member->replog == NULL) {
@@ -384,7 +380,7 @@ void member_sync_membership(struct member *member)
         return;
     }
     member_sync_auth_state(member);
-    replog_status(member->replog, &status);
+    struct replog_status status = replog_status(member->replog);
     if (status.raft.members_version == member->members_version) return;
     member->members_version = status.raft.members_version;
     if (!member_config_is_compatible(member->config, replog_members(member->replog), member->state.member, text))

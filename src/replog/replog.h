@@ -380,7 +380,7 @@ void replog_check_leadership(struct replog *replog, uint64_t request, time_ns de
    smallest budget of any data member, or 0 if one of them hasn't reported to this leader yet. */
 uint64_t replog_min_memory_budget(const struct replog *replog);
 /* See raft_status. */
-void replog_consensus(const struct replog *replog, struct raft_status *out);
+struct raft_status replog_consensus(const struct replog *replog);
 /* A replicated value that the state machine owns and the log stores with the sessions. It is 0 in a new cluster. After
    hooks.attach, only `apply` may change it. */
 uint64_t replog_machine_number(const struct replog *replog);
@@ -428,7 +428,7 @@ struct replog_status {
     uint64_t leader_changes;
     uint64_t reads, read_rounds;
 };
-void replog_status(const struct replog *replog, struct replog_status *out);
+struct replog_status replog_status(const struct replog *replog);
 /* Returns the effective configuration, which may be uncommitted. Valid until the next event. */
 const struct configuration *replog_members(const struct replog *replog);
 /* Works like raft_peers. */

@@ -92,9 +92,9 @@ const struct replog_config *replog_settings(const struct replog *replog)
     return &replog->config;
 }
 
-void replog_consensus(const struct replog *replog, struct raft_status *out)
+struct raft_status replog_consensus(const struct replog *replog)
 {
-    *out = raft_status(replog->raft);
+    return raft_status(replog->raft);
 }
 
 uint64_t replog_machine_number(const struct replog *replog)
@@ -129,9 +129,9 @@ bool replog_entry_at(const struct replog *replog, raft_index index, raft_term *t
     return raft_entry_at(replog->raft, index, term, chain);
 }
 
-void replog_status(const struct replog *replog, struct replog_status *out)
+struct replog_status replog_status(const struct replog *replog)
 {
-    *out = (struct replog_status){
+    return (struct replog_status){
         .cluster_id = replog->config.cluster_id,
         .self = replog->config.raft.self,
         .members = raft_committed_members(replog->raft),

@@ -282,8 +282,7 @@ static bool server_may_close(struct server *server)
     if (!connections_idle(server->clients)) return false;
     /* If no other member can take over, there is nothing to wait for. */
     if (server->api.replog == NULL || !member_can_transfer_leadership(server->member)) return true;
-    struct replog_status status;
-    replog_status(server->api.replog, &status);
+    struct replog_status status = replog_status(server->api.replog);
     /* Canceled calls may have left cleanup commands, such as deleting a lock key that other clients wait for. */
     if (status.raft.role == RAFT_LEADER || status.proposals_pending > 0) return false;
     if (member_was_removed(server->member)) return true; /* a removed member never learns of the new leader */
@@ -330,8 +329,7 @@ static void announce_waiting(struct server *server)
 static void announce_ready(struct server *server)
 {
     if (server->announced || server->phase != SERVER_RUNNING || !server->api.caught_up) return;
-    struct replog_status status;
-    replog_status(server->api.replog, &status);
+    struct replog_status status = replog_status(server->api.replog);
     /* Publishing its name is the last step of joining, and other members treat a named member as started. etcd isn't
        ready before that, either. */
     const struct configured_member *self = configuration_find(status.members, status.self);
@@ -503,7 +501,7 @@ static bool server_issue_auth_token(void *user, uint64_t number, struct buffer *
 static void refresh_log(void *user)
 {
     struct server *server = user;
-    replog_status(server->api.replog, &server->host.log);
+    server->host.log = replog_status(server->api.replog);
     server->host.log_peer_count = replog_peers(server->api.replog, server->host.log_peers);
 }
 
@@ -599,9 +597,7 @@ void server_stop(struct server *server)
     server->stop_deadline = now_of(server) + STOP_GRACE_PERIOD;
     connections_stop(server->clients);
     if (server->api.replog != NULL) {
-        struct raft_status status;
-        replog_consensus(server->api.replog, &status);
-        server->was_leader = status.role == RAFT_LEADER;
+        server->was_leader = replog_consensus(server->api.replog).role == RAFT_LEADER;
         server_transfer_leadership(server);
     }
     loop_set_timer(server->ports.loop, now_of(server));

@@ -293,7 +293,7 @@ static void turn_ended(void *user, unsigned number)
 static bool status_of(void *user, unsigned number, struct replog_status *out)
 {
     const struct replog *replog = replog_of(user, number);
-    if (replog != NULL) replog_status(replog, out);
+    if (replog != NULL) *out = replog_status(replog);
     return replog != NULL;
 }
 
@@ -496,7 +496,7 @@ static const struct replog *replog_if_up(const struct sim_cluster *cluster, unsi
 bool sim_cluster_status(const struct sim_cluster *cluster, unsigned number, struct replog_status *out)
 {
     const struct replog *replog = replog_if_up(cluster, number);
-    if (replog != NULL) replog_status(replog, out);
+    if (replog != NULL) *out = replog_status(replog);
     return replog != NULL;
 }
 

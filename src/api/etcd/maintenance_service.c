@@ -51,8 +51,7 @@ static void alarm_finish(struct etcd_call *call, const struct kv_result *result)
             append_alarm(call->out, (struct alarm){call->awaited_request.member, (uint64_t)call->number});
         return;
     }
-    struct alarms alarms;
-    api_alarms(call->api, &alarms);
+    struct alarms alarms = api_alarms(call->api);
     for (uint32_t i = 0; i < alarms.count; i++) {
         if (call->number == 0 || alarms.items[i].type == (uint64_t)call->number)
             append_alarm(call->out, alarms.items[i]);
@@ -64,8 +63,7 @@ static void alarm_finish(struct etcd_call *call, const struct kv_result *result)
 /* The texts are in the call's arena. */
 static void add_errors(struct etcd_call *call, Etcdserverpb__StatusResponse *response)
 {
-    struct alarms alarms;
-    api_alarms(call->api, &alarms);
+    struct alarms alarms = api_alarms(call->api);
     response->errors = arena_alloc(&call->arena, (1 + alarms.count) * sizeof response->errors[0]);
     if (response->leader == 0) response->errors[response->n_errors++] = (char *)"etcdserver: no leader";
     for (uint32_t i = 0; i < alarms.count; i++) {

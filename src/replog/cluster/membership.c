@@ -129,8 +129,7 @@ void membership_record_incarnations(struct membership *membership, const struct 
 {
     struct raft_state *state = membership->state;
     /* Don't mark old incarnations as handled if this save predates entering recovery. */
-    struct replog_status status;
-    replog_status(replog, &status);
+    struct replog_status status = replog_status(replog);
     if (status.raft.recovering == state->recovering) stale_disk_mark_handled(state, membership->accounted_for);
     for (uint32_t i = 0; i < state->other_count; i++) {
         state->others[i].record = merge_peer_progress(state->others[i].record, state->others[i].member, replog);
@@ -139,10 +138,7 @@ void membership_record_incarnations(struct membership *membership, const struct 
 
 const struct configuration *membership_committed(const struct membership *membership, const struct replog *replog)
 {
-    struct replog_status status;
-    if (replog == NULL) return &membership->members;
-    replog_status(replog, &status);
-    return status.members;
+    return replog != NULL ? replog_status(replog).members : &membership->members;
 }
 
 static struct incarnation_record recorded_incarnation(const struct raft_state *state, member_id member)
@@ -511,8 +507,7 @@ static void detect_stale_disk(struct membership *membership, const struct incarn
                               const struct replog *replog, struct membership_comparison *out)
 {
     struct raft_state *state = membership->state;
-    struct replog_status status;
-    replog_status(replog, &status);
+    struct replog_status status = replog_status(replog);
     bool is_in_recovery = status.raft.recovering && status.raft.no_vote_before_term > 0;
     /* A sole voter has no other member to catch up from. */
     bool votes_alone = configuration_is_sole_voter(replog_members(replog), state->member);
@@ -808,8 +803,7 @@ static void append_awaited_members(const struct replog *replog, struct buffer *o
 
 void membership_log_recovery_status(struct membership *membership, const struct replog *replog, time_ns now)
 {
-    struct replog_status status;
-    replog_status(replog, &status);
+    struct replog_status status = replog_status(replog);
     if (status.raft.recovering && now < membership->report_at) return;
     membership->report_at = now + MEMBERSHIP_RECOVERING_REPORT_INTERVAL;
     if (!status.raft.recovering) return;

@@ -94,7 +94,7 @@ void scrub_tick(struct scrub *scrub, time_ns now);
 /* Returns when scrub_tick must be called next, or TIME_NS_NEVER while a job is in flight. */
 time_ns scrub_deadline(const struct scrub *scrub);
 bool scrub_idle(const struct scrub *scrub);
-void scrub_status(const struct scrub *scrub, struct scrub_status *out);
+struct scrub_status scrub_status(const struct scrub *scrub);
 
 /*
  * ---- Repair ----

@@ -100,8 +100,7 @@ enum repair_action repair_next(struct repair *repair, const struct replog *replo
     bool renewing = snapshot_store_needs_replacement(repair->snapshots);
     count_finished_repairs(repair, segments, renewing);
     if (segments == 0 && !renewing) return REPAIR_NOTHING;
-    struct replog_status status;
-    replog_status(replog, &status);
+    struct replog_status status = replog_status(replog);
     raft_index covered = snapshot_store_current(repair->snapshots)->index;
     if (status.raft.applied < covered) return REPAIR_NOTHING; /* a snapshot from the leader is being installed */
     if (!renewing && covered >= until) return REPAIR_REMOVE_LOG;

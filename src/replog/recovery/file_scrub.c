@@ -427,8 +427,8 @@ bool scrub_idle(const struct scrub *scrub)
     return !scrub->job.active;
 }
 
-void scrub_status(const struct scrub *scrub, struct scrub_status *out)
+struct scrub_status scrub_status(const struct scrub *scrub)
 {
-    *out = (struct scrub_status){
+    return (struct scrub_status){
         .passes = scrub->passes, .bytes = scrub->bytes, .last_pass = scrub->last_pass, .running = scrub->running};
 }

@@ -464,8 +464,7 @@ enum error startup_recover_log(const struct startup *startup, struct raft_state 
             .term = state->term, .vote = state->vote, .no_vote_before_term = state->no_vote_before_term};
         if (state->base.index > 0) replog_skip_to(replog, state->base);
         replog_boot(replog, &boot);
-        struct replog_status status;
-        replog_status(replog, &status);
+        struct replog_status status = replog_status(replog);
         struct wal_replay_sink sink = {.entry = replay_entry, .commit = replay_commit};
         error = wal_recover(startup->wal, state->log_id, state->term == 0, status.raft.last_index,
                             status.raft.last_term, replog_applied_chain(replog), &sink, replog, &scan, text);

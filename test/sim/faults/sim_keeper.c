@@ -746,10 +746,9 @@ static void check_copy(struct sim_keeper *keeper, bool started)
         return;
     }
     const struct replog *log = server_replog(copy->server);
-    struct replog_status status;
     raft_term term;
     uint32_t chain;
-    replog_status(log, &status);
+    struct replog_status status = replog_status(log);
     bool has = replog_entry_at(log, keeper->copied_index, &term, &chain) ? chain == keeper->copied_chain
                                                                          : status.raft.applied >= keeper->copied_index;
     if (!has) {

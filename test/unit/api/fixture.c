@@ -149,7 +149,7 @@ static void refresh_host(void *user)
 static void refresh_log(void *user)
 {
     struct fixture *fixture = user;
-    if (fixture->shows_log) replog_status(fixture->replog, &fixture->host.log);
+    if (fixture->shows_log) fixture->host.log = replog_status(fixture->replog);
 }
 
 void fixture_open(struct fixture *fixture)
@@ -164,7 +164,7 @@ void fixture_open(struct fixture *fixture)
         .value_bytes_max = API_VALUE_BYTES_MAX_DEFAULT,
         .txn_ops_max = ETCD_TXN_OPS_MAX_DEFAULT,
     };
-    replog_status(fixture->replog, &fixture->host.log);
+    fixture->host.log = replog_status(fixture->replog);
     fixture->host.log.members = &fixture->members;
     fixture->api = (struct api){
         .kv = fixture->kv,

@@ -136,8 +136,8 @@ struct kv *harness_kv(const struct harness_member *member)
 
 static void note_status(struct harness_member *member)
 {
-    replog_status(member->replog, &member->status);
-    kv_status(member->kv, &member->kv_status);
+    member->status = replog_status(member->replog);
+    member->kv_status = kv_status(member->kv);
     member->revision = store_current_revision(kv_store(member->kv));
 }
 

@@ -45,7 +45,7 @@ static const struct replog *replog_of(void *user, unsigned node)
 static bool status_of(void *user, unsigned node, struct replog_status *out)
 {
     const struct replog *replog = replog_of(user, node);
-    if (replog != NULL) replog_status(replog, out);
+    if (replog != NULL) *out = replog_status(replog);
     return replog != NULL;
 }
 
@@ -280,7 +280,7 @@ void harness_check_end(struct harness *harness)
     for (member_id id = 1; id <= harness->options.count; id++) {
         struct harness_member *member = &harness->members[id];
         if (member->replog == NULL || member->tampered) continue;
-        replog_status(member->replog, &member->status);
+        member->status = replog_status(member->replog);
         if (member->status.raft.applied != harness->applied) {
             harness_breach(harness, "%" PRIu64 " applied %" PRIu64 " of %" PRIu64, id, member->status.raft.applied,
                            harness->applied);

@@ -181,8 +181,7 @@ void harness_print_status(struct harness *harness, member_id id)
         harness_print(harness, "%llu: down", (ull)id);
         return;
     }
-    struct replog_status whole;
-    replog_status(member->replog, &whole);
+    struct replog_status whole = replog_status(member->replog);
     const struct raft_status *status = &whole.raft;
     char leader[32] = "";
     if (status->role == RAFT_FOLLOWER && status->leader != 0) {

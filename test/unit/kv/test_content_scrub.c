@@ -50,8 +50,7 @@ static struct store_record *record_of(const struct harness *harness, member_id i
 
 static bool diverged(const struct harness *harness, member_id id)
 {
-    struct replog_status status;
-    replog_status(harness->members[id].replog, &status);
+    struct replog_status status = replog_status(harness->members[id].replog);
     return status.diverged;
 }
 

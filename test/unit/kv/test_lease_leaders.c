@@ -134,8 +134,7 @@ static void test_new_leader_extends(void **state)
     harness_run(harness, 100 * MS);
     assert_false(lease_is_there(harness, 1));
     assert_true(harness->now - since < 7 * S);
-    struct kv_status status;
-    kv_status(harness->members[next].kv, &status);
+    struct kv_status status = kv_status(harness->members[next].kv);
     assert_int_equal(status.leases_expired, 1);
     requests_end(harness);
 }

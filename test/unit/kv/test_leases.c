@@ -52,8 +52,7 @@ static void test_expiry(void **state)
         assert_int_equal(harness->expired, 2);
         harness_run(harness, 2 * HARNESS_HEARTBEAT);
         for (member_id id = 1; id <= count; id++) {
-            struct kv_status status;
-            kv_status(harness->members[id].kv, &status);
+            struct kv_status status = kv_status(harness->members[id].kv);
             assert_int_equal(status.leases_expired, id == leader ? 2 : 0);
             assert_int_equal(store_key_count(kv_store(harness->members[id].kv)), 1);
         }

@@ -84,11 +84,9 @@ static void test_many_expire(void **state)
         left = store_lease_count(alone.store);
     }
     assert_int_equal(alone.entries_max, LESSOR_ITERATION_REVOKES_MAX);
-    struct kv_status leases;
-    kv_status(alone.member->kv, &leases);
+    struct kv_status leases = kv_status(alone.member->kv);
     assert_int_equal(leases.leases_expired, MANY);
-    struct replog_status status;
-    replog_status(alone.member->replog, &status);
+    struct replog_status status = replog_status(alone.member->replog);
     assert_int_equal(status.proposals_pending, 0);
     assert_rests(&alone);
     requests_end(alone.harness);
@@ -112,8 +110,7 @@ static void test_under_way_is_bounded(void **state)
             harness_tick(alone.harness, 1);
             harness_flush(alone.harness, 1);
         }
-        struct replog_status status;
-        replog_status(alone.member->replog, &status);
+        struct replog_status status = replog_status(alone.member->replog);
         assert_int_equal(status.raft.last_index - status.raft.commit, samples[sample].under_way);
         assert_rests(&alone);
         for (int i = 0; i < 50; i++) alone_turn(&alone);
@@ -176,8 +173,7 @@ static void test_many_keys(void **state)
     requests_assert_done(alone.harness, revoke, ERR_OK);
     alone_turn(&alone);
     alone_turn(&alone);
-    struct replog_status status;
-    replog_status(alone.member->replog, &status);
+    struct replog_status status = replog_status(alone.member->replog);
     assert_int_equal(status.proposals_pending, 0);
     assert_rests(&alone);
     requests_end(alone.harness);

@@ -38,16 +38,14 @@ static void put(struct harness *harness, member_id id)
 
 static bool diverged(const struct harness *harness, member_id id)
 {
-    struct replog_status status;
-    replog_status(harness->members[id].replog, &status);
+    struct replog_status status = replog_status(harness->members[id].replog);
     return status.diverged;
 }
 
 static bool leads(const struct harness *harness, member_id id)
 {
-    struct replog_status status;
     if (harness->members[id].replog == NULL) return false;
-    replog_status(harness->members[id].replog, &status);
+    struct replog_status status = replog_status(harness->members[id].replog);
     return status.raft.role == RAFT_LEADER;
 }
 

@@ -200,8 +200,7 @@ static void tear_down(void)
 
 static struct scrub_status status(void)
 {
-    struct scrub_status out;
-    scrub_status(scrub, &out);
+    struct scrub_status out = scrub_status(scrub);
     return out;
 }
 

@@ -113,7 +113,7 @@ static void test_one_barrier_for_many(void **state)
     for (int side = 0; side < 2; side++) {
         member_id id = side == 0 ? leader : follower;
         struct replog_status before, after;
-        replog_status(harness->members[id].replog, &before);
+        before = replog_status(harness->members[id].replog);
         uint64_t first = 0, last = 0;
         for (int i = 0; i < 500; i++) {
             last = harness_read(harness, id, 1);
@@ -121,7 +121,7 @@ static void test_one_barrier_for_many(void **state)
         }
         harness_stabilize(harness);
         for (uint64_t number = first; number <= last; number++) assert_saw(harness, number, 0);
-        replog_status(harness->members[id].replog, &after);
+        after = replog_status(harness->members[id].replog);
         assert_int_equal(after.reads - before.reads, 500);
         assert_int_equal(after.read_rounds - before.read_rounds, 1);
     }
@@ -136,7 +136,7 @@ static void test_later_reads_get_a_barrier_of_their_own(void **state)
     member_id leader = harness_elect(harness), follower = harness_follower(harness),
               other = requests_third(leader, follower);
     struct replog_status before, after;
-    replog_status(harness->members[follower].replog, &before);
+    before = replog_status(harness->members[follower].replog);
     uint64_t first = harness_read(harness, follower, 1);
     harness_flush(harness, follower);
     requests_deliver_first(harness, PEER_READ, follower, leader);
@@ -167,7 +167,7 @@ static void test_later_reads_get_a_barrier_of_their_own(void **state)
     assert_false(requests_done(harness, second));
     harness_stabilize(harness);
     assert_saw(harness, second, put);
-    replog_status(harness->members[follower].replog, &after);
+    after = replog_status(harness->members[follower].replog);
     assert_int_equal(after.read_rounds - before.read_rounds, 2);
     requests_end(harness);
 }

@@ -30,8 +30,7 @@ static void test_the_state_at_its_index(void **state)
     for (uint32_t key = 0; key < HARNESS_KEYS; key++) harness_put(harness, leader, key);
     harness_stabilize(harness);
     struct harness_member *member = &harness->members[leader];
-    struct replog_status at_begin;
-    replog_status(member->replog, &at_begin);
+    struct replog_status at_begin = replog_status(member->replog);
     store_revision revision = store_current_revision(kv_store(member->kv));
     assert_int_equal(harness_snapshot_begin(harness, leader), ERR_OK);
     assert_int_equal(harness_snapshot_begin(harness, leader), ERR_NOT_READY);
@@ -50,8 +49,7 @@ static void test_the_state_at_its_index(void **state)
     assert_int_equal(replog_load_finish(loaded), ERR_OK);
     struct raft_boot boot = {.term = 1};
     replog_boot(loaded, &boot);
-    struct replog_status status;
-    replog_status(loaded, &status);
+    struct replog_status status = replog_status(loaded);
     assert_int_equal(status.raft.applied, at_begin.raft.applied);
     assert_int_equal(store_current_revision(kv_store(loaded_kv)), revision);
     assert_true(status.apply_hash == at_begin.apply_hash);

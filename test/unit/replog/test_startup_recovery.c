@@ -204,8 +204,7 @@ static void load_replog(void)
 
 static struct replog_status status(void)
 {
-    struct replog_status out;
-    replog_status(m.replog, &out);
+    struct replog_status out = replog_status(m.replog);
     return out;
 }
 

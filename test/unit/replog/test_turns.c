@@ -11,8 +11,7 @@
 
 static struct raft_status status_of(const struct harness *harness, member_id id)
 {
-    struct replog_status status;
-    replog_status(harness->members[id].replog, &status);
+    struct replog_status status = replog_status(harness->members[id].replog);
     return status.raft;
 }
 

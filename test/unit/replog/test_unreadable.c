@@ -32,8 +32,7 @@ static void put(struct harness *harness, member_id id, const char *value)
 
 static struct replog_status status_of(const struct harness *harness, member_id id)
 {
-    struct replog_status status;
-    replog_status(harness->members[id].replog, &status);
+    struct replog_status status = replog_status(harness->members[id].replog);
     return status;
 }
 

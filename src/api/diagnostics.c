@@ -484,13 +484,13 @@ static void summarize_missing_voters(const struct cluster_state *cluster, unsign
         needs_all |= is_recovering(state);
         if (!state->is_reachable) buffer_append_format(&names, "%s%s", away++ > 0 ? ", " : "", member_label(state));
     }
-    buffer_append_byte(&names, '\0');
     if (away > 0 && (needs_all || missing >= away)) {
         format_into(out->sentence, sizeof out->sentence, "Writes are unavailable. The cluster is waiting for %s.",
-                    (char *)names.data);
+                    buffer_string(&names));
     } else if (away > 0) {
         format_into(out->sentence, sizeof out->sentence,
-                    "Writes are unavailable. The cluster is waiting for %u of these: %s.", missing, (char *)names.data);
+                    "Writes are unavailable. The cluster is waiting for %u of these: %s.", missing,
+                    buffer_string(&names));
     }
     buffer_free(&names);
 }

@@ -66,8 +66,7 @@ static enum api_wait finish_health(struct api_call *call, const struct kv_result
 {
     struct buffer reason = {0};
     if (result->error != ERR_OK) buffer_append_format(&reason, "RANGE ERROR:%s", error_text(result->error));
-    buffer_append_byte(&reason, 0);
-    reply_health(call, (const char *)reason.data);
+    reply_health(call, buffer_string(&reason));
     buffer_free(&reason);
     return API_DONE;
 }

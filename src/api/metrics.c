@@ -296,8 +296,7 @@ static void write_peers(struct buffer *out, const struct peer_stats *peers, uint
     for (uint32_t i = 0; i < count; i++) {
         struct buffer label = {0};
         buffer_append_format(&label, "To=\"%" PRIx64 "\",", peers[i].id);
-        buffer_append_byte(&label, 0);
-        histogram_rows(out, round_trips, (const char *)label.data, &peers[i].round_trips);
+        histogram_rows(out, round_trips, buffer_string(&label), &peers[i].round_trips);
         buffer_free(&label);
     }
     metric_header(out, reachable, "gauge", "1 while there is a connection to the peer.");

@@ -141,8 +141,7 @@ static enum api_wait reject_route(struct api_call *call, struct bytes path)
         buffer_append_string(allow, names[i]);
     }
     if (allow->size == 0) return api_fail(call, ERR_NO_ROUTE, NULL);
-    buffer_append_byte(allow, 0);
-    return api_fail_method(call, (const char *)allow->data);
+    return api_fail_method(call, buffer_string(allow));
 }
 
 /* Returns true if the origin matches the Host: "http://db:7777" matches "db:7777". The origin "null" matches no

@@ -70,6 +70,12 @@ void buffer_append(struct buffer *buffer, const void *data, size_t size)
     buffer->size += size;
 }
 
+void buffer_set(struct buffer *buffer, struct bytes bytes)
+{
+    buffer_clear(buffer);
+    buffer_append(buffer, bytes.data, bytes.size);
+}
+
 void buffer_append_string(struct buffer *buffer, const char *text)
 {
     buffer_append(buffer, text, strlen(text));

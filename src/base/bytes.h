@@ -98,6 +98,8 @@ void buffer_append_decimal(struct buffer *buffer, uint64_t number);
 void buffer_append_quoted(struct buffer *buffer, struct bytes bytes);
 /* Appends the bytes percent-encoded (RFC 3986 §2.1) for a URL path or query. Slashes aren't encoded. */
 void buffer_append_for_url(struct buffer *buffer, struct bytes bytes);
+/* Replaces the content with a copy of `bytes`, which must not point into the buffer. */
+void buffer_set(struct buffer *buffer, struct bytes bytes);
 /* Removes the first `size` bytes, moving the rest to the front. */
 void buffer_consume(struct buffer *buffer, size_t size);
 /* Returns the content as a NUL-terminated string, which is valid until the buffer changes. The size stays the same. */

@@ -225,8 +225,7 @@ bool credentials_find(const struct credentials_options *options, struct client_c
     bool same =
         kept.user.size == choice.user.size + 1 && memcmp(kept.user.data, choice.user.data, choice.user.size) == 0;
     if (!same) {
-        buffer_clear(&kept.user);
-        buffer_append(&kept.user, choice.user.data, choice.user.size);
+        buffer_set(&kept.user, choice.user);
         buffer_append_byte(&kept.user, '\0');
         buffer_clear(&kept.password);
     }

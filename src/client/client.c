@@ -279,8 +279,7 @@ static void fail_waiting_calls(struct client *client, const struct client_outcom
         call->error = outcome->error;
         call->status = outcome->status;
         call->last_endpoint = outcome->endpoint;
-        buffer_clear(&call->text);
-        buffer_append(&call->text, outcome->text.data, outcome->text.size);
+        buffer_set(&call->text, outcome->text);
     }
 }
 
@@ -410,8 +409,7 @@ static void record_attempt(struct client_call *call, enum error error, enum grpc
     if (error == ERR_WITNESS && call->error != ERR_NETWORK) return; /* another member's error is more informative */
     call->error = error;
     call->status = status;
-    buffer_clear(&call->text);
-    buffer_append(&call->text, text.data, text.size);
+    buffer_set(&call->text, text);
 }
 
 /* Returns the outcome of an attempt. For a plain request, `message` receives the error message. */

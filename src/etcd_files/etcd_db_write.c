@@ -153,8 +153,7 @@ static bool export_index_keys(struct etcd_db_writer *writer, const struct snapsh
         } else {
             version->key_bytes = (uint32_t)item.key.size;
             version->key_at = payload_at + (uint64_t)(item.key.data - chunk->payload.data);
-            buffer_clear(&writer->key);
-            buffer_append(&writer->key, item.key.data, item.key.size);
+            buffer_set(&writer->key, item.key);
             writer->last_key = version;
         }
         uint32_t checksum = crc32c(0, item.bytes.data, item.bytes.size);

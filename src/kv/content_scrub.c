@@ -59,7 +59,6 @@ enum error content_scrub_decode(struct content_scrub *scrub, struct bytes payloa
     if (version != CONTENT_SCRUB_VERSION) return ERR_BAD_VERSION;
     if (!scrub_limits_are_valid(&limits) || next_key.size > STORE_KEY_BYTES_MAX) return ERR_CORRUPT_FILE;
     scrub->limits = limits;
-    buffer_clear(&scrub->next_key);
-    buffer_append(&scrub->next_key, next_key.data, next_key.size);
+    buffer_set(&scrub->next_key, next_key);
     return ERR_OK;
 }

@@ -5,8 +5,7 @@
 
 static void users_set_text(struct buffer *text, struct bytes bytes)
 {
-    buffer_clear(text);
-    if (bytes.size > 0) buffer_append(text, bytes.data, bytes.size);
+    buffer_set(text, bytes);
 }
 
 /* ---- names ---- */

@@ -687,10 +687,7 @@ static bool publish_pem_file(const char *temporary, const char *path, bool repla
 
 static enum error write_pem_file(struct bytes pem, const char *path, mode_t mode, bool replace, char *text)
 {
-    struct buffer name = {0};
-    buffer_append_format(&name, "%s.XXXXXX", path);
-    buffer_append_byte(&name, '\0');
-    char *temporary = (char *)name.data;
+    char *temporary = mem_format("%s.XXXXXX", path);
     int failure = 0;
     int fd = mkostemp(temporary, O_CLOEXEC);
     if (fd < 0) {
@@ -702,7 +699,7 @@ static enum error write_pem_file(struct bytes pem, const char *path, mode_t mode
         if (failure != 0) unlink(temporary);
         if (failure == 0 && !fsync_pem_directory(path)) failure = errno;
     }
-    buffer_free(&name);
+    mem_free(temporary);
     if (failure == 0) return ERR_OK;
     if (failure == EEXIST)
         return certificate_error(text, ERR_EXISTS, "%s already exists, and was not overwritten", path);

@@ -360,8 +360,7 @@ static void session_call_message(void *user, struct bytes message)
 {
     struct blocking_call *call = user;
     call->has_message = true;
-    buffer_clear(&call->session->response);
-    buffer_append(&call->session->response, message.data, message.size);
+    buffer_set(&call->session->response, message);
 }
 
 static void session_call_closed(void *user, const struct client_outcome *outcome)
@@ -580,8 +579,7 @@ void *session_stream_poll(struct session_stream *stream)
     uint32_t size = reader_u32(&reader);
     struct bytes message = reader_bytes(&reader, size);
     CHECK(!reader.failed);
-    buffer_clear(&stream->taken);
-    buffer_append(&stream->taken, message.data, message.size);
+    buffer_set(&stream->taken, message);
     stream->waiting_at += 4 + size;
     if (reader_left(&reader) == 0) release_stream_queue(stream);
 

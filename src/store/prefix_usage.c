@@ -126,8 +126,7 @@ bool usage_scan_step(struct usage_scan *scan, const struct store *store)
         /* Charge for materializing the tombstone, which may just have copied the key. */
         if (store_record_is_tombstone(record)) work_add(2 * WORK_KEY_VISIT + key.size);
         if (work_done() >= work_end || !usage_count_key(scan, store, record, work_end)) {
-            buffer_clear(&scan->next);
-            buffer_append(&scan->next, key.data, key.size);
+            buffer_set(&scan->next, key);
             return false;
         }
         index_path_next(&path);

@@ -331,8 +331,7 @@ size_t store_cursor_next(const struct store *store, struct store_cursor *cursor,
         }
         if (count == max || keys_left == 0 || work_done() - begun > WORK_STEP_MAX) {
             struct bytes key = store_record_key(record);
-            buffer_clear(&cursor->next);
-            buffer_append(&cursor->next, key.data, key.size);
+            buffer_set(&cursor->next, key);
             return count;
         }
         keys_left--;

@@ -213,9 +213,8 @@ static void authenticate_finish(struct etcd_call *call, const struct kv_result *
         etcd_fail_with(call, GRPC_UNKNOWN, "auth: token signing attempted with verify-only key");
         return;
     }
-    buffer_append_byte(&token, 0);
     Etcdserverpb__AuthenticateResponse response = ETCDSERVERPB__AUTHENTICATE_RESPONSE__INIT;
-    response.token = (char *)token.data;
+    response.token = (char *)buffer_string(&token);
     etcd_append_header_now(call);
     protobuf_pack(&response.base, call->out);
     buffer_free(&token);

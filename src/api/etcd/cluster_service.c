@@ -13,8 +13,7 @@ static char **url_texts(struct etcd_call *call, const struct member_urls *urls, 
     for (uint32_t i = 0; i < urls->count; i++) {
         struct buffer text = {0};
         member_url_append(&urls->items[i], &text);
-        buffer_append_byte(&text, 0);
-        texts[i] = memcpy(arena_alloc(&call->arena, text.size), text.data, text.size);
+        texts[i] = arena_copy(&call->arena, text.data, text.size);
         buffer_free(&text);
     }
     *count = urls->count;

@@ -126,8 +126,7 @@ bool etcd_unpack(struct etcd_call *call, struct bytes message, void **out)
 
 void etcd_keep_message(struct etcd_call *call)
 {
-    buffer_clear(&call->message);
-    if (call->received.size > 0) buffer_append(&call->message, call->received.data, call->received.size);
+    buffer_set(&call->message, call->received);
 }
 
 enum api_wait etcd_begin_read(struct etcd_call *call)

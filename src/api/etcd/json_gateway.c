@@ -271,9 +271,8 @@ static void text_stream_read_request(struct etcd_text_stream *text, struct bytes
     if (body.size == 0 || transcode_from_json(text->method->request, body, &used, &message, &problem)) {
         etcd_stream_message(text->stream, buffer_bytes(&message));
     } else {
-        buffer_append_byte(&problem, 0);
         text->format = &etcd_json_object; /* no stream has started, so use the unary error format */
-        etcd_stream_finish(text->stream, GRPC_INVALID_ARGUMENT, (const char *)problem.data);
+        etcd_stream_finish(text->stream, GRPC_INVALID_ARGUMENT, buffer_string(&problem));
     }
     buffer_free(&message);
     buffer_free(&problem);

@@ -70,8 +70,7 @@ static void add_errors(struct etcd_call *call, Etcdserverpb__StatusResponse *res
         struct buffer text = {0};
         buffer_append_format(&text, "memberID:%" PRIu64 " alarm:%s", alarms.items[i].member,
                              alarms.items[i].type == ALARM_NO_SPACE ? "NOSPACE" : "CORRUPT");
-        buffer_append_byte(&text, 0);
-        response->errors[response->n_errors++] = memcpy(arena_alloc(&call->arena, text.size), text.data, text.size);
+        response->errors[response->n_errors++] = arena_copy(&call->arena, text.data, text.size);
         buffer_free(&text);
     }
 }

@@ -305,8 +305,7 @@ static void reject_size(struct range_call *call)
     struct buffer text = {0};
     buffer_append_format(&text, "grpc: trying to send message larger than max (%" PRIu64 " vs. %d)",
                          call->message_bytes, MESSAGE_BYTES_MAX);
-    buffer_append_byte(&text, 0);
-    range_call_finish(call, GRPC_RESOURCE_EXHAUSTED, (const char *)text.data);
+    range_call_finish(call, GRPC_RESOURCE_EXHAUSTED, buffer_string(&text));
     buffer_free(&text);
 }
 

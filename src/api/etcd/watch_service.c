@@ -192,10 +192,8 @@ static void watch_stream_reject(struct watch_stream *stream, int64_t id, bool cr
     struct buffer reason = {0};
     buffer_append_format(&reason, "rpc error: code = %s desc = %s", grpc_status_name(etcd_error_status(rejected)),
                          etcd_error_text(rejected));
-    buffer_append_byte(&reason, 0);
-    watch_stream_respond(
-        stream,
-        &(struct watch_reply){.id = id, .created = created, .canceled = true, .reason = (const char *)reason.data});
+    watch_stream_respond(stream, &(struct watch_reply){
+                                     .id = id, .created = created, .canceled = true, .reason = buffer_string(&reason)});
     buffer_free(&reason);
 }
 

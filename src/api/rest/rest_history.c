@@ -260,8 +260,7 @@ enum api_wait api_history(struct api_call *call, const struct http1_request *req
     bool good = read_listing(call, request->query, &listing, &why);
     buffer_free(&listing.key);
     if (!good) return api_fail(call, ERR_BAD_REQUEST, &why);
-    buffer_clear(&call->key);
-    buffer_append(&call->key, request->query.data, request->query.size);
+    buffer_set(&call->key, request->query);
     call->finish = finish_history;
     return API_READ;
 }

@@ -332,8 +332,7 @@ enum api_wait api_put(struct api_call *call, const struct http1_request *request
         call->finish = rest_finish_put;
         return API_PROPOSE;
     }
-    buffer_clear(&call->key);
-    buffer_append(&call->key, put.key.data, put.key.size);
+    buffer_set(&call->key, put.key);
     enum api_wait wait = rest_put_begin(call, put.value, ttl_s);
     entry_unref(put.command);
     return wait;

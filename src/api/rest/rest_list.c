@@ -119,8 +119,7 @@ static void stop_before(struct list_page *page, const struct list_query *list, s
        predecessor. */
     if (--stop->data[stop->size - 1] == UINT8_MAX) stop->size--;
     if (bytes_compare(page->last, buffer_bytes(stop)) <= 0) return;
-    buffer_clear(stop);
-    buffer_append(stop, page->last.data, page->last.size);
+    buffer_set(stop, page->last);
 }
 
 /* Appends items from [first, end) up to and including the first folder. Then advances `first` past the folder and
@@ -210,8 +209,7 @@ enum api_wait api_list(struct api_call *call, const struct http1_request *reques
         list_read_list(request->query, &list, &why) && rest_parse_read_point(call, request->query, &call->past, &why);
     list_free(&list);
     if (!good) return api_fail(call, ERR_BAD_REQUEST, &why);
-    buffer_clear(&call->key);
-    if (request->query.size > 0) buffer_append(&call->key, request->query.data, request->query.size);
+    buffer_set(&call->key, request->query);
     call->finish = finish_list;
     return rest_begin_read(call, request->query);
 }

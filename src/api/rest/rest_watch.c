@@ -231,8 +231,7 @@ static enum api_wait sse_await_barrier(struct api_call *call, const struct watch
     call->finish = sse_begin_after_barrier;
     call->flags = (request->is_prefix ? IS_PREFIX : 0) | (request->resumes ? RESUMES : 0);
     call->past.revision = request->from;
-    buffer_clear(&call->key);
-    if (request->key.size > 0) buffer_append(&call->key, request->key.data, request->key.size);
+    buffer_set(&call->key, buffer_bytes(&request->key));
     return API_READ;
 }
 

@@ -270,8 +270,7 @@ static void report_key_gap(struct snapshot_salvage *salvage, const struct snapsh
         buffer_append_byte(salvage->missing, '\n');
     }
     salvage->lost = false;
-    buffer_clear(&salvage->last_key);
-    buffer_append(&salvage->last_key, item->key.data, item->key.size);
+    buffer_set(&salvage->last_key, item->key);
 }
 
 static enum error salvage_keys(struct snapshot_salvage *salvage, struct bytes payload)

@@ -59,8 +59,7 @@ static void get_pages(struct call_run *run, const struct key_style *style, Etcds
         if (!more) break;
         if (request->revision == 0) request->revision = response->header->revision;
         struct bytes last = proto_bytes(response->kvs[response->n_kvs - 1]->key);
-        buffer_clear(&next);
-        buffer_append(&next, last.data, last.size);
+        buffer_set(&next, last);
         buffer_append_byte(&next, 0); /* the next possible key */
         request->key = proto_binary(buffer_bytes(&next));
     }

@@ -781,11 +781,10 @@ void membership_log_bootstrap_status(struct membership *membership, time_ns now)
     bool lost = membership->state->bootstrap_nonce == 0;
     struct buffer missing = {0};
     bootstrap_append_missing(&membership->others, &membership->members, membership->state, &missing);
-    buffer_append_byte(&missing, 0);
     logger_line(membership->ports->logger, lost ? LOGGER_LEVEL_WARN : LOGGER_LEVEL_INFO,
                 lost ? "the Raft state was lost; waiting for a majority of the other members to be in a cluster"
                      : "waiting for the other initial members to bootstrap the cluster",
-                "missing=\"%s\"", (const char *)missing.data);
+                "missing=\"%s\"", buffer_string(&missing));
     buffer_free(&missing);
 }
 
@@ -810,10 +809,9 @@ void membership_log_recovery_status(struct membership *membership, const struct 
     struct buffer awaited = {0};
     append_awaited_members(replog, &awaited);
     if (awaited.size > 0) {
-        buffer_append_byte(&awaited, 0);
         logger_warn(membership->ports->logger,
                     "this member lost its data and can't vote; waiting for a response from every other member",
-                    "missing=\"%s\"", (const char *)awaited.data);
+                    "missing=\"%s\"", buffer_string(&awaited));
     } else {
         /* A leader that depends on this member's acknowledgments doesn't last, so there may be several in the
            meantime. */

@@ -102,8 +102,7 @@ enum error slot_save_run(const struct slot_save *save, struct disk *disk)
     const char *path = save->path;
     if (save->create) {
         buffer_append_format(&temporary, "%s.tmp", save->path);
-        buffer_append_byte(&temporary, 0);
-        path = (const char *)temporary.data;
+        path = buffer_string(&temporary);
     }
     struct disk_file *file;
     enum error error = disk_open(disk, path, DISK_WRITE | (save->create ? DISK_CREATE : 0), &file);

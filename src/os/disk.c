@@ -525,9 +525,8 @@ static enum error posix_rename(struct disk *disk, const char *from, const char *
     if (rename(from, to) == 0) return ERR_OK;
     int number = errno;
     char cause[128];
-    snprintf(disk->error_text, sizeof disk->error_text, "rename %s to %s: %s", from, to,
-             strerror_r(number, cause, sizeof cause));
-    return error_of_path(number);
+    return error_format(disk->error_text, error_of_path(number), "rename %s to %s: %s", from, to,
+                        strerror_r(number, cause, sizeof cause));
 }
 
 static enum error posix_remove(struct disk *disk, const char *path)
@@ -639,9 +638,8 @@ static enum error open_lock(struct disk *disk, const char *path, int *out)
         return ERR_OK;
     }
     if (fd >= 0) close(fd);
-    snprintf(disk->error_text, sizeof disk->error_text,
-             "lock %s: it is a symbolic link or not a regular file; remove it", path);
-    return ERR_EXISTS;
+    return error_format(disk->error_text, ERR_EXISTS, "lock %s: it is a symbolic link or not a regular file; remove it",
+                        path);
 }
 
 /* Binds an abstract Unix socket named after the file's inode, which acts as a lock within this network namespace.

@@ -416,8 +416,7 @@ static int listen_on(const struct sockaddr_storage *address)
 static enum error listen_failed(const char *host, uint16_t port, const char *cause, enum error error,
                                 char text[static ERROR_TEXT_BYTES])
 {
-    snprintf(text, ERROR_TEXT_BYTES, "listen on %s port %u: %s", host, port, cause);
-    return error;
+    return error_format(text, error, "listen on %s port %u: %s", host, port, cause);
 }
 
 enum error listener_open(struct listeners *all, const char *host, uint16_t port, uint32_t reserved_fds,

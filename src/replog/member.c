@@ -657,10 +657,7 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
     } else {
         member_start_replog(member);
     }
-    if (member->failed) {
-        snprintf(text, ERROR_TEXT_BYTES, "%s", member->failed_text);
-        return ERR_CORRUPT_FILE;
-    }
+    if (member->failed) return error_format(text, ERR_CORRUPT_FILE, "%s", member->failed_text);
     member->started = true;
     return ERR_OK;
 }

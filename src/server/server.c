@@ -580,10 +580,7 @@ enum error server_start(struct server *server, char text[static ERROR_TEXT_BYTES
         net = server->client_ports.net;
         error = connections_start(server->clients);
     }
-    if (error != ERR_OK) {
-        snprintf(text, ERROR_TEXT_BYTES, "%s", net->error_text);
-        return error;
-    }
+    if (error != ERR_OK) return error_format(text, error, "%s", net->error_text);
     server->phase = SERVER_RUNNING;
     loop_set_timer(server->ports.loop, now_of(server));
     return ERR_OK;

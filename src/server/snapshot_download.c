@@ -55,8 +55,8 @@ static void download_free(struct snapshot_download *download)
 
 static enum error download_report_corruption(struct snapshot_download *download, const char *what)
 {
-    disk_text_format(download->outcome.text, "%s: offset %" PRIu64 ": %s", download->path, download->file_offset, what);
-    return ERR_CORRUPT_FILE;
+    return error_format(download->outcome.text, ERR_CORRUPT_FILE, "%s: offset %" PRIu64 ": %s", download->path,
+                        download->file_offset, what);
 }
 
 /* Sets the total size of a native download, given that `bytes` remain to be copied. */

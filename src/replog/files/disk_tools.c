@@ -72,9 +72,9 @@ enum error disk_check_free_space(struct disk *disk, const char *directory, uint6
     uint64_t free_bytes;
     enum error error = disk_free_space(disk, directory, &free_bytes);
     if (error != ERR_OK || free_bytes >= bytes) return error;
-    disk_text_format(disk->error_text, "%s: %" PRIu64 " bytes are needed for %s, but only %" PRIu64 " are free",
-                     directory, bytes, what_for, free_bytes);
-    return ERR_NO_SPACE;
+    return error_format(disk->error_text, ERR_NO_SPACE,
+                        "%s: %" PRIu64 " bytes are needed for %s, but only %" PRIu64 " are free", directory, bytes,
+                        what_for, free_bytes);
 }
 
 enum error disk_read_file(struct disk *disk, const char *path, uint64_t offset, void *data, size_t size, size_t *got)
@@ -166,10 +166,9 @@ static enum error find_quarantine_name(struct disk *disk, const char *path, cons
         mem_free(candidate);
         if (error != ERR_OK) return error;
     }
-    disk_text_format(disk->error_text,
-                     "cannot quarantine %s: %u files with the suffix .%s-N already exist; remove some", path,
-                     QUARANTINED_FILES_MAX, what);
-    return ERR_EXISTS;
+    return error_format(disk->error_text, ERR_EXISTS,
+                        "cannot quarantine %s: %u files with the suffix .%s-N already exist; remove some", path,
+                        QUARANTINED_FILES_MAX, what);
 }
 
 enum error disk_quarantine(struct disk *disk, const char *path, const char *what, char **new_path)

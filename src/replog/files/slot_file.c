@@ -47,14 +47,14 @@ enum error slot_file_load(struct slot_file *file, struct disk *disk, uint8_t *da
     char corruption[256] = "";
     error = slot_choose(file->magic, file->version, *content, &chosen, corruption);
     if (error == ERR_NO_FILE) {
-        disk_text_format(text, "%s: the file contains only zeros (%zu bytes), but should contain a saved record",
-                         file->path, got);
-        return ERR_CORRUPT_FILE;
+        return error_format(text, ERR_CORRUPT_FILE,
+                            "%s: the file contains only zeros (%zu bytes), but should contain a saved record",
+                            file->path, got);
     }
     if (error != ERR_OK) {
-        disk_text_format(text, "%s: %s%s%.200s", file->path, corruption[0] != 0 ? corruption : error_text(error),
-                         unreadable.bytes > 0 ? "; " : "", unreadable.text);
-        return error;
+        return error_format(text, error, "%s: %s%s%.200s", file->path,
+                            corruption[0] != 0 ? corruption : error_text(error), unreadable.bytes > 0 ? "; " : "",
+                            unreadable.text);
     }
     file->generation = chosen.generation;
     unsigned newest = (size_t)(chosen.payload.data - data) >= SLOT_BYTES ? 1 : 0;

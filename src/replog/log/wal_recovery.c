@@ -86,8 +86,7 @@ enum error wal_load_identity(struct wal *wal, struct raft_state *out, char text[
     *out = metadata->identity;
     mem_free(metadata);
     if (error != ERR_OK || out->member != 0) return error;
-    disk_text_format(text, "%s: the member's identity is missing", wal->metadata_file.path);
-    return ERR_CORRUPT_FILE;
+    return error_format(text, ERR_CORRUPT_FILE, "%s: the member's identity is missing", wal->metadata_file.path);
 }
 
 static enum error load_wal_metadata(struct wal_recovery *recovery, uint64_t log_id)
@@ -673,10 +672,9 @@ static enum error recover_segments(struct wal_recovery *recovery, struct wal_sca
     if (recovery->duplicate.number != 0) {
         char name[WAL_SEGMENT_NAME_BYTES];
         wal_segment_name(recovery->duplicate, name);
-        disk_text_format(recovery->text,
-                         "%s/%s: another file has the same segment number; move the duplicate out of this directory",
-                         wal->config.directory, name);
-        return ERR_IO;
+        return error_format(recovery->text, ERR_IO,
+                            "%s/%s: another file has the same segment number; move the duplicate out of this directory",
+                            wal->config.directory, name);
     }
     error = load_wal_metadata(recovery, wal->log_id);
     if (error == ERR_OK) error = scan_files(recovery);

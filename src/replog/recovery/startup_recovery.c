@@ -48,8 +48,7 @@ static enum error find_data_file(const struct startup *startup, char **out, char
         if (search.found != NULL) *out = path_join(directories[i], search.found);
         mem_free(search.found);
         if (error != ERR_OK && error != ERR_NO_FILE) {
-            snprintf(text, ERROR_TEXT_BYTES, "%s", startup->ports->disk->error_text);
-            return error;
+            return error_format(text, error, "%s", startup->ports->disk->error_text);
         }
     }
     return ERR_OK;
@@ -237,18 +236,17 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     if (loaded == ERR_NO_FILE || loaded == ERR_CORRUPT_FILE) error = rebuild_raft_state(startup, loaded, state, text);
     if (error != ERR_OK) return error;
     if (state->removed) {
-        snprintf(text, ERROR_TEXT_BYTES,
-                 "%s shows that this node was removed from its cluster. To add it again as a new member, move its data "
-                 "directory away and start it with the flags that `coracle member add` prints",
-                 config->raft_state_file);
-        return ERR_REMOVED;
+        return error_format(
+            text, ERR_REMOVED,
+            "%s shows that this node was removed from its cluster. To add it again as a new member, move its data "
+            "directory away and start it with the flags that `coracle member add` prints",
+            config->raft_state_file);
     }
     if (strcmp(state->node_id, config->node_id) != 0) {
         if (!is_renamed(startup, state)) {
-            snprintf(text, ERROR_TEXT_BYTES,
-                     "%s belongs to node \"%.100s\", not to \"%.100s\": check node_id and the paths",
-                     config->raft_state_file, state->node_id, config->node_id);
-            return ERR_CONFIG;
+            return error_format(text, ERR_CONFIG,
+                                "%s belongs to node \"%.100s\", not to \"%.100s\": check node_id and the paths",
+                                config->raft_state_file, state->node_id, config->node_id);
         }
         logger_info(startup->ports->logger, "this node was renamed", "before=%s", state->node_id);
         snprintf(state->node_id, sizeof state->node_id, "%s", config->node_id);
@@ -257,28 +255,28 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     bool named_alone = config->members.count == 1 && !config->members.joins;
     if (state->cluster_id == 0 && named_alone && state->member != name_hash(state->node_id)) {
         /* Only a joining node has a random ID. Its files don't record which members it contacted. */
-        snprintf(text, ERROR_TEXT_BYTES,
-                 "%s shows that this node was stopped before it finished joining its cluster. To continue, start it "
-                 "with --join=HOST:PORT of a member again. To run it as a single node, use an empty directory",
-                 config->raft_state_file);
-        return ERR_CONFIG;
+        return error_format(
+            text, ERR_CONFIG,
+            "%s shows that this node was stopped before it finished joining its cluster. To continue, start it "
+            "with --join=HOST:PORT of a member again. To run it as a single node, use an empty directory",
+            config->raft_state_file);
     }
     if (state->cluster_id == 0 && named_alone) {
-        snprintf(text, ERROR_TEXT_BYTES,
-                 "%s shows that this node hasn't finished bootstrapping a cluster with other nodes: list them in the "
-                 "configuration, or use an empty directory to run it as a single node",
-                 config->raft_state_file);
-        return ERR_CONFIG;
+        return error_format(
+            text, ERR_CONFIG,
+            "%s shows that this node hasn't finished bootstrapping a cluster with other nodes: list them in the "
+            "configuration, or use an empty directory to run it as a single node",
+            config->raft_state_file);
     }
     bool bootstrapped_alone = state->cluster_id != 0 && state->members.count == 1 && state->members.index == 0;
     if (bootstrapped_alone && config->names_initial_members && config->members.count > 1 &&
         !config->force_new_cluster) {
-        snprintf(text, ERROR_TEXT_BYTES,
-                 "%s shows that this node is a single-node cluster, but the configuration lists %u members. To add the "
-                 "others, start this node without that list, and start them with the flags that `coracle member add` "
-                 "prints. If the data was restored or imported, repeat that with this configuration",
-                 config->raft_state_file, config->members.count);
-        return ERR_CONFIG;
+        return error_format(
+            text, ERR_CONFIG,
+            "%s shows that this node is a single-node cluster, but the configuration lists %u members. To add the "
+            "others, start this node without that list, and start them with the flags that `coracle member add` "
+            "prints. If the data was restored or imported, repeat that with this configuration",
+            config->raft_state_file, config->members.count);
     }
     /* Check this before writing anything, so that the release that the error message recommends can still use the
        files. */
@@ -392,18 +390,17 @@ static enum error enter_recovery_if_needed(const struct startup *startup, struct
     bool corrupt = scan->outcome == WAL_UNCERTAIN, shorter = lost_with_snapshot(startup, state, scan);
     if (!corrupt && !shorter && !state->recovering) return ERR_OK;
     if (is_sole_voter(startup, state) && !corrupt) {
-        snprintf(text, ERROR_TEXT_BYTES,
-                 "%s shows that this member must catch up, but there is no other voter: to continue with the existing "
-                 "data, start it with --force-start",
-                 startup->config->raft_state_file);
-        return ERR_CORRUPT_FILE;
+        return error_format(
+            text, ERR_CORRUPT_FILE,
+            "%s shows that this member must catch up, but there is no other voter: to continue with the existing "
+            "data, start it with --force-start",
+            startup->config->raft_state_file);
     }
     if (is_sole_voter(startup, state)) {
-        snprintf(text, ERROR_TEXT_BYTES,
-                 "the WAL is corrupt (%s): entry %" PRIu64
-                 " can't be read, and there is no other member to recover it from",
-                 scan->corruption, scan->last_index + 1);
-        return ERR_CORRUPT_FILE;
+        return error_format(text, ERR_CORRUPT_FILE,
+                            "the WAL is corrupt (%s): entry %" PRIu64
+                            " can't be read, and there is no other member to recover it from",
+                            scan->corruption, scan->last_index + 1);
     }
     if (startup->config->force_start) {
         logger_warn(logger, "forced start: voting although log entries are missing; acknowledged writes may be lost",

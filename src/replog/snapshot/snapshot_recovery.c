@@ -63,15 +63,13 @@ static enum error load_chunks(struct replog *replog, struct snapshot_reader *rea
             error = replog_load_begin(replog, header);
         }
         if (error != ERR_OK) {
-            disk_text_format(text, "%s: offset %" PRIu64 ": cannot load the chunk: %s", path, chunk.offset,
-                             error_text(error));
-            return error;
+            return error_format(text, error, "%s: offset %" PRIu64 ": cannot load the chunk: %s", path, chunk.offset,
+                                error_text(error));
         }
     }
     if (error == ERR_NOT_READY) return ERR_OK;
-    disk_text_format(text, "%s: offset %" PRIu64 ": %s", path, snapshot_reader_offset(reader),
-                     snapshot_reader_corruption(reader));
-    return error;
+    return error_format(text, error, "%s: offset %" PRIu64 ": %s", path, snapshot_reader_offset(reader),
+                        snapshot_reader_corruption(reader));
 }
 
 /* Loads one file into the replog. If this fails, the replog is unchanged. */

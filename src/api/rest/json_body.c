@@ -7,6 +7,15 @@
 #include "base/work.h"
 #include "codec/base64.h"
 
+enum error rest_reject(struct buffer *why, enum error error, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    buffer_append_vformat(why, format, arguments);
+    va_end(arguments);
+    return error;
+}
+
 enum error rest_body_parse(struct bytes text, struct arena *arena, json_t **out, struct buffer *why)
 {
     struct buffer problem = {0};
@@ -39,8 +48,7 @@ enum error rest_body_check_names(json_t *object, const char *const *names, struc
 
 enum error rest_body_reject(const char *name, const char *what, struct buffer *why)
 {
-    buffer_append_format(why, "\"%s\" must be %s", name, what);
-    return ERR_BAD_REQUEST;
+    return rest_reject(why, ERR_BAD_REQUEST, "\"%s\" must be %s", name, what);
 }
 
 enum error rest_body_number(const json_t *value, const char *name, int64_t *out, struct buffer *why)
@@ -85,37 +93,33 @@ static enum error decoded_field_size(const struct rest_fields *fields, enum rest
 {
     struct bytes text = fields->texts[plain], base64 = fields->texts[plain + 1];
     if (text.data != NULL && base64.data != NULL) {
-        buffer_append_format(why, "\"%s\" and \"%s\" are mutually exclusive", rest_field_names[plain],
-                             rest_field_names[plain + 1]);
-        return ERR_BAD_REQUEST;
+        return rest_reject(why, ERR_BAD_REQUEST, "\"%s\" and \"%s\" are mutually exclusive", rest_field_names[plain],
+                           rest_field_names[plain + 1]);
     }
     *size = text.size;
     if (text.data != NULL) return ERR_OK;
     if (base64.data == NULL) return ERR_EMPTY_KEY;
     *size = base64_decoded_bytes(base64);
     if (*size != SIZE_MAX) return ERR_OK;
-    buffer_append_format(why, "\"%s\" is not base64: its length must be a multiple of 4", rest_field_names[plain + 1]);
-    return ERR_BAD_REQUEST;
+    return rest_reject(why, ERR_BAD_REQUEST, "\"%s\" is not base64: its length must be a multiple of 4",
+                       rest_field_names[plain + 1]);
 }
 
 enum error rest_key_bytes(const struct rest_fields *fields, size_t *size, struct buffer *why)
 {
     enum error error = decoded_field_size(fields, REST_K, size, why);
     if (error == ERR_EMPTY_KEY || (error == ERR_OK && *size == 0)) {
-        buffer_append_string(why, "the key is missing or empty: set \"k\" to a string");
-        return ERR_EMPTY_KEY;
+        return rest_reject(why, ERR_EMPTY_KEY, "the key is missing or empty: set \"k\" to a string");
     }
     if (error != ERR_OK || *size <= STORE_KEY_BYTES_MAX) return error;
-    buffer_append_format(why, "the key has %zu bytes; the limit is %u", *size, STORE_KEY_BYTES_MAX);
-    return ERR_KEY_TOO_LARGE;
+    return rest_reject(why, ERR_KEY_TOO_LARGE, "the key has %zu bytes; the limit is %u", *size, STORE_KEY_BYTES_MAX);
 }
 
 enum error rest_value_bytes(const struct api *api, const struct rest_fields *fields, size_t *size, struct buffer *why)
 {
     enum error error = decoded_field_size(fields, REST_V, size, why);
     if (error == ERR_EMPTY_KEY) {
-        buffer_append_string(why, "the value is missing: set \"v\" to a string (it may be empty)");
-        return ERR_BAD_REQUEST;
+        return rest_reject(why, ERR_BAD_REQUEST, "the value is missing: set \"v\" to a string (it may be empty)");
     }
     return error == ERR_OK ? rest_check_value(api, *size, why) : error;
 }
@@ -128,9 +132,8 @@ enum error rest_field_fill(const struct rest_fields *fields, enum rest_field pla
         return ERR_OK;
     }
     if (base64_decode(fields->texts[plain + 1], to)) return ERR_OK;
-    buffer_append_format(why, "\"%s\" is not base64 (RFC 4648, standard alphabet, padded)",
-                         rest_field_names[plain + 1]);
-    return ERR_BAD_REQUEST;
+    return rest_reject(why, ERR_BAD_REQUEST, "\"%s\" is not base64 (RFC 4648, standard alphabet, padded)",
+                       rest_field_names[plain + 1]);
 }
 
 enum error rest_check_value(const struct api *api, size_t size, struct buffer *why)
@@ -138,8 +141,8 @@ enum error rest_check_value(const struct api *api, size_t size, struct buffer *w
     uint64_t max = ENTRY_PAYLOAD_BYTES_MAX - COMMAND_HEADER_BYTES - STORE_KEY_BYTES_MAX;
     if (api->host->value_bytes_max < max) max = api->host->value_bytes_max;
     if (size <= max) return ERR_OK;
-    buffer_append_format(why, "the value has %zu bytes; the limit is %" PRIu64 " (max-request-bytes)", size, max);
-    return ERR_TOO_LARGE;
+    return rest_reject(why, ERR_TOO_LARGE, "the value has %zu bytes; the limit is %" PRIu64 " (max-request-bytes)",
+                       size, max);
 }
 
 /* ---- writing ---- */

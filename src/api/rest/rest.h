@@ -92,6 +92,9 @@ void rest_write_record(const struct store_record *record, bool without_value, st
 enum error rest_body_parse(struct bytes text, struct arena *arena, json_t **out, struct buffer *why);
 /* Returns ERR_BAD_REQUEST if the object has a field that isn't in the NULL-terminated list `names`. */
 enum error rest_body_check_names(json_t *object, const char *const *names, struct buffer *why);
+/* Appends a message to `why`, and returns `error`. */
+enum error rest_reject(struct buffer *why, enum error error, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
 /* Reports that the field `name` must be `what`. Returns ERR_BAD_REQUEST. */
 enum error rest_body_reject(const char *name, const char *what, struct buffer *why);
 /* Reads a nonnegative integer; 7.0 is accepted as 7. Error: ERR_BAD_REQUEST. */

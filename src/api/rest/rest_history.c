@@ -68,29 +68,26 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
     /* A clock that was set back may still be behind. A slightly later time may then really be in the past, so allow
        less slack. */
     if (second > now + (timeline.went_back ? 1 : REVISION_TIMES_SLACK_S)) {
-        buffer_append_format(why,
-                             "this time is in the future; the node's clock says %s, which may be wrong. " BY_REVISION,
-                             calendar_format(now, text));
-        return ERR_FUTURE_REVISION;
+        return rest_reject(why, ERR_FUTURE_REVISION,
+                           "this time is in the future; the node's clock says %s, which may be wrong. " BY_REVISION,
+                           calendar_format(now, text));
     }
 
     struct revision_range range = timeline_revisions_at(&timeline, second);
     if (range.first != range.last && range.last >= timeline.compacted) {
-        buffer_append_format(why,
-                             "this time is ambiguous, because a leader's clock was behind or ahead of this node's: it "
-                             "may mean any revision from %" PRId64 " to %" PRId64 ". " BY_REVISION,
-                             range.first > timeline.compacted ? range.first : timeline.compacted, range.last);
-        return ERR_FUTURE_REVISION;
+        return rest_reject(why, ERR_FUTURE_REVISION,
+                           "this time is ambiguous, because a leader's clock was behind or ahead of this node's: it "
+                           "may mean any revision from %" PRId64 " to %" PRId64 ". " BY_REVISION,
+                           range.first > timeline.compacted ? range.first : timeline.compacted, range.last);
     }
     if (reach == REVISION_TIMES_UNKNOWN) {
-        buffer_append_string(why, "the cluster has not recorded any timestamps yet: recording starts with the first "
-                                  "change after a restore, an upgrade, or a clock correction. " BY_REVISION);
-        return ERR_COMPACTED;
+        return rest_reject(why, ERR_COMPACTED,
+                           "the cluster has not recorded any timestamps yet: recording starts with the first "
+                           "change after a restore, an upgrade, or a clock correction. " BY_REVISION);
     }
     if (second < reach) {
-        buffer_append_format(why, "the history reaches back only to %s. " RETENTION_ADVICE,
-                             calendar_format(reach, text));
-        return ERR_COMPACTED;
+        return rest_reject(why, ERR_COMPACTED, "the history reaches back only to %s. " RETENTION_ADVICE,
+                           calendar_format(reach, text));
     }
 
     /* Release 0.4 didn't record clock steps. After its clock had jumped forward, all later changes got that
@@ -98,10 +95,10 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
     *out = range.first;
     int64_t next = *out < timeline.current ? timeline_second_of(&timeline, *out + 1) : now;
     if (next <= now + REVISION_TIMES_SLACK_S || next == REVISION_TIMES_UNKNOWN) return ERR_OK;
-    buffer_append_format(
-        why, "the times after revision %" PRId64 " are unknown, because a leader's clock said %s. " BY_REVISION, *out,
-        calendar_format(next, text));
-    return ERR_FUTURE_REVISION;
+    return rest_reject(why, ERR_FUTURE_REVISION,
+                       "the times after revision %" PRId64
+                       " are unknown, because a leader's clock said %s. " BY_REVISION,
+                       *out, calendar_format(next, text));
 }
 
 enum error rest_resolve_read_point(const struct api *api, const struct api_read_point *past, store_revision *out,

@@ -233,8 +233,7 @@ enum api_wait api_delete_prefix(struct api_call *call, const struct http1_reques
         !rest_read_text(request->query, "prefix", &prefix, &why)) {
         error = ERR_BAD_REQUEST;
     } else if (rest_has_condition(&call->condition)) {
-        buffer_append_string(&why, "If-Match and If-None-Match apply to a single key, not to a prefix");
-        error = ERR_BAD_REQUEST;
+        error = rest_reject(&why, ERR_BAD_REQUEST, "If-Match and If-None-Match apply to a single key, not to a prefix");
     } else if (prefix.size == 0) {
         /* Otherwise, a script with an empty variable would delete everything. */
         buffer_append_string(&why, "\"prefix\" is missing or empty; `coracle del \"\" --prefix` deletes all keys");

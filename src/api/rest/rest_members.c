@@ -113,12 +113,11 @@ static enum error members_read_change(const struct api *api, struct bytes text, 
     if (old != NULL) change->member.replaces = old->id;
     if (old != NULL && change->member.peer_urls.count == 0) change->member.peer_urls = old->peer_urls;
     if (error == ERR_OK && change->member.peer_urls.count == 0) {
-        buffer_append_string(why, "\"peer_urls\" is missing: the URLs where other members can reach this one");
-        error = ERR_BAD_REQUEST;
+        error = rest_reject(why, ERR_BAD_REQUEST,
+                            "\"peer_urls\" is missing: the URLs where other members can reach this one");
     }
     if (error == ERR_OK && learner && change->member.witness) {
-        buffer_append_string(why, "a witness can't be a learner, because its only purpose is to vote");
-        error = ERR_BAD_REQUEST;
+        error = rest_reject(why, ERR_BAD_REQUEST, "a witness can't be a learner, because its only purpose is to vote");
     }
     change->member.role = learner ? MEMBER_LEARNER : MEMBER_JOINING;
     change->member.join_token_expiry_s = (uint64_t)join_token_expiry_s;

@@ -25,12 +25,6 @@ struct txn_parser {
     struct buffer *why;
 };
 
-static enum error reject_txn_body(struct txn_parser *reading, const char *text)
-{
-    buffer_append_string(reading->why, text);
-    return ERR_BAD_REQUEST;
-}
-
 static enum error rest_txn_read_text(struct txn_parser *reading, const struct rest_item *item, enum rest_field plain,
                                      struct bytes *out)
 {
@@ -56,8 +50,8 @@ static enum error rest_txn_read_compare(struct txn_parser *reading, const struct
     enum error error = rest_txn_read_text(reading, item, REST_K, &compare->key);
     if (error != ERR_OK) return error;
     if (item->op.data != NULL || has_value(item) == item->has_revision) {
-        return reject_txn_body(reading,
-                               "a condition needs a key, and either a \"revision\" or a value to compare with");
+        return rest_reject(reading->why, ERR_BAD_REQUEST,
+                           "a condition needs a key, and either a \"revision\" or a value to compare with");
     }
     if (item->has_revision) {
         compare->number = item->revision;
@@ -76,8 +70,8 @@ static enum error rest_txn_read_op(struct txn_parser *reading, const struct rest
     if (error == ERR_OK && puts) error = rest_txn_read_text(reading, item, REST_V, &value);
     if (error != ERR_OK) return error;
     if (item->has_revision || has_value(item) != puts) {
-        return reject_txn_body(reading,
-                               "an operation needs a key; a put also needs a value, and no other fields are allowed");
+        return rest_reject(reading->why, ERR_BAD_REQUEST,
+                           "an operation needs a key; a put also needs a value, and no other fields are allowed");
     }
     if (puts) {
         *op = (struct txn_op){.kind = TXN_PUT, .put = {.key = key, .value = value}};
@@ -86,7 +80,7 @@ static enum error rest_txn_read_op(struct txn_parser *reading, const struct rest
     } else if (bytes_equal(item->op, bytes_of_string("get"))) {
         *op = (struct txn_op){.kind = TXN_RANGE, .range = {.key = key}};
     } else {
-        return reject_txn_body(reading, "\"op\" must be \"put\", \"delete\" or \"get\"");
+        return rest_reject(reading->why, ERR_BAD_REQUEST, "\"op\" must be \"put\", \"delete\" or \"get\"");
     }
     return ERR_OK;
 }
@@ -110,8 +104,7 @@ static enum error rest_txn_read_list(struct txn_parser *reading, const json_t *b
     if (!json_is_array(array)) return rest_body_reject(name, what, reading->why);
     uint32_t max = reading->api->host->txn_ops_max;
     if (json_array_size(array) > max) {
-        buffer_append_format(reading->why, "\"%s\" has more than %u items (max-txn-ops)", name, max);
-        return ERR_BAD_REQUEST;
+        return rest_reject(reading->why, ERR_BAD_REQUEST, "\"%s\" has more than %u items (max-txn-ops)", name, max);
     }
 
     list->count = (uint32_t)json_array_size(array);
@@ -146,10 +139,9 @@ static enum error rest_txn_read_txn(struct txn_parser *reading, struct bytes tex
                         .failure = failure.items,
                         .failure_count = failure.count};
     if (etcd_txn_keys(txn, &reading->arena) != ETCD_TXN_KEYS_DISTINCT)
-        return reject_txn_body(reading, "the transaction changes the same key twice");
+        return rest_reject(reading->why, ERR_BAD_REQUEST, "the transaction changes the same key twice");
     if (api_txn_exceeds_limits(reading->api, reading->caller, txn)) {
-        buffer_append_string(reading->why, "the response would exceed 16 MiB");
-        return ERR_TOO_LARGE;
+        return rest_reject(reading->why, ERR_TOO_LARGE, "the response would exceed 16 MiB");
     }
     struct command command = {COMMAND_TXN, .txn = *txn};
     return command_bytes(&command) > api_command_bytes_max(reading->api->host) ? ERR_TOO_LARGE : ERR_OK;

@@ -67,6 +67,8 @@ bool api_watch_ask_to_reconnect(const struct api_call *call, const struct http1_
 void api_reply_head(const struct api_call *call, const struct http_response *response);
 /* Appends a complete response, and sets `closes` and `body_bytes` in its header. Returns API_DONE. */
 enum api_wait api_reply(const struct api_call *call, const struct http_response *response, struct bytes body);
+/* Like api_reply, but frees `body`. */
+enum api_wait api_reply_buffer(const struct api_call *call, const struct http_response *response, struct buffer *body);
 /* Responds with a JSON value and a trailing newline, for terminals. Frees `body`, and returns API_DONE. */
 enum api_wait api_reply_json(const struct api_call *call, struct buffer *body);
 

@@ -29,9 +29,7 @@ static enum api_wait reply_health(const struct api_call *call, const char *reaso
     json_append_format(&body, "{'health':%s,'reason':%s}\n", healthy ? "true" : "false", reason);
     struct http_response response = {
         .status = healthy ? 200 : 503, .content_type = API_JSON, .retry_after_s = healthy ? 0 : 1};
-    api_reply(call, &response, buffer_bytes(&body));
-    buffer_free(&body);
-    return API_DONE;
+    return api_reply_buffer(call, &response, &body);
 }
 
 const struct replog_status *api_log(const struct api *api)
@@ -156,9 +154,7 @@ static enum api_wait reply_checks(const struct api_call *call, enum error read)
     }
     struct http_response response = {
         .status = passed ? 200 : 503, .content_type = API_TEXT, .no_sniff = true, .retry_after_s = passed ? 0 : 1};
-    api_reply(call, &response, buffer_bytes(&body));
-    buffer_free(&body);
-    return API_DONE;
+    return api_reply_buffer(call, &response, &body);
 }
 
 /* Returns the checks that `name`, the path below the root, and ?exclude= select. If it names an unknown check, returns

@@ -566,7 +566,5 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
     write_calls(&body, api->host->calls);
     write_process(&body, api->host);
     work_add(body.size * WORK_JSON_BYTE);
-    api_reply(call, &(struct http_response){.status = 200, .content_type = METRICS_TEXT}, buffer_bytes(&body));
-    buffer_free(&body);
-    return API_DONE;
+    return api_reply_buffer(call, &(struct http_response){.status = 200, .content_type = METRICS_TEXT}, &body);
 }

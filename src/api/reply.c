@@ -24,12 +24,17 @@ enum api_wait api_reply(const struct api_call *call, const struct http_response 
     return API_DONE;
 }
 
+enum api_wait api_reply_buffer(const struct api_call *call, const struct http_response *response, struct buffer *body)
+{
+    api_reply(call, response, buffer_bytes(body));
+    buffer_free(body);
+    return API_DONE;
+}
+
 enum api_wait api_reply_json(const struct api_call *call, struct buffer *body)
 {
     buffer_append_byte(body, '\n');
-    api_reply(call, &(struct http_response){.status = 200, .content_type = API_JSON}, buffer_bytes(body));
-    buffer_free(body);
-    return API_DONE;
+    return api_reply_buffer(call, &(struct http_response){.status = 200, .content_type = API_JSON}, body);
 }
 
 /* Returns advice for the client, to be appended to error_text. */
@@ -90,10 +95,8 @@ static enum api_wait write_error_response(const struct api_call *call, enum erro
     json_append_format(&body, "{'error':{'code':%s,'message':", error_code(error));
     json_write_string(&body, buffer_bytes(why));
     buffer_append_string(&body, "}}\n");
-    api_reply(call, &response, buffer_bytes(&body));
-    buffer_free(&body);
     buffer_free(why);
-    return API_DONE;
+    return api_reply_buffer(call, &response, &body);
 }
 
 enum api_wait api_fail(const struct api_call *call, enum error error, struct buffer *why)

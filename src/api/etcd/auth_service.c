@@ -138,11 +138,7 @@ static enum api_wait change_begin(struct etcd_call *call)
 static void change_finish(struct etcd_call *call, const struct kv_result *result)
 {
     if (call->number != CHANGES_USERS) {
-        enum error rejected = check_change(call, true);
-        if (rejected != ERR_OK) {
-            etcd_fail(call, etcd_error_of(rejected));
-            return;
-        }
+        if (etcd_fail_if(call, check_change(call, true))) return;
         call->number = CHANGES_USERS;
         call->next = begin_change(call);
         return;
@@ -295,11 +291,7 @@ static void respond_with_names(struct etcd_call *call, const struct users_names 
 static void auth_list_names(struct etcd_call *call, const struct users_names *names)
 {
     enum error rejected = users_check_admin(kv_users(call->api->kv), &call->awaited_request.caller);
-    if (rejected != ERR_OK) {
-        etcd_fail(call, etcd_error_of(rejected));
-    } else {
-        respond_with_names(call, names);
-    }
+    if (!etcd_fail_if(call, rejected)) respond_with_names(call, names);
 }
 
 static void user_list_finish(struct etcd_call *call, const struct kv_result *result)
@@ -322,8 +314,7 @@ static bool may_see(const struct api *api, struct etcd_call *call, struct bytes 
     const struct user *self = users->enabled ? users_find_id(users, caller->user) : NULL;
     bool own = self != NULL && (is_role ? user_has_role(self, name) : bytes_equal(buffer_bytes(&self->name), name));
     enum error error = own ? users_identify(users, caller) : users_check_admin(users, caller);
-    if (error != ERR_OK) etcd_fail(call, etcd_error_of(error));
-    return error == ERR_OK;
+    return !etcd_fail_if(call, error);
 }
 
 static void user_get_finish(struct etcd_call *call, const struct kv_result *result)

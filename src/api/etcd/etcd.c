@@ -88,6 +88,12 @@ enum api_wait etcd_fail(struct etcd_call *call, enum etcd_error error)
     return etcd_fail_with(call, etcd_error_status(error), etcd_error_text(error));
 }
 
+bool etcd_fail_if(struct etcd_call *call, enum error error)
+{
+    if (error != ERR_OK) etcd_fail(call, etcd_error_of(error));
+    return error != ERR_OK;
+}
+
 enum api_wait etcd_fail_at_apply(struct etcd_call *call, enum command_kind kind, enum etcd_error error)
 {
     enum error alarm = alarms_check(kv_alarms(call->api->kv), &(struct command){.kind = kind});

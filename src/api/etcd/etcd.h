@@ -121,6 +121,8 @@ void etcd_append_header_at(struct etcd_call *call, store_revision revision);
    fails. */
 bool etcd_may_read_locally(const struct api *api, store_revision revision);
 enum api_wait etcd_fail(struct etcd_call *call, enum etcd_error error);
+/* Fails the call unless `error` is ERR_OK. Returns true if it failed the call. */
+bool etcd_fail_if(struct etcd_call *call, enum error error);
 enum api_wait etcd_fail_with(struct etcd_call *call, enum grpc_status status, const char *text);
 /* Fails a call with an error that etcd only detects when applying the command. If an alarm blocks such commands, the
    alarm's error takes precedence. */

@@ -13,13 +13,14 @@ static void reply_json(const struct api_call *call, int status, const struct buf
     api_reply(call, &(struct http_response){.status = status, .content_type = API_JSON}, buffer_bytes(body));
 }
 
-static void reply_error(struct api_call *call, enum grpc_status status, struct bytes text)
+static enum api_wait reply_error(struct api_call *call, enum grpc_status status, struct bytes text)
 {
     struct buffer body = {0};
     audit_rejected_grpc(call->awaited_request.caller.audit, status, text);
     etcd_error_write_json(status, text, &body);
     reply_json(call, etcd_error_http_status(status), &body);
     buffer_free(&body);
+    return API_DONE;
 }
 
 void etcd_json_reject(struct api_call *call, enum error error)
@@ -81,18 +82,12 @@ static enum api_wait gateway_finish(struct api_call *call, const struct kv_resul
 enum api_wait etcd_json_begin(struct api_call *call, const struct http1_request *request)
 {
     const struct etcd_method *method = etcd_method_of_json(request->path);
-    if (method == NULL) {
-        reply_error(call, GRPC_NOT_FOUND, bytes_of_string("Not Found"));
-        return API_DONE;
-    }
-    if (request->method != HTTP1_POST) {
-        reply_error(call, GRPC_UNIMPLEMENTED, bytes_of_string("Method Not Allowed"));
-        return API_DONE;
-    }
+    if (method == NULL) return reply_error(call, GRPC_NOT_FOUND, bytes_of_string("Not Found"));
+    if (request->method != HTTP1_POST)
+        return reply_error(call, GRPC_UNIMPLEMENTED, bytes_of_string("Method Not Allowed"));
     enum etcd_error error = ETCD_ERROR_LEARNER;
     if (method->stream != NULL && (call->api->host->is_witness || etcd_rejects_for_state(call->api, method, &error))) {
-        reply_error(call, etcd_error_status(error), bytes_of_string(etcd_error_text(error)));
-        return API_DONE;
+        return reply_error(call, etcd_error_status(error), bytes_of_string(etcd_error_text(error)));
     }
     if (method->stream != NULL) {
         const struct etcd_text_format *format = method->one_response ? &etcd_json_object : &etcd_json_lines;

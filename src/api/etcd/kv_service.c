@@ -71,10 +71,7 @@ static void respond_to_range(struct etcd_call *call, const struct range_request 
         call->too_large = true;
         return;
     }
-    if (error != ERR_OK) {
-        etcd_fail(call, etcd_error_of(error));
-        return;
-    }
+    if (etcd_fail_if(call, error)) return;
     struct txn_response response = txn_response_of_range(request, &found);
     struct etcd_header header = etcd_header_now(api);
     size_t bytes_max = found.record_count > 1 ? ETCD_INLINE_BYTES_MAX : SIZE_MAX;

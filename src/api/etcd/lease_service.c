@@ -78,10 +78,7 @@ static void lease_time_to_live_finish(struct etcd_call *call, const struct kv_re
     const struct lease *lease = store_lease_find(kv_store(call->api->kv), call->awaited_request.lease);
     enum error rejected = ERR_OK;
     if (call->number) rejected = users_check_lease_read(kv_users(call->api->kv), &call->awaited_request.caller, lease);
-    if (rejected != ERR_OK) {
-        etcd_fail(call, etcd_error_of(rejected));
-        return;
-    }
+    if (etcd_fail_if(call, rejected)) return;
 
     bool found = result->error == ERR_OK && lease != NULL;
     Etcdserverpb__LeaseTimeToLiveResponse response = ETCDSERVERPB__LEASE_TIME_TO_LIVE_RESPONSE__INIT;
@@ -120,11 +117,7 @@ static void lease_leases_finish(struct etcd_call *call, const struct kv_result *
     (void)result;
     const struct store *store = kv_store(call->api->kv);
     size_t count = store_lease_count(store);
-    enum error rejected = check_read_all_leases(call->api, &call->awaited_request.caller);
-    if (rejected != ERR_OK) {
-        etcd_fail(call, etcd_error_of(rejected));
-        return;
-    }
+    if (etcd_fail_if(call, check_read_all_leases(call->api, &call->awaited_request.caller))) return;
     int64_t *ids = mem_alloc(count * sizeof ids[0]);
     for (size_t i = 0; i < count; i++) ids[i] = (int64_t)store_lease_at(store, i)->id;
     sort_numbers(ids, count);

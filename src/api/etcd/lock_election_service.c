@@ -150,9 +150,9 @@ static void waiter_count_memory(struct waiter *waiter)
     etcd_stream_report_memory(&waiter->stream, waiter->prefix.capacity + waiter->key.capacity + waiter->value.capacity);
 }
 
-static void waiter_fail(struct waiter *waiter, enum error error)
+static void fail_as_unknown(struct etcd_stream *stream, enum error error)
 {
-    etcd_stream_finish(&waiter->stream, GRPC_UNKNOWN, etcd_error_text(etcd_error_of(error)));
+    etcd_stream_finish(stream, GRPC_UNKNOWN, etcd_error_text(etcd_error_of(error)));
 }
 
 /* Fails the call because its key is gone: the lease has expired, or a client has deleted the key. */
@@ -219,7 +219,7 @@ static bool waiter_validate(struct waiter *waiter)
     caller.token_revision = 0; /* a token with an old auth revision can't start a call, but may continue one */
     enum error rejected = wait_queue_check(api, &caller, buffer_bytes(&waiter->prefix));
     if (rejected == ERR_OK) rejected = users_check_write(kv_users(api->kv), &caller, key, bytes_of(NULL, 0));
-    if (rejected != ERR_OK) waiter_fail(waiter, rejected);
+    if (rejected != ERR_OK) fail_as_unknown(&waiter->stream, rejected);
     return rejected == ERR_OK;
 }
 
@@ -235,7 +235,7 @@ static bool watch_for_delete(struct waiter *waiter, struct bytes key, struct wat
     stop_watching(waiter, watcher);
     struct watch_options options = {.key = key, .classes = WATCH_NO_PUT, .owner = &waiter->owner.registry};
     enum error error = watch_add(kv_watch_registry(waiter->stream.api->kv), &options, watcher);
-    if (error != ERR_OK) waiter_fail(waiter, error);
+    if (error != ERR_OK) fail_as_unknown(&waiter->stream, error);
     return error == ERR_OK;
 }
 
@@ -322,7 +322,7 @@ static void queue_on_result(struct etcd_stream *stream, uint64_t tag, const stru
         bool may_have_happened = result->error == ERR_TIMEOUT || result->error == ERR_LEADER_CHANGED;
         if (!may_have_happened && waiter->step == GRANT) waiter->owns_lease = false;
         if (!may_have_happened) waiter->is_unsure = false;
-        waiter_fail(waiter, result->error);
+        fail_as_unknown(&waiter->stream, result->error);
         return;
     }
     switch (waiter->step) {
@@ -458,9 +458,7 @@ static void observe_watch_range(struct observation *observation, struct bytes ke
     struct watch_options options = {
         .key = key, .range_end = range_end, .classes = classes, .owner = &observation->owner.registry};
     enum error error = watch_add(observe_hub_of(observation), &options, &observation->watcher);
-    if (error != ERR_OK) {
-        etcd_stream_finish(&observation->stream, GRPC_UNKNOWN, etcd_error_text(etcd_error_of(error)));
-    }
+    if (error != ERR_OK) fail_as_unknown(&observation->stream, error);
 }
 
 static void observe_on_full(struct etcd_stream *stream)
@@ -518,7 +516,7 @@ static void observe_on_event(struct etcd_watch_owner *owner, const struct watch_
     if (stream->finished) return;
     enum error rejected = wait_queue_check(stream->api, &stream->caller, buffer_bytes(&observation->prefix));
     if (rejected != ERR_OK) {
-        etcd_stream_finish(&observation->stream, GRPC_UNKNOWN, etcd_error_text(etcd_error_of(rejected)));
+        fail_as_unknown(&observation->stream, rejected);
         return;
     }
     if (!observation->has_leader || delivery->compact_revision != 0) {
@@ -554,7 +552,7 @@ static void observe_on_result(struct etcd_stream *stream, uint64_t tag, const st
     if (error == ERR_OK) {
         read_current_leader(observation);
     } else {
-        etcd_stream_finish(stream, GRPC_UNKNOWN, etcd_error_text(etcd_error_of(error)));
+        fail_as_unknown(stream, error);
     }
 }
 

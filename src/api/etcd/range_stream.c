@@ -425,12 +425,10 @@ static void range_stream_on_stream_message(struct etcd_stream *stream, struct by
         etcd_stream_finish(stream, GRPC_UNIMPLEMENTED, "RangeStream does not support custom sort orders");
     } else if (range_has_bounds(range)) {
         etcd_stream_finish(stream, GRPC_UNIMPLEMENTED, "RangeStream does not support revision filters");
+    } else if (range->serializable && etcd_may_read_locally(stream->api, range->revision)) {
+        open_range(call);
     } else {
-        if (range->serializable && etcd_may_read_locally(stream->api, range->revision)) {
-            open_range(call);
-        } else {
-            etcd_stream_submit(stream, &(struct awaited_request){.wait = API_READ, .tag = TAG_READ});
-        }
+        etcd_stream_submit(stream, &(struct awaited_request){.wait = API_READ, .tag = TAG_READ});
     }
 }
 

@@ -291,20 +291,6 @@ const struct member_urls *api_client_urls(const struct api_host *host, const str
     return own != NULL && own->count > 0 ? own : &member->client_urls;
 }
 
-static const char *role_name(enum raft_role role)
-{
-    switch (role) {
-    case RAFT_LEADER:
-        return "leader";
-    case RAFT_CANDIDATE:
-        return "candidate";
-    case RAFT_PRE_CANDIDATE:
-        return "pre-candidate";
-    default:
-        return "follower";
-    }
-}
-
 /* Writes the first address, or "" if none is known. */
 static void write_address(struct buffer *out, const char *name, const struct member_urls *urls)
 {
@@ -437,7 +423,7 @@ static void write_cluster(struct buffer *out, const struct api *api, const struc
     json_append_format(out,
                        ",'role':%s,'term':%" PRIu64 ",'commit_index':%" PRIu64 ",'applied_index':%" PRIu64
                        ",'last_index':%" PRIu64 ",'first_index':%" PRIu64 ",'snapshot_index':%" PRIu64,
-                       role_name(raft->role), raft->term, raft->commit, raft->applied, raft->last_index,
+                       raft_role_name(raft->role), raft->term, raft->commit, raft->applied, raft->last_index,
                        raft->first_index, status->snapshot_index);
     if (api->host->is_witness) {
         json_append_format(out, ",'witness':true");

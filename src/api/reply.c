@@ -40,40 +40,26 @@ enum api_wait api_reply_json(const struct api_call *call, struct buffer *body)
 /* Returns advice for the client, to be appended to error_text. */
 static const char *advice_of(enum error error)
 {
-    switch (error) {
-    case ERR_BAD_REQUEST:
-        return "; see RFC 9112 for the syntax of an HTTP/1.1 request";
-    case ERR_HEADERS_TOO_LARGE:
-        return ": 65536 bytes, 100 fields";
-    case ERR_TOO_LARGE:
-        return ": a value is limited by --max-request-bytes (default 1572864)";
-    case ERR_URI_TOO_LONG:
-        return ": 212992 bytes";
-    case ERR_BAD_HTTP_VERSION:
-        return "; use HTTP/1.0 or HTTP/1.1";
-    case ERR_UNSUPPORTED:
-        return "; the only supported transfer coding is chunked";
-    case ERR_NOT_READY:
-        return "; see the node's log for details";
-    case ERR_OVERLOADED:
-    case ERR_NO_LEADER:
-        return "; retry shortly, or try another node";
-    case ERR_SHUTTING_DOWN:
-        return "; try another node";
-    case ERR_TIMEOUT:
-    case ERR_LEADER_CHANGED:
-        return "; read the key to check whether the write was applied";
-    case ERR_QUOTA:
-        return ": delete keys, or raise --quota-bytes on all nodes; then run `coracle alarm disarm`";
-    case ERR_ANONYMOUS:
-        return "; send a user name and password (HTTP Basic), or an auth token (Bearer)";
-    case ERR_DENIED:
-        return "; `coracle user get` and `coracle role get` show the user's permissions, and root can grant more";
-    case ERR_CROSS_ORIGIN:
-        return "; if this is the same origin, a proxy has changed the Host header";
-    default:
-        return "";
-    }
+    static const char *const advice[ERROR_COUNT] = {
+        [ERR_BAD_REQUEST] = "; see RFC 9112 for the syntax of an HTTP/1.1 request",
+        [ERR_HEADERS_TOO_LARGE] = ": 65536 bytes, 100 fields",
+        [ERR_TOO_LARGE] = ": a value is limited by --max-request-bytes (default 1572864)",
+        [ERR_URI_TOO_LONG] = ": 212992 bytes",
+        [ERR_BAD_HTTP_VERSION] = "; use HTTP/1.0 or HTTP/1.1",
+        [ERR_UNSUPPORTED] = "; the only supported transfer coding is chunked",
+        [ERR_NOT_READY] = "; see the node's log for details",
+        [ERR_OVERLOADED] = "; retry shortly, or try another node",
+        [ERR_NO_LEADER] = "; retry shortly, or try another node",
+        [ERR_SHUTTING_DOWN] = "; try another node",
+        [ERR_TIMEOUT] = "; read the key to check whether the write was applied",
+        [ERR_LEADER_CHANGED] = "; read the key to check whether the write was applied",
+        [ERR_QUOTA] = ": delete keys, or raise --quota-bytes on all nodes; then run `coracle alarm disarm`",
+        [ERR_ANONYMOUS] = "; send a user name and password (HTTP Basic), or an auth token (Bearer)",
+        [ERR_DENIED] =
+            "; `coracle user get` and `coracle role get` show the user's permissions, and root can grant more",
+        [ERR_CROSS_ORIGIN] = "; if this is the same origin, a proxy has changed the Host header",
+    };
+    return advice[error] != NULL ? advice[error] : "";
 }
 
 static enum api_wait write_error_response(const struct api_call *call, enum error error, const char *allow,

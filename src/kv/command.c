@@ -345,33 +345,21 @@ static struct bytes txn_format_first_key(struct bytes bytes)
 
 const char *command_kind_name(enum command_kind kind)
 {
-    switch (kind) {
-    case COMMAND_PUT:
-        return "put";
-    case COMMAND_DELETE:
-        return "delete";
-    case COMMAND_COMPACT:
-        return "compact";
-    case COMMAND_TXN:
-        return "txn";
-    case COMMAND_HISTORY_BUDGET:
-        return "history_budget";
-    case COMMAND_CLOCK:
-        return "clock";
-    case COMMAND_LEASE_GRANT:
-        return "lease_grant";
-    case COMMAND_LEASE_REVOKE:
-        return "lease_revoke";
-    case COMMAND_LEASE_CHECKPOINT:
-        return "lease_checkpoint";
-    case COMMAND_ALARM:
-        return "alarm";
-    case COMMAND_BACKUP_EVENT:
-        return "backup_event";
-    case COMMAND_USERS:
-        return "users";
-    }
-    return NULL;
+    static const char *const names[] = {
+        [COMMAND_PUT] = "put",
+        [COMMAND_DELETE] = "delete",
+        [COMMAND_COMPACT] = "compact",
+        [COMMAND_TXN] = "txn",
+        [COMMAND_HISTORY_BUDGET] = "history_budget",
+        [COMMAND_CLOCK] = "clock",
+        [COMMAND_LEASE_GRANT] = "lease_grant",
+        [COMMAND_LEASE_REVOKE] = "lease_revoke",
+        [COMMAND_LEASE_CHECKPOINT] = "lease_checkpoint",
+        [COMMAND_ALARM] = "alarm",
+        [COMMAND_BACKUP_EVENT] = "backup_event",
+        [COMMAND_USERS] = "users",
+    };
+    return (size_t)kind < ARRAY_COUNT(names) ? names[kind] : NULL;
 }
 
 /* ---- encoding ---- */

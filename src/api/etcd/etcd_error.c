@@ -82,38 +82,26 @@ enum etcd_error etcd_error_of(enum error error)
 
 int etcd_error_http_status(enum grpc_status status)
 {
-    switch (status) {
-    case GRPC_OK:
-        return 200;
-    case GRPC_CANCELLED:
-        return 499;
-    case GRPC_INVALID_ARGUMENT:
-    case GRPC_FAILED_PRECONDITION:
-    case GRPC_OUT_OF_RANGE:
-        return 400;
-    case GRPC_DEADLINE_EXCEEDED:
-        return 504;
-    case GRPC_NOT_FOUND:
-        return 404;
-    case GRPC_ALREADY_EXISTS:
-    case GRPC_ABORTED:
-        return 409;
-    case GRPC_PERMISSION_DENIED:
-        return 403;
-    case GRPC_UNAUTHENTICATED:
-        return 401;
-    case GRPC_RESOURCE_EXHAUSTED:
-        return 429;
-    case GRPC_UNIMPLEMENTED:
-        return 501;
-    case GRPC_UNAVAILABLE:
-        return 503;
-    case GRPC_UNKNOWN:
-    case GRPC_INTERNAL:
-    case GRPC_DATA_LOSS:
-        break;
-    }
-    return 500;
+    static const int http_statuses[] = {
+        [GRPC_OK] = 200,
+        [GRPC_CANCELLED] = 499,
+        [GRPC_INVALID_ARGUMENT] = 400,
+        [GRPC_FAILED_PRECONDITION] = 400,
+        [GRPC_OUT_OF_RANGE] = 400,
+        [GRPC_DEADLINE_EXCEEDED] = 504,
+        [GRPC_NOT_FOUND] = 404,
+        [GRPC_ALREADY_EXISTS] = 409,
+        [GRPC_ABORTED] = 409,
+        [GRPC_PERMISSION_DENIED] = 403,
+        [GRPC_UNAUTHENTICATED] = 401,
+        [GRPC_RESOURCE_EXHAUSTED] = 429,
+        [GRPC_UNIMPLEMENTED] = 501,
+        [GRPC_UNAVAILABLE] = 503,
+        [GRPC_UNKNOWN] = 500,
+        [GRPC_INTERNAL] = 500,
+        [GRPC_DATA_LOSS] = 500,
+    };
+    return (size_t)status < ARRAY_COUNT(http_statuses) ? http_statuses[status] : 500;
 }
 
 void etcd_error_write_json(enum grpc_status status, struct bytes text, struct buffer *out)

@@ -310,11 +310,6 @@ static void free_password_jobs(struct password_jobs *jobs)
     }
 }
 
-static void passwords_async_closed(uv_handle_t *handle)
-{
-    mem_free(handle->data);
-}
-
 void os_passwords_free(struct os_passwords *passwords)
 {
     if (passwords == NULL) return;
@@ -329,5 +324,5 @@ void os_passwords_free(struct os_passwords *passwords)
     free_password_jobs(&passwords->finished);
     pthread_mutex_destroy(&passwords->mutex);
     pthread_cond_destroy(&passwords->submitted);
-    uv_close((uv_handle_t *)&passwords->finished_async, passwords_async_closed);
+    uv_close((uv_handle_t *)&passwords->finished_async, os_free_handle_data);
 }

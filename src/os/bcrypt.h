@@ -23,7 +23,6 @@
 /* bcrypt's cost, the binary logarithm of its rounds. Each step doubles the time. */
 #define PASSWORDS_COST_MIN 4u
 #define PASSWORDS_COST_MAX 31u
-#define PASSWORDS_COST_DEFAULT 10u
 
 struct os_passwords;
 

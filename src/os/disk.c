@@ -229,22 +229,17 @@ static void format_disk_error(char text[static ERROR_TEXT_BYTES], const char *op
     snprintf(text, ERROR_TEXT_BYTES, "%s %s: %s", operation, path, strerror_r(number, cause, sizeof cause));
 }
 
-static void set_disk_error(struct disk *disk, const char *operation, const char *path, int number)
-{
-    format_disk_error(disk->error_text, operation, path, number);
-}
-
 static enum error path_failed(struct disk *disk, const char *operation, const char *path)
 {
     int number = errno;
-    set_disk_error(disk, operation, path, number);
+    format_disk_error(disk->error_text, operation, path, number);
     return error_of_path(number);
 }
 
 static enum error file_failed(struct disk *disk, const char *operation, const struct disk_file *file)
 {
     int number = errno;
-    set_disk_error(disk, operation, file->path, number);
+    format_disk_error(disk->error_text, operation, file->path, number);
     return error_of_file(number);
 }
 
@@ -352,7 +347,7 @@ static enum error drop_cached(struct disk *disk, struct disk_file *file, uint64_
     if (sync_retrying(file->fd) != 0) return file_failed(disk, "fdatasync", file);
     int number = posix_fadvise(file->fd, (off_t)offset, (off_t)size, POSIX_FADV_DONTNEED);
     if (number == 0) return ERR_OK;
-    set_disk_error(disk, "posix_fadvise", file->path, number);
+    format_disk_error(disk->error_text, "posix_fadvise", file->path, number);
     return ERR_IO;
 }
 

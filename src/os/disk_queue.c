@@ -314,12 +314,6 @@ struct disk_space os_disk_queue_space(struct os_disk_queue *queue)
     return space;
 }
 
-static void disk_queue_closed(uv_handle_t *handle)
-{
-    struct os_disk_queue *queue = handle->data;
-    mem_free(queue);
-}
-
 void os_disk_queue_free(struct os_disk_queue *queue)
 {
     while (queue->writing != NULL) background_write_finish(queue->background);
@@ -343,5 +337,5 @@ void os_disk_queue_free(struct os_disk_queue *queue)
     }
     pthread_mutex_destroy(&queue->mutex);
     pthread_cond_destroy(&queue->submitted);
-    uv_close((uv_handle_t *)&queue->finished_async, disk_queue_closed);
+    uv_close((uv_handle_t *)&queue->finished_async, os_free_handle_data);
 }

@@ -188,14 +188,14 @@ struct os_signal *os_signal_new(struct os_loop *loop, int signal_number, void (*
     return watcher;
 }
 
-static void os_signal_closed(uv_handle_t *handle)
+void os_free_handle_data(uv_handle_t *handle)
 {
     mem_free(handle->data);
 }
 
 void os_signal_free(struct os_signal *watcher)
 {
-    uv_close((uv_handle_t *)&watcher->handle, os_signal_closed);
+    uv_close((uv_handle_t *)&watcher->handle, os_free_handle_data);
 }
 
 struct loop *os_loop_port(struct os_loop *loop)

@@ -61,6 +61,9 @@ uv_loop_t *os_loop_uv(struct os_loop *loop);
    first. */
 void os_loop_note_event(struct os_loop *loop);
 
+/* A callback for uv_close that frees the handle's `data`. */
+void os_free_handle_data(uv_handle_t *handle);
+
 /* Work deferred to the end of the iteration, such as a callback that must not run reentrantly. */
 struct os_task {
     void (*run)(struct os_task *task);

@@ -756,11 +756,6 @@ static void net_port_attach(struct net_stream *stream, const struct net_stream_h
     update_stream_poll(stream);
 }
 
-static size_t net_port_queued_bytes(const struct net_stream *stream)
-{
-    return queued_bytes(stream);
-}
-
 static const char *net_port_common_name(const struct net_stream *stream)
 {
     return stream->connection.fd >= 0 ? stream->connection.operations->common_name(&stream->connection) : NULL;
@@ -858,7 +853,7 @@ static const struct net_operations operations = {
     .connect = net_port_connect,
     .attach = net_port_attach,
     .write = net_port_write,
-    .queued_bytes = net_port_queued_bytes,
+    .queued_bytes = queued_bytes,
     .pause = net_port_pause,
     .close = net_port_close,
     .abort = net_port_abort,

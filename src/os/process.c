@@ -392,11 +392,6 @@ static int spawn_supervisor(struct os_process *process, char *const *arguments, 
     return reason;
 }
 
-static void process_handle_closed(uv_handle_t *handle)
-{
-    mem_free(handle->data);
-}
-
 static void on_sigchld(uv_signal_t *children, int signal_number)
 {
     (void)signal_number;
@@ -426,7 +421,7 @@ enum error os_process_start(struct os_loop *loop, char *const *arguments, char *
         *out = process;
         return ERR_OK;
     }
-    uv_close((uv_handle_t *)&process->children, process_handle_closed);
+    uv_close((uv_handle_t *)&process->children, os_free_handle_data);
     return reason == ENOENT ? ERR_NO_FILE : reason == EACCES ? ERR_NO_PERMISSION : ERR_IO;
 }
 
@@ -452,5 +447,5 @@ void os_process_free(struct os_process *process)
 {
     CHECK(process->has_exited);
     close(process->command_fd);
-    uv_close((uv_handle_t *)&process->children, process_handle_closed);
+    uv_close((uv_handle_t *)&process->children, os_free_handle_data);
 }

@@ -181,10 +181,9 @@ static void free_handshake_state(struct tls_session *session)
     session->host = NULL;
 }
 
-static void set_session_error(struct tls_session *session, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-
-static void set_session_error(struct tls_session *session, const char *format, ...)
+/* Records why the session failed, and returns CONNECTION_FAILED. */
+__attribute__((format(printf, 2, 3))) static enum connection_step set_session_error(struct tls_session *session,
+                                                                                    const char *format, ...)
 {
     char text[TLS_WHY_BYTES + 256];
     va_list arguments;
@@ -193,6 +192,7 @@ static void set_session_error(struct tls_session *session, const char *format, .
     va_end(arguments);
     mem_free(session->why);
     session->why = mem_copy_string(text);
+    return CONNECTION_FAILED;
 }
 
 /* Explains the alert with which the peer ended the connection (RFC 8446 §6). */
@@ -265,10 +265,7 @@ static enum connection_step explain_handshake_failure(struct tls_session *sessio
     unsigned long error = ERR_peek_error();
     int reason = ERR_GET_LIB(error) == ERR_LIB_SSL ? ERR_GET_REASON(error) : 0;
     bool dialed = session->dialed;
-    if (session->verdict->why[0] != '\0') {
-        set_session_error(session, "%s", session->verdict->why);
-        return CONNECTION_FAILED;
-    }
+    if (session->verdict->why[0] != '\0') return set_session_error(session, "%s", session->verdict->why);
     if (reason > SSL_AD_REASON_OFFSET && reason < SSL_AD_REASON_OFFSET + 256) {
         explain_alert(session, reason - SSL_AD_REASON_OFFSET);
         return CONNECTION_FAILED;
@@ -278,14 +275,10 @@ static enum connection_step explain_handshake_failure(struct tls_session *sessio
            reports members that stay unreachable. */
         if (session->peer_ended_socket || ssl_error == SSL_ERROR_SYSCALL) return CONNECTION_WRONG_PROTOCOL;
         if (reason == SSL_R_UNSUPPORTED_PROTOCOL || reason == SSL_R_VERSION_TOO_LOW) {
-            set_session_error(session,
-                              "the peer doesn't support TLS 1.3, which members always use; clients use api_port");
-            return CONNECTION_FAILED;
+            return set_session_error(
+                session, "the peer doesn't support TLS 1.3, which members always use; clients use api_port");
         }
-        if (reason == SSL_R_NO_APPLICATION_PROTOCOL) {
-            set_session_error(session, NO_PEER_PROTOCOL_TEXT);
-            return CONNECTION_FAILED;
-        }
+        if (reason == SSL_R_NO_APPLICATION_PROTOCOL) return set_session_error(session, NO_PEER_PROTOCOL_TEXT);
     }
     switch (reason) {
     case SSL_R_WRONG_VERSION_NUMBER:
@@ -295,19 +288,17 @@ static enum connection_step explain_handshake_failure(struct tls_session *sessio
         return explain_missing_tls(session);
     case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE:
         if (!settings->requires_certificates) {
-            set_session_error(session,
-                              "the client presented no certificate, so it isn't a member; clients use api_port");
-            return CONNECTION_FAILED;
+            return set_session_error(session,
+                                     "the client presented no certificate, so it isn't a member; clients use api_port");
         }
-        set_session_error(session, "the client presented no certificate; this port requires one issued by a CA in %s",
-                          settings->ca_file != NULL ? settings->ca_file : "the system trust store");
-        return CONNECTION_FAILED;
+        return set_session_error(session,
+                                 "the client presented no certificate; this port requires one issued by a CA in %s",
+                                 settings->ca_file != NULL ? settings->ca_file : "the system trust store");
     case SSL_R_UNSUPPORTED_PROTOCOL:
     case SSL_R_VERSION_TOO_LOW:
     case SSL_R_NO_SHARED_CIPHER:
-        set_session_error(session, "the two sides have no %s in common; compare their TLS settings",
-                          reason == SSL_R_NO_SHARED_CIPHER ? "cipher suite" : "TLS version");
-        return CONNECTION_FAILED;
+        return set_session_error(session, "the two sides have no %s in common; compare their TLS settings",
+                                 reason == SSL_R_NO_SHARED_CIPHER ? "cipher suite" : "TLS version");
     default:
         break;
     }
@@ -448,16 +439,14 @@ static enum connection_step tls_handshake(struct os_connection *connection)
     }
     ERR_clear_error();
     if (session->ssl == NULL && !start_ssl(session)) {
-        set_session_error(session, "%s is not a valid host name for certificate verification; use another name",
-                          session->host);
-        return CONNECTION_FAILED;
+        return set_session_error(session, "%s is not a valid host name for certificate verification; use another name",
+                                 session->host);
     }
     ERR_clear_error();
     session->socket_is_empty = false;
     int outcome = SSL_do_handshake(session->ssl);
     if (outcome == 1 && is_peer_port && !has_peer_protocol(session)) {
-        set_session_error(session, NO_PEER_PROTOCOL_TEXT);
-        return CONNECTION_FAILED;
+        return set_session_error(session, NO_PEER_PROTOCOL_TEXT);
     }
     if (outcome == 1) {
         /* No data follows to piggyback the TCP ACK on, and some clients wait for that ACK before they send their

@@ -197,13 +197,7 @@ static void connections_on_closed(void *user, enum net_close_reason reason)
     connection_mark_dead(client);
 }
 
-static void connections_on_never_connected(void *user)
-{
-    (void)user; /* all of these streams are incoming */
-}
-
-static const struct net_stream_handler stream_handler = {.connected = connections_on_never_connected,
-                                                         .received = connections_on_received,
+static const struct net_stream_handler stream_handler = {.received = connections_on_received,
                                                          .drained = connections_on_drained,
                                                          .ended = connections_on_ended,
                                                          .closed = connections_on_closed};

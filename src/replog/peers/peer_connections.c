@@ -92,7 +92,7 @@ void peer_connection_reset(struct peer_connection *connection, bool crashed)
     bool found_node = !public_key_is_none(&connection->evidence.key);
     peer->last_dial = responded ? DIAL_FOUND_PEER : found_node ? DIAL_FOUND_OTHER : DIAL_FOUND_NOTHING;
     peer->connection = NULL;
-    round_trip_lost(&peer->round_trip);
+    peer->round_trip.sent = 0; /* no reply will arrive */
     peer->second_process_logged = false;
     if (!connection->reported) {
         peer_record_failure(peers, peer, responded);
@@ -214,9 +214,4 @@ void round_trip_received(struct round_trip *trip, const struct peer_message *rep
     trip->last = now - trip->sent;
     trip->sent = 0;
     duration_histogram_add(&trip->all, trip->last);
-}
-
-void round_trip_lost(struct round_trip *trip)
-{
-    trip->sent = 0;
 }

@@ -39,8 +39,6 @@ struct round_trip {
 void round_trip_sent(struct round_trip *trip, const struct peer_message *heartbeat, time_ns now);
 /* Call this when a PEER_APPEND_REPLY has arrived. */
 void round_trip_received(struct round_trip *trip, const struct peer_message *reply, time_ns now);
-/* Call this when the connection is lost. */
-void round_trip_lost(struct round_trip *trip);
 
 struct peer;
 

@@ -125,11 +125,6 @@ static void peers_on_connected(void *user)
     handshake_begin(user);
 }
 
-static void peers_on_drained(void *user)
-{
-    (void)user;
-}
-
 static void peers_on_closed(void *user, enum net_close_reason reason)
 {
     struct peer_connection *connection = user;
@@ -139,10 +134,8 @@ static void peers_on_closed(void *user, enum net_close_reason reason)
     peer_connection_reset(connection, net_was_connected(reason));
 }
 
-static const struct net_stream_handler stream_handler = {.connected = peers_on_connected,
-                                                         .received = peers_on_received,
-                                                         .drained = peers_on_drained,
-                                                         .closed = peers_on_closed};
+static const struct net_stream_handler stream_handler = {
+    .connected = peers_on_connected, .received = peers_on_received, .closed = peers_on_closed};
 
 /* Evicts the oldest unauthenticated connection if there are too many, preferably one from `origin`. */
 static void limit_unauthenticated_peers(struct peers *peers, uint64_t origin)

@@ -145,7 +145,9 @@ void api_report_member(struct api *api, struct buffer *out)
     member_report_encode(&report, out);
 }
 
-bool api_find_report(const struct api *api, member_id id, struct member_report *out)
+/* Gets the latest report of any member, including this one. Returns false if there is none, or the member is
+   unreachable. Call api.refresh_host and api.refresh_log first. */
+static bool api_find_report(const struct api *api, member_id id, struct member_report *out)
 {
     if (id == api->host->log.self) {
         *out = build_own_report(api);
@@ -155,7 +157,9 @@ bool api_find_report(const struct api *api, member_id id, struct member_report *
     return peer != NULL && peer->reachable && peer->report.size > 0 && member_report_decode(peer->report, out);
 }
 
-bool api_find_progress(const struct api *api, member_id id, struct member_progress *out)
+/* Finds the leader's view of a member. A follower has it from the leader's last report. Returns false if there is no
+   leader, or if it hasn't reported since it was elected. */
+static bool api_find_progress(const struct api *api, member_id id, struct member_progress *out)
 {
     struct member_report report;
     if (!api_find_report(api, api->host->log.raft.leader, &report)) return false;

@@ -24,14 +24,6 @@ struct disk_headroom {
    one with less headroom. Call api.refresh_host first. */
 struct disk_headroom api_disk_headroom(const struct api *api);
 
-/* Gets the latest report of any member, including this one. Returns false if there is none, or the member is
-   unreachable. Call api.refresh_host and api.refresh_log first. */
-bool api_find_report(const struct api *api, member_id id, struct member_report *out);
-
-/* Finds the leader's view of a member. A follower has it from the leader's last report. Returns false if there is no
-   leader, or if it hasn't reported since it was elected. */
-bool api_find_progress(const struct api *api, member_id id, struct member_progress *out);
-
 /* Returns true if the cluster's release supports the backup registry. No backup event may be proposed otherwise. */
 bool api_has_backup_registry(const struct api *api);
 /* These return the current clocks for a report, and the Unix time for an event. Both call api.refresh_member. */

@@ -27,6 +27,7 @@
     FIELD(serves_as_learner)                                                                                           \
     FIELD(has_other_secret)                                                                                            \
     FIELD(audit_gap_count)                                                                                             \
+    FIELD(thread_headroom)                                                                                             \
     FIELD(audit_level)
 #define COPY(name) to->name = from->name;
 
@@ -34,7 +35,6 @@ void member_report_encode(const struct member_report *from, struct buffer *out)
 {
     Coracle__MemberReport message = CORACLE__MEMBER_REPORT__INIT, *to = &message;
     NUMBERS(COPY)
-    to->thread_headroom = from->thread_headroom;
 
     uint64_t lags[MEMBER_REPORT_LAGS_MAX];
     to->lags = lags;
@@ -58,7 +58,6 @@ void member_report_encode(const struct member_report *from, struct buffer *out)
 static void copy_member_report(const Coracle__MemberReport *from, struct member_report *to)
 {
     NUMBERS(COPY)
-    to->thread_headroom = from->thread_headroom;
     for (size_t i = 0; i < from->n_lags && i < MEMBER_REPORT_LAGS_MAX; i++) {
         to->lags[i] = (struct archive_lag){(uint32_t)(from->lags[i] >> 32), (uint32_t)from->lags[i]};
     }

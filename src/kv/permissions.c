@@ -114,7 +114,8 @@ static bool permissions_cover(const struct permissions *permissions, struct byte
 
 /* ---- the caller ---- */
 
-bool users_has_stale_token(const struct users *users, const struct caller *caller)
+/* Returns true if users or roles have changed since the caller's JSON Web Token was issued. */
+static bool users_has_stale_token(const struct users *users, const struct caller *caller)
 {
     return users->enabled && caller->token_revision != 0 && caller->token_revision < users->revision;
 }

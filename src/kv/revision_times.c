@@ -28,17 +28,17 @@ static size_t marker_lower_bound(const struct revision_times *times, size_t low,
     return low;
 }
 
-size_t revision_times_count(const struct revision_times *times)
+static size_t revision_times_count(const struct revision_times *times)
 {
     return times->markers.size / REVISION_TIMES_MARKER_BYTES;
 }
 
-int64_t revision_times_second(const struct revision_times *times, size_t marker)
+static int64_t revision_times_second(const struct revision_times *times, size_t marker)
 {
     return marker_get(times, marker, MARKER_SECOND);
 }
 
-store_revision revision_times_revision(const struct revision_times *times, size_t marker)
+static store_revision revision_times_revision(const struct revision_times *times, size_t marker)
 {
     return marker_get(times, marker, MARKER_REVISION);
 }
@@ -49,17 +49,21 @@ int64_t revision_times_last_second(const struct revision_times *times)
     return count > 0 ? marker_get(times, count - 1, MARKER_SECOND) : 0;
 }
 
-size_t revision_times_segment_end(const struct revision_times *times, uint32_t segment)
+/* Returns the index after the segment's last marker. */
+static size_t revision_times_segment_end(const struct revision_times *times, uint32_t segment)
 {
     return segment + 1 < times->segment_count ? times->segments[segment + 1].first_marker : revision_times_count(times);
 }
 
-size_t revision_times_count_below(const struct revision_times *times, store_revision revision)
+/* Returns the number of markers with a lower revision. O(log n). */
+static size_t revision_times_count_below(const struct revision_times *times, store_revision revision)
 {
     return marker_lower_bound(times, 0, revision_times_count(times), MARKER_REVISION, revision);
 }
 
-size_t revision_times_find_second(const struct revision_times *times, size_t first, size_t end, int64_t second)
+/* Returns the first marker in [first, end) at or after the second, or `end`. The range must be within one segment.
+   O(log n). */
+static size_t revision_times_find_second(const struct revision_times *times, size_t first, size_t end, int64_t second)
 {
     return marker_lower_bound(times, first, end, MARKER_SECOND, second);
 }

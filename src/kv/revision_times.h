@@ -82,18 +82,8 @@ void revision_times_encode(const struct revision_times *times, struct buffer *ou
 /* Appends the records of a chunk. Returns ERR_CORRUPT_FILE if they are out of order, or too many. */
 enum error revision_times_decode(struct revision_times *times, struct bytes payload);
 
-size_t revision_times_count(const struct revision_times *times);
-int64_t revision_times_second(const struct revision_times *times, size_t marker);
-store_revision revision_times_revision(const struct revision_times *times, size_t marker);
 /* Returns the second of the newest marker, or 0. */
 int64_t revision_times_last_second(const struct revision_times *times);
-/* Returns the index after the segment's last marker. */
-size_t revision_times_segment_end(const struct revision_times *times, uint32_t segment);
-/* Returns the number of markers with a lower revision. O(log n). */
-size_t revision_times_count_below(const struct revision_times *times, store_revision revision);
-/* Returns the first marker in [first, end) at or after the second, or `end`. The range must be within one segment.
-   O(log n). */
-size_t revision_times_find_second(const struct revision_times *times, size_t first, size_t end, int64_t second);
 
 /* ---- the timeline ---- */
 

@@ -184,8 +184,6 @@ static inline uint64_t caller_owner(const struct caller *caller)
  * permission.
  */
 enum error users_identify(const struct users *users, const struct caller *caller);
-/* Returns true if users or roles have changed since the caller's JSON Web Token was issued. */
-bool users_has_stale_token(const struct users *users, const struct caller *caller);
 /* Adapts the error of a check that saw only the user ID: ERR_ANONYMOUS becomes ERR_NOT_READY if caller->unchecked is
    set. */
 enum error users_error_for(const struct caller *caller, enum error error);

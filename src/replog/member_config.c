@@ -17,7 +17,7 @@ uint32_t member_config_release(const struct member_config *config)
     return release_of(config->version);
 }
 
-uint32_t member_config_oldest_release(const struct member_config *config)
+static uint32_t member_config_oldest_release(const struct member_config *config)
 {
     uint32_t oldest = release_of(config->oldest_release), own = member_config_release(config);
     return oldest < own ? oldest : own;

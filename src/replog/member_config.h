@@ -72,7 +72,6 @@ const struct configured_member *member_config_self(const struct member_config *c
 
 /* Return the newest and the oldest cluster release that this binary supports (configuration.h). */
 uint32_t member_config_release(const struct member_config *config);
-uint32_t member_config_oldest_release(const struct member_config *config);
 /* Returns false, with an explanation in `text`, if this binary is too old or too new for the configuration, if the
    configuration and the settings disagree on whether `self` is a witness, or if a witness has force_new_cluster set. */
 bool member_config_is_compatible(const struct member_config *config, const struct configuration *members,

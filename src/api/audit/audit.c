@@ -35,22 +35,12 @@
 /* The page size of a response. */
 #define RECENT_WRITERS_RESPONSE_BYTES (1024u * 1024)
 
-struct recent_writer;
-
 /* Zero-initialized means empty. */
 struct recent_writers {
     struct recent_writer *ring;
     uint32_t first, count;
     size_t bytes;
 };
-
-/* `fields` are JSON fields, each starting with a comma, and are copied. Revisions must increase. */
-void recent_writers_add(struct recent_writers *writers, store_revision revision, struct bytes fields);
-/* Appends "changes": the writers of the revisions `from` to `to`, oldest first. Also appends "next_revision" if they
-   don't all fit into one page. */
-void recent_writers_append(const struct recent_writers *writers, store_revision from, store_revision to,
-                           struct buffer *out);
-void recent_writers_free(struct recent_writers *writers);
 
 /* Reference-counted, so that consecutive revisions by the same writer share it. */
 struct writer_text {
@@ -78,7 +68,8 @@ static void forget_oldest(struct recent_writers *writers)
     mem_free(text);
 }
 
-void recent_writers_add(struct recent_writers *writers, store_revision revision, struct bytes fields)
+/* `fields` are JSON fields, each starting with a comma, and are copied. Revisions must increase. */
+static void recent_writers_add(struct recent_writers *writers, store_revision revision, struct bytes fields)
 {
     if (writers->ring == NULL) writers->ring = mem_alloc(RECENT_WRITERS_COUNT_MAX * sizeof writers->ring[0]);
     while (writers->count == RECENT_WRITERS_COUNT_MAX || writers->bytes > RECENT_WRITERS_BYTES_MAX) {
@@ -95,8 +86,10 @@ void recent_writers_add(struct recent_writers *writers, store_revision revision,
     *recent_writers_at(writers, writers->count++) = (struct recent_writer){revision, text};
 }
 
-void recent_writers_append(const struct recent_writers *writers, store_revision from, store_revision to,
-                           struct buffer *out)
+/* Appends "changes": the writers of the revisions `from` to `to`, oldest first. Also appends "next_revision" if they
+   don't all fit into one page. */
+static void recent_writers_append(const struct recent_writers *writers, store_revision from, store_revision to,
+                                  struct buffer *out)
 {
     uint32_t index = 0;
     for (uint32_t high = writers->count; index < high;) {
@@ -123,7 +116,7 @@ void recent_writers_append(const struct recent_writers *writers, store_revision 
     buffer_append_byte(out, ']');
 }
 
-void recent_writers_free(struct recent_writers *writers)
+static void recent_writers_free(struct recent_writers *writers)
 {
     while (writers->count > 0) forget_oldest(writers);
     mem_free(writers->ring);

@@ -112,10 +112,6 @@ enum error rest_body_item(json_t *object, const char *const *names, struct rest_
 
 /* ---- writes that may need several awaited requests ---- */
 
-/* Puts the call's key if its condition holds. `ttl_s` is 0 for a key without a TTL. `value` is borrowed. */
-enum api_wait rest_put_begin(struct api_call *call, struct bytes value, int64_t ttl_s);
-/* Deletes the call's key if its condition holds. */
-enum api_wait rest_delete_begin(struct api_call *call);
 void rest_write_free(struct rest_write *write);                 /* may be NULL */
 size_t rest_write_memory_bytes(const struct rest_write *write); /* may be NULL */
 

@@ -144,13 +144,15 @@ static struct rest_write *new_rest_write(struct api_call *call)
     return call->write = mem_alloc_zero(sizeof *call->write);
 }
 
-enum api_wait rest_delete_begin(struct api_call *call)
+/* Deletes the call's key if its condition holds. */
+static enum api_wait rest_delete_begin(struct api_call *call)
 {
     new_rest_write(call)->deletes = true;
     return rest_write_propose_change(call, bytes_of(NULL, 0));
 }
 
-enum api_wait rest_put_begin(struct api_call *call, struct bytes value, int64_t ttl_s)
+/* Puts the call's key if its condition holds. `ttl_s` is 0 for a key without a TTL. `value` is borrowed. */
+static enum api_wait rest_put_begin(struct api_call *call, struct bytes value, int64_t ttl_s)
 {
     const struct api *api = call->api;
     struct rest_write *write = new_rest_write(call);

@@ -187,9 +187,6 @@ enum error wal_write_segment_header(struct disk *disk, const char *path, const u
 void wal_index_add(struct wal_segment *segment, raft_index first_index, uint64_t offset, uint64_t file_bytes);
 /* Removes all batches that start at or after `first_index` from the index. */
 void wal_index_truncate(struct wal *wal, raft_index first_index);
-/* Returns the first entry index stored in wal->segments[segment] or a later segment, or last_index + 1 if they are all
-   empty. */
-raft_index wal_index_first(const struct wal *wal, uint32_t segment);
 
 /* Starts the next maintenance job, if one is due and none is in flight. Call it after every relevant state change. */
 void wal_schedule_maintenance(struct wal *wal);

@@ -56,7 +56,9 @@ void wal_index_truncate(struct wal *wal, raft_index first_index)
     }
 }
 
-raft_index wal_index_first(const struct wal *wal, uint32_t segment)
+/* Returns the first entry index stored in wal->segments[segment] or a later segment, or last_index + 1 if they are all
+   empty. */
+static raft_index wal_index_first(const struct wal *wal, uint32_t segment)
 {
     for (uint32_t i = segment; i < wal->segment_count; i++) {
         if (wal->segments[i].batch_count > 0) return wal->segments[i].batches[0].first_index;

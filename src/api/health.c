@@ -4,7 +4,6 @@
  * Liveness never depends on other members, because restarting a node whose cluster has no quorum makes matters worse.
  */
 #include "api/handlers.h"
-#include "base/check.h"
 #include "codec/json.h"
 
 /* Returns true if `name` is one of the values of ?exclude=, which may occur more than once. */

@@ -1,7 +1,6 @@
 #include "base/logger.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "base/types.h"
 

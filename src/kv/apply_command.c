@@ -3,7 +3,6 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
-#include "base/probe.h"
 #include "kv/kv_internal.h"
 #include "kv/quota.h"
 

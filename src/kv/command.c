@@ -2,7 +2,6 @@
 
 #include "base/calendar.h"
 #include "base/check.h"
-#include "store/store.h"
 #include "store/txn_evaluation.h"
 
 #define KIND_OFFSET ENTRY_IDENTITY_BYTES

@@ -7,7 +7,6 @@
  */
 #include "replog/running_member.h"
 
-#include "base/check.h"
 #include "base/mem.h"
 #include "base/probe.h"
 #include "replog/running_member_internal.h"

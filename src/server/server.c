@@ -26,8 +26,6 @@
 #include "server/snapshot_download.h"
 
 #include <inttypes.h>
-#include <stdio.h>
-#include <sys/queue.h>
 
 /* How long a graceful shutdown may take to transfer leadership and finish requests. Requests that remain are then
    rejected, and their clients get STOP_SENDING_TIME to receive the error. */

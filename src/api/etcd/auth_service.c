@@ -6,7 +6,6 @@
  */
 #include "api/cluster_status.h"
 #include "api/etcd/etcd.h"
-#include "api/handlers.h"
 #include "codec/protobuf_message.h"
 #include "proto/binary.h"
 #include "proto/coracle.pb-c.h"

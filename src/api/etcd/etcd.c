@@ -1,7 +1,5 @@
 #include "api/etcd/etcd.h"
 
-#include "api/handlers.h"
-
 #include "api/audit/audit.h"
 #include "base/check.h"
 #include "codec/json.h"

@@ -15,7 +15,6 @@
 #include "api/etcd/watch_service.h"
 #include "api/handlers.h"
 #include "api/rest/rest.h"
-#include "base/check.h"
 #include "codec/protobuf_message.h"
 #include "proto/binary.h"
 #include "proto/etcd/rpc.pb-c.h"

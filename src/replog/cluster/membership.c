@@ -1,6 +1,5 @@
 #include "replog/cluster/membership.h"
 
-#include "base/check.h"
 #include "base/probe.h"
 #include "base/random.h"
 

@@ -1,4 +1,3 @@
-#include "base/check.h"
 #include "base/mem.h"
 #include "replog/log/wal_format.h"
 #include "replog/log/wal_internal.h"

@@ -2,7 +2,6 @@
  * peers.c - dials and accepts peer connections, and sends and receives their messages. Implements peer_connections.h.
  */
 #include "base/mem.h"
-#include "base/probe.h"
 #include "replog/peers/handshake.h"
 #include "replog/peers/peer_connections_internal.h"
 

@@ -1,8 +1,6 @@
 /* raft_step.c - starts Raft, dispatches its events, and reports its status. */
 #include "replog/raft/raft_internal.h"
 
-#include "base/probe.h"
-
 /* A follower uses only this fraction (1/n) of the cache budget, because its cache is useful only if it becomes
    leader. */
 #define FOLLOWERS_CACHE_PART 8u

@@ -3,7 +3,6 @@
 
 #include "base/mem.h"
 #include "base/probe.h"
-#include "base/random.h"
 #include "replog/cluster/incarnation.h"
 #include "replog/cluster/membership.h"
 #include "replog/files/disk_tools.h"

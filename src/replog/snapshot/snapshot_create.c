@@ -2,7 +2,6 @@
 #include <inttypes.h>
 
 #include "base/check.h"
-#include "base/mem.h"
 #include "replog/snapshot/snapshot_store_internal.h"
 
 static void release_state_pin(struct snapshot_create *create)

@@ -22,11 +22,11 @@ add_project_arguments(
         '-Wmissing-prototypes',
         '-Wno-format-zero-length', # logger_info(logger, "ready", "") is an event without fields
         '-fstack-protector-strong',
-        '-fno-omit-frame-pointer', # profiles and sanitizer reports need it; it costs about one per cent
+        '-fno-omit-frame-pointer', # profiles and sanitizer reports need it; it costs about 1%
     ),
     language: 'c',
 )
-# The oldest release of a cluster that this one can upgrade: OPERATIONS.md, 'Upgrades'.
+# The oldest release from which a cluster can be upgraded to this one: OPERATIONS.md, 'Upgrades'.
 oldest_release = '0.4'
 
 if get_option('simulation')
@@ -37,11 +37,11 @@ if get_option('fuzz')
     if compiler.get_id() != 'clang'
         error('the fuzz targets need clang: ./dev fuzz sets that up')
     endif
-    # Clang's UBSan goes on after an error unless it is told otherwise, and the run would count as clean.
+    # By default, Clang's UBSan continues after an error, and the run would count as clean.
     add_project_arguments('-fsanitize=fuzzer-no-link', '-fno-sanitize-recover=all', language: 'c')
 endif
 
-# For the program that people run. Sanitizers find more than these, and don't go together with all of them.
+# Hardening for the production binary. Sanitizers detect more than these flags, and are incompatible with some of them.
 if get_option('b_sanitize') == 'none' and not get_option('simulation')
     add_project_arguments(
         '-U_FORTIFY_SOURCE',
@@ -53,8 +53,8 @@ if get_option('b_sanitize') == 'none' and not get_option('simulation')
         ),
         language: 'c',
     )
-    # Debian 12's start files have no landing pads for indirect branches; so the linker would mark the program as having none of the two
-    # protections, though it is ready for shadow stacks.
+    # Debian 12's startup files have no landing pads for indirect branches, so the linker would mark the binary as supporting
+    # neither protection, although it supports shadow stacks.
     add_project_link_arguments(
         '-Wl,-z,relro,-z,now',
         compiler.get_supported_link_arguments('-Wl,-z,shstk'),
@@ -63,7 +63,7 @@ if get_option('b_sanitize') == 'none' and not get_option('simulation')
 endif
 
 threads = dependency('threads')
-# These two are parts of the C library, so they must be static only where that is.
+# These two are part of the C library, so they may be linked statically only if it is.
 math = declare_dependency(link_args: '-lm')
 resolv = declare_dependency(link_args: '-lresolv')
 libuv = dependency('libuv')
@@ -105,7 +105,7 @@ if filesystem.exists('src/cli/main.c')
         ],
         install: true,
     )
-    if not get_option('simulation') # nobody installs that
+    if not get_option('simulation') # never installed
         subdir('deploy')
         # For the upgrade tests. Its own version object takes precedence over the one in the base library.
         executable('coracle-next', 'src/cli/main.c', next_version_source, dependencies: cli_dep, build_by_default: false)

@@ -56,7 +56,7 @@ def cpu_seconds(pid):
 
 
 def thread_nanoseconds(pid):
-    """Returns the CPU time of the process's threads by name. The core thread has the program's name."""
+    """Returns the CPU time of the process's threads by name. The core thread is named after the binary."""
     kinds = {}
     for task in os.listdir(f"/proc/{pid}/task"):
         with open(f"/proc/{pid}/task/{task}/comm") as f:
@@ -71,7 +71,7 @@ def cpu_nanoseconds(pid):
 
 
 def wait_until_idle(pids):
-    """A member that was stopped during a snapshot begins it again. That work belongs to earlier puts, not to the next load."""
+    """A member that was stopped during a snapshot restarts that snapshot. This work must not be attributed to the next load."""
     def is_idle():
         before = sum(map(cpu_seconds, pids))
         time.sleep(0.5)
@@ -121,7 +121,7 @@ def wait_for(condition, timeout, what):
 
 
 class Certificates:
-    """An authority with certificates for the members n0, n1 and n2 and the client root."""
+    """A CA, with certificates for the members n0, n1 and n2 and for the client `root`."""
 
     def __init__(self, directory, binary):
         self.directory = directory
@@ -349,8 +349,8 @@ def protobuf_field(number, value):
 
 
 def grpc_answer(s, path, message):
-    """Makes the first call on a new connection. Returns the size of the answer, which is read as fast as possible and dropped. So
-    the client costs little compared with the server."""
+    """Sends the first call on a new connection, and returns the size of the response. The response is discarded as fast as
+    possible, so the client costs little compared with the server."""
     def frame(kind, flags, stream, payload):
         return struct.pack(">I", len(payload))[1:] + bytes([kind, flags]) + struct.pack(">I", stream) + payload
 
@@ -502,7 +502,7 @@ class Bench:
         return result
 
     def measure_grpc(self, cluster, seconds, arguments, asked=0):
-        """Sends to the leader, or to the `asked`-th member after it."""
+        """Sends the load to the leader, or to the member `offset` positions after it."""
         first = cluster.leader() + asked
         endpoints = ",".join(f"127.0.0.1:{cluster.api[(first + i) % cluster.size]}" for i in range(cluster.size))
         return self.measure_load(cluster, lambda _: coracle_bench(self.binary, endpoints, seconds, *cluster.client_flags(), *arguments))
@@ -514,7 +514,7 @@ class Bench:
                  f"{total:.1f} = {result['leader_us']:.1f} + {followers} |")
 
     def throughput(self):
-        """Measures puts and gets, with rounds of Coracle and etcd taking turns."""
+        """Measures puts and gets, in rounds that alternate between Coracle and etcd."""
         seconds = 3 if self.options.quick else 10
         rounds = 1 if self.options.quick else 3
         kinds = [Coracle] + ([Etcd] if self.etcd_binary else [])
@@ -545,7 +545,7 @@ class Bench:
             self.say(f"\n{line}\n")
 
     def grpc(self):
-        """Measures the etcd interface, with the same load generator for both stores, which take turns."""
+        """Measures the etcd API, with the same load generator for both stores, in alternating rounds."""
         seconds, rounds = (2, 1) if self.options.quick else (6, 3)
         kinds = [Coracle] + ([Etcd] if self.etcd_binary else [])
         clusters = [self.cluster(kind, 3, "grpc-" + kind.name) for kind in kinds]
@@ -593,7 +593,7 @@ class Bench:
         cluster.stop()
 
     def watch(self):
-        """Measures watchers of one member of each store. The stores take turns."""
+        """Measures watchers on a one-member cluster of each store, in alternating rounds."""
         seconds, rounds, many = (2, 1, 10_000) if self.options.quick else (5, 3, 100_000)
         kinds = [Coracle] + ([Etcd] if self.etcd_binary else [])
         one = ["--watchers=1", "--connections=1", "--outstanding=64", "--rate=500"]
@@ -623,8 +623,8 @@ class Bench:
             self.results["watch: " + what] = figures
 
     def measure_watchers(self, cluster, seconds, arguments, others):
-        """Measures watchers. `others` are the arguments for more watchers that run meanwhile. Then the result also has their
-        number, times and memory."""
+        """Measures watchers. `others` are the arguments for additional watchers that run concurrently. If given, the result reports
+        the number, timing and memory of those."""
         endpoints = f"127.0.0.1:{cluster.api[0]}"
         arguments = ["--op=watch", "--value-size=16", *arguments]
         if others is None:
@@ -693,7 +693,7 @@ class Bench:
         self.say(f"resident with {keys:,} keys: " + ", ".join(f"{name} {size / 1e6:.0f} MB" for name, size in figures.items()))
 
     def witness(self):
-        """Measures the most memory that a witness has, in each of its situations, and what it keeps on its disk."""
+        """Measures a witness's peak memory and disk usage in each of its situations."""
         cluster = self.cluster(Coracle, 3, "witness")
         with open(cluster.members) as f:
             members = json.load(f)
@@ -731,8 +731,8 @@ class Bench:
         cluster.stop()
 
     def restart(self):
-        """Measures a restart of three members with all keys: the time from the kill to the first linearizable read, and the time
-        of each member's core thread."""
+        """Measures a restart of three members with all keys: the time from the kill to the first linearizable read, and the CPU
+        time of the core thread."""
         cluster = self.cluster(Coracle, 3, "restart")
         cluster.start_all()
         keys = 100_000 if self.options.quick else KEYS
@@ -743,7 +743,7 @@ class Bench:
         for _ in range(1 if self.options.quick else 3):
             figures["all members"].append(self.kill_and_read(cluster, range(3)))
             follower = (cluster.leader() + 1) % 3
-            time.sleep(2)  # the other members finish what they do after a start
+            time.sleep(2)  # let the other members finish their startup work
             figures["one follower"].append(self.kill_and_read(cluster, [follower]))
         self.say(f"\n| {keys:,} keys, killed and started | first linearizable read after s | CPU s of its core thread | MB that it read | resident MB |")
         self.say("| --- | --- | --- | --- | --- |")
@@ -880,7 +880,7 @@ class Bench:
             subprocess.run([self.binary, "bench", "--grpc", "--op=fill", "--connections=16", "--outstanding=32", "--quiet", "--keep", "--target=first",
                             f"--keys={keys}", f"--value-size={VALUE_BYTES}", f"--endpoints=127.0.0.1:{cluster.api[leader]}"],
                            check=True, capture_output=True)
-            time.sleep(15)  # until the snapshots and compactions after the filling have ended
+            time.sleep(15)  # wait for the snapshots and compactions that the fill triggered
             victim = next(i for i in range(3) if i != leader)
             with SteadyPuts(cluster, leader) as load:
                 time.sleep(10)
@@ -897,9 +897,9 @@ class Bench:
             shutil.rmtree(memory)
 
     def cables(self):
-        """Cuts the leader's cables to the other members, without any notice to them."""
+        """Partitions the leader from the other members by silently dropping its packets."""
         sys.path.insert(0, os.path.join(ROOT, "test", "e2e"))
-        import cluster as e2e  # has the networks whose cables can be cut
+        import cluster as e2e  # provides networks that can be partitioned
 
         if not e2e.namespaces_work():
             self.say("cables: network namespaces can't be made here, skipped")
@@ -1067,7 +1067,7 @@ class Bench:
         def measure(asked):
             if asked:
                 start_archiver(asked)
-                time.sleep(0.3)  # it catches up, and leaves the leader
+                time.sleep(0.3)  # it catches up, and moves from the leader to a follower
             before, first = cpu_nanoseconds(cluster.pids()[leader]), revision()
             time.sleep(0.7)
             used, count = cpu_nanoseconds(cluster.pids()[leader]) - before, revision() - first
@@ -1131,8 +1131,8 @@ class Bench:
         return clusters
 
     def connection_costs(self, cluster):
-        """Measures gRPC clients that connect one after another, send one request, and stay. The first ones aren't counted,
-        because they include costs that a node has only once."""
+        """Measures gRPC clients that connect one after another, send one request, and stay connected. The first ones aren't
+        counted, because they include the node's one-time costs."""
         pid, warm, count = cluster.pids()[0], 50, 100 if self.options.quick else 400
         tls = cluster.tls and cluster.certificates.context("h2")
         connections = []
@@ -1227,10 +1227,10 @@ class SteadyPuts:
 
 
 class HandshakeFlood:
-    """A process with 32 clients that start handshakes and leave when the server has answered, until the block ends.
+    """A process with 32 clients that start handshakes and disconnect on the server's first byte, until the block exits.
 
-    All clients send the same prepared message. So a handshake costs them almost nothing, but costs the server as much as
-    always."""
+    All clients send the same precomputed ClientHello. So a handshake costs them almost nothing, but costs the server as much as
+    a real one."""
 
     def __init__(self, cluster):
         outgoing = ssl.MemoryBIO()
@@ -1259,7 +1259,7 @@ class HandshakeFlood:
                     s.sendall(self.hello)
                     answered = len(s.recv(1))
             except OSError:
-                continue  # the server may close connections that wait for long
+                continue  # the server may close connections that wait too long
             with self.count.get_lock():
                 self.count.value += answered
 

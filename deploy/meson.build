@@ -1,4 +1,4 @@
-# Files that `meson install` installs in addition to the program and libreplog. The Debian packages (deploy/debian) contain them, too.
+# Files that `meson install` installs in addition to the binary and libreplog. The Debian packages (deploy/debian) contain them, too.
 
 install_data(
     'systemd/coracle.service',
@@ -42,7 +42,7 @@ if meson.can_run_host_binaries()
     meson.add_install_script('../tools/manual.py', coracle.full_path(), get_option('mandir') / 'man1', install_tag: 'man')
 endif
 
-# Under these names, the program behaves like etcd's programs. To leave the links out: meson install --tags=runtime,devel,man
+# Under these names, the binary behaves like etcd's tools. To leave the links out: meson install --tags=runtime,devel,man
 foreach name : ['etcd', 'etcdctl', 'etcdutl']
     install_symlink(name, pointing_to: 'coracle', install_dir: get_option('bindir'), install_tag: 'etcd')
 endforeach

@@ -5,9 +5,9 @@
  *     ./counter a /tmp/a 1000 a=127.0.0.1:7001 b=127.0.0.1:7002 c=127.0.0.1:7003
  *     (and the same for b and c)
  *
- * Each member counts to the limit. A command says "member M counts to N". If a member is killed, it doesn't know
- * whether its last command was applied. So it reads the state first, and goes on from there. A command that comes twice
- * changes nothing, since it doesn't say "one more".
+ * Each member counts to the limit. A command means "member M counts to N". If a member is killed, it doesn't know
+ * whether its last command was applied. So it reads the state first, and resumes from there. Commands are idempotent,
+ * since they set the count rather than increment it.
  */
 #include <inttypes.h>
 #include <replog.h>
@@ -30,7 +30,7 @@ struct command {
     uint64_t count;
 };
 
-/* ---- what is replicated ---- */
+/* ---- the replicated state machine ---- */
 
 static void apply(void *user, const void *bytes, size_t size, void *request)
 {

@@ -1,5 +1,5 @@
 # Each proto/NAME.proto becomes "proto/NAME.pb-c.h". peer.proto has the messages between members, and is a library of its own for
-# replog. All other files make one library for the folders above it: etcd/ is the clients' interface.
+# replog. All other files form one library for the layers above it; etcd/ is the client API.
 
 protoc_c = find_program('protoc-c')
 proto_command = [

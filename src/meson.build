@@ -56,7 +56,7 @@ foreach name, row : libraries
     set_variable(name + '_dep', declare_dependency(include_directories: include_roots, link_with: archive, dependencies: dependencies))
 endforeach
 
-# With mutants it would need the simulator. A shared library can't be made from static ones.
+# A build with mutants would need the simulator, and a shared library can't be built from static ones.
 if not get_option('simulation') and not is_static
     subdir('embed')
 endif

@@ -4,7 +4,7 @@ test_environment.set('CMOCKA_MESSAGE_OUTPUT', 'STDOUT')
 test_environment.set('ASAN_OPTIONS', 'abort_on_error=1:detect_leaks=1:strict_string_checks=1')
 test_environment.set('UBSAN_OPTIONS', 'halt_on_error=1:print_stacktrace=1')
 test_environment.set('TSAN_OPTIONS', 'halt_on_error=1')
-test_environment.set('MALLOC_PERTURB_', '0') # Meson's own choice would slow real processes down
+test_environment.set('MALLOC_PERTURB_', '0') # Meson's default would slow down real processes
 
 subdir('unit/harness')
 subdir('explore')
@@ -17,7 +17,7 @@ if unit_tests
     subdir('compat/grpc')
     subdir('compat/s3')
 
-    # test/FOLDER/test_NAME.py. ./dev test tells them which programs to run.
+    # test/FOLDER/test_NAME.py. ./dev test selects the binaries to run.
     python_tests = {
         'unit/layers': ['circles', 'dependencies', 'includes', 'link_maps', 'scripts', 'symbols'],
         'compat/porcupine': ['porcupine'],
@@ -108,8 +108,8 @@ if unit_tests
         'packaging/fresh': [],
         'packaging/install/dev': [],
     }
-    # Then the targets of other builds, as BUILD:TARGET. Meson can't make these, but passes them on to ./dev test. Flags decide which
-    # builds `binary` and `simulator` are; usually release and sim. `dist` is what ./dev release makes.
+    # Then the targets of other builds, as BUILD:TARGET. Meson can't build these, but passes them on to ./dev test. Flags decide which
+    # builds `binary` and `simulator` are; usually release and sim. `dist` is what ./dev release builds.
     with_next_release = 'binary:coracle binary:coracle-next'
     with_lossyfs = 'binary:coracle chaos:test/chaos/lossyfs'
     depends_elsewhere = {
@@ -134,7 +134,7 @@ if unit_tests
         'chaos': with_lossyfs + ' chaos:test/chaos/chaos_judge sim:coracle',
         'packaging/release': 'binary:coracle dist:all',
     }
-    # These tests run last, and alone: a request that timed out would end the comparison with etcd, and the two Kubernetes tests
+    # These tests run last, and alone: a request that timed out would abort the comparison with etcd, and the two Kubernetes tests
     # would build the same packages at the same time. A fresh system uses all cores. The other tests mostly wait, and have their own
     # ports and directories.
     fresh = ['packaging/fresh/debian12', 'packaging/fresh/debian13']

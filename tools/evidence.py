@@ -2,7 +2,7 @@
 """Runs the commands of docs/EVIDENCE.md, and writes their results into that page, with date and commit.
 
 Without names, runs all rows that aren't marked as long. That takes about half an hour on two idle cores, after the builds. Some rows
-need root, and measurements need a machine that does nothing else. Each row's whole output is kept in build/evidence/NAME.log.
+need root, and measurements need an otherwise idle machine. Each row's full output is kept in build/evidence/NAME.log.
 
 A command that fails is written as a failure. If the sources have changes that aren't committed, the commit is marked as dirty.
 After Ctrl-C, the page has the results of the rows that were finished.
@@ -78,7 +78,7 @@ def result_of(command, code, output):
     passed = code == 0 and all(lines or pattern in OPTIONAL for pattern, lines in found.items())
     if not passed:
         reasons = re.findall(FAILURE, output, re.MULTILINE) + re.findall(FAILED_TEST, output, re.MULTILINE)
-        counts = parts if words_of(command)[0] in ("test", "sweeps") else []  # other lines may speak of a success
+        counts = parts if words_of(command)[0] in ("test", "sweeps") else []  # other lines may report a success
         parts = [f"**FAILED**, exit code {code}" if code else "**FAILED**, the output has no result", *counts, *dict.fromkeys(reasons)]
     return passed, "; ".join(parts).replace("|", "/").replace(f"{ROOT}/", "")[:RESULT_CHARACTERS_MAX]
 
@@ -151,7 +151,7 @@ def main():
     except KeyboardInterrupt:
         return 130
     finally:
-        write(results)  # not before: the simulator names its commit, and would be built again as a dirty one
+        write(results)  # not earlier: the simulator embeds its commit, and would be rebuilt as dirty
         print(f"wrote {len(results)} of {len(names)} results into {PAGE}" + (f"; failed: {' '.join(failed)}" if failed else ""))
     return 1 if failed else 0
 

@@ -44,7 +44,7 @@ DESTDIR=$files meson install -C "build/static/$native/out" --no-rebuild --quiet
 "$cpu-linux-gnu-strip" -o "$files/usr/local/bin/coracle" --remove-section=.comment "build/static/$architecture/out/coracle"
 licenses=$(python3 -B tools/sbom.py "$version" "$architecture" "$files/usr/local/bin/coracle" "$doc")
 cp "$doc/sbom.cdx.json" "$out/$name.cdx.json"
-find "$files" -exec touch --no-dereference --date="@$SOURCE_DATE_EPOCH" {} + # dpkg and rpm only lower times that are later
+find "$files" -exec touch --no-dereference --date="@$SOURCE_DATE_EPOCH" {} + # dpkg and rpm only clamp timestamps that are later
 
 mkdir "$out/$name"
 cp "$files/usr/local/bin/coracle" "$doc"/{NOTICES,sbom.cdx.json} "$out/$name"

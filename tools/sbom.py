@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Says what is in a static program (tools/static.sh), from the linker's map. Fails if the map has a library that isn't known here.
+"""Lists the components of a static binary (tools/static.sh), from the linker's map. Fails if the map has a library that isn't known here.
 
   sbom.py VERSION ARCHITECTURE PROGRAM DIRECTORY
 
@@ -20,7 +20,8 @@ import urllib.parse
 STATIC = pathlib.Path(__file__).resolve().parents[1] / "build/static"
 COMMON_LICENSES = pathlib.Path("/usr/share/common-licenses")
 
-# Debian's package: the files that it gives to the linker, and their licence. Where there is a choice, this is our choice.
+# For each Debian package: the files that it contributes to the link, and their license. For dual licenses, this is the one that we
+# chose.
 PACKAGES = {
     "curl": (r"libcurl\.a", "curl"),
     "libc6-dev": (r"lib(c|m|m-[\d.]+|mvec|resolv|pthread|dl|rt)\.a|r?crt[1in]\.o", "LGPL-2.1-or-later"),

@@ -3,7 +3,7 @@
 
 readonly APT_PATIENCE_S=600
 readonly RUFF_VERSION=0.17.8
-readonly GO_VERSION=1.26.0 # etcd's modules ask for it
+readonly GO_VERSION=1.26.0 # etcd's modules require it
 
 # For systems without apt. Each row has Debian's package, Fedora's and Alpine's (- if we know of none), and a command that succeeds
 # if the system has what the package provides.
@@ -141,7 +141,7 @@ need() {
     fi
     mkdir -p build
     say "packages are missing: ${missing[*]}"
-    # A fresh machine or container has empty or old package lists. So they are updated first, but only if something is missing.
+    # A fresh machine or container has empty or stale package lists. So they are updated first, but only if something is missing.
     if apt_get update -qq; then
         say "installing them: $(download_mib "${missing[@]}") MiB to download"
         ! apt_get install -y -qq --no-install-recommends "${missing[@]}" || return 0

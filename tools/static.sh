@@ -26,7 +26,7 @@ libraries=$sysroot/usr/lib/$triple
 flags=("--sysroot=$sysroot" "-B$libraries" "-L$libraries" "-isystem$sysroot/usr/include/$triple" "-isystem$sysroot/usr/include"
     "-ffile-prefix-map=$PWD=.")
 
-# Asks the sources that this machine's apt uses, but with lists of its own. That takes no root.
+# Uses the host's apt sources, but with separate package lists. This doesn't need root.
 download() {
     local apt=$DOWNLOADS.new/apt each
     rm -rf "$DOWNLOADS.new"
@@ -54,8 +54,8 @@ unpack_sysroot() {
     ln -s libuv_a.a "$libraries/libuv.a"
 }
 
-# Debian's libcurl.a needs Kerberos, which has no static library. S3 needs only HTTP and TLS. Without a list of authorities of
-# its own, libcurl takes OpenSSL's.
+# Debian's libcurl.a needs Kerberos, which has no static library. S3 needs only HTTP and TLS. Without its own CA bundle, libcurl
+# uses OpenSSL's.
 build_libcurl() {
     dpkg-source --no-copy --extract "$DOWNLOADS"/curl_*.dsc "$place/curl"
     cmake -S "$place/curl" -B "$place/curl/out" -G Ninja -DCMAKE_SYSTEM_NAME=Linux -DCMAKE_C_COMPILER="$triple-gcc" \
@@ -122,7 +122,7 @@ if [ ! -f "$place/cross.ini" ]; then
     build_libisal
     write_cross_file
 fi
-# Without link-time optimization, the unit tests can link the very objects that the program has.
+# Without link-time optimization, the unit tests can link the same objects as the binary.
 [ -f "$place/out/build.ninja" ] ||
     meson setup "$place/out" --cross-file="$place/cross.ini" --buildtype=release -Doptimization=2 -Dprefer_static=true
 ninja --quiet -C "$place/out" "${@:-coracle}"

@@ -27,7 +27,7 @@ def introspect(build_dir, what):
 
 def select(build_dir, *parts):
     names = [test["name"] for test in introspect(build_dir, "tests")]
-    if build_dir.endswith("tsan"):  # it can't find anything in programs with one thread
+    if build_dir.endswith("tsan"):  # TSan finds nothing in single-threaded programs
         names = [name for name in names if name.startswith(("unit/", "e2e/", "compat/clients/"))]
     if build_dir.endswith(("tsan", "coverage")):  # the layering checks inspect object files, and run none of their code
         names = [name for name in names if not name.startswith("unit/layers/")]

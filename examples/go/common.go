@@ -24,7 +24,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// The seconds that others wait for a process that has died.
+// The lease TTL in seconds: how long others wait for a process that has died.
 var ttl = must(strconv.Atoi(cmp.Or(os.Getenv("TTL"), "10")))
 
 var db = must(etcd.New(etcd.Config{
@@ -34,7 +34,7 @@ var db = must(etcd.New(etcd.Config{
 	DialKeepAliveTimeout: 3 * time.Second,
 }))
 
-// A node without a leader ends the calls that have this context, so that they don't wait there for ever.
+// With this context, a node without a leader fails a call instead of blocking it forever.
 var withLeader = etcd.WithRequireLeader(context.Background())
 
 var stdin = bufio.NewScanner(os.Stdin)
@@ -61,7 +61,7 @@ func mayPass(err error) bool {
 	return code == codes.Unavailable || code == codes.DeadlineExceeded || errors.Is(err, context.DeadlineExceeded)
 }
 
-// retry repeats a request until it has an answer. A request without an answer may have been done, so it must be safe to do twice.
+// retry repeats a request until it gets a response. A request without a response may have been applied, so it must be idempotent.
 func retry[T any](request func(context.Context) (T, error)) (T, error) {
 	for ; ; time.Sleep(100 * time.Millisecond) {
 		ctx, cancel := context.WithTimeout(withLeader, 2*time.Second)
@@ -73,7 +73,7 @@ func retry[T any](request func(context.Context) (T, error)) (T, error) {
 	}
 }
 
-// txn does the operations if all conditions hold. False can also mean that an earlier attempt has done them.
+// txn applies the operations if all conditions hold. False can also mean that an earlier attempt already applied them.
 func txn(conditions []etcd.Cmp, operations ...etcd.Op) bool {
 	return must(retry(func(ctx context.Context) (*etcd.TxnResponse, error) {
 		return db.Txn(ctx).If(conditions...).Then(operations...).Commit()
@@ -96,7 +96,7 @@ func get(key string) *mvccpb.KeyValue {
 
 func number(kv *mvccpb.KeyValue) int { return must(strconv.Atoi(cmp.Or(string(kv.GetValue()), "0"))) }
 
-// follow yields all keys below the prefix, the oldest first: now, and again when they may have changed.
+// follow yields all keys with the prefix, oldest first: once now, and again whenever they may have changed.
 func follow(prefix string) iter.Seq[[]*mvccpb.KeyValue] {
 	return func(yield func([]*mvccpb.KeyValue) bool) {
 		for {
@@ -104,7 +104,7 @@ func follow(prefix string) iter.Seq[[]*mvccpb.KeyValue] {
 			if !yield(found.Kvs) {
 				return
 			}
-			// Whatever ends the watch, the keys are read again.
+			// However the watch ends, the keys are read again.
 			ctx, cancel := context.WithCancel(withLeader)
 			<-db.Watch(ctx, prefix, etcd.WithPrefix(), etcd.WithRev(found.Header.Revision+1))
 			cancel()
@@ -116,7 +116,7 @@ func grant() etcd.LeaseID {
 	return must(retry(func(ctx context.Context) (*etcd.LeaseGrantResponse, error) { return db.Grant(ctx, int64(ttl)) })).ID
 }
 
-// keptLease renews a lease until release is called. It ends the process if the lease has run out; let your supervisor start it again.
+// keptLease renews a lease until release is called. It exits the process if the lease expires; let your supervisor restart it.
 func keptLease() (session *concurrency.Session, release func()) {
 	session = must(concurrency.NewSession(db, concurrency.WithLease(grant()), concurrency.WithTTL(ttl)))
 	released, cancel := context.WithCancel(context.Background())
@@ -127,7 +127,7 @@ func keptLease() (session *concurrency.Session, release func()) {
 	}()
 	return session, func() {
 		cancel()
-		session.Close() // if this fails, the lease ends by itself
+		session.Close() // if this fails, the lease expires
 	}
 }
 
@@ -141,7 +141,7 @@ func await(wait func(context.Context) error) {
 	}
 }
 
-// lock waits for a lock, in the same line as `coracle lock`. It returns the key that stands for it.
+// lock waits for a lock, in the same queue as `coracle lock`. It returns the key that represents ownership.
 func lock(name string) (held *mvccpb.KeyValue, release func()) {
 	session, release := keptLease()
 	mutex := concurrency.NewMutex(session, name)
@@ -152,14 +152,15 @@ func lock(name string) (held *mvccpb.KeyValue, release func()) {
 	return held, release
 }
 
-// putIfHeld writes a key, or ends the process if the lock is lost.
+// putIfHeld writes a key, or exits the process if the lock is lost.
 func putIfHeld(held *mvccpb.KeyValue, key, value string) {
 	if !txn([]etcd.Cmp{etcd.Compare(etcd.CreateRevision(string(held.Key)), "=", held.CreateRevision)}, etcd.OpPut(key, value)) {
 		log.Fatal("the lock is lost")
 	}
 }
 
-// lineUp joins the line of this name. It yields the number of keys before the own one, and the length of the line, as follow does.
+// lineUp joins the queue with this name. Like follow, it yields repeatedly: the number of keys ahead of ours, and the queue's
+// length.
 func lineUp(name string, lease etcd.LeaseID) iter.Seq2[int, int] {
 	key := fmt.Sprintf("%s/%x", name, lease)
 	txn([]etcd.Cmp{missing(key)}, etcd.OpPut(key, "", etcd.WithLease(lease)))

@@ -9,7 +9,7 @@ import (
 // counter ORDER... prints the invoice number of each order. The numbers have no gaps, and an order keeps its number.
 func counter(orders []string) {
 	for _, order := range orders {
-		receipt := "invoices/of/" + order // tells whether an attempt without an answer has counted
+		receipt := "invoices/of/" + order // detects whether an attempt without a response was applied
 		found := get(receipt)
 		for ; found == nil; found = get(receipt) {
 			last := get("invoices/last")

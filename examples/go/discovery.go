@@ -11,14 +11,14 @@ import (
 
 // discovery register ADDRESS announces an instance while it runs. discovery follow prints all instances after each change.
 func discovery(arguments []string) {
-	for arguments[0] == "register" { // a service should go on if its lease has ended, so it registers again
+	for arguments[0] == "register" { // a service should keep running if its lease expires, so it registers again
 		address, lease := arguments[1], grant()
 		answer, err := retry(func(ctx context.Context) (*etcd.PutResponse, error) {
 			return db.Put(ctx, "services/web/"+address, address, etcd.WithLease(lease))
 		})
 		if !errors.Is(err, rpctypes.ErrLeaseNotFound) {
 			must(answer, err)
-			for range must(db.KeepAlive(context.Background(), lease)) { // until the lease has ended
+			for range must(db.KeepAlive(context.Background(), lease)) { // until the lease expires
 			}
 		}
 	}

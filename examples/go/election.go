@@ -12,7 +12,7 @@ func election(arguments []string) {
 	defer release()
 	scheduler := concurrency.NewElection(session, "scheduler")
 	await(func(ctx context.Context) error { return scheduler.Campaign(ctx, arguments[0]) })
-	// Campaign also returns if the own key is gone meanwhile. Proclaim fails then.
+	// Campaign also returns if our key was deleted meanwhile. Proclaim then fails.
 	await(func(ctx context.Context) error { return scheduler.Proclaim(ctx, arguments[0]) })
 	work("leading")
 }

@@ -36,7 +36,7 @@ func jobs(arguments []string) {
 			result := work("job " + values[job])
 			stillMine := etcd.Compare(etcd.Value(claim), "=", me)
 			txn([]etcd.Cmp{stillMine}, etcd.OpDelete(job), etcd.OpDelete(claim), etcd.OpPut("results/"+mine[0], result))
-		} else if len(free) > 0 { // the next turn shows who has got the job, even if this answer is lost
+		} else if len(free) > 0 { // the next iteration shows who claimed the job, even if this response is lost
 			job, claim := "jobs/todo/"+free[0], "jobs/claims/"+free[0]
 			waits := etcd.Compare(etcd.CreateRevision(job), ">", 0)
 			txn([]etcd.Cmp{waits, missing(claim)}, etcd.OpPut(claim, me, etcd.WithLease(session.Lease())))

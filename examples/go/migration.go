@@ -7,7 +7,7 @@ import (
 // If a process dies within a step, the next one repeats that step. So write CREATE TABLE IF NOT EXISTS.
 var steps = []string{"create the table", "add the index"}
 
-// migration brings a schema up to date. Every instance runs it at its start, and goes on only when all steps are done.
+// migration brings a schema up to date. Every instance runs it at startup, and continues only when all steps are done.
 func migration([]string) {
 	held, release := lock("locks/schema")
 	defer release()

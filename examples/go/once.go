@@ -11,7 +11,7 @@ import (
 func once(arguments []string) {
 	key, me := "newsletter/"+arguments[0], rand.Text()
 	txn([]etcd.Cmp{missing(key)}, etcd.OpPut(key, me))
-	if string(get(key).GetValue()) == me { // the value says who has won, even if an answer was lost
+	if string(get(key).GetValue()) == me { // the value identifies the winner, even if a response was lost
 		work("sending")
 	} else {
 		fmt.Println("somebody else sends it")

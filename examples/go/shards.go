@@ -6,7 +6,7 @@ import (
 
 const shardCount = 6
 
-// shards divides the shards among the workers that run, and prints its own ones after each change.
+// shards divides the shards among the running workers, and prints its own shards after each change.
 func shards([]string) {
 	session, release := keptLease()
 	defer release()

@@ -9,7 +9,7 @@ import sys
 
 import aetcd
 
-TTL = int(os.environ.get("TTL", "10"))  # the seconds that others wait for a process that has died
+TTL = int(os.environ.get("TTL", "10"))  # the lease TTL in seconds: how long others wait for a process that has died
 UNAVAILABLE = (aetcd.ConnectionFailedError, aetcd.ConnectionTimeoutError)
 
 # aetcd takes one host and one port, and passes them to gRPC, which takes a list of IP addresses. Names are looked up once.
@@ -25,7 +25,7 @@ def run(main):
         async with db:
             await main(*sys.argv[1:])
 
-    signal.signal(signal.SIGINT, signal.SIG_DFL)  # or Ctrl-C would give a lock back while a thread still works
+    signal.signal(signal.SIGINT, signal.SIG_DFL)  # otherwise Ctrl-C would release a lock while a thread is still working
     sys.stdout.reconfigure(line_buffering=True)
     asyncio.run(connected())
 
@@ -37,7 +37,7 @@ async def work(what):
 
 
 async def retry(call, *arguments, **named):
-    """Repeats a request until it has an answer. A request without an answer may have been done, so it must be safe to do twice."""
+    """Repeats a request until it gets a response. A request without a response may have been applied, so it must be idempotent."""
     while True:
         with contextlib.suppress(*UNAVAILABLE):
             return await call(*arguments, **named)
@@ -45,30 +45,30 @@ async def retry(call, *arguments, **named):
 
 
 async def txn(conditions, operations):
-    """Does the operations if all conditions hold. False can also mean that an earlier attempt has done them."""
+    """Applies the operations if all conditions hold. False can also mean that an earlier attempt already applied them."""
     succeeded, _ = await retry(db.transaction, conditions, operations, [])
     return succeeded
 
 
 async def follow(prefix):
-    """Yields all keys below the prefix, the oldest first: now, and again when they may have changed."""
+    """Yields all keys with the prefix, oldest first: once now, and again whenever they may have changed."""
     while True:
         found = await retry(db.get_prefix, prefix)
         yield sorted(found, key=lambda kv: kv.create_revision)
-        # Whatever ends the watch, the keys are read again. The timeout is for a node that is cut off from the others.
+        # However the watch ends, the keys are read again. The timeout covers a node that is partitioned from the others.
         with contextlib.suppress(aetcd.WatchTimeoutError, aetcd.RevisionCompactedError, *UNAVAILABLE):
             await db.watch_prefix_once(prefix, start_revision=found.header.revision + 1, timeout=30)
 
 
 def give_up(reason):
-    """Ends the process, with all of its threads. Let your supervisor start it again."""
+    """Exits the process, with all of its threads. Let your supervisor restart it."""
     print(reason, file=sys.stderr, flush=True)
     os._exit(1)
 
 
 @contextlib.asynccontextmanager
 async def kept_lease():
-    """Yields the id of a lease, and renews it. Ends the process before the lease can run out."""
+    """Yields the id of a lease, and renews it. Exits the process before the lease can expire."""
     now = asyncio.get_running_loop().time
 
     async def renew(asked_at):
@@ -91,12 +91,13 @@ async def kept_lease():
         yield lease.id
     finally:
         renewing.cancel()
-        with contextlib.suppress(aetcd.ClientError):  # then the lease ends by itself
+        with contextlib.suppress(aetcd.ClientError):  # then the lease expires
             await db.revoke_lease(lease.id)
 
 
 async def line_up(name, lease, value=b""):
-    """Joins the line of this name. Yields the own key, the number of keys before it, and the length of the line, as follow does."""
+    """Joins the queue with this name. Like follow, yields repeatedly: our key, the number of keys ahead of it, and the queue's
+    length."""
     key = b"%s/%x" % (name, lease)
     await txn([op.create(key) == 0], [op.put(key, value, lease=lease)])
     async for line in follow(name + b"/"):
@@ -108,7 +109,7 @@ async def line_up(name, lease, value=b""):
 
 @contextlib.asynccontextmanager
 async def lock(name, value=b"", holders=1):
-    """Waits for a lock, in the same line as `coracle lock`. Yields the key that stands for it."""
+    """Waits for a lock, in the same queue as `coracle lock`. Yields the key that represents ownership."""
     async with kept_lease() as lease:
         async for mine, ahead, _ in line_up(name, lease, value):
             if ahead < holders:
@@ -117,6 +118,6 @@ async def lock(name, value=b"", holders=1):
 
 
 async def put_if_held(held, key, value):
-    """Writes a key, or ends the process if the lock is lost."""
+    """Writes a key, or exits the process if the lock is lost."""
     if not await txn([op.create(held.key) == held.create_revision], [op.put(key, value)]):
         give_up("the lock is lost")

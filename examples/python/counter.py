@@ -4,7 +4,7 @@ from common import db, op, retry, run, txn
 
 
 async def number_of(order):
-    receipt = b"invoices/of/" + order.encode()  # tells whether an attempt without an answer has counted
+    receipt = b"invoices/of/" + order.encode()  # detects whether an attempt without a response was applied
     while not (found := await retry(db.get, receipt)):
         last = await retry(db.get, b"invoices/last")
         number = b"%d" % (int(last.value) + 1 if last else 1)

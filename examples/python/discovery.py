@@ -7,7 +7,7 @@ from common import TTL, db, follow, retry, run
 
 
 async def register(address):
-    while True:  # a service should go on if its lease has ended, so it registers again
+    while True:  # a service should keep running if its lease expires, so it registers again
         lease = await retry(db.lease, TTL)
         try:
             await retry(db.put, b"services/web/" + address.encode(), address.encode(), lease=lease)

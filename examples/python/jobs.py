@@ -23,7 +23,7 @@ async def serve():
             if mine:
                 result = await work(f"job {jobs[name].decode()}")
                 await txn([op.value(claim) == me], [op.delete(job), op.delete(claim), op.put(b"results/" + name, result.encode())])
-            else:  # the next turn shows who has got the job, even if this answer is lost
+            else:  # the next iteration shows who claimed the job, even if this response is lost
                 await txn([op.create(job) > 0, op.create(claim) == 0], [op.put(claim, me, lease=lease)])
 
 

@@ -1,4 +1,4 @@
-"""migration.py: brings a schema up to date. Every instance runs it at its start, and goes on only when all steps are done."""
+"""migration.py: brings a schema up to date. Every instance runs it at startup, and continues only when all steps are done."""
 
 from common import db, lock, put_if_held, retry, run, work
 

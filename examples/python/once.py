@@ -8,7 +8,7 @@ from common import db, op, retry, run, txn, work
 async def main(day):
     key, me = b"newsletter/" + day.encode(), uuid.uuid4().hex.encode()
     await txn([op.create(key) == 0], [op.put(key, me)])
-    if (await retry(db.get, key)).value == me:  # the value says who has won, even if an answer was lost
+    if (await retry(db.get, key)).value == me:  # the value identifies the winner, even if a response was lost
         await work("sending")
     else:
         print("somebody else sends it")

@@ -1,4 +1,4 @@
-"""shards.py: divides six shards among the workers that run, and prints its own ones after each change."""
+"""shards.py: divides six shards among the running workers, and prints its own shards after each change."""
 
 from common import kept_lease, line_up, run
 

@@ -3,7 +3,7 @@
 
 set -euo pipefail
 shopt -s inherit_errexit
-TTL=${TTL:-10} # the seconds that others wait for a process that has died
+TTL=${TTL:-10} # the lease TTL in seconds: how long others wait for a process that has died
 
 # work TEXT: stands for your own work. Prints TEXT, and puts the next line that you type into $result.
 work() {
@@ -17,8 +17,8 @@ give_up() {
     exit 1
 }
 
-# retry COMMAND...: repeats a command of coracle until it has an answer. A request without an answer may have been done, so it must
-# be safe to do twice.
+# retry COMMAND...: repeats a coracle command until it gets a response. A request without a response may have been applied, so it
+# must be idempotent.
 retry() {
     local output code
     until output=$(coracle "$@" <<<"${input-}"); do
@@ -29,7 +29,7 @@ retry() {
     printf '%s\n' "$output"
 }
 
-# txn: runs the transaction on stdin. Failed conditions can also mean that an earlier attempt has done it.
+# txn: runs the transaction on stdin. Failed conditions can also mean that an earlier attempt already applied it.
 txn() {
     local answer
     answer=$(input=$(cat) retry txn) || exit
@@ -56,33 +56,33 @@ number() {
     echo "$text"
 }
 
-# follow PREFIX: use it as the condition of a loop. Each turn has all keys below the prefix in $found, as JSON, the oldest first:
-# now, and again when they may have changed.
+# follow PREFIX: use it as the condition of a loop. In each iteration, $found has all keys with the prefix, as JSON, oldest first.
+# The loop runs once now, and again whenever the keys may have changed.
 follow() {
-    # The watch ends at the first change, since its command fails. Whatever else ends it, the keys are read again, too.
+    # The watch stops at the first change, because its command fails. If it stops for another reason, the keys are read again, too.
     [ -z "${followed-}" ] || coracle watch "$1" --prefix --rev=$((followed + 1)) -- false </dev/null &>/dev/null || true
     found=$(retry get "$1" --prefix --sort-by=CREATE -w json) || exit
     found=$(jq -rc '.header.revision, [.kvs[]? | {key, value: (.value // "")} | map_values(@base64d)]' <<<"$found") || exit
     followed=${found%%$'\n'*} found=${found#*$'\n'}
 }
 
-# hold NAME [ARGUMENT]...: starts this script again, with the arguments, while it holds the lock NAME. `coracle lock` ends the script
-# before the lock's lease can run out. Let your supervisor start it again.
+# hold NAME [ARGUMENT]...: reruns this script, with the arguments, while holding the lock NAME. `coracle lock` terminates the
+# script before the lock's lease can expire. Let your supervisor restart it.
 hold() {
     [ "${HOLDER-}" = "$0" ] || HOLDER=$0 exec coracle lock "$1" --ttl="$TTL" -- "$BASH" "$0" "${@:2}"
 }
 
-# line_up NAME [ARGUMENT]...: joins the line of this name, by holding a lock below it that nobody else wants.
+# line_up NAME [ARGUMENT]...: joins the queue with this name, by holding a uniquely named lock under that prefix.
 line_up() {
     hold "$1/$(cat /proc/sys/kernel/random/uuid)" "${@:2}"
 }
 
-# ahead: prints the number of keys in $found that are before the own one.
+# ahead: prints the number of keys in $found that are ahead of ours.
 ahead() {
     jq -e --arg me "$CORACLE_LOCK_KEY" 'map(.key) | index($me)' <<<"$found" || give_up "the place in the line is lost"
 }
 
-# put_if_held KEY VALUE: writes a key, or ends the script if the lock is lost.
+# put_if_held KEY VALUE: writes a key, or exits the script if the lock is lost.
 put_if_held() {
     txn <<END || give_up "the lock is lost"
 create($(quote "$CORACLE_LOCK_KEY")) = "$CORACLE_LOCK_REVISION"

@@ -3,7 +3,7 @@
 source "$(dirname "$0")/common.sh"
 
 for order in "$@"; do
-    receipt=invoices/of/$order # tells whether an attempt without an answer has counted
+    receipt=invoices/of/$order # detects whether an attempt without a response was applied
     while number=$(value "$receipt") || exit; [ -z "$number" ]; do
         last=$(number invoices/last)
         unchanged="value(\"invoices/last\") = \"$last\""

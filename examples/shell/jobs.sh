@@ -32,7 +32,7 @@ del $job
 del $claim
 put -- $(quote "results/$name") $(quote "$result")
 END
-    else # the next turn shows who has got the job, even if this answer is lost
+    else # the next iteration shows who claimed the job, even if this response is lost
         txn <<END || true
 create($job) > "0"
 create($claim) = "0"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# migration.sh: brings a schema up to date. Every instance runs it at its start, and goes on only when all steps are done.
+# migration.sh: brings a schema up to date. Every instance runs it at startup, and continues only when all steps are done.
 source "$(dirname "$0")/common.sh"
 
 # If a process dies within a step, the next one repeats that step. So write CREATE TABLE IF NOT EXISTS.

@@ -8,5 +8,5 @@ create($(quote "$key")) = "0"
 
 put $(quote "$key") $me
 END
-winner=$(value "$key") # the value says who has won, even if an answer was lost
+winner=$(value "$key") # the value identifies the winner, even if a response was lost
 if [ "$winner" = "$me" ]; then work sending; else echo "somebody else sends it"; fi

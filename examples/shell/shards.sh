@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# shards.sh: divides six shards among the workers that run, and prints its own ones after each change.
+# shards.sh: divides six shards among the running workers, and prints its own shards after each change.
 source "$(dirname "$0")/common.sh"
 
 line_up workers

@@ -20,7 +20,7 @@ replog_shared = shared_library(
     install: true,
 )
 
-# One object, in which the hidden symbols are local, so that the program that links it may have functions of the same names.
+# Links one object in which the hidden symbols are local, so that they can't clash with the application's functions.
 replog_parts = static_library(
     'replog_parts',
     'replog_node.c',

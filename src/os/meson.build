@@ -19,7 +19,7 @@ os_sources = files(
     'tls_handshakes.c',
 )
 os_dependencies = [libuv, liburing, threads, libcrypt, openssl, resolv]
-# The sources that the log's library (src/embed) needs.
+# The sources that libreplog (src/embed) needs.
 os_replog_sources = files(
     'certificate.c',
     'crypto.c',

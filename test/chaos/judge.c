@@ -5,9 +5,9 @@
  *
  * HISTORY is one JSON object: {"operations": [{"kind": "put"|"get"|"delete", "outcome": "unknown"|"done"|"nothing",
  * "client": 1, "key": 1, "value": 1, "existed": true, "revision": 1, "sent": 1, "answered": 2, "at": 0.5, "until":
- * 0.7}, …]} as in test/compat/porcupine. Keys and values are numbers. "sent" and "answered" are positions in the order of all
- * moments, and each is unique. "at" and "until" are seconds, and only appear in messages. A detail that an answer
- * didn't contain is left out, or 0. The program prints the checker's text.
+ * 0.7}, …]} as in test/compat/porcupine. Keys and values are numbers. "sent" and "answered" are positions in the total order
+ * of all events, and each is unique. "at" and "until" are seconds, and only appear in messages. A field that the response
+ * didn't contain is omitted, or 0. Prints the checker's report.
  *
  * Exit code: 0 correct, 1 undecided for some key, 2 not a history, 3 violated.
  */

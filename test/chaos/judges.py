@@ -16,11 +16,11 @@ SHOWN = 4000  # characters
 
 
 def as_numbers(operations):
-    """Returns the history in the format of chaos_judge: numbers for keys and values, positions for moments."""
+    """Returns the history in the format of chaos_judge: keys and values become numbers, and timestamps become ranks."""
     operations = sorted(operations, key=lambda o: o.begin)
     keys, values = {}, {ABSENT: 0}
-    # If an answer and a sending have the same time, the sending comes first. Then the two operations overlap,
-    # which allows more orders.
+    # If a response and a request have the same timestamp, the request sorts first. The two operations then overlap, which allows
+    # more orders.
     moments = [(o.begin, 0, i) for i, o in enumerate(operations)]
     moments += [(o.end, 1, i) for i, o in enumerate(operations) if not math.isinf(o.end)]
     places = {(i, side): place for place, (_, side, i) in enumerate(sorted(moments), start=1)}

@@ -19,7 +19,7 @@ LOSSYFS = os.environ.get("CORACLE_LOSSYFS", str(e2e.REPOSITORY / "build/chaos/te
 
 
 class DiskFailed(Exception):
-    """lossyfs itself has ended or refuses a command. The nodes didn't cause this."""
+    """lossyfs itself exited or rejected a command. The nodes didn't cause this."""
 
 
 def why_not():
@@ -41,7 +41,7 @@ def why_not():
 
 
 def remove_stale_mounts(prefix):
-    """Removes mounts below paths with this prefix if their lossyfs has ended. (lossyfs removes a stale mount at its own
+    """Removes mounts below paths with this prefix if their lossyfs has exited. (lossyfs removes a stale mount at its own
     mount point.)"""
     for line in pathlib.Path("/proc/mounts").read_text().splitlines():
         _, place, kind, *_ = line.split()
@@ -110,7 +110,7 @@ class Disk:
         return json.loads(self.command("stats"))
 
     def pending(self):
-        """Returns how many sectors, and how many changes of directories, a power loss could remove now."""
+        """Returns how many sectors and directory changes a power loss would discard now."""
         return tuple(map(int, self.command("pending").split()))
 
     def used_bytes(self):

@@ -7,18 +7,18 @@
  * Commands have one line each. The answer is a line `ok …` or `error …`:
  *   sync                     makes everything durable
  *   drop [SEED]              simulates a power loss: data that isn't durable is lost, or with a seed, a random part of
- *                            it survives. All processes that used the files must have ended. Also ends `cut`. The
- *                            answer says what was dropped and kept.
- *   cut                      cuts the power: from now on every call fails with EIO, also a sync that is under way
+ *                            it survives. All processes that used the files must have exited. Also ends `cut`. The
+ *                            response lists what was dropped and kept.
+ *   cut                      cuts the power: from now on every call fails with EIO, also a sync that is in progress
  *   fail CALL COUNT [PART]   makes the next COUNT calls fail on files whose path contains PART. CALL is one of read,
  *                            write, sync (of files), syncdir, name (create, rename, remove), which fail with EIO, or
- *                            short, which makes a write do only half of its work
- *   heal                     ends all `fail` commands
+ *                            short, which makes a write write only half of its data
+ *   heal                     cancels all `fail` commands
  *   limit BYTES              sets the disk's size. Growing beyond it fails with ENOSPC. 0 means no limit
- *   slow MILLISECONDS        makes each sync take this long; 0 ends it
- *   writeback PER_MILLE      with this chance, a write makes some unsynced sectors of its file durable at once
+ *   slow MILLISECONDS        makes each sync take this long; 0 disables the delay
+ *   writeback PER_MILLE      with this probability, a write makes some unsynced sectors of its file durable at once
  *   flip PATH OFFSET BIT     flips a bit of a file
- *   pending                  returns how many sectors and changes of directories a power loss could remove now
+ *   pending                  returns how many sectors and directory changes a power loss could discard now
  *   stats                    returns counters as a JSON object
  */
 #ifndef CORACLE_CHAOS_LOSSY_DISK_H
@@ -47,12 +47,12 @@ enum lossy_call {
 
 struct lossy_fault {
     uint64_t left;
-    char part[64]; /* of the path; empty: all files */
+    char part[64]; /* substring of the path; empty matches all files */
 };
 
 struct lossy_disk {
     pthread_mutex_t lock;
-    pthread_cond_t changed; /* signals a change of `cuts`, which ends the sleep of slow syncs */
+    pthread_cond_t changed; /* signaled when `cuts` changes, to interrupt slow syncs */
     struct lossy_tree tree;
     struct random luck; /* for faults; a `drop` command has its own seed */
     struct lossy_fault faults[LOSSY_CALL_COUNT];
@@ -78,7 +78,7 @@ bool lossy_disk_fails(struct lossy_disk *disk, enum lossy_call call, const char 
 bool lossy_disk_wait_for_sync(struct lossy_disk *disk);
 void lossy_disk_trace(struct lossy_disk *disk, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* Accepts commands on a Unix socket with this name, in a separate thread, until the process ends. */
+/* Accepts commands on a Unix socket with this name, in a separate thread, until the process exits. */
 void lossy_disk_listen(struct lossy_disk *disk, const char *socket_name);
 
 #endif

@@ -67,7 +67,7 @@ static void cut(struct lossy_file *file, uint64_t bytes)
     if (ftruncate(file->backing, (off_t)bytes) != 0) lossy_die("cutting a backing file");
 }
 
-/* ---- Sectors over it ---- */
+/* ---- Unsynced sectors ---- */
 
 static struct lossy_page *page_at(const struct lossy_file *file, uint64_t number)
 {
@@ -206,7 +206,7 @@ void lossy_file_sync(struct lossy_file *file)
     file->durable_bytes = file->shown_bytes = file->bytes;
 }
 
-/* Makes each dirty sector durable with this chance, unless this would need a new file size. */
+/* Makes each dirty sector durable with this probability, unless this would need a new file size. */
 static void store_some(struct lossy_file *file, struct random *luck, unsigned per_mille)
 {
     if (file->shown_bytes < file->durable_bytes) return;
@@ -239,9 +239,9 @@ void lossy_file_write_back(struct lossy_file *file, struct random *luck)
     store_some(file, luck, 500);
 }
 
-/* ---- The power goes ---- */
+/* ---- Power loss ---- */
 
-/* The unsynced sectors that may survive: those from `first` to before `end`, in file order, each with this chance. */
+/* The unsynced sectors that may survive: those in [first, end), in file order, each with this probability. */
 struct survivors {
     uint64_t first, end;
     unsigned per_mille;
@@ -296,8 +296,7 @@ void lossy_file_lose(struct lossy_file *file, struct random *luck, struct lossy_
     if (luck != NULL) {
         survivors = choose_survivors(luck, lossy_file_dirty_sectors(file));
         bytes = choose_size(file, luck);
-        /* If a part was cut off and written again, this counts as one change of the size, which is lost or kept as a
-           whole. */
+        /* A truncation followed by a rewrite counts as one size change, which is lost or kept atomically. */
         if (file->shown_bytes < file->durable_bytes && random_chance(luck, 500)) cut(file, file->shown_bytes);
     }
     if (file->shown_bytes < file->durable_bytes || bytes != file->durable_bytes) cut(file, bytes);

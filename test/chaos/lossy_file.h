@@ -9,8 +9,8 @@
  *          disk.
  * A new file size is also pending until a sync.
  *
- * If the backing file can't be read or written, this is a real error and not a simulated one. Such an error ends the
- * program.
+ * If the backing file can't be read or written, this is a real error and not a simulated one. Such an error is
+ * fatal.
  */
 #ifndef CORACLE_CHAOS_LOSSY_FILE_H
 #define CORACLE_CHAOS_LOSSY_FILE_H
@@ -29,7 +29,7 @@ struct lossy_page;
 struct lossy_file {
     int backing;            /* descriptor; owned */
     uint64_t durable_bytes; /* its size */
-    uint64_t shown_bytes;   /* the visible part; less than durable_bytes after the file was cut */
+    uint64_t shown_bytes;   /* the visible part; less than durable_bytes after the file was truncated */
     uint64_t bytes;         /* the current size for readers */
     struct lossy_page **pages;
     size_t page_count;
@@ -49,7 +49,7 @@ void lossy_file_init(struct lossy_file *file, int backing);
 /* Closes the backing file and frees everything else. */
 void lossy_file_destroy(struct lossy_file *file);
 
-/* Returns the number of bytes read. `direct` reads past the cache, so lying sectors aren't visible. */
+/* Returns the number of bytes read. `direct` bypasses the cache, so lying sectors aren't visible. */
 size_t lossy_file_read(const struct lossy_file *file, bool direct, uint64_t offset, void *data, size_t size);
 void lossy_file_write(struct lossy_file *file, uint64_t offset, const void *data, size_t size);
 void lossy_file_resize(struct lossy_file *file, uint64_t bytes);
@@ -68,7 +68,7 @@ uint64_t lossy_file_dirty_sectors(const struct lossy_file *file);
 /* Flips one bit, on the disk and in unsynced data. Returns false if it is beyond the end of the file. */
 bool lossy_file_flip(struct lossy_file *file, uint64_t offset, unsigned bit);
 
-/* Ends the program with this message and the text of errno. */
+/* Exits with this message and the text of errno. */
 _Noreturn void lossy_die(const char *what);
 
 #endif

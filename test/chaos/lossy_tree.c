@@ -40,7 +40,7 @@ struct lossy_node *lossy_names_find(const struct lossy_names *names, const char 
     return name == NULL ? NULL : name->node;
 }
 
-/* Makes the name lead to the node, or removes the name if `node` is NULL. */
+/* Binds the name to the node, or removes the name if `node` is NULL. */
 static void assign_name(struct lossy_tree *tree, struct lossy_names *names, const char *text, struct lossy_node *node)
 {
     struct lossy_name *name = find_name(names, text);
@@ -396,7 +396,7 @@ void lossy_tree_sync_all(struct lossy_tree *tree)
     mirror_all(tree);
 }
 
-/* ---- The power goes ---- */
+/* ---- Power loss ---- */
 
 static void lose_changes(struct lossy_tree *tree, struct lossy_node *directory, struct random *luck,
                          struct lossy_losses *losses)

@@ -38,7 +38,7 @@ struct lossy_change; /* a set of names that change together */
 struct lossy_node {
     uint64_t number; /* never reused */
     bool directory;
-    bool dead;    /* lost in a power loss; only the kernel still knows it */
+    bool dead;    /* lost in a power loss; only the kernel still references it */
     bool reached; /* used by lossy_tree_collect */
     unsigned mode;
     uint64_t lookups, opens;
@@ -60,7 +60,7 @@ struct lossy_tree {
     uint64_t next_number, next_cookie;
 };
 
-/* Reads the durable state from the backing directory, which may be empty. Any error ends the program. */
+/* Reads the durable state from the backing directory, which may be empty. Any error is fatal. */
 void lossy_tree_init(struct lossy_tree *tree, const char *backing);
 void lossy_tree_destroy(struct lossy_tree *tree);
 

@@ -10,7 +10,7 @@
  * - Contents become durable with fsync or fdatasync of the file, in sectors of 512 bytes, together with the size.
  *   Before that, a power loss removes them or leaves any subset of the sectors (a random one, or those before or after
  *   some position). Some sectors are torn: the beginning is new, the rest is old. The size is then the old one, the new
- *   one, or one in between. Parts that nobody wrote are zeros.
+ *   one, or one in between. Parts that were never written are zeros.
  * - Names become durable with fsync of their directory, whatever was done to the file. Before that, a power loss
  *   removes creations, renames and removals, or leaves the first few of them, or any subset. A rename is never split. A
  *   file or directory without a durable name is lost, with all its synced contents.
@@ -23,9 +23,9 @@
  * `writeback` made an earlier one durable). There are no hard links, symbolic links or mmap for writing, no renames
  * between directories or of directories (EXDEV), no owners and no times. Calls are served one by one.
  *
- * The program ends and unmounts on SIGTERM, on SIGINT, or when its parent ends. Unsynced data is then lost. If a killed
- * lossyfs left its mount behind, the next one removes it when it starts at the same mount point. The program prints the
- * line `ready` when it serves. Exit code: 0 on success, 1 after an error, 2 for a wrong command line.
+ * lossyfs unmounts and exits on SIGTERM, on SIGINT, or when its parent exits. Unsynced data is then lost. If a killed
+ * lossyfs left its mount behind, the next one removes it when it starts at the same mount point. It prints the
+ * line `ready` once it is mounted. Exit code: 0 on success, 1 after an error, 2 for a usage error.
  */
 #define _GNU_SOURCE 1
 #define FUSE_USE_VERSION 34
@@ -58,7 +58,7 @@ static struct lossy_disk *disk_of(fuse_req_t request)
     return fuse_req_userdata(request);
 }
 
-/* Takes the lock and returns the node. On an error, answers the request and returns NULL without the lock. */
+/* Takes the lock and returns the node. On an error, replies to the request and returns NULL without the lock. */
 static struct lossy_node *enter(fuse_req_t request, fuse_ino_t number)
 {
     struct lossy_disk *disk = disk_of(request);
@@ -97,7 +97,7 @@ static struct fuse_entry_param entry_of(struct lossy_node *node)
     return (struct fuse_entry_param){.ino = node->number, .generation = 1, .attr = attributes_of(node)};
 }
 
-/* Returns true if the disk has room for `more` more bytes. */
+/* Returns true if the disk has `more` bytes of free space. */
 static bool has_room(struct lossy_disk *disk, uint64_t more)
 {
     if (more == 0 || disk->limit_bytes == 0) return true;
@@ -439,7 +439,7 @@ static const struct fuse_lowlevel_ops operations = {
     .statfs = get_statistics,
 };
 
-/* ---- The program ---- */
+/* ---- Startup and shutdown ---- */
 
 static void usage(void)
 {
@@ -504,7 +504,7 @@ int main(int argc, char **argv)
     lossy_disk_init(&disk, argv[optind], seed, trace);
     lossy_disk_listen(&disk, control);
     int result = run(&disk, argv[optind + 1]);
-    /* The listening thread may hold the lock forever. The rest is freed when the process ends. */
+    /* The listening thread may hold the lock forever. The rest is freed when the process exits. */
     unlink(control);
     return result;
 }

@@ -29,8 +29,8 @@ SETTINGS = {
     "rpc-timeout": 500,
     "api-timeout": 900,
     "api-fwd-timeout": 700,
-    # The lowest possible limits, so that segments end, snapshots are made, sent and installed, and log is removed all the
-    # time.
+    # The lowest possible limits, so that segments roll over, snapshots are created, sent and installed, and the log is compacted
+    # constantly.
     "snapshot-log-bytes": "256KiB",
     "snapshot-state-percent": 50,
     "log-segment-bytes": "4MiB",
@@ -43,8 +43,8 @@ ROUND_S = 0.8
 # How long a sync takes normally. Writes are unsynced only during a sync, so without this delay a kill would rarely lose any.
 SYNC_MS = (1, 3, 8, 20)
 AIM_S = 0.3  # limit for waiting until something is unsynced
-ERROR_WAIT_S = 3  # limit for waiting until the call that must fail is made; it may never be
-# How many requests a data member misses. The most are enough for the witness to fetch a snapshot, while the store is small.
+ERROR_WAIT_S = 3  # timeout for the node to make the failing call; it may never make it
+# How many requests a data member misses. The largest count makes the witness fetch a snapshot, as long as the store is small.
 MISSED_REQUESTS = (20, 200, 2500)
 
 
@@ -53,8 +53,8 @@ class Broken(AssertionError):
 
 
 class ChaosCluster(e2e.Cluster):
-    """A cluster in which each node has its own disk. The nodes end with this process, even if it is killed. With
-    `witness`, the last node is one."""
+    """A cluster in which each node has its own disk. The nodes die with this process, even if it is killed. With `witness`, the
+    last node is a witness."""
 
     def __init__(self, size, network, seed, binary, mutant=None, witness=False):
         super().__init__(size, SETTINGS, network, binary)
@@ -100,7 +100,7 @@ def is_listening(node):
 
 
 def flippable(node):
-    """Returns the node's files in which a bit may flip, with their sizes. In the raft state, two flips could damage both
+    """Returns the node's files in which a bit may flip, with their sizes. In the raft state, two flips could corrupt both
     slots."""
     files = {}
     for path in sorted(node.data.rglob("*")):
@@ -144,7 +144,7 @@ class Nemesis:
             time.sleep(self.rng.choice((0, 0, 0.05, 0.2)))
 
     def aim(self, node):
-        """Waits until the node has unsynced data, which usually means that a sync is under way."""
+        """Waits until the node has unsynced data, which usually means that a sync is in progress."""
         wanted = 0 if self.rng.random() < 0.7 else 1  # number of sectors, or of names
         deadline = time.monotonic() + AIM_S
         while node.running() and not node.paused and time.monotonic() < deadline:
@@ -152,7 +152,7 @@ class Nemesis:
                 return
 
     def kill(self, nodes, what):
-        """Kills the nodes, with or without a power loss. For a power loss, the process ends first, so that it can't send
+        """Kills the nodes, with or without a power loss. For a power loss, the process is killed first, so that it can't send
         anything afterwards."""
         loss = self.rng.choice(("all", "random")) if self.may("loss", 0.75) else None
         if loss and self.rng.random() < 0.7:
@@ -209,7 +209,7 @@ class Nemesis:
                 self.tell(f"resume {node.name}")
                 node.resume()
 
-    # ---- cables ----
+    # ---- network ----
 
     def partition(self):
         size = len(self.cluster.nodes)
@@ -251,7 +251,7 @@ class Nemesis:
         self.count(kind, node.name)
 
     def fill(self):
-        """Fills the disk of one node or of all. There is room for a little more, or for nothing."""
+        """Fills the disk of one node or of all, leaving little or no free space."""
         nodes = self.cluster.nodes if self.rng.random() < 0.3 else [self.rng.choice(self.cluster.nodes)]
         for node in nodes:
             room = self.rng.choice((0, 100_000, 2_000_000))
@@ -259,7 +259,7 @@ class Nemesis:
         self.count("disk full" if len(nodes) == 1 else "all disks full", " ".join(node.name for node in nodes))
 
     def break_disk(self):
-        """Makes a call fail. If the node makes this call, it must end by itself and name the file."""
+        """Makes a call fail. If the node makes this call, it must exit and name the file."""
         running = [node for node in self.running() if not node.paused]
         if not running:
             return
@@ -305,7 +305,7 @@ class Nemesis:
             for command in (("heal",), ("slow", node.sync_ms), ("writeback", 0), ("limit", 0)):
                 node.disk.command(*command)
 
-    # ---- one at a time, while the others are well: the last good copy must not go ----
+    # ---- one at a time, while the other nodes are healthy, so that an intact copy remains ----
 
     def wait_until_certain(self):
         for node in self.cluster.nodes:
@@ -320,8 +320,7 @@ class Nemesis:
         files = flippable(node)
         if not files:
             return
-        # Mostly damages the log, and there the used part, which is the beginning of a file. In the raft state, flips one bit
-        # only.
+        # Usually corrupts the used part of a log segment, which is its beginning. In the raft state, flips only one bit.
         chosen = [self.rng.choice(sorted(files)) for _ in range(self.rng.choice((1, 1, 3)))]
         for path in chosen:
             if path.name == "state" and chosen.count(path) > 1:
@@ -359,8 +358,8 @@ class Nemesis:
         self.count("wiped", node.name)
 
     def lose_disk_while_one_is_away(self, serve):
-        """With two data members, only the witness has the newest writes afterwards. `serve(N)` returns when clients have
-        got N more answers."""
+        """With two data members, only the witness has the newest writes afterwards. `serve(N)` returns when clients have received N
+        more responses."""
         self.wait_until_certain()
         away, lost = self.rng.sample(self.cluster.data_nodes, 2)
         self.kill([away], "killed to stay away")
@@ -384,7 +383,7 @@ class Nemesis:
         self.cluster.wait_until_writable()
 
     def assert_waits(self, wiped):
-        """A wiped member and the witness are no quorum, since the wiped one has forgotten its votes."""
+        """A wiped member and the witness don't form a quorum, because the wiped member has lost its votes."""
         e2e.wait_until(lambda: wiped.assert_alive() or is_listening(wiped), f"{wiped.name} listens")
         deadline = time.monotonic() + 2 * ROUND_S
         while time.monotonic() < deadline:
@@ -395,7 +394,7 @@ class Nemesis:
     # ---- rounds ----
 
     def calm(self):
-        """Ends all faults. Now the cluster must serve through every node."""
+        """Removes all faults. The cluster must then serve through every node."""
         self.heal()
         self.resume()
         self.start_all()
@@ -411,7 +410,7 @@ class Nemesis:
             self.cluster.wait_until_writable()
 
     def round(self, number, linger):
-        """`linger` returns when the clients have done enough, or after a while."""
+        """`linger` returns when the clients have completed enough requests, or after a timeout."""
         self.tell(f"round {number}")
         for node in self.cluster.nodes:
             node.assert_alive()

@@ -18,13 +18,13 @@ runs it.
   --keep        keeps logs, traces and durable data after a clean run, too
 
 Rounds of faults run under load. Every few rounds there is a checkpoint: the faults end, and the cluster must serve through every
-node. There must be one explanation for everything that clients saw since the last checkpoint, according to two checkers
+node. The history of all client operations since the last checkpoint must be linearizable, according to two checkers
 (test/e2e/history.py and the simulator's). Every node must return this state, revisions must continue where they were, keys of
 earlier checkpoints must be unchanged, and all nodes must have the same apply hash.
 
-Exit code: 0 clean, 1 can't run here, 2 usage, 3 correctness (a wrong answer), 4 liveness (no service in time), 5 a node ended
-that should not have.
-Environment: CORACLE_BINARY, CORACLE_LOSSYFS, CORACLE_CHAOS_JUDGE (programs).
+Exit code: 0 clean, 1 can't run here, 2 usage, 3 correctness (a wrong answer), 4 liveness (no service in time), 5 a node exited
+unexpectedly.
+Environment: CORACLE_BINARY, CORACLE_LOSSYFS, CORACLE_CHAOS_JUDGE (paths of binaries).
 """
 
 import argparse
@@ -53,7 +53,7 @@ CLEAN, CANT_RUN, USAGE, CORRECTNESS, LIVENESS, CRASH = 0, 1, 2, 3, 4, 5
 WORDS = {CLEAN: "clean", CORRECTNESS: "correctness", LIVENESS: "liveness", CRASH: "crash"}
 
 ROUNDS_A_CHECKPOINT = 8
-# Large enough that every few checkpoints, history exceeds its budget and segments end.
+# Large enough that every few checkpoints, history exceeds its budget and segments roll over.
 VALUE_BYTES = (0, 0, 100, 2000, 20000, 60000)
 OLD_KEYS_MAX = 2000  # keys remembered from earlier checkpoints
 OLD_KEYS_READ = 60  # number of them that each checkpoint reads
@@ -111,7 +111,8 @@ class Run:
             time.sleep(0.02)
 
     def serve(self, count):
-        """Waits until the clients have got `count` more answers. Only a standstill fails, since the machine may be slow."""
+        """Waits until the clients have received `count` more responses. Only a complete stall fails, since the machine may be
+        slow."""
         goal = self.succeeded() + count
         while (before := self.succeeded()) < goal:
             e2e.wait_until(lambda: self.cluster.assert_alive() or self.succeeded() > before, "clients are served", interval=0.1)
@@ -139,7 +140,7 @@ class Run:
         self.progress()
 
     def check_witness(self, witness):
-        """The witness must have caught up, and its empty state must have reached nobody."""
+        """The witness must have caught up, and must not have sent its empty state to any member."""
 
         def caught_up():
             witness.assert_alive()

@@ -23,7 +23,7 @@ class JudgesTest(unittest.TestCase):
         for _ in range(HISTORIES):
             operations = test_kill.random_history(rng)
             for operation in operations:
-                operation.revision *= 10  # leaves room between them for writes of unknown outcome
+                operation.revision *= 10  # leaves gaps for writes of unknown outcome
             verdict, text = judges.simulators_verdict(operations)
             found = judges.history.problems(operations)
             self.assertEqual(verdict == judges.RIGHT, not found, "\n".join([text, *found, *map(str, operations)]))

@@ -35,7 +35,7 @@ def sync(path):
 
 
 def read_direct(path, size):
-    """Reads past the cache."""
+    """Reads with O_DIRECT, bypassing the cache."""
     fd = os.open(path, os.O_RDONLY | os.O_DIRECT)
     memory = mmap.mmap(-1, (size + PAGE - 1) // PAGE * PAGE)
     try:
@@ -359,7 +359,7 @@ class LossyTest(unittest.TestCase):
                 self.disk.command(*words)
         self.assertEqual(subprocess.run([lossy.LOSSYFS, "x"], capture_output=True).returncode, 2)
 
-    # ---- its own life ----
+    # ---- lifecycle ----
 
     def test_its_own_death_is_a_loss_and_leaves_nothing_in_the_way(self):
         path = self.durable_file("a", b"old")

@@ -54,13 +54,12 @@ class RunTest(unittest.TestCase):
         self.assertGreater(found["logs"]["witness led"], 0, found)
 
     def test_a_server_that_does_not_sync_is_caught(self):
-        """The same faults don't report a server that syncs."""
+        """With the same faults, a server that syncs must pass."""
         arguments = ("--seed", 1, "--rounds", 8, "--faults", "kill,loss")
         code, found = report(*arguments)
         self.assertEqual(code, 0, found)
         code, found = report(*arguments, "--mutant", "LOG_WITHOUT_SYNC", environment={"CORACLE_TEST_WAIT_S": "30"})
-        # Acknowledged writes are lost. Or all members notice that some may be lost, and then they must
-        # not serve.
+        # Either acknowledged writes are lost, or all members detect that some may be lost, and then they must not serve.
         self.assertIn((code, found["result"]), ((3, "correctness"), (4, "liveness")), found)
         self.assertLessEqual(found["failure"]["round"], 8)
         self.assertIn("--seed 1", found["failure"]["command"])

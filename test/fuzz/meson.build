@@ -1,5 +1,5 @@
-# Each test/fuzz/fuzz_NAME.c has one LLVMFuzzerTestOneInput. test/fuzz/corpus/NAME holds its first inputs, if there are any. Each
-# target is a test that runs for some seconds. In the suite `fuzz`, replay.c makes the inputs. In a build with -Dfuzz=true,
+# Each test/fuzz/fuzz_NAME.c has one LLVMFuzzerTestOneInput. test/fuzz/corpus/NAME holds its seed inputs, if there are any. Each
+# target is a test that runs for some seconds. In the suite `fuzz`, replay.c generates the inputs. In a build with -Dfuzz=true,
 # the suite `libfuzzer` uses libFuzzer, which looks for inputs that reach new code.
 fuzz_targets = {
     'api': [sim_dep, nghttp2],

@@ -1,8 +1,8 @@
-"""What the replays of docs/REPLAYS.md share: clusters whose cables can be cut and whose disks can lose power, and checks.
+"""Shared code for the replays of docs/REPLAYS.md: clusters that can be partitioned and can lose power, and assertions.
 
-A replay does to Coracle what made another system fail. It checks that the fault has really happened, and then what Coracle does.
+A replay injects the fault that made another system fail. It checks that the fault has really happened, and then what Coracle does.
 
-CORACLE_TEST_MUTANT   a planted bug for all nodes; it needs the program build/sim/coracle (test_planted.py)
+CORACLE_TEST_MUTANT   a planted bug for all nodes; it needs build/sim/coracle (test_planted.py)
 """
 
 import base64
@@ -21,11 +21,11 @@ import cluster as e2e  # noqa: E402
 import lossy  # noqa: E402
 import nemesis  # noqa: E402
 
-# Requests end within a second, with an error if necessary. Snapshots come often, and little log is kept.
+# Requests complete or fail within a second. Snapshots are frequent, and little log is retained.
 HASTY = nemesis.SETTINGS
 # Requests wait until they succeed, so that each write happens exactly once.
 PATIENT = {**HASTY, "api-timeout": 60000, "api-fwd-timeout": 60000, "snapshot-log-bytes": "64MiB", "history-bytes": "256MiB"}
-# A node with these settings doesn't notice within a test that another one has become silent.
+# With these settings, a node doesn't detect an unresponsive peer for the duration of a test.
 UNSUSPECTING = {"election-timeout": 600000, "rpc-timeout": 600000}
 
 MUTANT = os.environ.get("CORACLE_TEST_MUTANT")
@@ -95,7 +95,8 @@ def snapshot(node):
 
 
 def drop_log(nodes, after_index):
-    """Writes until none of these nodes has the entry after this index any more. A node that lacks it needs a snapshot."""
+    """Writes until all of these nodes have compacted the entry after this index. A node that lacks that entry then needs a
+    snapshot."""
 
     def dropped():
         # The condition is false, so this fills the log but not the store.
@@ -127,7 +128,7 @@ def find(node, pattern, text):
 
 
 def flip(path, offset):
-    """Flips one bit. Returns the byte as it was."""
+    """Flips one bit. Returns the original byte."""
     with open(path, "r+b") as file:
         byte = os.pread(file.fileno(), 1, offset)[0]
         os.pwrite(file.fileno(), bytes([byte ^ 1]), offset)
@@ -136,7 +137,7 @@ def flip(path, offset):
 
 
 def kill(nodes):
-    """Kills the nodes at the same moment."""
+    """Kills the nodes simultaneously."""
     for node in nodes:
         node.assert_alive()
         node.exit_expected = True
@@ -146,7 +147,8 @@ def kill(nodes):
 
 
 def lose_power(nodes):
-    """Kills the nodes, and removes all that their disks haven't synced. An unsynced file shows that the disks really do that."""
+    """Kills the nodes, and drops all unsynced data from their disks. An unsynced canary file verifies that the disks really drop
+    it."""
     for node in nodes:
         (node.disk.mount / "unsynced").write_text("lost")
     for node in nodes:
@@ -162,14 +164,14 @@ def lose_power(nodes):
 
 
 def send(node, request):
-    """Returns a connection with this HTTP request. The kernel takes both, even if the node is paused."""
+    """Opens a connection and sends this HTTP request. The kernel accepts both, even if the node is paused."""
     connection = socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S)
     connection.sendall(f"{request} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n".encode())
     return connection
 
 
 class Watch:
-    """A stream of the etcd interface with one watcher for each request. Nothing is read from it until a test asks."""
+    """A watch stream of the etcd API, with one watcher per request. Nothing is read from it until the test does so."""
 
     def __init__(self, test, node, *requests):
         self.connection = http.client.HTTPConnection(node.api_host, node.api_port, timeout=e2e.WAIT_S)
@@ -193,7 +195,7 @@ class Watch:
         return [(int(e["kv"]["mod_revision"]), e.get("type", "PUT"), decoded(e["kv"]["key"])) for e in message.get("events", [])]
 
     def until(self, revision):
-        """Returns all events up to this revision, which must have one."""
+        """Returns all events up to this revision, which must have at least one event."""
         events = []
         while not events or events[-1][0] < revision:
             message = self.next()
@@ -209,7 +211,7 @@ class Replay(e2e.TestCase):
         return self.network(size)
 
     def begin(self, size=3, settings=HASTY, cables=False, disks=False, start=True):
-        """Makes a cluster, and returns its nodes. With `cables`, they can be cut off. With `disks`, they can lose power."""
+        """Starts a cluster, and returns its nodes. With `cables`, they can be partitioned. With `disks`, they can lose power."""
         network = self.cables(size) if cables else None
         if disks:
             if reason := lossy.why_not():
@@ -230,7 +232,7 @@ class Replay(e2e.TestCase):
         return self.nodes
 
     def begin_with_unsuspecting_leader(self, size, settings=HASTY, **named):
-        """The first node leads, and believes that for as long as nobody tells it otherwise."""
+        """The first node becomes leader, and doesn't step down until it learns of a higher term."""
         nodes = self.begin(size, settings, **named)
         self.restart_with(nodes[:1], UNSUSPECTING)
         return nodes
@@ -273,7 +275,7 @@ class Replay(e2e.TestCase):
         self.members.network.heal()
 
     def cut_off_leader(self):
-        """Cuts the unsuspecting leader off at a moment when it leads. On a busy machine, the others may have deposed it before."""
+        """Partitions the first node while it is leader. On a busy machine, the others may have deposed it earlier."""
 
         def alone():
             self.heal()
@@ -293,7 +295,7 @@ class Replay(e2e.TestCase):
         e2e.wait_until_equal(nodes)
 
     def assert_serve_nothing(self, nodes):
-        """Each node must answer a read and a write with an error. This takes several election timeouts."""
+        """Each node must fail a read and a write. This takes several election timeouts."""
         for node in nodes:
             e2e.wait_until(lambda: node.assert_alive() or nemesis.is_listening(node), f"{node.name} answers")
         for node in nodes:

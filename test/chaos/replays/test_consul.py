@@ -12,7 +12,7 @@ class Consul(Replay):
         put(other, "colour", "new")
         self.assertIn(old.request("GET", "/v1/data/colour").status, (503, 504), "a stale read")
         self.assertEqual(get(old, "colour", "?serializable=true"), "old")
-        self.assertEqual(status(old)["role"], "leader")  # it has believed that all the time
+        self.assertEqual(status(old)["role"], "leader")  # it considered itself leader throughout
         self.heal()
         self.assertEqual(get(old, "colour"), "new")
 

@@ -33,7 +33,7 @@ class Etcd34(Replay):
         put(one, "set", "")
 
         def hold(node, lease):
-            """Takes the lock. Returns a condition that is true for as long as this client has it, and the fencing token."""
+            """Acquires the lock. Returns a condition that holds as long as this client owns the lock, and the fencing token."""
             call(node, "lease/grant", ID=lease, TTL=1000)
             key = lock(node, lease)["key"]
             token = int(call(node, "kv/range", key=key)["kvs"][0]["create_revision"])
@@ -57,7 +57,7 @@ class Etcd34(Replay):
         self.assertGreater(second_token, first_token)
         self.assertTrue(guarded_put(other, second, get(other, "set") + "b"))
 
-        # The first client wakes up, and believes that it has the lock.
+        # The first client resumes, and assumes that it still holds the lock.
         self.assertFalse(guarded_put(one, first, seen_by_first + "a"))
         self.assertEqual(get(other, "set"), "b")
         put(one, "set", seen_by_first + "a")
@@ -71,14 +71,14 @@ class Etcd34(Replay):
 
         def wait_for_the_lock():
             answer = lock(other, call(other, "lease/grant", TTL=2)["ID"])
-            return "lease not found" not in json.dumps(answer) and answer  # on a busy machine, it may end before the call
+            return "lease not found" not in json.dumps(answer) and answer  # on a busy machine, it may expire before the call
 
         with concurrent.futures.ThreadPoolExecutor() as pool:
             waiter = pool.submit(e2e.wait_until, wait_for_the_lock, "an answer")
             changes = []
             while len(changes) < 2:
                 changes += Watch.events(watch.next())
-            self.assertEqual([kind for _, kind, _ in changes], ["PUT", "DELETE"])  # it has waited, and its lease has ended
+            self.assertEqual([kind for _, kind, _ in changes], ["PUT", "DELETE"])  # its lease expired while it waited
             self.assertEqual(queue(one), [decoded(held)])
             call(one, "lock/unlock", key=held)
             answer = waiter.result()
@@ -105,7 +105,7 @@ class Etcd34(Replay):
 
         def shows_year(node, year):
             put(node, "year", str(year))
-            snapshot(node)  # its lines in the log show the node's clock
+            snapshot(node)  # its log lines show the node's clock
             return f"\n{year}-0" in node.log()
 
         for node in nodes:

@@ -86,7 +86,7 @@ class Crashes(Replay):
                         written[key] = "x"
 
         for life in range(3):
-            node.disk.command("slow", 100)  # an answer that didn't wait for the sync would come first
+            node.disk.command("slow", 100)  # a response that didn't wait for the sync would arrive first
             goal = len(written) + 12
             with concurrent.futures.ThreadPoolExecutor(8) as pool:
                 writers = [pool.submit(write, f"{life}/{number}") for number in range(8)]
@@ -198,7 +198,7 @@ class Crashes(Replay):
 
 class Watches(Replay):
     def test_progress_behind_events(self):
-        """The watcher begins far in the past, asks for progress at once, and reads late. Each revision changes two keys."""
+        """The watcher starts far in the past, requests progress at once, and reads late. Each revision changes two keys."""
         (node,) = self.begin(1, {**PATIENT, "watch-progress-notify-interval": 100})
         expected = [event for i in range(60) for event in put_two(node, f"w/a{i}", f"w/b{i}", "x" * 100_000)]
         watch = Watch(self, node, Watch.of("w", start_revision=1, progress_notify=True), {"progress_request": {}})
@@ -249,7 +249,7 @@ class Watches(Replay):
             get(node, "w/last")
 
     def test_member_returns_by_snapshot(self):
-        """The member has two watchers: one from before it was cut off, and one from a revision that it doesn't have yet."""
+        """The member has two watchers: one from before it was partitioned, and one from a revision that it doesn't have yet."""
         one, other, behind = self.begin(3, {**PATIENT, "watch-progress-notify-interval": 100}, cables=True)
         self.make_leader(one)
         present = Watch(self, behind, Watch.of("w"))

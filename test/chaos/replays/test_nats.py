@@ -12,15 +12,15 @@ class Nats(Replay):
         written = {}
         for life in range(4):
             self.start(nodes)
-            put(nodes[life % 3], f"life/{life}", "x")  # in the first life, this is the cluster's first write
+            put(nodes[life % 3], f"life/{life}", "x")  # in the first incarnation, this is the cluster's first write
             kill(nodes)
             written[f"life/{life}"] = "x"
         self.start(nodes)
         self.assert_hold(nodes, written)
 
     def damage_two_of_five(self, pattern, in_snapshot):
-        """Three of five nodes have the latest writes. Two of the three are damaged, and the third one is away. So the four others
-        could outvote the only good copy."""
+        """Three of five nodes have the latest writes. Two of the three are corrupt, and the third is down. So the four running
+        nodes could outvote the only intact copy."""
         good, flipped, shortened, *behind = nodes = self.begin(5)
         written = fill(good, "early")
         kill(behind)

@@ -1,5 +1,5 @@
 """Tests that replays can fail. Each of these runs against nodes with a planted bug (test/sim/mutant.h) like the one that the other system
-had, and must report the damage that this bug does."""
+had, and must report the violation that this bug causes."""
 
 import os
 import subprocess

@@ -103,7 +103,8 @@ class Redis(Replay):
         self.assertEqual([get(leader, key) for key in ("unknown", "refused", "refused%20too")], ["x", None, None])
 
     def test_late_answers(self):
-        """The leader answers forwarded requests after they have timed out, when their connections already wait for the next ones."""
+        """The leader responds to forwarded requests after they have timed out, when their connections are already waiting for the
+        next responses."""
         leader, follower, _ = self.begin_with_fixed_leader({**HASTY, "api-timeout": 2000, "api-fwd-timeout": 2000})
         clients = [self.enterContext(follower.client()) for _ in range(8)]
 
@@ -127,8 +128,8 @@ class Redis(Replay):
         self.assertEqual([get(follower, f"early-{i}") for i in range(8)], [f"early-{i}" for i in range(8)])  # they were late
 
     def lose_power_during(self, node, begin, begun, ended):
-        """Calls begin(), and cuts the power after each of the syncs that follow the line `begun` in the node's log, until the line
-        `ended` is faster. Yields after each restart."""
+        """Calls begin(), and cuts the power after each successive sync that follows the line `begun` in the node's log, until the
+        line `ended` appears before the cut. Yields after each restart."""
         hits = 0
         for syncs in itertools.count():
             node.disk.command("slow", 40)
@@ -196,14 +197,14 @@ class Redis(Replay):
             for number in range(2 if e2e.QUICK else 30):
                 served(nodes)
                 drop_log(nodes, 1)  # a new member will need a snapshot
-                # The leader is cut off together with a member that the others remove meanwhile.
+                # The leader is partitioned together with a member that the others remove meanwhile.
                 leader, term = e2e.wait_until(leading, "a leader")
                 leaving, *majority = rng.sample([node for node in nodes if node is not leader], 4)
                 self.cut_off([leader, leaving])
                 served(majority)
                 self.assertGreater(max(status(node)["term"] for node in majority), term)
                 remove(leaving, majority[0])
-                # All crash, and start while the network is still cut.
+                # All nodes crash, and restart while the network is still partitioned.
                 kill(nodes)
                 self.start(nodes)
                 served(majority)
@@ -213,7 +214,7 @@ class Redis(Replay):
                 self.heal()
                 served([node for node in (leader, *majority) if node is not paused])
                 self.assertEqual(leaving.wait(), 0)
-                # The machine comes back empty, and a member crashes while it joins.
+                # The host returns with an empty disk, and another member crashes while it joins.
                 leaving.wipe()
                 machines.join(leaving, f"node-{6 + number}", majority)
                 paused.resume()

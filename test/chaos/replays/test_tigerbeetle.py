@@ -79,7 +79,7 @@ class Clients(Replay):
 
 class Servers(Replay):
     def test_one_follower_fails(self):
-        """No timer of the leader ends within this test, so a write that waited for one would never be answered."""
+        """None of the leader's timers fires during this test, so a write that waited for one would never complete."""
         leader, *followers = self.begin_with_fixed_leader(PATIENT, {**UNSUSPECTING, "heartbeat": 200000})
         term, written = status(leader)["term"], {}
         for fail in (followers[0].pause, followers[0].kill):

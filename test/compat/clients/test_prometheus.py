@@ -2,8 +2,8 @@
 """Tests the alerts of deploy/prometheus and the dashboard of deploy/grafana. Prometheus' own promtool evaluates them with the
 metrics of real nodes.
 
-An alert may need ten minutes. The test doesn't wait for them: each reading of the metrics counts as a minute. So the cause of an
-alert is created again and again, with a reading after each time.
+An alert may need ten minutes. The test doesn't wait for them: each scrape counts as a minute. So the cause of an
+alert is created again and again, with a scrape after each time.
 """
 
 # needs: promtool
@@ -62,7 +62,7 @@ int io_uring_queue_init(unsigned entries, void *ring, unsigned flags)
 
 
 def metrics_of(node):
-    """Returns None if the node doesn't answer."""
+    """Returns None if the node doesn't respond."""
     try:
         return node.metrics() if node.running() else None
     except e2e.Unavailable:
@@ -134,7 +134,7 @@ class AlertsTest(e2e.TestCase):
         return e2e.coracle("put", key, value, f"--endpoints={node.endpoint()}").returncode
 
     def back_up(self, node):
-        """Makes a backup, and reports a healthy archive that has passed its drill."""
+        """Creates a backup, and reports a healthy archive that has passed its drill."""
         self.assertEqual(e2e.coracle("backup", self.directory() / "today.snap", f"--endpoints={node.endpoint()}").returncode, 0)
         self.assertTrue(reports.report(node, reports.SAFE, "s3://good"))
         self.assertTrue(reports.report(node, reports.DRILL_PASSED, "s3://good"))
@@ -206,7 +206,7 @@ class AlertsTest(e2e.TestCase):
         self.assertEqual(recording.evaluate({f"count({expression}) > bool 0": present for expression in expressions}), "")
 
     def test_archives_in_trouble(self):
-        """The healthy archives hide nothing."""
+        """Healthy archives must not mask an alert."""
         (node,) = self.started(1).nodes
         self.back_up(node)
         self.assertTrue(reports.report(node, reports.SAFE, 'host:/a "dead" \\ one', age_s=600))
@@ -311,7 +311,7 @@ class AlertsTest(e2e.TestCase):
         self.assert_fire(recording, "CoracleCertificateEnds")
 
     def test_a_log_that_is_damaged(self):
-        """The other members would have to tell the member what it lost, but one of them is down."""
+        """The member needs its peers to report what it lost, but one of them is down."""
         cluster = self.started(3)
         for number in range(30):
             self.assertEqual(cluster.nodes[0].request("PUT", f"/v1/data/{number}", b"x" * 1000).status, 200)

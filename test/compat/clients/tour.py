@@ -1,11 +1,11 @@
-"""Runs tours: tests of clients that were made for etcd, unchanged, from their registries.
+"""Runs tours: tests of clients that were written for etcd, unchanged, from their registries.
 
 A tour is a program in the client's language. Its environment has CORACLE_ETCD_ENDPOINTS (host:port of each member, comma
 separated, the leader first) and CORACLE_ETCD_NEMESIS (a URL for POST /kill-leader, and then POST /restart). The tour prints what
 it sees, and `ok PART` after each part.
 
 A tour may also get CORACLE_ETCD_USER, and CORACLE_ETCD_ROOT for requests that need an administrator; both are "NAME:PASSWORD".
-Then the user may see only the keys from "_" on, there is a key HIDDEN, and the tour has one more part: rights. All connections
+Then the user may see only the keys from "_" on, there is a key HIDDEN, and the tour has one more part: permissions. All connections
 then use mutual TLS, with the files in ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY. The certificate is the user's, even if root
 logs in: a password takes precedence.
 
@@ -94,8 +94,8 @@ class TestCase(coracle.TestCase):
         self.assertCountEqual([line[3:] for line in output.splitlines() if line.startswith("ok ")], parts)
 
     def prepared(self, name, sources, *commands):
-        """Returns the folder with what a client needs. If there is none, or `sources` have changed, the sources are copied to a
-        new one and `commands` run in it."""
+        """Returns the directory with a client's dependencies. If there is none, or `sources` have changed, copies the sources to a
+        new one and runs `commands` in it."""
         folder = BUILD / name
         stamp, wanted = folder / "prepared", b"".join(source.read_bytes() for source in sources)
         if not stamp.exists() or stamp.read_bytes() != wanted:

@@ -22,7 +22,7 @@ SETTINGS = {"election-timeout": 1000, "heartbeat": 100}
 # The most characters of a program's output that a failed assertion shows.
 COMPLAINTS_MAX = 8000
 
-# The disk isn't tested here, and a sequence waits for each of its writes.
+# The disk isn't under test here, and a sequence waits for each of its writes.
 if os.access("/dev/shm", os.W_OK):
     tempfile.tempdir = "/dev/shm"
 
@@ -39,7 +39,7 @@ class Nemesis:
                 try:
                     {"/kill-leader": nemesis.kill_leader, "/restart": nemesis.restart}[self.path]()
                     status, text = 200, b"done\n"
-                except Exception as error:  # the test that sent the request shows it
+                except Exception as error:  # the test that sent the request reports it
                     status, text = 500, repr(error).encode()
                 self.send_response(status)
                 self.send_header("Content-Length", str(len(text)))
@@ -104,7 +104,7 @@ class TestCase(e2e.TestCase):
         cluster.wait_until_equal()
 
     def program(self, command, cwd, environment):
-        """Runs a program to its end, which must succeed. Prints its output and returns it."""
+        """Runs a program to completion; it must succeed. Prints its output and returns it."""
         done = subprocess.run(
             [str(part) for part in command],
             cwd=cwd,

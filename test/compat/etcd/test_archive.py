@@ -46,7 +46,7 @@ class ArchiveTest(archiver.TestCase):
             self.leases.append(self.random.randrange(1, 1 << 62))
             self.both("lease/grant", {"ID": self.leases[-1], "TTL": 1000 + key})
         elif kind == 1 and len(self.leases) > 2:
-            # A lease that ends before the archiver can ask for it has no known TTL.
+            # A lease that expires before the archiver can query it has no known TTL.
             for writer in self.writers:
                 writer.wait_until_safe()
             return self.both("lease/revoke", {"ID": self.leases.pop(0)})

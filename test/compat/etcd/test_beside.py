@@ -36,7 +36,7 @@ class Beside(e2e.TestCase):
             subprocess.run(["go", "build", "-o", ETCD_PROGRAMS / name, PROGRAMS[name]], cwd=coracle.HERE, check=True)
 
     def setUp(self):
-        """Makes an etcd with users, and goes through the page up to the start of the mirror."""
+        """Starts an etcd with users, and follows the page up to the start of the mirror."""
         self.home = self.directory()
         self.trial = self.home / "coracle-trial"
         (self.home / "bin").mkdir()
@@ -113,7 +113,7 @@ class Beside(e2e.TestCase):
         return self.start(f"{MIRROR.strip()} {flags}", "following the changes")
 
     def assert_equal(self):
-        """On a busy machine, the mirror may stand still for longer than the default timeout."""
+        """On a busy machine, the mirror may stall for longer than the default timeout."""
         self.assertRegex(self.succeed(f"{COMPARE.splitlines()[0]} --timeout={1000 * e2e.WAIT_S}"), EQUAL)
 
     def assert_same_contents(self):
@@ -136,7 +136,7 @@ class Beside(e2e.TestCase):
         return {method for method, count in self.calls().items() if count != before[method]}
 
     def keep_busy(self, stop, failures):
-        """Writes few keys again and again, with leases that end, and with deletions that are too large for one transaction."""
+        """Overwrites a few keys repeatedly, with leases that expire, and with deletions that are too large for one transaction."""
         chance = random.Random(1)
         try:
             for turn in itertools.count():
@@ -168,7 +168,7 @@ class Beside(e2e.TestCase):
             mirror.end()
             mirror = self.mirror()
             self.assertNotIn("copying all keys", mirror.said())
-        self.mirror()  # somebody starts a second one
+        self.mirror()  # a second one is started by mistake
         for _ in range(5):
             self.assert_equal()
         stop.set()
@@ -249,7 +249,7 @@ class Beside(e2e.TestCase):
         self.assert_same_contents()
 
     def test_an_etcd_takes_less_than_it_can_store(self):
-        """Its limit has no capacity for a condition around the largest value."""
+        """Its request limit is too small for the largest value plus a condition."""
         etcd = self.new_etcd(self.home / "second")
         largest = "head -c 1572825 /dev/zero | coracle put large"
         self.succeed(f"export CORACLE_ENDPOINTS=127.0.0.1:7777; coracle put a 1; {largest}")
@@ -265,7 +265,7 @@ class Beside(e2e.TestCase):
         self.assertIn("Done: 1 put back", undo.stdout)
 
     def test_large_values_are_read_in_small_pages(self):
-        """An etcd builds a whole page in memory, and goes on with that after the mirror's request has timed out."""
+        """etcd builds an entire page in memory, and keeps doing so after the mirror's request has timed out."""
         for i in range(33):
             self.write(put(f"large/{i}", "x" * 600_000))
         before = float(self.calls()["Range"])
@@ -312,7 +312,7 @@ class Beside(e2e.TestCase):
         self.assertEqual(self.write(), revision)
 
     def test_the_load_is_one_request_for_512_keys(self):
-        """Also prints the figures of the page."""
+        """Also prints the measurements that the page quotes."""
 
         def cpu_s():
             fields = pathlib.Path(f"/proc/{self.etcd.process.pid}/stat").read_text().split()

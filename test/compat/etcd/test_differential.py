@@ -12,7 +12,7 @@ import unittest
 
 import coracle
 
-# Enough operations to meet every rule, unless methods are left out.
+# Enough operations to exercise every rule, unless methods are left out.
 OPERATIONS = "5000" if coracle.e2e.QUICK else "100000"
 
 # After a write that timed out, nothing can be compared, because its outcome is unknown. So the timeouts are as long as etcd's,

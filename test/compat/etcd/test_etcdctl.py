@@ -312,7 +312,7 @@ auth status
 """
 
 
-# Commands that run until they are ended: by SIGINT after the second text was printed, or by the third element, which is a
+# Commands that run until they are stopped: by SIGINT after the second text was printed, or by the third element, which is a
 # command. The fourth element is stdin. {revision} is the revision of the first change here.
 EVENTS = ("put w/1 a", "put w/1 b", "del w/1", 'put w/2 "the end"')
 END = r"the end\n|dGhlIGVuZA"
@@ -369,7 +369,7 @@ class Cluster:
         return environment
 
     def stream(self, line, until, then=None, stdin=""):
-        """Returns the output and the exit code of a command that doesn't end by itself."""
+        """Returns the output and the exit code of a command that doesn't exit by itself."""
         if "{lease}" in line:
             self.learn(["lease", "grant"], self.run(["lease", "grant", "3"])[0].decode())
         words, printed = self.filled(shlex.split(line)), b""
@@ -446,7 +446,7 @@ class Cluster:
 
 
 def answer_name(query, port):
-    """Returns a name server's answer for a domain with only this machine, and an etcd without TLS."""
+    """Returns a DNS response for a domain that has only this host, with an etcd without TLS."""
     question = query[12 : query.index(b"\0", 12) + 5]
     kind, records = int.from_bytes(question[-4:-2], "big"), {1: bytes([127, 0, 0, 1])}
     if question.startswith(b"\x0c_etcd-client\x04_tcp"):

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests a real etcd and Coracle in its place: how each handles the other's flags and data."""
+"""Tests Coracle as a drop-in replacement for a real etcd: how each handles the other's flags and data."""
 
 # needs: go
 
@@ -27,7 +27,7 @@ class Place(e2e.TestCase):
         cls.help = done.stdout
 
     def test_flags(self):
-        """`--explain-flags` must list all flags of this etcd, those that earlier ones had besides, and no others."""
+        """`--explain-flags` must list exactly the flags of this etcd and those of earlier releases."""
         theirs = set(re.findall(r"^  (?:etcd )?--([a-z0-9-]+)", self.help, re.MULTILINE)) - {"version"}
         self.assertGreater(len(theirs), 100)
         ours = re.findall(r"^--([a-z0-9-]+)", e2e.coracle("etcd", "--explain-flags").stdout, re.MULTILINE)
@@ -55,7 +55,7 @@ class Place(e2e.TestCase):
         self.assertEqual(sorted(re.findall(r"; the features are (.*)", refused)[0].split(", ")), sorted(features))
 
     def started(self, program, data, *flags):
-        """Starts the program on these data. Returns its log until it serves or ends."""
+        """Starts the binary on this data directory. Returns its log up to when it serves or exits."""
         client, peer = self.ports
         flags = [
             f"--data-dir={data}",
@@ -75,8 +75,7 @@ class Place(e2e.TestCase):
             return process.wait(e2e.WAIT_S), log
 
     def test_data(self):
-        """Neither program may found an empty cluster in the other's data directory, and each must still
-        find its own data."""
+        """Neither binary may bootstrap an empty cluster in the other's data directory, and each must still find its own data."""
         self.ports = e2e.free_ports(2)
         place = self.directory()
         us, them = [e2e.BINARY, "etcd"], [self.etcd]

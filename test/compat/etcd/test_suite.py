@@ -14,16 +14,16 @@ subtests of a test were skipped, it fails here, because it has tested nothing. T
 - etcd's previous release, in the same cluster or on the same data. Without it, these tests are skipped too:
   TestClusterUpgradeAfterPromotingMembers, TestDowngrade…, TestMixVersions…, TestReleaseUpgrade…,
   TestV2DeprecationSnapshot….
-- etcd's own files. These tests damage or read its database: TestBreakConsistentIndexNewerThanSnapshot,
+- etcd's own files. These tests corrupt or read its database: TestBreakConsistentIndexNewerThanSnapshot,
   TestCompactHashCheckDetectCorruption…, TestEtcdCorruptHash, TestPeriodicCheckDetectsCorruption, TestEtctlutlMigrate,
   TestForceNewCluster_MemberCount, TestRestoreCompactionRevBump, TestHTTPLivezReadyzHandler.
 - Messages of Go's libraries in the log: TestV2DeprecationNotYet. A setting of the v2 store, which doesn't exist here:
   TestV2DeprecationEnforceDefaultValue.
 - Metrics of Go's runtime and of bbolt: TestNoMetricsMissing.
-- Clusters without all founders: TestEtcdPeerCNAuth, …MultiCNAuth and …NameAuth found a cluster of three with two members,
-  and TestEtcdPeerLocalAddr with one. Here all founders have to meet (docs/RECOVERY.md).
-- TestHTTPHealthHandler fills the quota with versions of one key, but here history is compacted to make room. The test also
-  cuts off a member with a proxy in front of it, but this member's own connections don't use the proxy.
+- Clusters without all initial members: TestEtcdPeerCNAuth, …MultiCNAuth and …NameAuth bootstrap a cluster of three with two members,
+  and TestEtcdPeerLocalAddr with one. Here all initial members must connect (docs/RECOVERY.md).
+- TestHTTPHealthHandler fills the quota with versions of one key, but here history is compacted to free space. The test also
+  partitions a member with a proxy in front of it, but this member's own connections don't use the proxy.
 - TestCtlV3GetFormat expects the cluster id that etcd would generate.
 - Parts of etcd that Coracle doesn't have (docs/ETCD.md): TestGateway, and …UsingV3Discovery….
 - TestGrpcproxyAndCommonName and TestGrpcproxyAndListenCipherSuite test the flags of etcd's gRPC proxy, which doesn't exist
@@ -127,7 +127,7 @@ E2E_ENCRYPTED = """
 """
 # These tests run etcd's proxy in front of our nodes.
 E2E_PROXY = "TestGrpcProxyAutoSync TestGrpcProxyTLSVersions"
-# etcd's robustness tests: its own checkers examine clusters whose nodes are killed, replaced or cut off (robustness/).
+# etcd's robustness tests: its own checkers examine clusters whose nodes are killed, replaced or partitioned (robustness/).
 ROBUSTNESS = """
     TestCutOffPuts TestDelayKubernetes TestDropKubernetes TestKillKubernetes TestKillPuts TestReplaceKubernetes
     TestReplacePuts
@@ -148,17 +148,17 @@ UNENCRYPTED = "-test.skip=/TLS_|/./TLS_|/././TLS_|/./././TLS_"
 
 # The complete output of each function, also while it runs.
 LOGS = pathlib.Path(os.environ.get("CORACLE_BUILD_DIR", HERE.parents[2] / "build")) / "etcd-suite"
-MINUTES_MAX = 15  # a function that takes longer is ended, and reports where it hung
+MINUTES_MAX = 15  # a function that takes longer is aborted, and reports where it hung
 # The lowest cost for hashing passwords, as in etcd's integration tests. With the default, tests miss deadlines on a busy
 # machine.
 ENVIRONMENT = {**os.environ, "ETCD_BCRYPT_COST": "4"}
 ATTEMPTS = 3
-BUSY = 0.5  # share of the time in which a process waited for a core
+BUSY = 0.5  # fraction of the time in which a process waited for a core
 TOO_LATE = re.compile(r"deadline exceeded|timed? ?out|took too long", re.IGNORECASE)
 
 
 def own_network():
-    """Returns the beginning of a command that gives it its own network and processes, if this user may do that.
+    """Returns a command prefix that creates network and PID namespaces, if this user is allowed to.
 
     etcd's tests use fixed ports, and leave processes behind when they fail.
     """
@@ -172,7 +172,7 @@ OWN_NETWORK = own_network()
 
 
 def cores_waited_for():
-    """Returns for how many seconds since the machine's start a process had to wait for a core."""
+    """Returns the total time since boot, in seconds, during which some process waited for a core."""
     try:
         pressure = pathlib.Path("/proc/pressure/cpu").read_text()
     except OSError:  # unknown: then the machine counts as busy
@@ -230,7 +230,7 @@ class Suite(unittest.TestCase):
             seconds = time.monotonic() - start
             output = (logs / name).read_text(errors="replace")
             skipped = "    --- SKIP: " in output and "    --- PASS: " not in output
-            # Two functions end a node without waiting for it. Each function runs alone here, so this final check also
+            # Two functions stop a node without waiting for it. Each function runs alone here, so this final check also
             # fails with a real etcd.
             ended = done.returncode == 0 or "Unexpected goroutines running after all test" in output
             passed = ended and re.search(rf"^--- PASS: {name} ", output, re.MULTILINE) and not skipped
@@ -297,7 +297,7 @@ exec {pathlib.Path(BINARY).resolve()} etcd "$@"
                 for tool in ("etcd", "etcdctl"):
                     (programs / tool).symlink_to(pathlib.Path(BINARY).resolve())
                 (programs / "etcdutl").symlink_to(self.programs / "etcdutl")
-                # Our etcdctl says at once that a certificate was revoked, and these tests wait for a timeout's text.
+                # Our etcdctl reports a revoked certificate at once, but these tests expect the text of a timeout.
                 names = re.findall(r"TestCtlV3(?!GetRevokedCRL)\w+", E2E + E2E_USERS + E2E_ENCRYPTED)
                 self.run_package("e2e", " ".join(names), programs=programs)
 

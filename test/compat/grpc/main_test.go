@@ -278,7 +278,7 @@ func TestCancelAndDeadline(t *testing.T) {
 	}
 }
 
-// TestShutdown tests an orderly end: calls that are under way get their answers, and new ones use another connection.
+// TestShutdown tests a graceful shutdown: calls in flight get their responses, and new ones use another connection.
 func TestShutdown(t *testing.T) {
 	address := server(t)
 	var connections []net.Conn

@@ -43,13 +43,13 @@ DEPLOYMENTS, REPLICAS = 5, 10  # in each namespace
 COUNTERS = 10  # objects that several clients change all the time
 CREATORS, CHANGERS = 6, 3
 
-# A request may fail while a program restarts, so it is repeated. If the first attempt took effect, the API server then answers
+# A request may fail while a program restarts, so it is repeated. If the first attempt took effect, the API server then returns
 # 409.
 TRY_AGAIN = (429, 500, 502, 503, 504)
 
 
 class Program:
-    """A process that is restarted whenever it ends, as the kubelet does it, until it is closed."""
+    """A process that is restarted whenever it exits, as under the kubelet, until it is closed."""
 
     def __init__(self, name, directory, command):
         self.name, self.command = name, command
@@ -110,7 +110,7 @@ class Api:
         return status, answer and answer.startswith(b"{") and json.loads(answer)
 
     def ask(self, method, path, body=None, expected=(200, 201, 202), **options):
-        """Repeats a request until the answer says something about the object. Returns the status and the object."""
+        """Retries a request until the response is conclusive for the object. Returns the status and the object."""
 
         def answered():
             ready = [server for server in self.servers if server.ready]
@@ -371,7 +371,7 @@ class ControlPlane(tour.TestCase):
     boat_kind = {"apiVersion": "example.org/v1", "kind": "Boat"}
 
     def change_counters(self, api, number):
-        """Adds marks to objects that other clients change too. A client only replaces the version that it has seen."""
+        """Adds markers to objects that other clients change too. A client only replaces the version that it has seen."""
         for turn in itertools.count():
             if self.enough:
                 return
@@ -515,7 +515,7 @@ class ControlPlane(tour.TestCase):
         follower.stopped = True
         self.assertIsNone(follower.failure)
 
-        # Objects that change by themselves are compared as soon as they are stable for a moment.
+        # Objects that controllers keep changing are compared as soon as they are briefly stable.
         one, other = (self.api(server) for server in self.servers)
         for kind in self.resources(api):
             self.wait(lambda: one.listed(kind) == other.listed(kind), f"both servers to have the same {kind}")

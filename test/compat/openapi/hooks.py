@@ -27,7 +27,7 @@ def has_no_rival_parameters(context, case):
 
 @schemathesis.hook
 def before_call(context, case, kwargs):
-    """The node connects to the members that it is told of. So their hosts become one on this machine."""
+    """The node connects to members that are added, so their hosts are replaced with a local address."""
     urls = case.body.get("peer_urls") if isinstance(case.body, dict) else None
     if isinstance(urls, list):
         host = re.compile(r"^(https?://)?([\w.-]+|\[.*\])(?=:\d+$)")

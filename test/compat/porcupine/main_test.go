@@ -57,8 +57,7 @@ type store struct {
 	last int64 // a lower limit for the store's revision
 }
 
-// tell sets the revision from an answer. 0 means that the answer didn't contain it. The revision may also raise the
-// store's own one.
+// tell sets the revision from a response, which is 0 if the response didn't contain it. This may also raise the store's revision.
 func (r *revision) tell(told int64, s *store) bool {
 	if told == 0 {
 		return true

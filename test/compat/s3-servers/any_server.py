@@ -1,4 +1,5 @@
-"""What each S3 server must pass. The tests of this folder fetch large servers, so `./dev test --all` leaves them out."""
+"""The cases that every S3 server must pass. The tests in this directory download large servers, so `./dev test --all` omits
+them."""
 
 import concurrent.futures
 import pathlib

@@ -1,5 +1,5 @@
-"""A real S3 server that checks signatures (versitygw, at the version in go.mod), a failing one in front of it, and what
-the tests of any server share."""
+"""A real S3 server that checks signatures (versitygw, at the version in go.mod), a fault-injecting proxy in front of it, and code
+shared by the tests of all servers."""
 
 import base64
 import contextlib
@@ -45,7 +45,8 @@ def environment(url):
 
 
 def request(settings, method, path, query="", body=b"", headers=None):
-    """Sends a signed request to the server of the environment `settings`, and returns the body of its success."""
+    """Sends a signed request to the server that the environment `settings` names. The request must succeed. Returns the response
+    body."""
     host, now = settings["AWS_ENDPOINT_URL_S3"].removeprefix("http://"), time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
     body_hash, scope = hashlib.sha256(body).hexdigest(), f"{now[:8]}/{REGION}/s3/aws4_request"
     md5 = base64.b64encode(hashlib.md5(body).digest()).decode()
@@ -134,7 +135,7 @@ class TargetTest(e2e.TestCase):
 
 
 class Server:
-    """Has the bucket "backups", whose objects are the files below `self.bucket`. Ends with the test."""
+    """Has the bucket "backups", whose objects are the files below `self.bucket`. Stops when the test ends."""
 
     def __init__(self, test, flags=(), scheme="http", backend_flags=()):
         self.directory = test.directory()
@@ -162,10 +163,10 @@ PASSING_FAULTS = ["500", "503", "cut upload", "changed upload", "lost answer", "
 
 
 class FailingServer(http.server.ThreadingHTTPServer):
-    """Passes requests on to `server`. `choose(method, path)` returns the fault for a request, or None.
+    """Forwards requests to `server`. `choose(method, path)` returns the fault for a request, or None.
 
-    Besides REFUSALS and PASSING_FAULTS, there are "silent", which never answers, "late error", which is an error with the
-    status 200, and "overwrites", which answers 200 where the server says that the name is taken. A tuple of status, code and
+    Besides REFUSALS and PASSING_FAULTS, there are "silent", which never responds, "late error", which is an error with the
+    status 200, and "overwrites", which returns 200 where the server reports that the object exists. A tuple of status, code and
     message is that rejection.
     """
 
@@ -182,7 +183,8 @@ class FailingServer(http.server.ThreadingHTTPServer):
         test.addCleanup(self.shutdown)
 
     def plan(self, *faults, method=None, part=""):
-        """The next requests with this method, and this part in their path, get these faults. Returns those that are left."""
+        """Schedules these faults for the next requests with this method and this path substring. Returns the list of pending
+        faults."""
         left = list(faults)
         self.choose = lambda its, path: left.pop(0) if left and method in (None, its) and part in path else None
         return left

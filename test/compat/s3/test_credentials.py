@@ -1,5 +1,5 @@
 """Where S3 credentials come from, and when they are renewed. One server on loopback stands in for S3, STS, the container
-endpoint and IMDS. It looks at key ids and tokens; test_target.py has a server that checks signatures."""
+endpoint and IMDS. It checks only key ids and tokens; test_target.py has a server that checks signatures."""
 
 import calendar
 import http.server
@@ -270,7 +270,7 @@ class Credentials(e2e.TestCase):
             self.aws.used.clear()
             self.assertIn(self.request(), self.aws.issued)
             self.assertEqual(len(self.aws.used), 1)
-            self.aws.ahead_s = 0  # somebody has set the clock
+            self.aws.ahead_s = 0  # the system clock was stepped
             self.assertIn(self.request(), self.aws.issued)
 
 

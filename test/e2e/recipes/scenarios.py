@@ -1,6 +1,6 @@
 """The scenarios for the recipes of docs/RECIPES.md, which are the same in each language.
 
-The recipes reach three nodes through a Spoiler, which loses the first answer to each change of a key. Each scenario also
+The recipes reach three nodes through a Spoiler, a proxy that drops the first answer to each change of a key. Each scenario also
 kills the cluster's leader. A recipe does its "work" by printing a line and reading one, so the scenario decides when it is done.
 """
 
@@ -26,7 +26,7 @@ import tour  # noqa: E402
 
 e2e = tour.coracle.e2e
 EXAMPLES = e2e.REPOSITORY / "examples"
-# The short TTL is for scenarios in which leases end by themselves. The other one is so long that a missing release fails the test.
+# The short TTL is for scenarios in which leases expire. The other one is so long that a missing release fails the test.
 SHORT_TTL, LONG_TTL = 12, 4 * e2e.WAIT_S
 AWKWARD = """-a "b" \\ $(c) 'ü'"""
 
@@ -54,9 +54,9 @@ def contents(cluster, prefix=""):
 
 
 class Spoiler(threading.Thread):
-    """Stands between the clients and the nodes. If keys or values have changed when a node sends something, all connections are
-    cut instead, so the answer to the change is lost. The same change is spoiled only once: a node takes a waiter out of the line
-    when its connection ends, and the waiter would never get back in."""
+    """A proxy between the clients and the nodes. If keys or values have changed when a node sends data, it closes all connections
+    instead, so the response to the change is lost. Each change is spoiled only once: a node dequeues a waiter when its connection
+    closes, so the waiter would otherwise never stay queued."""
 
     def __init__(self, cluster):
         super().__init__(daemon=True)
@@ -121,7 +121,7 @@ class Spoiler(threading.Thread):
 
 
 class Program:
-    """A recipe that runs."""
+    """A running recipe."""
 
     def __init__(self, command, environment, directory):
         self.out, self.err = directory / "out", directory / "err"
@@ -156,7 +156,7 @@ class Program:
         return self.lines()
 
     def kill(self):
-        """Kills only the first process. No other one may be left, which could go on working, or keep a lease alive."""
+        """Kills only the top-level process. No child may survive, because it could keep working or keep a lease alive."""
         assert self.process.poll() is None, str(self)
         self.process.kill()
         self.process.wait()
@@ -173,7 +173,7 @@ class Program:
 
 
 class Scenarios(tour.TestCase):
-    languages = ()  # the programs of a scenario take turns
+    languages = ()  # the programs of a scenario alternate between these
     commands = {}  # returns the command for a recipe, by language
     setting_up = threading.Lock()
 
@@ -219,7 +219,7 @@ class Scenarios(tour.TestCase):
         return contents(self.nodes, prefix)
 
     def join(self, line, *arguments, **options):
-        """Starts a recipe, and waits until it has a place in the line."""
+        """Starts a recipe, and waits until it has joined the queue."""
         before = set(self.keys(line))
         program = self.start(*arguments, **options)
         e2e.wait_until(lambda: set(self.keys(line)) - before, f"a new key below {line}")
@@ -230,7 +230,8 @@ class Scenarios(tour.TestCase):
         return ask(self.nodes, "kv/txn", success=puts)["header"]["revision"]
 
     def kill_holder(self, program):
-        """Kills the program that came first, and ends its lease at once. A short TTL might run out too early on a busy machine."""
+        """Kills the first program in the queue, and revokes its lease at once. A short TTL might expire too early on a busy
+        machine."""
         found = ask(self.nodes, "kv/range", key=encoded("\0"), range_end=encoded("\0"), sort_target="CREATE")["kvs"]
         program.kill()
         ask(self.nodes, "lease/revoke", ID=next(kv["lease"] for kv in found if "lease" in kv))
@@ -243,7 +244,7 @@ class Scenarios(tour.TestCase):
 
     @contextlib.contextmanager
     def compacted_meanwhile(self):
-        """The clients are away during the block, and its changes are compacted before they come back."""
+        """Disconnects the clients during the block, and compacts the block's changes before they reconnect."""
         with self.spoiler.lock:
             self.spoiler.cut(*self.spoiler.others)
             yield
@@ -260,7 +261,7 @@ class Scenarios(tour.TestCase):
 
 
 class Together(Scenarios):
-    """The scenarios in which programs must agree on a line or a queue."""
+    """The scenarios in which programs must agree on the order of a queue."""
 
     def test_lock(self):
         killed = self.start("lock")
@@ -272,13 +273,13 @@ class Together(Scenarios):
             self.assertEqual(robbed.lines() + last.lines(), [])
         self.kill_holder(killed)
 
-        # A waiter may have lost its place with an answer, so either can be next.
+        # A lost response may have cost a waiter its position, so either can be next.
         e2e.wait_until(lambda: robbed.lines() or last.lines(), "the next holder")
         robbed, last = (robbed, last) if robbed.lines() else (last, robbed)
         tokens.append(int(robbed.says("token ")))
         self.assertEqual(last.lines(), [])
 
-        # The holder stands still, and loses the lock. It must not overwrite the report of the next one.
+        # The holder is paused, and loses the lock. It must not overwrite the next holder's report.
         robbed.signal_all(signal.SIGSTOP.value)
         line = ask(self.nodes, "kv/range", key=encoded("locks/report/"), range_end=encoded("locks/report0"), sort_target="CREATE")
         ask(self.nodes, "kv/deleterange", key=line["kvs"][0]["key"])
@@ -299,7 +300,7 @@ class Together(Scenarios):
         e2e.wait_until(lambda: any(worker.lines() for worker in workers), "one of the workers has won")
         self.start("jobs", "add", "b", "b").ends()
         self.assertCountEqual([worker.says("job ") for worker in workers], "ab")  # both work at once
-        self.assertEqual(ask(self.nodes, "kv/range", key=encoded("jobs/claims/a"))["kvs"][0]["version"], "1")  # nobody took it away
+        self.assertEqual(ask(self.nodes, "kv/range", key=encoded("jobs/claims/a"))["kvs"][0]["version"], "1")  # it wasn't reassigned
         self.kill_leader()
         self.kill_holder(killed)
         for number, worker in enumerate(workers):
@@ -344,7 +345,7 @@ class All(Together):
         with self.compacted_meanwhile():
             self.put(a="5", b="5")
         all_see("a=5 b=5")
-        self.spoiler.spoils = False  # now only the watch can tell
+        self.spoiler.spoils = False  # now only the watch can report the change
         self.wait_for_watches(2)
         ask(self.nodes, "kv/deleterange", key=encoded("config/a"))
         all_see("b=5")
@@ -427,7 +428,7 @@ class All(Together):
 
 
 class AtOnce(unittest.TestSuite):
-    """Runs two scenarios at a time, since some wait long for leases to end."""
+    """Runs two scenarios at a time, since some wait a long time for leases to expire."""
 
     def run(self, result):
         with concurrent.futures.ThreadPoolExecutor(2) as pool:

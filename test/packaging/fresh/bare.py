@@ -14,7 +14,7 @@ import tempfile
 REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
 API_PORT, RPC_PORT = 19777, 19666  # the root shares this machine's network, for apt
 
-# A chroot wouldn't do: the kernel denies user namespaces there, and some tests make them. All processes end with the command.
+# A chroot isn't enough: the kernel denies user namespaces there, and some tests create them. All processes die with the command.
 ENTER = """
 mount --bind "$0" "$0" && cd "$0"
 mount -t proc none proc && mount --rbind /dev dev && mount --rbind /sys sys

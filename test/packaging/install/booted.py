@@ -1,4 +1,4 @@
-"""A Debian root directory in which a real systemd runs, and the life of a package in it: deb or RPM."""
+"""A Debian root directory in which a real systemd runs, and the lifecycle of a package in it: deb or RPM."""
 
 import os
 import pathlib
@@ -47,7 +47,7 @@ class Booted:
         e2e.run("cp", "--archive", "--reflink=auto", system, self.root)
         for package in packages:
             shutil.copy(package, self.root / "root")
-        # The console is this machine's, and Debian's timers would change files.
+        # The console belongs to the host, and Debian's timers would change files.
         (self.root / "dev/console").unlink()
         for unit in ["getty.target", *os.listdir(self.root / "etc/systemd/system/timers.target.wants")]:
             (self.root / "etc/systemd/system" / unit).symlink_to("/dev/null")
@@ -116,7 +116,7 @@ def live_through(test, machine, install, upgrade, remove):
     machine.run(f"install -m 600 /usr/share/doc/coracle/archive.env /etc/coracle/; systemctl enable --now {archiver}")
     machine.wait_for("coracle archive check /var/lib/coracle-archive")
 
-    # The timers last fired nine days ago, so they make up for that now.
+    # The timers last fired nine days ago, so they fire now to catch up.
     for timer in timers:
         machine.run(f"touch -d '9 days ago' /var/lib/systemd/timers/stamp-{timer}")
         machine.run(f"mkdir /run/systemd/system/{timer}.d; printf '[Timer]\\nRandomizedDelaySec=0' >/run/systemd/system/{timer}.d/now.conf")
@@ -124,9 +124,9 @@ def live_through(test, machine, install, upgrade, remove):
     machine.wait_for("coracle backup --check /var/lib/coracle-backup/*day.snap")
     machine.wait_for(f"journalctl --unit={drill} | grep 'restore drill passed'")
     machine.run("rm -r /run/systemd/system/coracle-*.timer.d")
-    test.assertNotRegex(machine.run("journalctl"), r"/coracle\S*:\d+: ")  # a complaint about a line of a unit
+    test.assertNotRegex(machine.run("journalctl"), r"/coracle\S*:\d+: ")  # a warning about a line in a unit file
 
-    # An upgrade replaces the program, and leaves alone what runs and what the operator has switched on or off.
+    # An upgrade replaces the binary. It doesn't restart services, or change which units the operator has enabled.
     machine.run(f"systemctl disable {node}")
     pids = machine.show("MainPID", node, archiver)
     machine.run(upgrade)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests what ./dev does on systems that aren't ours: one without apt, and one whose compiler has more warnings."""
+"""Tests ./dev on other systems: one without apt, and one whose compiler emits more warnings."""
 
 import os
 import pathlib

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests the unpacked image without anything else around it, as root and as nobody."""
+"""Tests the unpacked image in isolation, as root and as the user `nobody`."""
 
 # needs: ca-certificates skopeo umoci
 

@@ -21,7 +21,7 @@ sys.path.insert(0, str(REPOSITORY / "test/e2e"))
 import booted  # noqa: E402
 import cluster as e2e  # noqa: E402
 
-# Takes the place of systemctl and scp: the test does what they are asked for, and answers when that is done.
+# A stub for systemctl and scp: it passes the request to the test, and waits until the test has carried it out.
 STAND_IN = r"""#!/bin/sh
 printf '%s\0' "${0##*/}" "$PWD" "$@" >/run/asked
 read -r _ </run/answered
@@ -48,7 +48,7 @@ class Machine:
         self.asked, self.answered = (self.make_pipe(name) for name in ("asked", "answered"))
 
     def make_pipe(self, name):
-        """Both ends stay open, so that neither side waits for the other to open it, or reads its end."""
+        """Both ends stay open, so that neither side blocks in open() or reads EOF."""
         os.mkfifo(self.root / "run" / name)
         pipe = os.open(self.root / "run" / name, os.O_RDWR)
         self.test.addCleanup(os.close, pipe)
@@ -63,7 +63,7 @@ class Machine:
         return dict(re.findall(r"^(\w+)=(.*)$", (self.root / path.lstrip("/")).read_text(), re.MULTILINE))
 
     def start_service(self):
-        """Does what systemd does with the service, until it says that it is ready. Returns its process."""
+        """Starts the service as systemd would, and waits for its readiness notification. Returns its process."""
         settings = self.settings("/lib/systemd/system/coracle.service")
         self.test.assertEqual(settings["Type"], "notify")
         self.test.assertTrue((self.root / settings["ConditionPathExists"].lstrip("/")).exists())
@@ -88,7 +88,7 @@ class Machine:
         return node
 
     def copy(self, directory, *sources, target):
-        """Does what scp does, as root."""
+        """Emulates scp, as root."""
         address, _, path = target.removeprefix("root@").partition(":")
         place = self.others[address].root / "root" / path
         for source in sources:
@@ -103,7 +103,7 @@ class Machine:
             self.start_service()
 
     def paste(self, commands):
-        """Runs the commands in a shell of root, and does what its stand-ins are asked for."""
+        """Runs the commands in a root shell, and serves the requests of the systemctl and scp stubs."""
         with open(self.root / "run/commands.log", "w+b") as log:
             shell = subprocess.Popen(
                 self.inside("bash", "-exc", f"cd; {commands}", HOME="/root", DEBIAN_FRONTEND="noninteractive"),
@@ -127,7 +127,7 @@ class Machine:
 class PackageTest(e2e.TestCase):
     @classmethod
     def setUpClass(cls):
-        """Makes the packages, and the smallest Debian that has what they need."""
+        """Builds the packages, and a minimal Debian with their dependencies."""
         super().setUpClass()
         e2e.run("bash", REPOSITORY / "tools/package.sh")  # runs lintian, which must accept the packages
         cls.packages = sorted((REPOSITORY / "build/package").glob("*.deb"))
@@ -180,7 +180,7 @@ class PackageTest(e2e.TestCase):
         self.assertRegex(said, r"node-[123] \(10\.0\.0\.[123]:7777\): ok")
         self.assertNotIn("warning", said)
 
-        # Nobody else gets in: neither without a certificate, nor with that of a client who lacks the right.
+        # Other clients are denied: those without a certificate, and those whose user lacks the permission.
         anybody = computer.inside("coracle", "get", "app/colour", "--endpoints=https://10.0.0.1:7777", "--cacert=/root/certs/ca.crt")
         self.assertNotEqual(subprocess.run(anybody, capture_output=True).returncode, 0)
         alice = [*anybody, "--cert=/root/certs/alice.crt", "--key=/root/certs/alice.key"]

@@ -23,7 +23,7 @@ def file(pattern):
 
 
 def unpack(test, architecture=NATIVE):
-    """Returns the program, beside the other files of its tar file."""
+    """Unpacks the tar file, and returns the path of the binary."""
     place = test.directory()
     with tarfile.open(file(f"*-linux-{architecture}.tar.gz")) as archive:
         archive.extractall(place)

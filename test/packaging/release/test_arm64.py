@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the unit tests and the README's tour for arm64, under qemu-user. That shows nothing about arm64's order of memory accesses."""
+"""Runs the unit tests and the README's tour for arm64, under qemu-user. This doesn't test arm64's weak memory ordering."""
 
 import json
 import os
@@ -7,7 +7,7 @@ import re
 import subprocess
 import unittest
 
-import dist  # first: it says where the others are
+import dist  # first, because it sets sys.path
 
 import cluster as e2e
 
@@ -22,7 +22,7 @@ printf %s ':arm64:M:18:\xb7\x00::/usr/bin/qemu-aarch64:' >/proc/sys/fs/binfmt_mi
 class Arm64Test(e2e.TestCase):
     def test_units(self):
         tests = {each["name"]: each for each in json.loads(e2e.run("meson", "introspect", "--tests", BUILD)) if "coracle:unit" in each["suite"]}
-        del tests["unit/os/process"]  # qemu-user refuses PR_SET_CHILD_SUBREAPER, without which orphans are lost
+        del tests["unit/os/process"]  # qemu-user doesn't support PR_SET_CHILD_SUBREAPER, which this test needs to reap orphans
         e2e.run(dist.REPOSITORY / "tools/static.sh", "arm64", *(os.path.relpath(each["cmd"][0], BUILD) for each in tests.values()))
         done = subprocess.run(["meson", "test", "-C", BUILD, "--no-rebuild", "--print-errorlogs", *tests], capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stdout)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the files of a release against each other, and lives through its packages under systemd, on Debian 11."""
+"""Checks the files of a release against each other, and tests the lifecycle of its packages under systemd, on Debian 11."""
 
 # needs: mmdebstrap rpm
 
@@ -8,7 +8,7 @@ import json
 import subprocess
 import unittest
 
-import dist  # first: it says where the others are
+import dist  # first, because it sets sys.path
 
 import booted
 import cluster as e2e

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""Makes the release again from the same commit and the same downloads, under other circumstances. All files must be equal."""
+"""Rebuilds the release from the same commit and the same downloads, in a different environment. All files must be identical."""
 
 # needs: faketime
 
 import os
 import shutil
 
-import dist  # first: it says where the others are
+import dist  # first, because it sets sys.path
 
 import cluster as e2e
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the static program on other systems, and on a system whose settings name modules to load.
+"""Runs the static binary on other systems, and on a system whose settings name modules to load.
 
 CORACLE_TEST_ROOTS=DIRECTORY:…  more root directories for the README's tour, such as an unpacked "mini root filesystem" of Alpine
 """
@@ -13,7 +13,7 @@ import signal
 import subprocess
 import unittest
 
-import dist  # first: it says where the others are
+import dist  # first, because it sets sys.path
 
 import booted
 import cluster as e2e
@@ -89,7 +89,7 @@ class StaticTest(e2e.TestCase):
             self.take_tour(root)
 
     def start_with_tls(self):
-        """Returns a node's port, and its authority's certificate."""
+        """Returns a node's port, and its CA certificate."""
         certificates, (api, rpc) = self.make_certificates(), e2e.free_ports(2)
         flags = [f"--api-port={api}", f"--rpc-port={rpc}", f"--cert-file={certificates}/node-1.crt", f"--key-file={certificates}/node-1.key"]
         node = e2e.Node("node-1", self.directory(), ("127.0.0.1", api), ("127.0.0.1", rpc), flags, binary=self.program)
@@ -100,7 +100,8 @@ class StaticTest(e2e.TestCase):
         return api, certificates / "ca.crt"
 
     def test_loads_no_modules(self):
-        """The module ends each program that loads it. The program of build/release shows that the settings have this effect."""
+        """The module aborts any process that loads it. The binary in build/release is the control: it shows that the settings have
+        this effect."""
         port, _ = self.start_with_tls()
         place = self.directory()
         module = place / "libnss_trap.so.2"
@@ -125,7 +126,8 @@ class StaticTest(e2e.TestCase):
         self.assertEqual(put(self.program, "only-in-dns.test"), 0)
 
     def test_finds_the_authorities_of_the_system(self):
-        """Both for nodes and for S3. The node stands in for the server of S3, so its answer is wrong, but it arrives."""
+        """Covers both nodes and S3. The node stands in for the S3 server, so its response is invalid, but it proves that TLS
+        succeeded."""
         port, authority = self.start_with_tls()
         s3 = s3_servers.environment(f"https://127.0.0.1:{port}")
 

@@ -56,9 +56,9 @@ FACE = {
 PURE = ["store", "replog", "kv", "codec", "http", "api"]
 
 # The simulator's checkers compare what the cluster did with what it should have done. For that, they may include every pure
-# header. The checkers are the files sim/sim_check*.[ch], sim_changes.[ch], sim_contents.[ch] and sim_sweep*.[ch], the keeper,
+# header. The checkers are the files sim/sim_check*.[ch], sim_changes.[ch], sim_contents.[ch] and sim_sweep*.[ch], the fault budget,
 # which tracks durable copies, the middle box, which changes frames of the peer protocol, the attacker, which speaks it,
-# and the operator who makes join tokens.
+# and the operator that creates join tokens.
 SIM_CHECKER = re.compile(r"^sim_(check|changes|contents|sweep|keeper|middle_box|attacker|tokens)")
 
 # Headers from outside the repository. Pure folders may use the freestanding ones, string.h for mem* and str*, inttypes.h for its
@@ -90,7 +90,7 @@ LIBRARY_HEADERS = {
     re.compile(r"^openssl/asn1\.h$"): {"codec", "os"},
     re.compile(r"^openssl/"): {"os"},
 }
-# Headers generated from proto/*.proto. "peer" is the protocol between members, and "etcd_files" has what is in an etcd's
+# Headers generated from proto/*.proto. "peer" is the protocol between members, and "etcd_files" describes the files in an etcd's
 # data directory. binary.h helps to use the generated structs. The other headers are for the API.
 GENERATED_HEADERS = {
     re.compile(r"^proto/peer\.pb-c\.h$"): {"replog"},
@@ -111,7 +111,7 @@ WIRE_FORMAT_USERS = {
     "src/backup/archive/change_file.c",  # fuzz_kv_responses
     "src/client/load_calls.c",  # fuzz_kv_responses
     "src/replog/peers/peer_codec.c",  # fuzz_peer_frame
-    # These know no message. They follow protobuf-c's descriptors, to bound what it unpacks and to translate JSON.
+    # These aren't specific to a message. They follow protobuf-c's descriptors, to bound what it unpacks and to translate JSON.
     "src/codec/protobuf_message.c",
     "src/codec/transcode.c",
 }
@@ -247,7 +247,7 @@ def undefined_symbols(archive):
 
 
 def defined_in_members(archive):
-    """Yields (member, symbol) for all symbols that the archive's members offer to others."""
+    """Yields (member, symbol) for all symbols that the archive's members export."""
     yield from symbols(archive, "--defined-only", "--extern-only")
 
 

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Finds circles between files: calls and includes should only go down.
+"""Finds dependency cycles between modules: calls and includes should only go down.
 
 A module is a pair NAME.c and NAME.h, together with NAME_internal.h. Module A is above module B if A includes B's header or calls
 a function of B. Two modules that are above each other can only be understood together.
 
 The calls are read from the static libraries of the build in CORACLE_BUILD_DIR, which must not use LTO. Calls through pointers don't
-count: that is how a lower module answers a higher one.
+count: that is how a lower module calls back into a higher one.
 """
 
 import os
@@ -19,7 +19,7 @@ import layers
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BUILD_DIR = pathlib.Path(os.environ.get("CORACLE_BUILD_DIR", ROOT / "build" / "debug"))
 
-# The circles that may exist, with the reason. A circle that isn't there any more must leave the list.
+# The allowed cycles, each with its reason. A cycle that no longer exists must be removed from the list.
 KNOWN = [
     (
         "test/sim/ports/sim_disk test/sim/ports/sim_inode",

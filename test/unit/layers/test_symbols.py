@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the undefined symbols of the pure folders' objects: none may act, block, or read the time.
+"""Checks the undefined symbols of the pure folders' objects: none may have side effects, block, or read the time.
 
 Reads the static libraries of the build in CORACLE_BUILD_DIR, which must not use LTO.
 """

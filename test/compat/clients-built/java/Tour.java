@@ -42,7 +42,7 @@ import javax.net.ssl.SSLException;
 /** Tests Java's jetcd, unchanged, with all of its main functions. For the environment and the expected output, see
    ../../clients/tour.py. */
 public class Tour {
-    static final long PATIENCE_S = 60; // only something that hangs takes this long
+    static final long PATIENCE_S = 60; // only a hang takes this long
 
     interface Part {
         void go() throws Exception;

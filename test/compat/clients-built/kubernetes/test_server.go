@@ -57,7 +57,7 @@ func connect(t testing.TB, endpoints ...string) *kubernetes.Client {
 	return client
 }
 
-// waitFor waits until a node answers a read, which means that it knows the leader.
+// waitFor waits until a node serves a read, which means that it knows the leader.
 func waitFor(t testing.TB, endpoint string) {
 	t.Helper()
 	client := connect(t, endpoint)

@@ -7,7 +7,7 @@ use etcd_client::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{sleep, timeout};
 
-const PATIENCE: Duration = Duration::from_secs(60); // only something that hangs takes this long
+const PATIENCE: Duration = Duration::from_secs(60); // only a hang takes this long
 
 type Result<T> = std::result::Result<T, Error>;
 type Done = std::result::Result<(), Box<dyn std::error::Error>>;
@@ -314,6 +314,6 @@ async fn main() -> Done {
     if user("USER").is_some() {
         tour!(rights);
     }
-    tour!(leader_dies); // the last part, because the client asks the dead member for some time
+    tour!(leader_dies); // runs last, because the client keeps trying the dead member for some time
     Ok(())
 }

@@ -16,7 +16,7 @@ import tempfile
 import time
 import urllib.request
 
-PATIENCE_S = 60  # only something that hangs takes this long
+PATIENCE_S = 60  # only a hang takes this long
 ENDPOINTS = os.environ["CORACLE_ETCD_ENDPOINTS"]
 ETCDCTL = os.environ["ETCDCTL"]
 USER, ROOT = os.environ.get("CORACLE_ETCD_USER"), os.environ.get("CORACLE_ETCD_ROOT")
@@ -32,7 +32,7 @@ def command(*arguments, endpoints=ENDPOINTS, user=None):
 
 
 def ask(*arguments, typed="", **named):
-    """Runs a command to its end. Returns its exit code, stdout and stderr."""
+    """Runs a command to completion. Returns its exit code, stdout and stderr."""
     done = subprocess.run(command(*arguments, **named), input=typed, capture_output=True, text=True)
     return done.returncode, done.stdout.rstrip("\n"), done.stderr
 

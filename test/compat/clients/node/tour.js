@@ -7,7 +7,7 @@ const { setTimeout: sleep } = require('node:timers/promises');
 const { isDeepStrictEqual } = require('node:util');
 const { Etcd3, EtcdLeaseInvalidError, EtcdLockFailedError, isRecoverableError } = require('etcd3');
 
-const PATIENCE_S = 60; // only something that hangs takes this long
+const PATIENCE_S = 60; // only a hang takes this long
 const hosts = process.env.CORACLE_ETCD_ENDPOINTS.split(',');
 const [USER, ROOT] = [process.env.CORACLE_ETCD_USER, process.env.CORACLE_ETCD_ROOT];
 const [rootCertificate, certChain, privateKey] = ['CACERT', 'CERT', 'KEY'].map((name) => {
@@ -93,7 +93,7 @@ async function transactions() {
 
 async function watches() {
   const start = (await etcd.put('watch/a').value('0')).header.revision;
-  // Watches from a revision on, because a member may not have received yet what another one has already answered.
+  // Watches from a given revision, because one member may lag behind what another one has already acknowledged.
   const live = await etcd.watch().prefix('watch/').startRevision(String(Number(start) + 1)).withPreviousKV().create();
   const deletes = await etcd.watch().prefix('watch/').only('delete').create();
   const [takeLive, takeDeletes] = [listen(live), listen(deletes)];

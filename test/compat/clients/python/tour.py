@@ -10,7 +10,7 @@ import aetcd
 import grpc
 
 ENDPOINTS = os.environ["CORACLE_ETCD_ENDPOINTS"]
-PATIENCE_S = 60  # only something that hangs takes this long
+PATIENCE_S = 60  # only a hang takes this long
 USER, ROOT = os.environ.get("CORACLE_ETCD_USER"), os.environ.get("CORACLE_ETCD_ROOT")
 
 if "ETCDCTL_CERT" in os.environ:
@@ -128,7 +128,7 @@ async def leases(etcd):
 
 
 async def locks(etcd):
-    """Each adds to a number that only the lock protects."""
+    """Each client increments a number that only the lock protects."""
 
     async def add():
         async with client() as own:
@@ -165,7 +165,7 @@ async def errors(etcd):
 
 
 async def until_answered(call):
-    """A client tries again what failed because a member died."""
+    """Retries a call that failed because a member died."""
     while True:
         try:
             return await call()
@@ -175,7 +175,7 @@ async def until_answered(call):
 
 
 async def leader_dies(etcd):
-    """A hundred keys are made, one after the other. The leader dies halfway; a watcher still sees each once, in order."""
+    """Creates a hundred keys, one after the other. The leader dies halfway. A watcher must still see each key once, in order."""
     count = 100
     held = etcd.lock(b"dies/lock", ttl=PATIENCE_S)
     assert await held.acquire()

@@ -11,8 +11,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// coverage counts the cases that a run has reached. Its rules describe etcd's behaviour that is easy to get wrong. If a
-// run misses a rule, it has compared less than it should.
+// coverage counts the cases that a run has reached. Its rules describe etcd behavior that is easy to get wrong. A run that misses a
+// rule has compared too little.
 type coverage map[string]int
 
 func (reached coverage) add(what string) { reached[what]++ }

@@ -55,7 +55,7 @@ func (s *sequence) part(t *testing.T, name string, do func(t *testing.T)) {
 	})
 }
 
-// coveredFrom is the length from which a sequence certainly meets every rule.
+// coveredFrom is the length from which a sequence is certain to exercise every rule.
 const coveredFrom = 50_000
 
 // TestDifferential sends the same requests to both servers. Each part continues with the state that the previous one has

@@ -184,7 +184,7 @@ func (s *sequence) askText(target *target, one text) reply {
 	return r
 }
 
-// leaveOwnForm removes the differences in answers to requests that aren't for the gateway (row 'outside the gateway').
+// leaveOwnForm removes the differences in responses to requests that aren't for the gateway (row 'outside the gateway').
 func leaveOwnForm(expected, got *reply) {
 	expected.contentType, got.contentType, expected.allow, got.allow = "", "", "", ""
 	if expected.status != http.StatusOK {
@@ -200,8 +200,8 @@ func leaveOwnForm(expected, got *reply) {
 	}
 }
 
-// hideIdentity replaces the values that describe a server by a mark that they exist, as strings, which is the form of 64-bit
-// numbers. Ids of leases that the server chose are replaced by the reference's ids.
+// hideIdentity replaces server-specific values with a placeholder string, since 64-bit numbers are strings in JSON. Server-chosen
+// lease ids are replaced with the reference's ids.
 func (target *target) hideIdentity(value any) {
 	switch value := value.(type) {
 	case map[string]any:

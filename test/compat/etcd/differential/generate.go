@@ -101,8 +101,8 @@ func (g *generator) call() *call {
 	return c
 }
 
-// serializable returns true if the answer depends on what the member has applied, or on its own state. Such a call goes to the
-// member that certainly has everything.
+// serializable returns true if the response depends on what the member has applied, or on its local state. Such a call goes to the
+// member that is known to be up to date.
 func serializable(c *call) bool {
 	switch request := c.request.(type) {
 	case *pb.RangeRequest:
@@ -434,7 +434,7 @@ func (g *generator) txn(depth int) *pb.TxnRequest {
 }
 
 // spareEtcd removes what crashes a real etcd (docs/ETCD.md, row 'transactions that stop etcd'). Such an etcd doesn't notice that
-// a delete of all keys from one key on overlaps a put. Then it misses the key whose value or lease the put wants to keep, or,
+// a delete of all keys from a given key onward overlaps a put. Then it misses the key whose value or lease the put wants to keep, or,
 // after a compaction at that revision, the key itself.
 func spareEtcd(request *pb.TxnRequest) {
 	puts := false
@@ -554,7 +554,7 @@ func (g *generator) alarmChange(action pb.AlarmRequest_AlarmAction, kind pb.Alar
 	return &call{method: alarm, request: request, gateway: g.chance(8)}
 }
 
-// strangerURL is a URL that no member ever has, and where nobody listens.
+// unusedURL is a URL that no member ever has, and on which nothing listens.
 const strangerURL = "http://127.0.0.1:3"
 
 var malformedURLs = []string{"", "127.0.0.1:3", "http://127.0.0.1", "http://127.0.0.1:3/path", "http://127.0.0.1:3/", "ftp://127.0.0.1:3",
@@ -608,7 +608,7 @@ func (g *generator) besideLearner(urls []string) *call {
 	}
 }
 
-// ofNoMember makes a call that names no existing member, so it may also be made without a learner.
+// ofNoMember creates a call that names no existing member, so it is also valid without a learner.
 func (g *generator) ofNoMember() *call {
 	id := pick[uint64](g, 0, 12345)
 	switch g.rng.IntN(4) {
@@ -623,8 +623,8 @@ func (g *generator) ofNoMember() *call {
 	}
 }
 
-// coordination makes a call for a lock or an election that doesn't need to wait, because each has its own name. So no client has
-// a place in it already: in this case Coracle would create a revision, but etcd wouldn't.
+// coordination creates a lock or election call that never blocks, because each call uses a new name. So the client is never queued
+// already; in that case Coracle would create a revision, but etcd wouldn't.
 func (g *generator) coordination() *call {
 	lease := pick(g, int64(999), 998)
 	for _, own := range g.leases {
@@ -664,7 +664,7 @@ func (g *generator) leaderKey() *v3electionpb.LeaderKey {
 	return pick(g, g.leaders...)
 }
 
-// learn reads from the reference's answer what later requests need.
+// learn extracts what later requests need from the reference's response.
 func (g *generator) learn(c *call, a answer) {
 	if a.message == nil {
 		return

@@ -15,11 +15,11 @@ type method struct {
 	name   string
 	path   string
 	answer func() proto.Message
-	// stream: the server answers with a stream, whose chunks are joined to one message.
+	// stream: the server responds with a stream, whose chunks are joined into one message.
 	stream bool
 	// writes: no other call may run at the same time.
 	writes bool
-	// rights: the call changes permissions.
+	// changesAuth: the call changes users, roles or permissions.
 	rights bool
 }
 
@@ -30,7 +30,7 @@ func unary[M any, P interface {
 	return &method{name: name, path: path, writes: writes, answer: func() proto.Message { return P(new(M)) }}
 }
 
-// rights returns a method of the service Auth that changes something.
+// authChange returns a mutating method of the Auth service.
 func rights[M any, P interface {
 	*M
 	proto.Message

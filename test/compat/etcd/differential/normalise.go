@@ -197,7 +197,7 @@ func orderEquals(request *pb.RangeRequest, response *pb.RangeResponse) {
 			end++
 		}
 		if end == len(response.Kvs) && response.More {
-			// If the limit has cut off some of the equal keys, the remaining ones are random too.
+			// If the limit has dropped some of the equal keys, the remaining ones are random too.
 			for i := start; i < end; i++ {
 				response.Kvs[i] = &mvccpb.KeyValue{}
 			}

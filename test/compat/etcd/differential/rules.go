@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// rule is a rule of etcd's behaviour that is easy to get wrong, with the cases that a run must have met to test it.
+// rule is an etcd behavior that is easy to get wrong, with the cases that a run must reach to test it.
 type rule struct {
 	says string
 	met  []string
@@ -26,7 +26,7 @@ const (
 	unknownAuth   = "FailedPrecondition: etcdserver: authentication is not enabled"
 )
 
-// rules are the rules that a long sequence must meet.
+// rules are the rules that a long sequence must exercise.
 var rules = []rule{
 	{"what changes nothing leaves the revision alone", []string{
 		"Txn: the revision stays", "DeleteRange: the revision stays", "LeaseRevoke: the revision stays"}},
@@ -112,7 +112,7 @@ var rules = []rule{
 		"gateway: /v3/maintenance/hashkv"}},
 }
 
-// untested returns the cases that a run should have met but didn't.
+// untested returns the cases that a run should have reached but didn't.
 func (reached coverage) untested(rules []rule) (lines []string) {
 	for _, rule := range rules {
 		missing := slices.DeleteFunc(slices.Clone(rule.met), func(what string) bool { return reached[what] > 0 })
@@ -133,7 +133,7 @@ const (
 	oldRevision = "InvalidArgument: etcdserver: revision of auth store is old"
 )
 
-// userRules are the rules that a sequence with users must meet.
+// userRules are the rules that a sequence with users must exercise.
 var userRules = []rule{
 	{"enabling needs root", []string{"AuthEnable: FailedPrecondition: etcdserver: root user does not exist",
 		"AuthEnable: FailedPrecondition: etcdserver: root user does not have root role", "AuthEnable: OK",

@@ -314,7 +314,7 @@ func (s *sequence) lockQueue(t *testing.T) {
 	s.untilKeys("queue/", 2)
 	third := s.waiting(lockOf(513))
 	s.untilKeys("queue/", 3)
-	// If a waiting client gives up, its key is removed.
+	// If a waiting client cancels, its key is removed.
 	ctx, cancel := context.WithCancel(context.Background())
 	var gone sync.WaitGroup
 	for _, target := range []*target{s.reference, s.candidate} {
@@ -331,7 +331,7 @@ func (s *sequence) lockQueue(t *testing.T) {
 	s.untilKeys("queue/", 3)
 	s.one(unlockOf(511))
 	second()
-	// The end of a lease also unlocks.
+	// Revoking the lease also releases the lock.
 	s.one(&call{method: leaseRevoke, request: &pb.LeaseRevokeRequest{ID: 512}})
 	third()
 	s.one(unlockOf(513))

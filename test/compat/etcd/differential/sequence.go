@@ -27,7 +27,7 @@ const (
 // sequence is one run: it sends the same calls to both servers and records the differences.
 type sequence struct {
 	t testing.TB
-	// whole is the test that t belongs to.
+	// whole is the parent test of t.
 	whole       testing.TB
 	seed        uint64
 	reference   *target
@@ -38,7 +38,7 @@ type sequence struct {
 	differences int
 	// shown contains the kinds of differences that were already reported.
 	shown map[string]bool
-	// recent are the last writes, for the report of a difference. Their text is made only then, because this takes time.
+	// recent are the last writes, for the report of a difference. They are formatted only then, because formatting is slow.
 	recent  []func() string
 	watches []*watches
 	watched int
@@ -80,7 +80,7 @@ func (s *sequence) run(count int) {
 			}
 		case followsUp:
 		case c.method == compact:
-			// The answer to a watcher that is behind a compaction is random.
+			// The response to a watcher that is behind a compaction is nondeterministic.
 			s.syncWatches()
 		case i/stepsOfWatches != s.watched:
 			s.watched = i / stepsOfWatches
@@ -102,7 +102,7 @@ func (s *sequence) run(count int) {
 	s.checkMembersAgree()
 }
 
-// awaitReady waits until every member answers. A new etcd reports the storage version 3.5.0 until a task in the background has
+// awaitReady waits until every member responds. A new etcd reports the storage version 3.5.0 until a task in the background has
 // raised it, which can take some seconds.
 func (s *sequence) awaitReady() {
 	for _, target := range []*target{s.reference, s.candidate} {
@@ -185,7 +185,7 @@ func (s *sequence) note(text func() string) {
 	s.recent = s.recent[max(0, len(s.recent)-rememberedMost):]
 }
 
-// takeBroken reports what the targets found in their answers by themselves.
+// takeBroken reports the invariant violations that each target found in its own responses.
 func (s *sequence) takeBroken(when any) {
 	for _, target := range []*target{s.reference, s.candidate} {
 		for _, what := range target.takeBroken() {

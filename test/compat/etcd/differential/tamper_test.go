@@ -54,7 +54,7 @@ func TestFindsDifferences(t *testing.T) {
 		}
 	}
 
-	// Each function changes one answer that it applies to, and returns true if it did.
+	// Each function changes one response that it applies to, and returns true if it did.
 	answers := map[string]func(c *call, message proto.Message) bool{
 		"a range without its last key": func(c *call, message proto.Message) bool {
 			response, ok := message.(*pb.RangeResponse)

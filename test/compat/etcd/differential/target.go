@@ -27,7 +27,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// answerLimit is the longest time for an answer. Only a server that hangs takes that long.
+// responseTimeout bounds the wait for a response. Only a server that hangs takes that long.
 const answerLimit = 30 * time.Second
 
 // call is one request, in the form for the reference server.
@@ -80,8 +80,8 @@ type target struct {
 	scheme    string // of the gateway's URLs
 	conns     []*grpc.ClientConn
 	http      *http.Client
-	// leaky: a real etcd, whose watchers may get the previous value that another watcher asked for
-	// (docs/ETCD.md, row 'previous values nobody asked for').
+	// leaky: a real etcd, whose watchers may get the previous value that another watcher requested (docs/ETCD.md, row 'previous
+	// values nobody asked for').
 	leaky bool
 	// tamper and tamperWatch change answers, to test the comparison itself.
 	tamper      func(c *call, message proto.Message, err error) error
@@ -200,7 +200,7 @@ func (target *target) firstOfStream(ctx context.Context, m *method, node int, re
 	if err := stream.SendMsg(request); err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
-	if m != leaseKeepAlive { // the other methods answer only after the client has closed its side
+	if m != leaseKeepAlive { // the other methods respond only after the client has closed its side
 		stream.CloseSend()
 	}
 	if err := stream.RecvMsg(message); err != nil {
@@ -365,7 +365,7 @@ func (target *target) broke(format string, arguments ...any) {
 	target.broken = append(target.broken, target.name+": "+fmt.Sprintf(format, arguments...))
 }
 
-// leaseIsCalled records that both servers chose an id for the same lease.
+// leaseIsCalled records the ids that the two servers chose for the same lease.
 func (target *target) leaseIsCalled(here, reference int64) {
 	target.lock.Lock()
 	defer target.lock.Unlock()

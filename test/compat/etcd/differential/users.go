@@ -27,8 +27,8 @@ var (
 	secrets   = []string{"secret", "Secret", ""}
 )
 
-// authority creates the calls of the service Auth, and chooses the user of other calls. Like the generator, it learns
-// about users and roles from the reference server's answers.
+// authGenerator creates the calls of the Auth service, and chooses the user of other calls. Like the generator, it learns about
+// users and roles from the reference server's responses.
 type authority struct {
 	g *generator
 	// expiring: tokens become invalid when users or roles change, like JSON web tokens.
@@ -142,7 +142,7 @@ func (a *authority) anyCall() *call {
 	}
 }
 
-// login asks for a token, usually with the correct password. Each token has its own name, because older ones may still be
+// login requests a token, usually with the correct password. Each token has its own name, because older ones may still be
 // valid.
 func (a *authority) login(user string) *call {
 	password, known := a.passwords[user]
@@ -256,7 +256,7 @@ func (s *sequence) logIn() {
 	s.one(&call{method: authenticate, request: request, node: s.generator.node})
 }
 
-// rightsChanged waits until all members know the last change, and ends the watches of users that lost the permission.
+// authChanged waits until all members have applied the last change, and cancels the watches of users that lost the permission.
 func (s *sequence) rightsChanged(c *call) {
 	users := s.generator.users
 	if users == nil || s.lost {
@@ -310,7 +310,7 @@ func (s *sequence) awaitRights() {
 		got := s.candidate.do(ask)
 		for deadline := time.Now().Add(answerLimit); !equal(expected, got) && time.Now().Before(deadline); {
 			if revision(got) >= revision(expected) {
-				break // it won't become equal any more
+				break // the two will never become equal
 			}
 			time.Sleep(time.Millisecond)
 			got = s.candidate.do(ask)

@@ -225,7 +225,7 @@ func txnOp(request *pb.TxnRequest) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: request}}
 }
 
-// anew gives a lock or an election another name. If a client asks again for a place that it has, only Coracle
+// withFreshName gives a lock or an election a new name. If a client that is already queued repeats its request, only Coracle
 // creates a revision (docs/ETCD.md).
 func (s *sequence) anew(request proto.Message) proto.Message {
 	switch r := request.(type) {
@@ -356,7 +356,7 @@ func (s *sequence) everyMethod(as string, free, foreign, own int64) {
 			s.one(&call{method: one.method, request: s.anew(one.request), as: as, gateway: true})
 		}
 	}
-	if as != "" { // root would get a whole snapshot, and only the leader can transfer the leadership
+	if as != "" { // root would get a full snapshot, and only the leader can transfer the leadership
 		for _, c := range []*call{
 			{method: snapshot, request: &pb.SnapshotRequest{}, as: as},
 			{method: moveLeader, request: &pb.MoveLeaderRequest{TargetID: 12345}, as: as},
@@ -367,7 +367,7 @@ func (s *sequence) everyMethod(as string, free, foreign, own int64) {
 	}
 }
 
-// watchAs: a user who may read one key may not watch all keys from it on.
+// watchAs: a user who may read one key may not watch the open-ended range that starts at it.
 func (s *sequence) watchAs(as string) {
 	w := s.openWatches(0, as)
 	ids := map[int64]bool{}
@@ -401,7 +401,7 @@ func (s *sequence) unions(t *testing.T) {
 		s.logInAs("mosaic", "mosaic")
 		for _, key := range ends {
 			for _, end := range append([]string{""}, ends...) {
-				// A range that ends at its first key or before it contains no keys that could be refused.
+				// A range that ends at its first key or before it contains no keys that could be denied.
 				if end != "" && end != "\x00" && end <= key {
 					continue
 				}
@@ -479,9 +479,9 @@ func (s *sequence) tokens(expiring bool) {
 	after(authEnable, &pb.AuthEnableRequest{})
 }
 
-// underWay: if a user loses a permission while its requests are under way, each request succeeds or is refused.
-// After the loss was acknowledged, no member may accept one. A real etcd may also refuse requests that were under
-// way when users or roles changed (row 'requests under way while users change').
+// inFlight: if a user loses a permission while its requests are in flight, each request either succeeds or is denied. After the
+// revocation was acknowledged, no member may accept one. A real etcd may also deny requests that were in flight when users or roles
+// changed (row 'requests in flight while users change').
 func (s *sequence) underWay(t *testing.T) {
 	const rounds = 20
 	for _, target := range []*target{s.reference, s.candidate} {

@@ -34,7 +34,7 @@ type watchStream struct {
 	// told contains the responses for each watch id, in order: responses without events, and single events.
 	told     map[int64][]proto.Message
 	watchers map[int64]*watcher
-	// creating is the request that the next "created" response answers.
+	// creating is the request that the next "created" response belongs to.
 	creating *pb.WatchCreateRequest
 	created  int
 	// createdID is the watch id of the last "created" response.
@@ -44,7 +44,7 @@ type watchStream struct {
 	// ended: the server ended the stream with this status.
 	ended  bool
 	status answer
-	// compacted contains the watchers that a compaction ended. The answer to cancelling them again is left out.
+	// compacted contains the watchers that a compaction canceled. The response to canceling them again is ignored.
 	compacted map[int64]bool
 }
 
@@ -120,7 +120,7 @@ func (stream *watchStream) take(response *pb.WatchResponse) {
 				return // row 'a watcher that compaction ended'
 			}
 			if response.CompactRevision != 0 {
-				response.Header.Revision = 0 // the moment when the server handled it is random
+				response.Header.Revision = 0 // the time at which the server handled it is nondeterministic
 			}
 			delete(stream.watchers, id)
 		default:
@@ -206,8 +206,8 @@ func (stream *watchStream) create(request *pb.WatchCreateRequest) int64 {
 	return stream.createdID
 }
 
-// cancelCompacted cancels a watcher that a compaction has ended already. A real etcd answers this, and answers no progress
-// request before.
+// cancelCompacted cancels a watcher that a compaction has already canceled. A real etcd responds to this, and ignores progress
+// requests until then.
 func (stream *watchStream) cancelCompacted(id int64) {
 	stream.await("a cancelled response because of compaction", func() bool { return stream.watchers[id] == nil })
 	stream.lock.Lock()
@@ -253,11 +253,11 @@ func (stream *watchStream) takeTold() map[int64][]proto.Message {
 const (
 	streamsMost  = 3
 	watchersMost = 6
-	// In this number of steps, some watchers may start in the past. All watchers are waited for twice in that time.
+	// Within this number of steps, some watchers may start in the past. The sequence syncs all watchers twice in that time.
 	stepsOfWatches = 600
 )
 
-// watches is a stream to each server, with the sequence's knowledge about its watchers.
+// watches is a stream to each server, with what the sequence has recorded about its watchers.
 type watches struct {
 	streams [2]*watchStream
 	// as is the name of the token that the streams were opened with.

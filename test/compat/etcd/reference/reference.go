@@ -162,7 +162,7 @@ func localURL(port int) url.URL {
 }
 
 // webTokens creates a key and returns the setting for tokens that are signed with it. A cluster needs this: with simple
-// tokens, a real etcd member refuses a token that it hasn't heard of yet.
+// tokens, a real etcd member refuses a token that it hasn't applied yet.
 func webTokens(directory string) (string, error) {
 	_, key, err := ed25519.GenerateKey(nil)
 	if err != nil {

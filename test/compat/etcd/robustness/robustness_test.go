@@ -1,6 +1,6 @@
 //go:build suite
 
-// Package robustness runs etcd's own checkers on the answers of nodes that are killed, replaced and cut off.
+// Package robustness runs etcd's own checkers on the answers of nodes that are killed, replaced and partitioned.
 //
 // The checkers are those of etcd's robustness tests. The answers must be linearizable, and watches must keep all of
 // etcd's guarantees (ordered, unique, atomic, resumable, reliable, bookmarkable). The checkers also need the order of

@@ -72,7 +72,7 @@ type twoAndOne struct {
 	etcdFlags [][]string // the flags that etcd's framework would have given to each member
 }
 
-// foundWithWitness starts the nodes with `coracle serve`, because etcd's flags can't say who is a witness.
+// bootstrapWithWitness starts the nodes with `coracle serve`, because etcd's flags can't declare a witness.
 func foundWithWitness(t *testing.T) twoAndOne {
 	e2e.BeforeTest(t)
 	config := e2e.NewConfig(options...)
@@ -125,7 +125,7 @@ func part(cluster *e2e.EtcdProcessCluster, members ...e2e.EtcdProcess) *e2e.Etcd
 	return &view
 }
 
-// eachMember gives one of etcd's faults to all members in turn. So the leader and the witness get it in every run.
+// eachMember applies one of etcd's faults to all members in turn, so that the leader and the witness get it in every run.
 type eachMember struct {
 	failpoint.Failpoint
 	all *e2e.EtcdProcessCluster
@@ -176,7 +176,7 @@ func kill(ctx context.Context, member e2e.EtcdProcess) {
 	}
 }
 
-// waitForWrites returns when the member has applied 50 more revisions. Its requests are no part of the history.
+// waitForWrites returns when the member has applied 50 more revisions. Its requests aren't part of the history.
 func waitForWrites(ctx context.Context, member e2e.EtcdProcess) error {
 	observer, err := clientv3.New(clientv3.Config{Endpoints: member.EndpointsGRPC(), Logger: zap.NewNop()})
 	if err != nil {

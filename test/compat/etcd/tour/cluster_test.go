@@ -18,7 +18,7 @@ import (
 	"coracle/test/etcd/reference"
 )
 
-// patience is the limit for every wait. Only something that hangs takes this long.
+// patience is the timeout for every wait. Only a hang takes this long.
 const patience = time.Minute
 
 // cluster has three members, and a way to kill the leader.

@@ -194,8 +194,7 @@ func softwareTransactions(t *testing.T, cluster *cluster) {
 					return nil
 				}, concurrency.WithIsolation(isolation), concurrency.WithAbortContext(ctx))
 				if errors.Is(err, rpctypes.ErrFutureRev) {
-					// The second read was at a member that hasn't received yet what the first read saw at another one: try
-					// again.
+					// The second read went to a member that lags behind the one that served the first read: retry.
 					i--
 				} else if err != nil {
 					failed <- err
@@ -295,7 +294,7 @@ func holdLock(t *testing.T, client *clientv3.Client, name string) *heldLock {
 	return &heldLock{client, own, mutex}
 }
 
-// check checks that the session lives, that its lock is still held, and that no other client can get it.
+// check checks that the session is alive, that its lock is still held, and that no other client can get it.
 func (held *heldLock) check(t *testing.T) {
 	select {
 	case <-held.session.Done():

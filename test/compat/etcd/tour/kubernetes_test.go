@@ -96,8 +96,8 @@ func TestKubernetes(t *testing.T) {
 	}
 	each(objects/10, func(server *apiServer, i int) { server.remove(ctx, podKey(10*i)) })
 
-	// The copies learn of a change elsewhere only by progress notifications. API servers need these to answer consistent reads
-	// from their copy.
+	// The copies learn of a change elsewhere only by progress notifications. API servers need these to serve consistent reads
+	// from their cache.
 	recording.Wait()
 	revision = must(servers[0].client.Put(ctx, "/registry/other", ""))(t).Header.Revision
 	stored, _ = servers[1].mustList(ctx)

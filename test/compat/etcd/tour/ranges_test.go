@@ -14,8 +14,8 @@ const (
 	rangeValueBytes = 1000
 )
 
-// largeRanges reads more than a server creates at once. Meanwhile, transactions write the first and the last key together, so a
-// range must always contain both from the same transaction.
+// largeRanges reads more than the server encodes in one step. Meanwhile, transactions write the first and the last key together, so
+// a range must always contain both from the same transaction.
 func largeRanges(t *testing.T, cluster *cluster) {
 	ctx, client := limited(t), cluster.client(t)
 	value := bytes.Repeat([]byte("v"), rangeValueBytes)

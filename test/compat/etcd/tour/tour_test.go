@@ -494,7 +494,7 @@ func leaderDies(t *testing.T, cluster *cluster) {
 	equal(t, "different hashes", len(hashes), 1)
 }
 
-// increment adds one to the counter, and leaves a mark that shows whether it took effect.
+// increment adds one to the counter, and leaves a marker that shows whether it took effect.
 func increment(ctx context.Context, client *clientv3.Client, mark string) error {
 	for ctx.Err() == nil {
 		read, err := client.Txn(ctx).Then(clientv3.OpGet("dies/count"), clientv3.OpGet("dies/mark/"+mark)).Commit()

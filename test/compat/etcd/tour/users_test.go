@@ -85,8 +85,8 @@ func rights(t *testing.T, cluster *cluster) {
 		t.Errorf("a wrong password: %v, want %v", err, rpctypes.ErrAuthFailed)
 	}
 
-	// A permission is granted and revoked while a client is connected. A new password ends what the
-	// old one started.
+	// A permission is granted and revoked while a client is connected. A password change invalidates the tokens issued for the old
+	// one.
 	must(root.RoleGrantPermission(ctx, "visitors", "HIDDEN", "", clientv3.PermissionType(clientv3.PermRead)))(t)
 	equal(t, "a right that was given", pairs(must(client.Get(ctx, "HIDDEN"))(t)), "HIDDEN=1")
 	must(root.RoleRevokePermission(ctx, "visitors", "HIDDEN", ""))(t)

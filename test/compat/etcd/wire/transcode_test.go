@@ -28,7 +28,7 @@ var (
 	unmarshal = protojson.UnmarshalOptions{DiscardUnknown: true}
 )
 
-// question is one line for our program, and a check of its answer.
+// question is one input line for our program, and a check of its output.
 type question struct {
 	what  string
 	name  protoreflect.FullName

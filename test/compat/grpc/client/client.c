@@ -4,7 +4,7 @@
  *     grpc_client PORT    calls the server on 127.0.0.1, checks its answers, and prints how many calls were correct;
  *                         exits 0 if all were
  *
- * The server echoes: /t.T/Echo returns each message until the client ends. /t.T/Fail fails with code 5 and "no: 100%
+ * The server echoes: /t.T/Echo returns each message until the client half-closes. /t.T/Fail fails with code 5 and "no: 100%
  * über".
  */
 #include <arpa/inet.h>

@@ -3,18 +3,18 @@
  *
  *     grpc_server        listens on a free port of 127.0.0.1, prints it, and runs until its standard input ends
  *
- *     /t.T/Unary         answers with the message
- *     /t.T/Echo          returns each message, until the client ends
+ *     /t.T/Unary         responds with the message
+ *     /t.T/Echo          returns each message, until the client half-closes
  *     /t.T/Fail          fails with code 5 and "no: 100% über"
- *     /t.T/Info          answers "timeout_ms=N hasleader=0|1 token=…"
- *     /t.T/Stream        the message is two numbers, "COUNT SIZE": answers with COUNT messages of SIZE bytes, each
+ *     /t.T/Info          returns "timeout_ms=N hasleader=0|1 token=…"
+ *     /t.T/Stream        the message is two numbers, "COUNT SIZE": responds with COUNT messages of SIZE bytes, each
  *                        filled with its number
- *     /t.T/Silent        never answers
+ *     /t.T/Silent        never responds
  *     /t.T/Hold          holds the call forever
- *     /t.T/Shutdown      answers like Unary, and starts the orderly end of the connection
+ *     /t.T/Shutdown      responds like Unary, and starts a graceful shutdown of the connection
  *     GET /closed        returns the number of calls that were closed without an answer
  *     GET /memory        returns the most memory that a connection has used
- * *     anything else      answers with the body, or with the path if there is none
+ * *     anything else      responds with the body, or with the path if there is none
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -41,7 +41,7 @@ struct connection {
     struct http2 *grpc;
     struct buffer out;
     size_t out_at;
-    bool ended; /* our direction has ended; incoming data is read and dropped */
+    bool ended; /* our side is shut down; incoming data is read and dropped */
 };
 
 struct server {
@@ -62,7 +62,7 @@ struct call {
     unsigned long count, size, next; /* for /t.T/Stream */
 };
 
-/* The connection that is being read must end in order. */
+/* The connection that is being read must shut down gracefully. */
 static bool shutdown_due;
 
 static time_ns clock_now(void)
@@ -197,7 +197,7 @@ static void accept_one(struct server *server)
         (struct connection){.socket = socket, .grpc = grpc_new(&limits, &owner, server, clock_now())};
 }
 
-/* Returns false if the connection has ended. */
+/* Returns false if the connection is closed. */
 static bool read_some(struct connection *connection)
 {
     static uint8_t memory[READ_BYTES];

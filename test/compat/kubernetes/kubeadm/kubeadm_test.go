@@ -43,7 +43,7 @@ import (
 const (
 	kubernetesVersion = "v1.37.3"
 	newerEtcd         = "3.7.1-0"
-	brokenEtcd        = "3.7.2-0" // an image whose program ends at once
+	brokenEtcd        = "3.7.2-0" // an image whose program exits at once
 	patience          = 2 * time.Minute
 	prefix            = "written/"
 )
@@ -312,7 +312,7 @@ func (m *machine) assertHolds(keys []string) {
 }
 
 // assertListed reads the list of members from one member. kubeadm finds a member by its first peer URL, which must match exactly.
-// So this URL must be correct at any time. The client URLs of a member that has just started may follow a moment later.
+// So this URL must be correct at any time. The client URLs of a member that has just started may follow slightly later.
 func (m *machine) assertListed(machines []*machine) {
 	m.t.Helper()
 	client := connect(m.t, m, m.endpoint())

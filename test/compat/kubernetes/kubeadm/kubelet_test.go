@@ -27,7 +27,7 @@ const (
 )
 
 // kubelet runs the static pod manifests of one machine, as far as they concern etcd, and reports all static pods to the API
-// server. An image is a folder with the program `etcd`. The kubelet restarts a program that has ended, and stops one whose
+// server. An image is a folder with the program `etcd`. The kubelet restarts a program that has exited, and stops one whose
 // manifest was changed or removed.
 type kubelet struct {
 	t         *testing.T
@@ -41,7 +41,7 @@ type kubelet struct {
 	stop, stopped chan struct{}
 	known         map[string]string // hashes of the manifests, by component
 	etcd          *exec.Cmd
-	ended         chan struct{} // closed once etcd has ended
+	ended         chan struct{} // closed once etcd has exited
 }
 
 func (k *kubelet) start() {
@@ -61,7 +61,7 @@ func (k *kubelet) start() {
 	}()
 }
 
-// halt ends the kubelet and all its programs, like a power loss.
+// halt kills the kubelet and all its programs, like a power loss.
 func (k *kubelet) halt() {
 	if k.stop == nil {
 		return

@@ -1,5 +1,5 @@
 /*
- * echo.c - our side of test/compat/etcd/wire. The program answers each input line with one line.
+ * echo.c - our side of test/compat/etcd/wire. It prints one line for each input line.
  *
  *     TO MESSAGE-NAME BASE64        protobuf to JSON
  *     FROM MESSAGE-NAME BASE64      JSON to protobuf, printed as base64

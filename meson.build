@@ -87,7 +87,7 @@ endif
 cmocka = dependency('cmocka', required: false)
 unit_tests = get_option('unit_tests') and cmocka.found()
 
-# "folder/header.h" from src/; "test/sim/header.h" and the generated "proto/*.pb-c.h" from the root.
+# "directory/header.h" from src/; "test/sim/header.h" and the generated "proto/*.pb-c.h" from the root.
 include_roots = include_directories('.', 'src')
 
 subdir('proto')

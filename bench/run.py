@@ -117,7 +117,7 @@ def wait_for(condition, timeout, what):
         except (OSError, http.client.HTTPException, ValueError):
             pass
         time.sleep(0.02)
-    raise SystemExit(f"bench/run.py: gave up waiting for {what}")
+    raise SystemExit(f"bench/run.py: timed out waiting for {what}")
 
 
 class Certificates:
@@ -197,7 +197,7 @@ class Coracle:
             wait_for(lambda: self.request(i, "GET", "/readyz")[0] == 200, 30, "all members")
 
     def leader(self):
-        def ask():
+        def find_leader():
             for i in range(self.size):
                 if self.processes[i] is None:
                     continue
@@ -208,7 +208,7 @@ class Coracle:
                 if status["role"] == "leader":
                     return i + 1
             return None
-        return wait_for(ask, 30, "a leader") - 1
+        return wait_for(find_leader, 30, "a leader") - 1
 
     def url(self, i):
         return f"{self.scheme}://127.0.0.1:{self.api[i]}"
@@ -294,21 +294,21 @@ class Etcd(Coracle):
 
     def replace(self, dead, by):
         """Follows etcd's manual: remove the dead member, add a learner, start it, promote it."""
-        def ask(what, body):
-            status, answer = self.request(by, "POST", f"/v3/cluster/member/{what}", json.dumps(body), 30)
-            return json.loads(answer) if status == 200 else None
-        old = next(member["ID"] for member in ask("list", {})["members"] if member["name"] == f"n{dead}")
-        wait_for(lambda: ask("remove", {"ID": old}), 30, "the removal")
+        def call(what, body):
+            status, reply = self.request(by, "POST", f"/v3/cluster/member/{what}", json.dumps(body), 30)
+            return json.loads(reply) if status == 200 else None
+        old = next(member["ID"] for member in call("list", {})["members"] if member["name"] == f"n{dead}")
+        wait_for(lambda: call("remove", {"ID": old}), 30, "the removal")
         peers = [f"http://127.0.0.1:{self.rpc[dead]}"]
-        new = wait_for(lambda: ask("add", {"peerURLs": peers, "isLearner": True}), 30, "the learner")["member"]["ID"]
+        new = wait_for(lambda: call("add", {"peerURLs": peers, "isLearner": True}), 30, "the learner")["member"]["ID"]
         self.set_aside(dead)
         self.start(dead, "existing")
-        wait_for(lambda: ask("promote", {"ID": new}), 300, "a vote")
+        wait_for(lambda: call("promote", {"ID": new}), 300, "a vote")
 
     def get(self, i, key):
         body = json.dumps({"key": base64.b64encode(key.encode()).decode()})
-        answer = json.loads(self.request(i, "POST", "/v3/kv/range", body)[1])
-        return base64.b64decode(answer["kvs"][0]["value"]).decode() if "kvs" in answer else None
+        reply = json.loads(self.request(i, "POST", "/v3/kv/range", body)[1])
+        return base64.b64decode(reply["kvs"][0]["value"]).decode() if "kvs" in reply else None
 
 
 def wrk(url, script, connections, seconds, threads):
@@ -348,7 +348,7 @@ def protobuf_field(number, value):
     return bytes([number << 3 | 2, len(value)]) + value if isinstance(value, bytes) else bytes([number << 3, value])
 
 
-def grpc_answer(s, path, message):
+def grpc_call(s, path, message):
     """Sends the first call on a new connection, and returns the size of the response. The response is discarded as fast as
     possible, so the client costs little compared with the server."""
     def frame(kind, flags, stream, payload):
@@ -501,9 +501,9 @@ class Bench:
         result["followers_us"] = used
         return result
 
-    def measure_grpc(self, cluster, seconds, arguments, asked=0):
+    def measure_grpc(self, cluster, seconds, arguments, offset=0):
         """Sends the load to the leader, or to the member `offset` positions after it."""
-        first = cluster.leader() + asked
+        first = cluster.leader() + offset
         endpoints = ",".join(f"127.0.0.1:{cluster.api[(first + i) % cluster.size]}" for i in range(cluster.size))
         return self.measure_load(cluster, lambda _: coracle_bench(self.binary, endpoints, seconds, *cluster.client_flags(), *arguments))
 
@@ -522,7 +522,7 @@ class Bench:
         self.say("\n| load, 64 connections | store | requests/s | p50, p99 ms | CPU µs a request: all = leader + followers |")
         self.say("| --- | --- | --- | --- | --- |")
         for what, field in (("put", "put_script"), ("linearizable get", "get_script")):
-            figures = {kind.name: [] for kind in kinds}
+            samples = {kind.name: [] for kind in kinds}
             for _ in range(rounds):
                 for cluster in clusters:
                     # Only one store runs at a time. The other one is stopped and keeps its data.
@@ -532,16 +532,16 @@ class Bench:
                         if cluster.name == "coracle":
                             fill(cluster.api[cluster.leader()])
                     result = self.measure(cluster, getattr(cluster, field), 64, seconds, 2)
-                    figures[cluster.name].append(result)
+                    samples[cluster.name].append(result)
                     self.show(what, cluster.name, result)
                     if what == "put":
                         result["verified"] = verify(cluster, 200)
                     cluster.stop()
-            medians = {n: statistics.median(r["per_second"] for r in rs) for n, rs in figures.items()}
+            medians = {n: statistics.median(r["per_second"] for r in rs) for n, rs in samples.items()}
             line = f"{what}: median {medians['coracle']:,.0f}/s"
             if "etcd" in medians:
                 line += f", etcd {medians['etcd']:,.0f}/s: {medians['coracle'] / medians['etcd']:.1f} times"
-            self.results[what] = {"figures": figures, "medians": medians}
+            self.results[what] = {"samples": samples, "medians": medians}
             self.say(f"\n{line}\n")
 
     def grpc(self):
@@ -564,19 +564,19 @@ class Bench:
         self.say("\n| gRPC, outstanding | store | requests/s | p50, p99 ms | CPU µs a request: all = leader + followers |")
         self.say("| --- | --- | --- | --- | --- |")
         summary = ["\n| gRPC, outstanding | throughput | p99 | CPU of all members |", "| --- | --- | --- | --- |"]
-        for what, asked, arguments in loads:
-            figures = {kind.name: [] for kind in kinds}
+        for what, offset, arguments in loads:
+            samples = {kind.name: [] for kind in kinds}
             for _ in range(rounds):
                 for cluster in clusters:
                     cluster.start_all()
-                    result = self.measure_grpc(cluster, seconds, arguments, asked)
-                    figures[cluster.name].append(result)
+                    result = self.measure_grpc(cluster, seconds, arguments, offset)
+                    samples[cluster.name].append(result)
                     self.show(what, cluster.name, result)
                     cluster.stop()
-            self.results["grpc: " + what] = figures
-            if len(figures) == 2:
+            self.results["grpc: " + what] = samples
+            if len(samples) == 2:
                 def median(name, value):
-                    return statistics.median(value(r) for r in figures[name])
+                    return statistics.median(value(r) for r in samples[name])
 
                 def ratio(value, over, under):
                     return median(over, value) / max(median(under, value), 1e-9)
@@ -600,27 +600,27 @@ class Bench:
         crowd = [f"--watchers={many}", "--connections=10", "--outstanding=6"]
         loads = [
             ("1 watcher, 500 puts/s", one, None),
-            ("1,000 watchers that all see each put, 60 puts under way",
+            ("1,000 watchers that all see each put, 60 puts in flight",
              ["--watchers=1000", "--keys=1", "--connections=10", "--outstanding=6"], None),
             (f"{many:,} watchers of a key each, 500 puts/s", [*crowd, "--rate=500"], None),
             (f"1 watcher, 500 puts/s, while {many:,} others come and catch up with an event each", one, [*crowd, "--fill", "--rate=1"]),
         ]
-        self.say("\n| watchers | store | events/s | p50, p99 ms | CPU µs an event | all there, told of the past after s | MB more |")
+        self.say("\n| watchers | store | events/s | p50, p99 ms | CPU µs an event | s until all are created, caught up | MB more |")
         self.say("| --- | --- | --- | --- | --- | --- | --- |")
         for n, (what, arguments, others) in enumerate(loads):
-            figures = {kind.name: [] for kind in kinds}
+            samples = {kind.name: [] for kind in kinds}
             for round_number in range(rounds):
                 for kind in kinds:
                     cluster = self.cluster(kind, 1, f"watch-{kind.name}-{n}-{round_number}")
                     cluster.start_all()
                     result = self.measure_watchers(cluster, seconds, arguments, others)
-                    figures[kind.name].append(result)
+                    samples[kind.name].append(result)
                     watchers = result["watchers"]
                     self.say(f"| {what} | {kind.name} | {result['per_second']:,.0f} | {result['p50_ms']:.2f}, {result['p99_ms']:.2f} | "
                              f"{result['nodes_us'][0]:.2f} | {watchers['made_seconds']:.1f}, {watchers['past_seconds']:.1f} | "
                              f"{sum(watchers['node_bytes'].values()) / 1e6:.1f} |")
                     cluster.stop()
-            self.results["watch: " + what] = figures
+            self.results["watch: " + what] = samples
 
     def measure_watchers(self, cluster, seconds, arguments, others):
         """Measures watchers. `others` are the arguments for additional watchers that run concurrently. If given, the result reports
@@ -630,10 +630,10 @@ class Bench:
         if others is None:
             return coracle_bench(self.binary, endpoints, seconds, *arguments)
         command = bench_command(self.binary, endpoints, 1, "--op=watch", "--value-size=16", *others)
-        with subprocess.Popen(command, text=True, stdout=subprocess.PIPE) as program:
-            program.stdout.readline()  # now the keys of the watchers exist
+        with subprocess.Popen(command, text=True, stdout=subprocess.PIPE) as process:
+            process.stdout.readline()  # now the keys of the watchers exist
             result = coracle_bench(self.binary, endpoints, seconds, *arguments)
-            result["watchers"] = json.loads(program.stdout.readline())["watchers"]
+            result["watchers"] = json.loads(process.stdout.readline())["watchers"]
         return result
 
     def latency(self):
@@ -681,16 +681,16 @@ class Bench:
     def resident(self):
         """Compares the memory of one member of each store, after the same keys were put through gRPC."""
         keys = 100_000 if self.options.quick else KEYS
-        figures = self.results["resident"] = {}
+        samples = self.results["resident"] = {}
         for kind in [Coracle] + ([Etcd] if self.etcd_binary else []):
             cluster = self.cluster(kind, 1, "resident-" + kind.name)
             cluster.start_all()
             subprocess.run([self.binary, "bench", "--grpc", "--op=fill", *OUTSTANDING_1000, "--quiet", "--keep", "--target=first",
                             f"--keys={keys}", f"--value-size={VALUE_BYTES}", f"--endpoints=127.0.0.1:{cluster.api[0]}"],
                            check=True, capture_output=True)
-            figures[kind.name] = resident_bytes(cluster.pids()[0])
+            samples[kind.name] = resident_bytes(cluster.pids()[0])
             cluster.stop()
-        self.say(f"resident with {keys:,} keys: " + ", ".join(f"{name} {size / 1e6:.0f} MB" for name, size in figures.items()))
+        self.say(f"resident with {keys:,} keys: " + ", ".join(f"{name} {size / 1e6:.0f} MB" for name, size in samples.items()))
 
     def witness(self):
         """Measures a witness's peak memory and disk usage in each of its situations."""
@@ -701,33 +701,33 @@ class Bench:
             json.dump([*members[:2], members[2] | {"witness": True}], f)
         cluster.start_all()
         keys = 300_000 if self.options.quick else KEYS
-        figures = self.results["witness"] = {}
+        samples = self.results["witness"] = {}
 
-        def note(situation):
+        def record(situation):
             with open(f"/proc/{cluster.processes[2].pid}/status") as f:
                 peak = int(re.search(r"VmHWM:\s+(\d+) kB", f.read()).group(1)) * 1024
             with open(f"/proc/{cluster.processes[2].pid}/clear_refs", "w") as f:
                 f.write("5")  # resets the peak
             disk = int(subprocess.run(["du", "-sB1", f"{cluster.directory}/n2"], capture_output=True).stdout.split()[0])
-            figures[situation] = {"peak": peak, "disk": disk}
+            samples[situation] = {"peak": peak, "disk": disk}
             self.say(f"the witness of {keys:,} keys, {situation}: resident at most {peak / 1e6:.1f} MB; {disk / 1e6:.0f} MB on its disk")
 
         leader = cluster.leader()
         other = 1 - leader
         load = [self.binary, "bench", f"--endpoints=127.0.0.1:{cluster.api[leader]}", "--grpc", "--op=fill", f"--keys={keys}", "--keep", *OUTSTANDING_1000]
         subprocess.run(load, check=True, capture_output=True)
-        note("while all is well")
+        record("while all is well")
         cluster.kill(other)
         subprocess.run(load, check=True, capture_output=True)
-        note("while a data member is away")
+        record("while a data member is away")
         cluster.kill(leader)
         cluster.kill(2)
         cluster.start(2)
         wait_for(lambda: cluster.request(2, "GET", "/v1/cluster")[0] == 200, 60, "the witness")
-        note("when it starts")
+        record("when it starts")
         cluster.start(other)
         wait_for(lambda: cluster.try_put(other, "back", "1"), 300, "the member that was away")
-        note("while it leads")
+        record("while it leads")
         cluster.stop()
 
     def restart(self):
@@ -739,19 +739,19 @@ class Bench:
         fill(cluster.api[cluster.leader()], keys)
         filled = [resident_bytes(pid) / 1e6 for pid in cluster.pids()]
         self.say(f"{keys:,} keys, {keys * (16 + VALUE_BYTES) / 1e6:.0f} MB, are there: resident {', '.join(f'{x:.0f}' for x in filled)} MB")
-        figures = {"all members": [], "one follower": []}
+        samples = {"all members": [], "one follower": []}
         for _ in range(1 if self.options.quick else 3):
-            figures["all members"].append(self.kill_and_read(cluster, range(3)))
+            samples["all members"].append(self.kill_and_read(cluster, range(3)))
             follower = (cluster.leader() + 1) % 3
             time.sleep(2)  # let the other members finish their startup work
-            figures["one follower"].append(self.kill_and_read(cluster, [follower]))
+            samples["one follower"].append(self.kill_and_read(cluster, [follower]))
         self.say(f"\n| {keys:,} keys, killed and started | first linearizable read after s | CPU s of its core thread | MB that it read | resident MB |")
         self.say("| --- | --- | --- | --- | --- |")
-        for what, rows in figures.items():
+        for what, rows in samples.items():
             columns = ([f"{row[name]:{form}}" for row in rows] for name, form in (("seconds", ".2f"), ("cpu_seconds", ".2f"), ("read_mb", ".0f"), ("resident_mb", ".0f")))
             self.say(f"| {what} | {' | '.join(', '.join(column) for column in columns)} |")
         cluster.stop()
-        self.results["restart of three"] = figures
+        self.results["restart of three"] = samples
 
     def kill_and_read(self, cluster, members):
         for i in members:
@@ -759,9 +759,9 @@ class Bench:
         began = time.monotonic()
         for i in members:
             cluster.start(i)
-        asked = members[0]
-        wait_for_fast(lambda: cluster.get(asked, "key-000000000007") is not None, 120)
-        pid = cluster.processes[asked].pid
+        reader = members[0]
+        wait_for_fast(lambda: cluster.get(reader, "key-000000000007") is not None, 120)
+        pid = cluster.processes[reader].pid
         return {"seconds": time.monotonic() - began, "cpu_seconds": thread_nanoseconds(pid)["coracle"] / 1e9,
                 "read_mb": bytes_read(pid) / 1e6, "resident_mb": resident_bytes(pid) / 1e6}
 
@@ -776,12 +776,12 @@ class Bench:
 
     def measure_ranges(self, port, pid, keys):
         everything = protobuf_field(1, b"\0") + protobuf_field(2, b"\0")
-        ways = {"their count": protobuf_field(9, 1), "100 of them": protobuf_field(3, 100), "all without values": protobuf_field(8, 1),
+        variants = {"their count": protobuf_field(9, 1), "100 of them": protobuf_field(3, 100), "all without values": protobuf_field(8, 1),
                 "all with values": b"", "all, the newest first": protobuf_field(5, 2) + protobuf_field(6, 3)}
         self.say(f"\n| of {keys:,} keys | MB | ms | the server's CPU, ms | resident MB more | puts beside it: median, longest, ms |")
         self.say("| --- | --- | --- | --- | --- | --- |")
         rows = []
-        for what, more in {"nothing": None, **ways}.items():
+        for what, more in {"nothing": None, **variants}.items():
             before, times, cpu, size = resident_bytes(pid), [], [], 0
             puts = subprocess.Popen([self.binary, "bench", "--op=put", "--connections=1", "--keys=1000", "--duration=4", "--quiet", "--json", "--keep",
                                      f"--endpoints=127.0.0.1:{port}"], stdout=subprocess.PIPE)
@@ -791,7 +791,7 @@ class Bench:
             while puts.poll() is None or len(times) < 3 and more is not None:
                 began, used = time.monotonic(), cpu_nanoseconds(pid)
                 with socket.create_connection(("127.0.0.1", port)) as s:
-                    size = grpc_answer(s, b"/etcdserverpb.KV/Range", everything + more)
+                    size = grpc_call(s, b"/etcdserverpb.KV/Range", everything + more)
                 times.append(time.monotonic() - began)
                 cpu.append(cpu_nanoseconds(pid) - used)
             put = {name: microseconds / 1000 for name, microseconds in json.loads(puts.stdout.read())["latency_us"].items()}
@@ -902,7 +902,7 @@ class Bench:
         import cluster as e2e  # provides networks that can be partitioned
 
         if not e2e.namespaces_work():
-            self.say("cables: network namespaces can't be made here, skipped")
+            self.say("cables: network namespaces aren't available, skipped")
             return
         times = []
         with e2e.Network(3) as network, e2e.Cluster(3, network=network) as cluster:
@@ -927,7 +927,7 @@ class Bench:
                 cluster.wait_until_writable()
         times.sort()
         self.results["cables"] = times
-        self.say(f"cables of the leader cut, {len(times)} times: until a write succeeds again: median "
+        self.say(f"leader partitioned, {len(times)} times: until a write succeeds again: median "
                  f"{statistics.median(times):.0f} ms, worst {times[-1]:.0f} ms (election timeout 1000 ms)")
 
     def far(self):
@@ -936,7 +936,7 @@ class Bench:
         import cluster as e2e
 
         if not e2e.link_delay_works():
-            self.say("far: network namespaces can't be made here, skipped")
+            self.say("far: network namespaces aren't available, skipped")
             return
         count = 20 if self.options.quick else 100
         self.results["far"] = {}
@@ -951,7 +951,7 @@ class Bench:
             self.results["far"][what] = took
             self.say(f"far, {what}: median {statistics.median(took):.2f} ms, 99th percentile {took[len(took) * 99 // 100]:.2f} ms")
 
-        def ask(client, method, query=""):
+        def send(client, method, query=""):
             response = client.request(method, f"/v1/data/far{query}", b"x" * VALUE_BYTES if method == "PUT" else None)
             if response.status != 200:
                 raise SystemExit(f"bench/run.py: {response}")
@@ -961,7 +961,7 @@ class Bench:
             cluster.start().wait_until_writable()
             leader = cluster.wait_for_leader()
             with leader.client() as near:
-                measure("write at the leader, without the learner", lambda: ask(near, "PUT"), 10 * count)
+                measure("write at the leader, without the learner", lambda: send(near, "PUT"), 10 * count)
             added = e2e.coracle("member", "add", f"{network.peer_address(3)}:6666", "--learner", "--force", f"--endpoints={leader.endpoint()}")
             learner = e2e.Node("far", cluster.directory / "far", (network.client_address(3), 7777), (network.peer_address(3), 6666),
                                [*added.stdout.split()[-2:], "--listen-host=0.0.0.0", "--learner", "--serve-clients"],
@@ -970,20 +970,20 @@ class Bench:
             learner.start()
             e2e.wait_until_writable(learner)
             with leader.client() as near, learner.client() as far:
-                measure("write at the leader", lambda: ask(near, "PUT"), 10 * count)
-                measure("write through the learner", lambda: ask(far, "PUT"))
-                measure("serializable read at the learner", lambda: ask(far, "GET", "?serializable=true"), 100 * count)
-                measure("linearizable read at the learner", lambda: ask(far, "GET"))
+                measure("write at the leader", lambda: send(near, "PUT"), 10 * count)
+                measure("write through the learner", lambda: send(far, "PUT"))
+                measure("serializable read at the learner", lambda: send(far, "GET", "?serializable=true"), 100 * count)
+                measure("linearizable read at the learner", lambda: send(far, "GET"))
                 watch = http.client.HTTPConnection(learner.api_host, learner.api_port, timeout=10)
                 watch.request("GET", "/v1/watch?key=far")
                 events = watch.getresponse()
 
-                def write_and_hear():
-                    ask(near, "PUT")
+                def write_and_watch():
+                    send(near, "PUT")
                     while b'"far"' not in events.readline():
                         pass
 
-                measure("write at the leader until a watcher at the learner has it", write_and_hear)
+                measure("write at the leader until a watcher at the learner has it", write_and_watch)
                 watch.close()
 
     def idle(self):
@@ -1012,7 +1012,7 @@ class Bench:
             times.append((time.monotonic() - began) * 1000)
             cluster.stop()
         self.results["first"] = times
-        self.say(f"a one-member cluster in an empty directory, start until the first write is answered: median "
+        self.say(f"a one-member cluster in an empty directory, start until the first write completes: median "
                  f"{statistics.median(times):.1f} ms (best {min(times):.1f}, worst {max(times):.1f})")
 
 
@@ -1032,13 +1032,13 @@ class Bench:
             return {"cpu_us": result["leader_us"] + sum(result["followers_us"]), "syncs": (syncs() - before) / result["count"],
                     "p50_ms": result["p50_ms"], "p99_ms": result["p99_ms"], "memory_mb": max(map(resident_bytes, cluster.pids())) / 1e6}
         coracle_bench(self.binary, cluster.url(cluster.leader())[7:], 1, "--op=get", "--keys=100000", "--fill")
-        figures = {"at the beginning": [measure() for _ in range(3)]}
+        samples = {"at the beginning": [measure() for _ in range(3)]}
         self.measure_grpc(cluster, 60 if self.options.quick else 570, load)
-        figures["after a minute" if self.options.quick else "after ten minutes"] = [measure() for _ in range(3)]
-        self.results["steady"] = figures
+        samples["after a minute" if self.options.quick else "after ten minutes"] = [measure() for _ in range(3)]
+        self.results["steady"] = samples
         self.say("\n| 10,000 puts/s on 100,000 keys | CPU µs a put, all members | syncs a put, all members | p50, p99 ms | memory of a member |")
         self.say("| --- | --- | --- | --- | --- |")
-        for when, rows in figures.items():
+        for when, rows in samples.items():
             cpu, writes, p50, p99, memory = (statistics.median(row[what] for row in rows) for what in rows[0])
             self.say(f"| {when} | {cpu:.1f} | {writes:.3f} | {p50:.1f}, {p99:.1f} | {memory:.0f} MB |")
 
@@ -1051,8 +1051,8 @@ class Bench:
         coracle_bench(self.binary, endpoints[0], 1, "--op=get", "--fill", *OUTSTANDING_1000)
         log = f"{cluster.directory}/archive.log"
 
-        def start_archiver(asked, awaited="writing the archive"):
-            command = [self.binary, "archive", f"{cluster.directory}/target", f"--endpoints={asked}"]
+        def start_archiver(sources, awaited="writing the archive"):
+            command = [self.binary, "archive", f"{cluster.directory}/target", f"--endpoints={sources}"]
             with open(log, "w") as written, open(log) as read:
                 cluster.processes.append(subprocess.Popen(command, stderr=written))
                 wait_for(lambda: awaited in read.read(), 120, "the archiver")
@@ -1064,14 +1064,14 @@ class Bench:
         def revision():
             return json.loads(cluster.request(leader, "GET", "/v1/cluster")[1])["revision"]
 
-        def measure(asked):
-            if asked:
-                start_archiver(asked)
+        def measure(sources):
+            if sources:
+                start_archiver(sources)
                 time.sleep(0.3)  # it catches up, and moves from the leader to a follower
             before, first = cpu_nanoseconds(cluster.pids()[leader]), revision()
             time.sleep(0.7)
             used, count = cpu_nanoseconds(cluster.pids()[leader]) - before, revision() - first
-            if asked:
+            if sources:
                 stop_archiver()
             return used / count / 1000
 
@@ -1083,10 +1083,10 @@ class Bench:
         load = subprocess.Popen(bench_command(self.binary, endpoints[0], 3600, "--op=put", "--rate=5000", *OUTSTANDING_64), stdout=subprocess.DEVNULL)
         cluster.processes.append(load)
         time.sleep(1)
-        rounds = [{name: measure(asked) for name, asked in kinds.items()} for _ in range(30 if self.options.quick else 100)]
+        rounds = [{name: measure(sources) for name, sources in kinds.items()} for _ in range(30 if self.options.quick else 100)]
         load.kill()
         self.results["archive"] = {"rounds": rounds, "copy_cpu_s": copy_s}
-        self.say(f"1,000,000 keys, 5,000 puts/s: a full copy costs a member {copy_s:.1f} s of CPU time. The leader's CPU time for a put:")
+        self.say(f"1,000,000 keys, 5,000 puts/s: a base backup costs a member {copy_s:.1f} s of CPU time. The leader's CPU time for a put:")
         for name in kinds:
             low, more, high = statistics.quantiles(100 * (row[name] / row["no archiver"] - 1) for row in rounds)
             self.say(f"  {name}: {statistics.median(row[name] for row in rounds):.1f} µs, {more:+.1f} % "
@@ -1100,7 +1100,7 @@ class Bench:
         certificates = Certificates(os.path.join(self.directory, "certs"), self.binary)
         costs, floods = {}, {}
 
-        def note(cluster, measured):
+        def record(cluster, measured):
             for what, cost in measured.items():
                 costs.setdefault(what, {}).setdefault(f"{cluster.name} {cluster.scheme}", []).append(cost)
         clusters = self.start_with_and_without(certificates, 3)
@@ -1110,12 +1110,12 @@ class Bench:
                     for cluster in clusters:
                         # Uses few keys, so that each key exists when it is read.
                         result = self.measure_grpc(cluster, 1 if self.options.quick else 2, [f"--op={operation}", "--keys=1000", *arguments])
-                        note(cluster, {f"{name}, {outstanding} outstanding: CPU µs": result["leader_us"] + sum(result["followers_us"])})
+                        record(cluster, {f"{name}, {outstanding} outstanding: CPU µs": result["leader_us"] + sum(result["followers_us"])})
         for cluster in clusters:
             cluster.stop()
         clusters = self.start_with_and_without(certificates, 1)
         for cluster in clusters:
-            note(cluster, self.connection_costs(cluster))
+            record(cluster, self.connection_costs(cluster))
         for cluster in rounds * [cluster for cluster in clusters if cluster.tls]:
             floods.setdefault(cluster.name, []).append(self.flood(cluster))
         for cluster in clusters:
@@ -1142,7 +1142,7 @@ class Bench:
             s = socket.create_connection(("127.0.0.1", cluster.api[0]))
             s = tls.wrap_socket(s, server_hostname="127.0.0.1") if tls else s
             connections.append(s)
-            grpc_answer(s, b"/etcdserverpb.KV/Range", protobuf_field(1, b"ready"))
+            grpc_call(s, b"/etcdserverpb.KV/Range", protobuf_field(1, b"ready"))
         costs = {"new connection: CPU µs": (cpu_nanoseconds(pid) - cpu) / 1000 / count,
                  "idle connection: KiB": (resident_bytes(pid) - memory) / 1024 / count}
         for s in connections:
@@ -1166,8 +1166,8 @@ class Bench:
         """Prints the medians of all rounds."""
         self.say("\n| without TLS, with it | " + " | ".join(floods) + (" | etcd to coracle, both with it |" if "etcd" in floods else " |"))
         self.say("| --- |" + " --- |" * (2 * len(floods) - 1))
-        for what, figures in costs.items():
-            medians = {variant: statistics.median(rounds) for variant, rounds in figures.items()}
+        for what, samples in costs.items():
+            medians = {variant: statistics.median(rounds) for variant, rounds in samples.items()}
             cells = []
             for name in floods:
                 plain, secured = medians[f"{name} http"], medians[f"{name} https"]
@@ -1222,8 +1222,8 @@ class SteadyPuts:
         return times[len(times) * percent // 100] if times else float("nan")
 
     def longest_pause(self, begin):
-        moments = sorted(at for at, _ in self.done if at >= begin)
-        return max(b - a for a, b in zip([begin, *moments], moments)) * 1000
+        times = sorted(at for at, _ in self.done if at >= begin)
+        return max(b - a for a, b in zip([begin, *times], times)) * 1000
 
 
 class HandshakeFlood:
@@ -1257,11 +1257,11 @@ class HandshakeFlood:
             try:
                 with socket.create_connection(("127.0.0.1", self.port), timeout=1) as s:
                     s.sendall(self.hello)
-                    answered = len(s.recv(1))
+                    received = len(s.recv(1))
             except OSError:
                 continue  # the server may close connections that wait too long
             with self.count.get_lock():
-                self.count.value += answered
+                self.count.value += received
 
     def __enter__(self):
         self.begun.set()
@@ -1288,7 +1288,7 @@ def wait_for_fast(condition, timeout):
         except (OSError, http.client.HTTPException):
             pass
         time.sleep(0.001)
-    raise SystemExit("bench/run.py: gave up waiting")
+    raise SystemExit("bench/run.py: timed out waiting")
 
 
 SECTIONS = {"throughput": Bench.throughput, "grpc": Bench.grpc, "watch": Bench.watch, "latency": Bench.latency, "memory": Bench.memory_and_restart, "resident": Bench.resident, "restart": Bench.restart, "ranges": Bench.ranges,
@@ -1307,7 +1307,7 @@ def main():
     parser.add_argument("sections", nargs="*", choices=[[], *SECTIONS], metavar="SECTION",
                         help="sections to run; all by default: " + ", ".join(SECTIONS))
     parser.add_argument("--quick", action="store_true", help="shorter runs, for a rough result")
-    parser.add_argument("--json", metavar="FILE", help="also write all figures there")
+    parser.add_argument("--json", metavar="FILE", help="also write all results to FILE")
     options = parser.parse_args()
     bench = Bench(options)
     bench.say(f"machine: {machine()}")

@@ -64,7 +64,7 @@ static void load(void *user, const void *bytes, size_t size)
 
 /* ---- counting ---- */
 
-static void go_on(void *user, enum replog_result result);
+static void count_next(void *user, enum replog_result result);
 
 static void count(struct state *state)
 {
@@ -72,16 +72,16 @@ static void count(struct state *state)
     memset(&command, 0, sizeof command);
     command.member = (uint32_t)state->self;
     command.count = state->counts[state->self] + 1;
-    if (command.count <= state->limit) replog_propose(state->node, &command, sizeof command, go_on, state);
+    if (command.count <= state->limit) replog_propose(state->node, &command, sizeof command, count_next, state);
 }
 
-static void go_on(void *user, enum replog_result result)
+static void count_next(void *user, enum replog_result result)
 {
     struct state *state = user;
     if (result == REPLOG_OK) {
         count(state);
     } else if (result != REPLOG_STOPPED && result != REPLOG_FAILED) {
-        replog_read(state->node, go_on, state); /* to find out whether the command was applied */
+        replog_read(state->node, count_next, state); /* to find out whether the command was applied */
     }
 }
 
@@ -139,7 +139,7 @@ int main(int argc, char **argv)
     }
     signal(SIGTERM, stop);
     signal(SIGINT, stop);
-    replog_read(state.node, go_on, &state);
+    replog_read(state.node, count_next, &state);
     int failed = replog_run(state.node, text);
     if (failed) fprintf(stderr, "counter: %s\n", text);
     signal(SIGTERM, SIG_IGN); /* the handler must not use the node any more */

@@ -17,11 +17,11 @@ if unit_tests
     subdir('compat/grpc')
     subdir('compat/s3')
 
-    # test/FOLDER/test_NAME.py. ./dev test selects the binaries to run.
+    # test/DIRECTORY/test_NAME.py. ./dev test selects the binaries to run.
     python_tests = {
-        'unit/layers': ['circles', 'dependencies', 'includes', 'link_maps', 'scripts', 'symbols'],
+        'unit/layers': ['cycles', 'dependencies', 'includes', 'link_maps', 'scripts', 'symbols'],
         'compat/porcupine': ['porcupine'],
-        'compat/etcd': ['archive', 'beside', 'differential', 'etcdctl', 'migration', 'place', 'suite', 'users', 'wire'],
+        'compat/etcd': ['archive', 'beside', 'differential', 'drop_in', 'etcdctl', 'migration', 'suite', 'users', 'wire'],
         'explore': ['bounds', 'mutants'],
         'compat/grpc': ['grpc'],
         'compat/s3': ['credentials', 'requests', 'target'],
@@ -90,7 +90,7 @@ if unit_tests
         'compat/kubernetes': ['control_plane', 'kubeadm'],
         'packaging/release': ['arm64', 'packages', 'reproducible', 'static'],
     }
-    # What the tests run, by the name of a test or else of its folder. First the targets of this build, which has sanitizers.
+    # What the tests run, by the name of a test or else of its directory. First the targets of this build, which has sanitizers.
     depends = {
         'unit/layers': [coracle, coracle_sim, sim_one_seed_program, sim_sweeps_program],
         'compat/porcupine': [porcupine_histories],
@@ -139,7 +139,7 @@ if unit_tests
     # ports and directories.
     fresh = ['packaging/fresh/debian12', 'packaging/fresh/debian13']
     alone = fresh + ['compat/etcd/differential', 'compat/etcd/users', 'compat/kubernetes/control_plane', 'compat/kubernetes/kubeadm']
-    # The first run of the folder kubernetes builds Kubernetes, `compat/etcd/suite` has a limit for each of its many functions, and
+    # The first run of the directory kubernetes builds Kubernetes, `compat/etcd/suite` has a limit for each of its many functions, and
     # `e2e/endurance` and `e2e/archive_s3` run for a given time. The long `explore/bounds` ends by itself.
     without_timeout = fresh + ['compat/kubernetes/control_plane', 'compat/kubernetes/kubeadm', 'compat/etcd/suite', 'e2e/endurance', 'e2e/archive_s3', 'explore/bounds']
     # The longest test would otherwise still run when all others have finished. `compat/etcd/beside` compiles etcd into Go's cache, before
@@ -147,24 +147,24 @@ if unit_tests
     first = ['packaging/install/package', 'compat/etcd/beside']
     python = find_program('python3')
     test_environment.set('CORACLE_BUILD_DIR', meson.project_build_root())
-    foreach folder, names : python_tests
+    foreach directory, names : python_tests
         foreach name : names
             own_environment = test_environment
             own_environment.set(
                 'CORACLE_TEST_DEPENDS',
-                depends_elsewhere.get(folder / name, depends_elsewhere.get(folder, 'binary:coracle')),
+                depends_elsewhere.get(directory / name, depends_elsewhere.get(directory, 'binary:coracle')),
             )
             test(
-                folder / name,
+                directory / name,
                 python,
-                args: ['-B', files(folder / 'test_@0@.py'.format(name)), '-v'],
-                suite: folder.split('/')[-1],
-                depends: depends.get(folder / name, depends.get(folder, [coracle])),
+                args: ['-B', files(directory / 'test_@0@.py'.format(name)), '-v'],
+                suite: directory.split('/')[-1],
+                depends: depends.get(directory / name, depends.get(directory, [coracle])),
                 env: own_environment,
                 workdir: meson.project_source_root(),
-                is_parallel: folder / name not in alone,
-                priority: folder / name in alone ? -1 : (folder / name in first).to_int(),
-                timeout: folder / name in without_timeout ? 0 : 3000,
+                is_parallel: directory / name not in alone,
+                priority: directory / name in alone ? -1 : (directory / name in first).to_int(),
+                timeout: directory / name in without_timeout ? 0 : 3000,
             )
         endforeach
     endforeach

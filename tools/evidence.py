@@ -41,7 +41,7 @@ RESULTS = {
     "sweeps": [(r"^(\d+) passed, (\d+) failed$", r"\1 sweeps passed, \2 failed")],
     "mutants": [(r"^\d+ of \d+ mutants are caught$", r"\g<0>")],
     "chaos": [(r"^clean: .*", r"\g<0>"), (r"^\d+ operations", r"\g<0>")],
-    "grpc": [(r"^\| (put|linearizable range), (1|64|1,000) \| \S+ × \| \S+ \| (1/\S+) \|$", r"\1, \2 under way: \3"), ETCD],
+    "grpc": [(r"^\| (put|linearizable range), (1|64|1,000) \| \S+ × \| \S+ \| (1/\S+) \|$", r"\1, \2 in flight: \3"), ETCD],
     "resident": [(r"^resident with \S+ keys: (.*etcd.*)", r"\1"), ETCD],
     "restart": [(r"^\| (all members|one follower) \| ([^|]+) \|", r"\1: \2 s")],
     "failover": [(r"^(SIG\w+) of the leader, (\d+ times).*(median \d+ ms).*(worst \d+ ms)", r"\1, \2: \3, \4")],

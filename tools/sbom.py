@@ -3,7 +3,7 @@
 
   sbom.py VERSION ARCHITECTURE PROGRAM DIRECTORY
 
-Writes sbom.cdx.json (CycloneDX 1.5) and NOTICES (the libraries' licences) into DIRECTORY, and prints all licences as one SPDX
+Writes sbom.cdx.json (CycloneDX 1.5) and NOTICES (the libraries' licenses) into DIRECTORY, and prints all licenses as one SPDX
 expression.
 """
 

@@ -38,8 +38,8 @@ def select(build_dir, *parts):
 
 def needs(*names):
     for name in names:
-        folder, _, program = name.rpartition("/")
-        path = ROOT / "test" / folder / f"test_{program}.py"
+        directory, _, program = name.rpartition("/")
+        path = ROOT / "test" / directory / f"test_{program}.py"
         if path.exists():
             print(*re.findall(r"^# needs: (.*)$", path.read_text(), re.MULTILINE))
 

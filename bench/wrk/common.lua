@@ -87,5 +87,5 @@ function setup(thread)
     thread:set("thread_number", threads)
 end
 
--- Counts answers other than the expected 200, per thread. wrk itself prints the number of non-2xx answers.
+-- Counts responses other than the expected 200, per thread. wrk itself prints the number of non-2xx responses.
 return common

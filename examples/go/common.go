@@ -65,10 +65,10 @@ func mayPass(err error) bool {
 func retry[T any](request func(context.Context) (T, error)) (T, error) {
 	for ; ; time.Sleep(100 * time.Millisecond) {
 		ctx, cancel := context.WithTimeout(withLeader, 2*time.Second)
-		answer, err := request(ctx)
+		response, err := request(ctx)
 		cancel()
 		if !mayPass(err) {
-			return answer, err
+			return response, err
 		}
 	}
 }
@@ -131,7 +131,7 @@ func keptLease() (session *concurrency.Session, release func()) {
 	}
 }
 
-// await repeats Lock or Campaign, which fail if an answer is lost or their watch is compacted.
+// await repeats Lock or Campaign, which fail if a response is lost or their watch is compacted.
 func await(wait func(context.Context) error) {
 	for err := wait(withLeader); err != nil; err = wait(withLeader) {
 		if !mayPass(err) && !errors.Is(err, rpctypes.ErrCompacted) {

@@ -13,11 +13,11 @@ import (
 func discovery(arguments []string) {
 	for arguments[0] == "register" { // a service should keep running if its lease expires, so it registers again
 		address, lease := arguments[1], grant()
-		answer, err := retry(func(ctx context.Context) (*etcd.PutResponse, error) {
+		response, err := retry(func(ctx context.Context) (*etcd.PutResponse, error) {
 			return db.Put(ctx, "services/web/"+address, address, etcd.WithLease(lease))
 		})
 		if !errors.Is(err, rpctypes.ErrLeaseNotFound) {
-			must(answer, err)
+			must(response, err)
 			for range must(db.KeepAlive(context.Background(), lease)) { // until the lease expires
 			}
 		}

@@ -8,7 +8,7 @@ import (
 func report([]string) {
 	held, release := lock("locks/report")
 	defer release()
-	// Each holder has a larger fencing token. Send it with each request to other systems, so that they can refuse earlier holders.
+	// Each holder has a larger fencing token. Send it with each request to other systems, so that they can reject earlier holders.
 	text := work(fmt.Sprint("token ", held.CreateRevision))
 	putIfHeld(held, "report", text)
 }

@@ -31,9 +31,9 @@ retry() {
 
 # txn: runs the transaction on stdin. Failed conditions can also mean that an earlier attempt already applied it.
 txn() {
-    local answer
-    answer=$(input=$(cat) retry txn) || exit
-    [[ $answer == SUCCESS* ]]
+    local response
+    response=$(input=$(cat) retry txn) || exit
+    [[ $response == SUCCESS* ]]
 }
 
 # quote TEXT: makes any text safe as a key or a value in a transaction.

@@ -3,6 +3,6 @@
 source "$(dirname "$0")/common.sh"
 
 hold locks/report
-# Each holder has a larger fencing token. Send it with each request to other systems, so that they can refuse earlier holders.
+# Each holder has a larger fencing token. Send it with each request to other systems, so that they can reject earlier holders.
 work "token $CORACLE_LOCK_REVISION"
 put_if_held report "$result"

@@ -4,8 +4,8 @@
  *   chaos_judge < HISTORY
  *
  * HISTORY is one JSON object: {"operations": [{"kind": "put"|"get"|"delete", "outcome": "unknown"|"done"|"nothing",
- * "client": 1, "key": 1, "value": 1, "existed": true, "revision": 1, "sent": 1, "answered": 2, "at": 0.5, "until":
- * 0.7}, …]} as in test/compat/porcupine. Keys and values are numbers. "sent" and "answered" are positions in the total order
+ * "client": 1, "key": 1, "value": 1, "existed": true, "revision": 1, "sent": 1, "completed": 2, "at": 0.5, "until":
+ * 0.7}, …]} as in test/compat/porcupine. Keys and values are numbers. "sent" and "completed" are positions in the total order
  * of all events, and each is unique. "at" and "until" are seconds, and only appear in messages. A field that the response
  * didn't contain is omitted, or 0. Prints the checker's report.
  *
@@ -46,15 +46,15 @@ static bool add_operation(struct sim_history *history, const json_t *object)
     static const char *const outcomes[] = {"unknown", "done", "nothing"};
     int kind = place_of(json_get_text(object, "kind"), kinds, 3);
     int outcome = place_of(json_get_text(object, "outcome"), outcomes, 3);
-    int64_t sent = json_get_integer(object, "sent"), answered = json_get_integer(object, "answered");
-    if (kind < 0 || outcome < 0 || sent <= 0 || (answered <= sent && outcome != SIM_UNKNOWN)) return false;
+    int64_t sent = json_get_integer(object, "sent"), completed = json_get_integer(object, "completed");
+    if (kind < 0 || outcome < 0 || sent <= 0 || (completed <= sent && outcome != SIM_UNKNOWN)) return false;
     uint32_t number = sim_history_send(
         history, (enum sim_operation_kind)kind, (uint32_t)json_get_integer(object, "client"),
         (uint32_t)json_get_integer(object, "key"), (uint64_t)json_get_integer(object, "value"), seconds(object, "at"));
     struct sim_operation *operation = &history->operations[number];
     operation->sent = (uint64_t)sent;
     operation->outcome = (enum sim_operation_outcome)outcome;
-    operation->answered = outcome == SIM_UNKNOWN ? 0 : (uint64_t)answered;
+    operation->answered = outcome == SIM_UNKNOWN ? 0 : (uint64_t)completed;
     operation->responded_time = seconds(object, "until");
     operation->revision = json_get_integer(object, "revision");
     operation->existed = json_get_flag(object, "existed");

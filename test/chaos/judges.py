@@ -21,9 +21,9 @@ def as_numbers(operations):
     keys, values = {}, {ABSENT: 0}
     # If a response and a request have the same timestamp, the request sorts first. The two operations then overlap, which allows
     # more orders.
-    moments = [(o.begin, 0, i) for i, o in enumerate(operations)]
-    moments += [(o.end, 1, i) for i, o in enumerate(operations) if not math.isinf(o.end)]
-    places = {(i, side): place for place, (_, side, i) in enumerate(sorted(moments), start=1)}
+    events = [(o.begin, 0, i) for i, o in enumerate(operations)]
+    events += [(o.end, 1, i) for i, o in enumerate(operations) if not math.isinf(o.end)]
+    ranks = {(i, side): rank for rank, (_, side, i) in enumerate(sorted(events), start=1)}
     start = operations[0].begin if operations else 0
     rows = []
     for i, o in enumerate(operations):
@@ -39,8 +39,8 @@ def as_numbers(operations):
                 "value": 0 if o.kind == DELETE else values.setdefault(o.value, len(values)),
                 "existed": bool(o.existed),
                 "revision": o.revision,
-                "sent": places[i, 0],
-                "answered": places[i, 1] if known else 0,
+                "sent": ranks[i, 0],
+                "completed": ranks[i, 1] if known else 0,
                 "at": o.begin - start,
                 "until": o.end - start if known else 0,
             }

@@ -89,16 +89,16 @@ class Disk:
             raise DiskFailed(text or "it ended")
         self.connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         self.connection.connect(str(self.control))
-        self.answers = self.connection.makefile("r")
+        self.responses = self.connection.makefile("r")
 
     def command(self, *words):
-        """Sends a command. Returns what follows `ok` in the answer."""
+        """Sends a command. Returns what follows `ok` in the response."""
         try:
             self.connection.sendall((" ".join(map(str, words)) + "\n").encode())
-            answer = self.answers.readline().strip()
+            response = self.responses.readline().strip()
         except OSError as error:
             raise DiskFailed(f"{self.mount}: {error}") from error
-        status, _, rest = answer.partition(" ")
+        status, _, rest = response.partition(" ")
         if status != "ok":
             raise DiskFailed(f"{self.mount}: {' '.join(map(str, words))}: {rest or self.log.read_text(errors='replace')}")
         return rest
@@ -126,7 +126,7 @@ class Disk:
 
     def _disconnect(self):
         if self.connection is not None:
-            self.answers.close()
+            self.responses.close()
             self.connection.close()
             self.connection = None
 

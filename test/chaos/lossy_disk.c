@@ -1,5 +1,5 @@
 #define _GNU_SOURCE 1
-#include "chaos/lossy_disk.h"
+#include "test/chaos/lossy_disk.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -167,10 +167,10 @@ static void print_stats(const struct lossy_disk *disk, char *response)
     int size = snprintf(response, RESPONSE_BYTES,
                         "ok {\"drops\": %" PRIu64 ", \"dropped_sectors\": %" PRIu64 ", \"kept_sectors\": %" PRIu64
                         ", \"torn_sectors\": %" PRIu64 ", \"dropped_changes\": %" PRIu64 ", \"kept_changes\": %" PRIu64
-                        ", \"syncs\": %" PRIu64 ", \"writes\": %" PRIu64 ", \"refused_for_room\": %" PRIu64,
+                        ", \"syncs\": %" PRIu64 ", \"writes\": %" PRIu64 ", \"rejected_for_space\": %" PRIu64,
                         disk->drops, disk->losses.dropped_sectors, disk->losses.kept_sectors, disk->losses.torn_sectors,
                         disk->losses.dropped_changes, disk->losses.kept_changes, disk->syncs, disk->writes,
-                        disk->rejected_for_room);
+                        disk->rejected_for_space);
     for (unsigned i = 0; i < LOSSY_CALL_COUNT; i++) {
         size += snprintf(response + size, RESPONSE_BYTES - (size_t)size, ", \"failed_%s\": %" PRIu64, call_names[i],
                          disk->failed[i]);

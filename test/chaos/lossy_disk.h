@@ -4,7 +4,7 @@
  * One lock protects everything. File system calls and commands hold it while they work, but not while a slow sync
  * sleeps.
  *
- * Commands have one line each. The answer is a line `ok …` or `error …`:
+ * Commands have one line each. The response is a line `ok …` or `error …`:
  *   sync                     makes everything durable
  *   drop [SEED]              simulates a power loss: data that isn't durable is lost, or with a seed, a random part of
  *                            it survives. All processes that used the files must have exited. Also ends `cut`. The
@@ -27,7 +27,7 @@
 #include <pthread.h>
 #include <stdio.h>
 
-#include "chaos/lossy_tree.h"
+#include "test/chaos/lossy_tree.h"
 
 /* Kinds of calls that can be made to fail. */
 #define LOSSY_CALLS(X)                                                                                                 \
@@ -62,7 +62,7 @@ struct lossy_disk {
     uint64_t cuts;
 
     struct lossy_losses losses;
-    uint64_t drops, syncs, writes, failed[LOSSY_CALL_COUNT], rejected_for_room;
+    uint64_t drops, syncs, writes, failed[LOSSY_CALL_COUNT], rejected_for_space;
     FILE *trace; /* NULL if there is none; owned, like the name */
     char *trace_name;
     uint64_t trace_bytes;

@@ -1,5 +1,5 @@
 #define _GNU_SOURCE 1
-#include "chaos/lossy_file.h"
+#include "test/chaos/lossy_file.h"
 
 #include <errno.h>
 #include <stdio.h>

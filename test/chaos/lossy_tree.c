@@ -1,5 +1,5 @@
 #define _GNU_SOURCE 1
-#include "chaos/lossy_tree.h"
+#include "test/chaos/lossy_tree.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -15,7 +15,7 @@
 #ifndef CORACLE_CHAOS_LOSSY_TREE_H
 #define CORACLE_CHAOS_LOSSY_TREE_H
 
-#include "chaos/lossy_file.h"
+#include "test/chaos/lossy_file.h"
 
 #define LOSSY_ROOT 1u
 #define LOSSY_PATH_BYTES 512u

@@ -19,7 +19,7 @@
  * - O_DIRECT and native asynchronous reads work as on a disk. Every open file is FUSE's direct_io, so the kernel caches
  *   no contents, names or attributes, and a write arrives here before write(2) returns.
  *
- * Not modelled: if several versions of a sector are written between two syncs, only the last one can survive (unless
+ * Not modeled: if several versions of a sector are written between two syncs, only the last one can survive (unless
  * `writeback` made an earlier one durable). There are no hard links, symbolic links or mmap for writing, no renames
  * between directories or of directories (EXDEV), no owners and no times. Calls are served one by one.
  *
@@ -44,7 +44,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "chaos/lossy_disk.h"
+#include "test/chaos/lossy_disk.h"
 
 #define BLOCK_BYTES 4096u
 #define DISK_BYTES_WITHOUT_LIMIT (UINT64_C(1) << 40)
@@ -98,12 +98,12 @@ static struct fuse_entry_param entry_of(struct lossy_node *node)
 }
 
 /* Returns true if the disk has `more` bytes of free space. */
-static bool has_room(struct lossy_disk *disk, uint64_t more)
+static bool has_space(struct lossy_disk *disk, uint64_t more)
 {
     if (more == 0 || disk->limit_bytes == 0) return true;
     uint64_t used = lossy_tree_bytes(&disk->tree);
     if (used < disk->limit_bytes && more <= disk->limit_bytes - used) return true;
-    disk->rejected_for_room++;
+    disk->rejected_for_space++;
     return false;
 }
 
@@ -148,7 +148,7 @@ static int create_node(struct lossy_disk *disk, struct lossy_node *parent, const
                        mode_t mode, struct lossy_node **out)
 {
     if (lossy_disk_fails(disk, LOSSY_CALL_NAME, parent->path)) return EIO;
-    if (!has_room(disk, directory ? 0 : 1)) return ENOSPC;
+    if (!has_space(disk, directory ? 0 : 1)) return ENOSPC;
     int error = lossy_tree_create(&disk->tree, parent, text, directory, mode & 07777, out);
     if (error == 0) lossy_disk_trace(disk, "%s %s", directory ? "mkdir" : "create", (*out)->path);
     return error;
@@ -241,7 +241,7 @@ static void get_attributes(fuse_req_t request, fuse_ino_t number, struct fuse_fi
 static int resize(struct lossy_disk *disk, struct lossy_node *node, uint64_t bytes)
 {
     if (node->directory) return EISDIR;
-    if (bytes > node->file.bytes && !has_room(disk, bytes - node->file.bytes)) return ENOSPC;
+    if (bytes > node->file.bytes && !has_space(disk, bytes - node->file.bytes)) return ENOSPC;
     lossy_disk_trace(disk, "resize %s from %llu to %llu", node->path, (unsigned long long)node->file.bytes,
                      (unsigned long long)bytes);
     lossy_file_resize(&node->file, bytes);
@@ -338,9 +338,9 @@ static void write_file(fuse_req_t request, fuse_ino_t number, const char *data, 
     struct lossy_node *node = enter(request, number);
     if (node == NULL) return;
     uint64_t end = (uint64_t)offset + size;
-    int error = lossy_disk_fails(disk, LOSSY_CALL_WRITE, node->path)                   ? EIO
-                : !has_room(disk, end > node->file.bytes ? end - node->file.bytes : 0) ? ENOSPC
-                                                                                       : 0;
+    int error = lossy_disk_fails(disk, LOSSY_CALL_WRITE, node->path)                    ? EIO
+                : !has_space(disk, end > node->file.bytes ? end - node->file.bytes : 0) ? ENOSPC
+                                                                                        : 0;
     if (size >= 2 * BLOCK_BYTES && error == 0 && lossy_disk_fails(disk, LOSSY_CALL_SHORT, node->path)) {
         size = size / 2 / BLOCK_BYTES * BLOCK_BYTES;
     }

@@ -173,8 +173,8 @@ class Nemesis:
         if loss:
             for node in nodes:
                 seed = self.rng.randrange(1 << 32)
-                answer = node.disk.drop(seed if loss == "random" else None)
-                self.tell(f"  {node.name}: {answer}")
+                response = node.disk.drop(seed if loss == "random" else None)
+                self.tell(f"  {node.name}: {response}")
             self.count(f"{what}, unsynced writes lost" if loss == "all" else f"{what}, a random part of them kept")
 
     def running(self):
@@ -239,7 +239,7 @@ class Nemesis:
     # ---- disks ----
 
     def disk_weather(self):
-        """Applies a behaviour that a healthy disk may show."""
+        """Applies a behavior that a healthy disk may show."""
         node = self.rng.choice(self.cluster.nodes)
         kind = self.rng.choice(("slow syncs", "early write-back", "short writes"))
         if kind == "slow syncs":
@@ -254,8 +254,8 @@ class Nemesis:
         """Fills the disk of one node or of all, leaving little or no free space."""
         nodes = self.cluster.nodes if self.rng.random() < 0.3 else [self.rng.choice(self.cluster.nodes)]
         for node in nodes:
-            room = self.rng.choice((0, 100_000, 2_000_000))
-            node.disk.command("limit", max(1, node.disk.used_bytes() + room))
+            free_bytes = self.rng.choice((0, 100_000, 2_000_000))
+            node.disk.command("limit", max(1, node.disk.used_bytes() + free_bytes))
         self.count("disk full" if len(nodes) == 1 else "all disks full", " ".join(node.name for node in nodes))
 
     def break_disk(self):
@@ -333,7 +333,7 @@ class Nemesis:
         self.wait_until_certain()
 
     def hide_sectors(self):
-        """Makes some reads fail while a node starts. The node must treat what it can't read as damaged."""
+        """Makes some reads fail while a node starts. The node must treat what it can't read as corrupt."""
         self.wait_until_certain()
         node = self.rng.choice(self.cluster.nodes)
         self.kill([node], "killed for unreadable files")
@@ -393,7 +393,7 @@ class Nemesis:
 
     # ---- rounds ----
 
-    def calm(self):
+    def clear_faults(self):
         """Removes all faults. The cluster must then serve through every node."""
         self.heal()
         self.resume()

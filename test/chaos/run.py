@@ -22,7 +22,7 @@ node. The history of all client operations since the last checkpoint must be lin
 (test/e2e/history.py and the simulator's). Every node must return this state, revisions must continue where they were, keys of
 earlier checkpoints must be unchanged, and all nodes must have the same apply hash.
 
-Exit code: 0 clean, 1 can't run here, 2 usage, 3 correctness (a wrong answer), 4 liveness (no service in time), 5 a node exited
+Exit code: 0 clean, 1 can't run here, 2 usage, 3 correctness (a wrong response), 4 liveness (no service in time), 5 a node exited
 unexpectedly.
 Environment: CORACLE_BINARY, CORACLE_LOSSYFS, CORACLE_CHAOS_JUDGE (paths of binaries).
 """
@@ -98,7 +98,7 @@ class Run:
     def check_workers(self):
         for worker in self.workers:
             if worker.error is not None:
-                raise chaos.Broken(f"{worker.name} got an answer that it must not get: {worker.error!r}") from worker.error
+                raise chaos.Broken(f"{worker.name} got an invalid response: {worker.error!r}") from worker.error
 
     def succeeded(self):
         self.check_workers()
@@ -120,7 +120,7 @@ class Run:
     # ---- checkpoints ----
 
     def checkpoint(self):
-        self.nemesis.calm()
+        self.nemesis.clear_faults()
         if self.options.witness and "away" in self.options.faults and self.checkpoints % 2 == 0:
             self.nemesis.lose_disk_while_one_is_away(self.serve)
         self.nemesis.careful_fault()
@@ -150,12 +150,12 @@ class Run:
         e2e.wait_until(caught_up, "the witness has the whole log")
         response = witness.request("GET", "/v1/data/are-you-there")
         if response.status in (200, 404):
-            raise chaos.Broken(f"the witness answered a read: {response}")
+            raise chaos.Broken(f"the witness served a read: {response}")
         if "snapshot begins" in witness.log():
             raise chaos.Broken("the witness made a snapshot of its own")
 
     def read(self, client, key, node):
-        def answer():
+        def reply():
             try:
                 response = client.get(key)
             except e2e.Unavailable:
@@ -163,7 +163,7 @@ class Run:
                 return None
             return response if response.status in (200, 404) else None
 
-        response = e2e.wait_until(answer, f"{key} through {node.name}")
+        response = e2e.wait_until(reply, f"{key} through {node.name}")
         return response.json()["v"] if response.status == 200 else ABSENT
 
     def read_everything(self):
@@ -267,7 +267,7 @@ class Run:
             "operations": self.operations,
             "unknown": self.unknown,
             "compactions": self.compactions,
-            "refused": dict(self.failures),
+            "rejected": dict(self.failures),
         }
         if self.nemesis is not None:
             report["faults"] = dict(sorted(self.nemesis.done.items()))
@@ -296,7 +296,7 @@ class Run:
         """Prints the report."""
         self.say(
             f"{report['operations']} operations, {report['unknown']} of unknown outcome, compactions at {report['compactions']} of "
-            f"{report['checkpoints']} checkpoints; refused {report['refused']}"
+            f"{report['checkpoints']} checkpoints; rejected {report['rejected']}"
         )
         for what in ("faults", "disks", "logs"):
             counts = report.get(what, {})
@@ -324,7 +324,7 @@ class Run:
         for node in self.cluster.nodes:
             status = node.cluster(timeout_s=1) if node.running() and not node.paused else None
             if status is None:
-                yield f"{node.name}: {'paused' if node.paused else 'no answer' if node.running() else 'down'}"
+                yield f"{node.name}: {'paused' if node.paused else 'no reply' if node.running() else 'down'}"
                 continue
             names = ("role", "term", "commit_index", "applied_index", "recovering", "diverged", "apply_hash")
             yield f"{node.name}: " + ", ".join(f"{name} {status[name]}" for name in names if name in status)

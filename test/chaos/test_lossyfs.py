@@ -353,7 +353,7 @@ class LossyTest(unittest.TestCase):
         with self.assertRaises(lossy.DiskFailed):
             self.disk.command("flip", "/a", PAGE, 0)
 
-    def test_wrong_commands_are_refused(self):
+    def test_wrong_commands_are_rejected(self):
         for words in (["nonsense"], ["drop", "x"], ["fail", "sync"], ["fail", "nap", 1], ["flip", "/none", 0, 0], ["limit"]):
             with self.assertRaises(lossy.DiskFailed):
                 self.disk.command(*words)

@@ -70,7 +70,7 @@ class RunTest(unittest.TestCase):
 
 
 class UsageTest(unittest.TestCase):
-    def test_what_makes_no_sense_is_refused(self):
+    def test_invalid_options_are_rejected(self):
         for arguments in (
             ["--nodes", "2"],
             ["--nodes", "1", "--witness"],

@@ -68,7 +68,7 @@ foreach name, fuzz_dependencies : fuzz_targets
     if get_option('fuzz')
         fuzz_main = []
         fuzz_suite = 'libfuzzer'
-        # libFuzzer writes inputs that reach new code to the first folder, so it must not be the one in the repository.
+        # libFuzzer writes inputs that reach new code to the first directory, so it must not be the one in the repository.
         fuzz_arguments = [
             '-timeout=10',
             '-error_exitcode=1', # the default is 77, which Meson treats as a skipped test

@@ -1,5 +1,5 @@
-# test/unit/FOLDER/meson.build lists FOLDER_tests. Each NAME in the list is a program test_NAME.c, which links its
-# folder and the folders that this folder may use. Files that several tests share are in test_support, and compiled once.
+# test/unit/DIRECTORY/meson.build lists DIRECTORY_tests. Each NAME in the list is a program test_NAME.c, which links its
+# directory and the directories that this directory may use. Files that several tests share are in test_support, and compiled once.
 
 test_support = files('harness/requests.c')
 
@@ -50,34 +50,34 @@ test_support_library = static_library(
 )
 
 unit_programs = {}
-foreach folder : unit_folders
-    unit_deps = [get_variable(folder + '_dep'), cmocka, jansson, nghttp2]
-    if folder in ['replog', 'server', 'client']
+foreach directory : unit_folders
+    unit_deps = [get_variable(directory + '_dep'), cmocka, jansson, nghttp2]
+    if directory in ['replog', 'server', 'client']
         unit_deps += [sim_dep, proto_dep]
     endif
-    if folder == 'etcd_files'
+    if directory == 'etcd_files'
         unit_deps += os_dep
     endif
-    if folder == 'os'
+    if directory == 'os'
         unit_deps += codec_dep
     endif
-    if folder == 'replog'
+    if directory == 'replog'
         unit_deps += kv_dep
     endif
-    if folder == 'sim'
+    if directory == 'sim'
         unit_deps += simulator_dep
     endif
-    foreach name : get_variable(folder + '_tests')
+    foreach name : get_variable(directory + '_tests')
         unit_program = executable(
-            'test_@0@_@1@'.format(folder, name),
-            folder / 'test_@0@.c'.format(name),
+            'test_@0@_@1@'.format(directory, name),
+            directory / 'test_@0@.c'.format(name),
             link_with: test_support_library,
             dependencies: unit_deps,
             override_options: unoptimized,
         )
-        unit_programs += {folder / name: unit_program}
+        unit_programs += {directory / name: unit_program}
         test(
-            'unit' / folder / name,
+            'unit' / directory / name,
             unit_program,
             suite: 'unit',
             env: test_environment,

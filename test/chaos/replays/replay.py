@@ -46,7 +46,7 @@ def configure(node, settings):
 
 
 def status(node):
-    return e2e.wait_until(lambda: node.assert_alive() or node.cluster(), f"{node.name} answers")
+    return e2e.wait_until(lambda: node.assert_alive() or node.cluster(), f"{node.name} responds")
 
 
 def wait_for_log(node, text, count=1):
@@ -54,19 +54,19 @@ def wait_for_log(node, text, count=1):
 
 
 def succeed(node, method, path, body=None, statuses=(200,)):
-    """Repeats a request while the node can't serve it. Returns the answer, which must have one of these statuses."""
+    """Repeats a request while the node can't serve it. Returns the response, which must have one of these statuses."""
 
-    def answered():
+    def attempt():
         node.assert_alive()
         try:
-            answer = node.request(method, path, body)
+            response = node.request(method, path, body)
         except e2e.Unavailable:
             return None
-        return answer if answer.status < 500 else None
+        return response if response.status < 500 else None
 
-    answer = e2e.wait_until(answered, f"{method} {path} through {node.name}")
-    assert answer.status in statuses, f"{method} {path} through {node.name}: {answer}"
-    return answer.json()
+    response = e2e.wait_until(attempt, f"{method} {path} through {node.name}")
+    assert response.status in statuses, f"{method} {path} through {node.name}: {response}"
+    return response.json()
 
 
 def call(node, method, **request):
@@ -177,8 +177,8 @@ class Watch:
         self.connection = http.client.HTTPConnection(node.api_host, node.api_port, timeout=e2e.WAIT_S)
         test.addCleanup(self.connection.close)
         self.connection.request("POST", "/v3/watch", "".join(map(json.dumps, requests)))
-        self.answer = self.connection.getresponse()
-        test.addCleanup(self.answer.close)
+        self.response = self.connection.getresponse()
+        test.addCleanup(self.response.close)
         test.assertTrue(self.next().get("created"))
 
     @staticmethod
@@ -187,7 +187,7 @@ class Watch:
         return {"create_request": {"key": encoded(prefix + "/"), "range_end": encoded(prefix + "0"), **fields}}
 
     def next(self):
-        return json.loads(self.answer.readline())["result"]
+        return json.loads(self.response.readline())["result"]
 
     @staticmethod
     def events(message):
@@ -281,7 +281,7 @@ class Replay(e2e.TestCase):
             self.heal()
             self.make_leader(self.nodes[0])
             self.cut_off(self.nodes[:1])
-            put(self.nodes[1], "the others", "go on")
+            put(self.nodes[1], "the others", "continue")
             return status(self.nodes[0])["role"] == "leader"
 
         e2e.wait_until(alone, "two nodes lead")
@@ -297,8 +297,8 @@ class Replay(e2e.TestCase):
     def assert_serve_nothing(self, nodes):
         """Each node must fail a read and a write. This takes several election timeouts."""
         for node in nodes:
-            e2e.wait_until(lambda: node.assert_alive() or nemesis.is_listening(node), f"{node.name} answers")
+            e2e.wait_until(lambda: node.assert_alive() or nemesis.is_listening(node), f"{node.name} responds")
         for node in nodes:
             for method, body in (("GET", None), ("PUT", b"x")):
-                answer = node.request(method, "/v1/data/refused", body)
-                self.assertIn(answer.status, (503, 504), f"{node.name} serves although it must not")
+                response = node.request(method, "/v1/data/rejected", body)
+                self.assertIn(response.status, (503, 504), f"{node.name} serves although it must not")

@@ -13,14 +13,14 @@ from replay import PATIENT, Replay, Watch, call, decoded, e2e, encoded, get, put
 
 
 def lock(node, lease):
-    """Waits for the lock. Returns the answer, which may be an error."""
+    """Waits for the lock. Returns the response, which may be an error."""
     body = json.dumps({"name": encoded("door"), "lease": lease}).encode()
     try:
-        with urllib.request.urlopen(f"http://{node.endpoint()}/v3/lock/lock", body, e2e.WAIT_S) as answer:
-            return json.load(answer)
-    except urllib.error.HTTPError as refusal:
-        with refusal:
-            return json.load(refusal)
+        with urllib.request.urlopen(f"http://{node.endpoint()}/v3/lock/lock", body, e2e.WAIT_S) as response:
+            return json.load(response)
+    except urllib.error.HTTPError as rejection:
+        with rejection:
+            return json.load(rejection)
 
 
 def queue(node):
@@ -70,20 +70,20 @@ class Etcd34(Replay):
         watch = Watch(self, one, Watch.of("door"))
 
         def wait_for_the_lock():
-            answer = lock(other, call(other, "lease/grant", TTL=2)["ID"])
-            return "lease not found" not in json.dumps(answer) and answer  # on a busy machine, it may expire before the call
+            response = lock(other, call(other, "lease/grant", TTL=2)["ID"])
+            return "lease not found" not in json.dumps(response) and response  # on a busy machine, it may expire before the call
 
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            waiter = pool.submit(e2e.wait_until, wait_for_the_lock, "an answer")
+            waiter = pool.submit(e2e.wait_until, wait_for_the_lock, "a response")
             changes = []
             while len(changes) < 2:
                 changes += Watch.events(watch.next())
             self.assertEqual([kind for _, kind, _ in changes], ["PUT", "DELETE"])  # its lease expired while it waited
             self.assertEqual(queue(one), [decoded(held)])
             call(one, "lock/unlock", key=held)
-            answer = waiter.result()
-        self.assertNotIn("key", answer)
-        self.assertIn("session is expired", json.dumps(answer))
+            response = waiter.result()
+        self.assertNotIn("key", response)
+        self.assertIn("session is expired", json.dumps(response))
         self.assertEqual(queue(one), [])
 
     def test_watch_from_revision_0(self):

@@ -35,8 +35,8 @@ class Crashes(Replay):
         e2e.wait_until_equal(nodes)
         user = [f"--user={nodes[0].user}"] if nodes[0].user else []
         done = e2e.coracle("etcdctl", "endpoint", "hashkv", "-w", "json", f"--endpoints={self.members.endpoints()}", *user)
-        answers = [(one["HashKV"]["header"]["revision"], one["HashKV"]["hash"]) for one in json.loads(done.stdout)]
-        self.assertEqual(answers, answers[:1] * len(nodes))
+        responses = [(one["HashKV"]["header"]["revision"], one["HashKV"]["hash"]) for one in json.loads(done.stdout)]
+        self.assertEqual(responses, responses[:1] * len(nodes))
 
     def test_killed_under_load(self):
         nodes = self.begin(3)
@@ -147,8 +147,8 @@ class Crashes(Replay):
         call(nodes[0], "kv/compaction", revision=put(nodes[0], "key", "new"))
         operations = [{"request_range": {"key": encoded("key"), "revision": old}}, {"request_put": {"key": encoded("other")}}]
         for node in nodes:
-            refusal = succeed(node, "POST", "/v3/kv/txn", {"success": operations}, statuses=(400,))
-            self.assertIn("compacted", refusal["message"])
+            rejection = succeed(node, "POST", "/v3/kv/txn", {"success": operations}, statuses=(400,))
+            self.assertIn("compacted", rejection["message"])
         self.assertEqual([get(node, "other") for node in nodes], [None] * 3)
         self.assert_same_history(nodes)
 
@@ -190,9 +190,9 @@ class Crashes(Replay):
             put(other, "colour", "new")
             with send(old, "GET /v1/data/colour") as waiting:
                 old.resume()
-                answer, _ = e2e.read_response(lambda: waiting.recv(65536))
-            if answer.status < 500:
-                self.assertEqual(answer.json()["v"], "new", "a stale read")
+                response, _ = e2e.read_response(lambda: waiting.recv(65536))
+            if response.status < 500:
+                self.assertEqual(response.json()["v"], "new", "a stale read")
             self.assertEqual(get(old, "colour"), "new")
 
 

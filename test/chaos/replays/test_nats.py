@@ -18,7 +18,7 @@ class Nats(Replay):
         self.start(nodes)
         self.assert_hold(nodes, written)
 
-    def damage_two_of_five(self, pattern, in_snapshot):
+    def corrupt_two_of_five(self, pattern, in_snapshot):
         """Three of five nodes have the latest writes. Two of the three are corrupt, and the third is down. So the four running
         nodes could outvote the only intact copy."""
         good, flipped, shortened, *behind = nodes = self.begin(5)
@@ -34,18 +34,18 @@ class Nats(Replay):
         self.start(nodes[1:])
         self.assert_serve_nothing(behind)
         for node in (flipped, shortened):
-            self.assertTrue(status(node)["recovering"], f"{node.name} hasn't noticed the damage")
+            self.assertTrue(status(node)["recovering"], f"{node.name} hasn't detected the corruption")
         good.start()
         self.assert_hold(nodes, written)
         wait_until_certain(nodes)
         good.kill()
         self.assert_hold(nodes[1:], written)
 
-    def test_damaged_logs(self):
-        self.damage_two_of_five("log/*.seg", in_snapshot=False)
+    def test_corrupt_logs(self):
+        self.corrupt_two_of_five("log/*.seg", in_snapshot=False)
 
-    def test_damaged_snapshots(self):
-        self.damage_two_of_five("snapshot/*.snap", in_snapshot=True)
+    def test_corrupt_snapshots(self):
+        self.corrupt_two_of_five("snapshot/*.snap", in_snapshot=True)
 
     def test_power_fails_everywhere(self):
         nodes = self.begin(3, disks=True)

@@ -23,7 +23,7 @@ class Planted(e2e.TestCase):
                 return
         self.fail(f"{case} doesn't find {mutant}:\n{done.stderr}")
 
-    def test_answer_before_the_sync(self):
+    def test_response_before_the_sync(self):
         self.assert_found("LEADER_COUNTS_ITSELF_EARLY", "etcd35", "single_node_loses_power", "acknowledged writes are lost")
 
     def test_stale_read(self):
@@ -41,8 +41,8 @@ class Planted(e2e.TestCase):
     def test_empty_read(self):
         self.assert_found("READ_BEFORE_OWN_COMMIT", "redis", "reads_after_a_restart", "a stale read")
 
-    def test_damage_is_cut_off(self):
-        self.assert_found("DAMAGE_IS_CUT_OFF", "nats", "damaged_logs", "serves although it must not")
+    def test_corruption_is_truncated(self):
+        self.assert_found("DAMAGE_IS_CUT_OFF", "nats", "corrupt_logs", "serves although it must not")
 
     def test_no_sync(self):
         self.assert_found("LOG_WITHOUT_SYNC", "nats", "power_fails_everywhere", "acknowledged writes are lost")

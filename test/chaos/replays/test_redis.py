@@ -23,8 +23,8 @@ class Redis(Replay):
         for count, node in enumerate(nodes * 3, start=1):
             self.assertEqual(put(node, "key", "x"), revision + count)
         for node in nodes:
-            answer = call(node, "kv/range", key=encoded("key"))
-            self.assertEqual((answer["kvs"][0]["version"], int(answer["header"]["revision"])), ("9", revision + 9))
+            response = call(node, "kv/range", key=encoded("key"))
+            self.assertEqual((response["kvs"][0]["version"], int(response["header"]["revision"])), ("9", revision + 9))
 
     def test_failover(self):
         nodes = self.begin(3)
@@ -63,7 +63,7 @@ class Redis(Replay):
             self.assert_serve_nothing(nodes[:1])
             self.start(nodes[1:])
             with concurrent.futures.ThreadPoolExecutor() as pool:
-                reads = [pool.submit(get, node, "key") for node in nodes]  # each returns its node's first answer
+                reads = [pool.submit(get, node, "key") for node in nodes]  # each returns its node's first response
             self.assertEqual([read.result() for read in reads], [value] * 3, "a stale read")
 
     def test_no_fault_at_all(self):
@@ -93,35 +93,35 @@ class Redis(Replay):
         leader.start()
         status(leader)
         with leader.client() as client:
-            self.assert_json_error(client.put("refused", "x"), 503, "no_leader")
-            transaction = {"then": [{"op": "put", "k": "refused too", "v": "x"}]}
+            self.assert_json_error(client.put("rejected", "x"), 503, "no_leader")
+            transaction = {"then": [{"op": "put", "k": "rejected too", "v": "x"}]}
             self.assert_json_error(client.request("POST", "/v1/txn", transaction), 503, "no_leader")
             connection = client.socket
             followers[0].start()
             e2e.wait_until(lambda: client.put("later", "x").status == 200, "a write")
             self.assertIs(client.socket, connection)
-        self.assertEqual([get(leader, key) for key in ("unknown", "refused", "refused%20too")], ["x", None, None])
+        self.assertEqual([get(leader, key) for key in ("unknown", "rejected", "rejected%20too")], ["x", None, None])
 
-    def test_late_answers(self):
+    def test_late_responses(self):
         """The leader responds to forwarded requests after they have timed out, when their connections are already waiting for the
         next responses."""
         leader, follower, _ = self.begin_with_fixed_leader({**HASTY, "api-timeout": 2000, "api-fwd-timeout": 2000})
         clients = [self.enterContext(follower.client()) for _ in range(8)]
 
         def ask(client, token):
-            answer = client.request("POST", "/v1/txn", {"then": [{"op": "put", "k": token, "v": token}, {"op": "get", "k": token}]})
-            if answer.status == 200:
-                self.assertEqual(answer.json()["results"][1]["v"], token)
-            return answer.status
+            response = client.request("POST", "/v1/txn", {"then": [{"op": "put", "k": token, "v": token}, {"op": "get", "k": token}]})
+            if response.status == 200:
+                self.assertEqual(response.json()["results"][1]["v"], token)
+            return response.status
 
-        def ask_until_answered(client, token):
-            e2e.wait_until(lambda: ask(client, token) == 200, "an answer")
+        def retry_until_success(client, token):
+            e2e.wait_until(lambda: ask(client, token) == 200, "a response")
 
         with concurrent.futures.ThreadPoolExecutor(len(clients)) as pool:
             leader.pause()
             self.assertEqual(set(pool.map(ask, clients, (f"early-{i}" for i in itertools.count()))), {504})
             pending = follower.metrics()["etcd_server_proposals_pending"]
-            later = pool.map(ask_until_answered, clients, (f"later-{i}" for i in itertools.count()))
+            later = pool.map(retry_until_success, clients, (f"later-{i}" for i in itertools.count()))
             e2e.wait_until(lambda: follower.metrics()["etcd_server_proposals_pending"] > pending, "the next requests wait")
             leader.resume()
             list(later)

@@ -43,12 +43,12 @@ class Clients(Replay):
             node.resume()
         self.assert_hold(nodes, fill(leader, "afterwards", 3))
 
-    def test_empty_answers(self):
+    def test_empty_responses(self):
         nodes = self.begin(3, PATIENT)
         for node in nodes * 5:
             revision = put(nodes[0], "key", "x")
-            answer = call(node, "kv/range", key=encoded("nothing"))
-            self.assertEqual((answer.get("kvs"), int(answer["header"]["revision"])), (None, revision))
+            response = call(node, "kv/range", key=encoded("nothing"))
+            self.assertEqual((response.get("kvs"), int(response["header"]["revision"])), (None, revision))
 
     def test_several_filters(self):
         (node,) = self.begin(1, PATIENT)
@@ -66,13 +66,13 @@ class Clients(Replay):
             names = ("min_create_revision", "max_create_revision", "min_mod_revision", "max_mod_revision")
             limit, order = rng.choice((3, 50, 2000)), rng.choice(("ASCEND", "DESCEND"))
             filters = dict(zip(names, bounds[0] + bounds[1]))
-            answer = call(node, "kv/range", key=encoded(first), range_end=encoded(end), limit=limit, sort_order=order, **filters)
+            response = call(node, "kv/range", key=encoded(first), range_end=encoded(end), limit=limit, sort_order=order, **filters)
             expected = [
                 key
                 for key in sorted(created, reverse=order == "DESCEND")
                 if first <= key < end and all(low <= at[key] <= high for at, (low, high) in zip((created, changed), bounds))
             ]
-            self.assertEqual([decoded(item["key"]) for item in answer.get("kvs", [])], expected[:limit])
+            self.assertEqual([decoded(item["key"]) for item in response.get("kvs", [])], expected[:limit])
             found += bool(expected)
         self.assertGreater(found, 30)
 
@@ -89,22 +89,22 @@ class Servers(Replay):
         self.assert_hold([leader], written)
 
     def test_bits_in_padding(self):
-        one, _, damaged = nodes = self.begin(3)
+        one, _, corrupt = nodes = self.begin(3)
         written = fill(one, "key")
         wait_until_certain(nodes)
-        damaged.kill()
-        segment, offset = find(damaged, "log/*.seg", "<key 010>")
+        corrupt.kill()
+        segment, offset = find(corrupt, "log/*.seg", "<key 010>")
         data = segment.read_bytes()
         unused = data.index(bytes(16), offset + 9) + 8
         self.assertEqual(flip(segment, unused), 0)
         for name in ("state", "log/metadata"):
-            self.assertEqual(flip(damaged.data / name, SLOT_BYTES - 1), 0)
-        damaged.start()
+            self.assertEqual(flip(corrupt.data / name, SLOT_BYTES - 1), 0)
+        corrupt.start()
         self.assert_hold(nodes, written)
         for found in ("log segment is damaged", "raft state slot is damaged", "log metadata slot is damaged", "damage is repaired"):
-            wait_for_log(damaged, found)
+            wait_for_log(corrupt, found)
 
-    def test_all_disks_damaged_while_serving(self):
+    def test_all_disks_corrupt_while_serving(self):
         nodes = self.begin(3, {**PATIENT, "scrub-interval": 500, "scrub-bytes-per-second": "64MiB"})
         written = fill(nodes[0], "key")
         wait_until_certain(nodes)
@@ -116,26 +116,26 @@ class Servers(Replay):
         self.start(nodes)
         self.assert_hold(nodes, written)
 
-    def test_end_of_the_log_damaged_on_a_majority(self):
-        self.recover_from_a_damaged_majority(later_writes=0)
-        self.recover_from_a_damaged_majority(later_writes=1)
+    def test_end_of_the_log_corrupt_on_a_majority(self):
+        self.recover_from_a_corrupt_majority(later_writes=0)
+        self.recover_from_a_corrupt_majority(later_writes=1)
 
-    def recover_from_a_damaged_majority(self, later_writes):
-        """After a later write, the damaged nodes know how far their logs reached. They elect the intact one, which can't commit."""
-        good, *damaged = nodes = self.begin(3)
+    def recover_from_a_corrupt_majority(self, later_writes):
+        """After a later write, the corrupt nodes know how far their logs reached. They elect the intact one, which can't commit."""
+        good, *corrupt = nodes = self.begin(3)
         fill(good, "key", 3)
         written = fill(good, "last", 1) | fill(good, "further", later_writes)
         for node in nodes:
             get(node, "key")
             e2e.wait_until(lambda: node.metrics()["coracle_raft_durable_index"] == status(good)["last_index"], "the log is synced")
         kill(nodes)
-        for node in damaged:
+        for node in corrupt:
             flip(*find(node, "log/*.seg", "<last 000>"))
         self.start(nodes)
         self.assert_serve_nothing(nodes)
         self.assertEqual([status(node)["recovering"] for node in nodes], [False, True, True])
         if later_writes:
-            e2e.wait_until(lambda: status(good)["leader"], "the intact node leads for a moment")
+            e2e.wait_until(lambda: status(good)["leader"], "the intact node leads briefly")
         self.assertIn(f"{good.name} has the newest data", e2e.coracle("recover", f"--endpoints={good.endpoint()}").stdout)
         kill(nodes)
         configure(good, {"force-new-cluster": "true"})

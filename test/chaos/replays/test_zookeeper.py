@@ -26,10 +26,10 @@ class Appender:
                 continue
             number = str(next(self.numbers))
             value = f"{got.json()['v']} {number}".encode()
-            answer = self.node.request("PUT", "/v1/data/list", value, {"If-Match": got.headers["etag"]})
-            if answer.status == 200:
+            response = self.node.request("PUT", "/v1/data/list", value, {"If-Match": got.headers["etag"]})
+            if response.status == 200:
                 self.added.append(number)
-            elif answer.status != 412 and answer.json()["error"]["code"] not in DEFINITE_FAILURES:
+            elif response.status != 412 and response.json()["error"]["code"] not in DEFINITE_FAILURES:
                 self.unknown.append(number)
 
 

@@ -22,8 +22,8 @@ class Java(tour.TestCase):
 
     def java(self, **options):
         fetch = ["mvn", "--quiet", "--batch-mode", "dependency:copy-dependencies", "-DoutputDirectory=jars"]
-        folder = self.prepared("java", [HERE / "java/pom.xml"], fetch)
-        self.tour("java", "-classpath", folder / "jars/*", HERE / "java/Tour.java", **options)
+        directory = self.prepared("java", [HERE / "java/pom.xml"], fetch)
+        self.tour("java", "-classpath", directory / "jars/*", HERE / "java/Tour.java", **options)
 
 
 if __name__ == "__main__":

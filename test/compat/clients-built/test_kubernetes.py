@@ -19,18 +19,18 @@ PACKAGE = "pkg/storage/etcd3"
 
 class Kubernetes(tour.TestCase):
     def test_storage(self):
-        folder = tour.BUILD / "kubernetes"
-        folder.mkdir(parents=True, exist_ok=True)
-        module = folder / "apiserver"
+        directory = tour.BUILD / "kubernetes"
+        directory.mkdir(parents=True, exist_ok=True)
+        module = directory / "apiserver"
         if not module.exists():
-            self.program(["go", "mod", "download", MODULE], folder, {})
-            cache = self.program(["go", "env", "GOMODCACHE"], folder, {}).strip()
+            self.program(["go", "mod", "download", MODULE], directory, {})
+            cache = self.program(["go", "env", "GOMODCACHE"], directory, {}).strip()
             shutil.copytree(pathlib.Path(cache, MODULE), module)
-            self.program(["chmod", "-R", "u+w", module], folder, {})
+            self.program(["chmod", "-R", "u+w", module], directory, {})
         shutil.copy(HERE / "kubernetes/test_server.go", module / PACKAGE / "testserver")
-        self.program(["go", "test", "-c", "-o", folder / "storage.test", f"./{PACKAGE}"], module, {})
+        self.program(["go", "test", "-c", "-o", directory / "storage.test", f"./{PACKAGE}"], module, {})
         binary = {"CORACLE_BINARY": tour.coracle.e2e.BINARY}
-        output = self.program([folder / "storage.test", "-test.v", "-test.timeout=20m"], module / PACKAGE, binary)
+        output = self.program([directory / "storage.test", "-test.v", "-test.timeout=20m"], module / PACKAGE, binary)
         self.assertGreaterEqual(output.count("\n--- PASS: "), 70)
 
 

@@ -21,10 +21,10 @@ class Rust(tour.TestCase):
         self.rust(users=True)
 
     def rust(self, **options):
-        # The lock file contains the registry's name, so it stays in the build folder.
+        # The lock file contains the registry's name, so it stays in the build directory.
         sources = [HERE / "rust" / name for name in ("Cargo.toml", "main.rs")]
-        folder = self.prepared("rust", sources, ["cargo", "build", "--quiet"])
-        self.tour(folder / "target/debug/tour", **options)
+        directory = self.prepared("rust", sources, ["cargo", "build", "--quiet"])
+        self.tour(directory / "target/debug/tour", **options)
 
 
 if __name__ == "__main__":

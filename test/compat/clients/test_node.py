@@ -17,8 +17,8 @@ class Node(tour.TestCase):
 
     def node(self, **options):
         sources = [tour.HERE / "node" / name for name in ("package.json", "package-lock.json", ".npmrc")]
-        folder = self.prepared("node", sources, ["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"])
-        self.tour("node", "node/tour.js", environment={"NODE_PATH": str(folder / "node_modules")}, **options)
+        directory = self.prepared("node", sources, ["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"])
+        self.tour("node", "node/tour.js", environment={"NODE_PATH": str(directory / "node_modules")}, **options)
 
 
 if __name__ == "__main__":

@@ -239,8 +239,8 @@ class AlertsTest(e2e.TestCase):
             (series,) = [name for name in target.metrics() if name.startswith("etcd_server_id{")]
             number = int(series.split('"')[1], 16)
             body = {"targetID": str(number)}
-            answer = leader.request("POST", "/v3/maintenance/transfer-leadership", body)
-            self.assertEqual(answer.status, 200, answer.body)
+            response = leader.request("POST", "/v3/maintenance/transfer-leadership", body)
+            self.assertEqual(response.status, 200, response.body)
             e2e.wait_until(lambda: cluster.leader() is target, "the other one leads")
             recording.minute()
         self.assert_fire(recording, "CoracleManyLeaderChanges")
@@ -250,12 +250,12 @@ class AlertsTest(e2e.TestCase):
         cluster = self.started(1, {"quota-bytes": 2 << 20})
         (node,) = cluster.nodes
         recording = Recording(cluster.nodes)
-        refused = 0
-        while refused < 10:
+        rejected = 0
+        while rejected < 10:
             self.assertLess(recording.minutes, 100, "the quota isn't enforced")
             number = recording.minutes
-            answer = node.request("POST", "/v3/kv/put", {"key": f"{number:04}", "value": "x" * 80000})
-            refused += answer.status != 200
+            response = node.request("POST", "/v3/kv/put", {"key": f"{number:04}", "value": "x" * 80000})
+            rejected += response.status != 200
             recording.minute()
         self.assert_fire(
             recording, "CoracleQuotaReachedSoon", "CoracleQuotaNearlyReached", "CoracleAlarm", "CoracleRequestsFail"
@@ -280,7 +280,7 @@ class AlertsTest(e2e.TestCase):
             recording.minute()
         self.assert_fire(recording, "CoracleDiskSlow", "CoracleRequestsSlow")
 
-    def test_members_that_answer_slowly(self):
+    def test_members_that_respond_slowly(self):
         cluster = self.started(3, {"election-timeout": 5000})
         recording = Recording(cluster.nodes)
         recording.minute()
@@ -310,20 +310,20 @@ class AlertsTest(e2e.TestCase):
             recording.minute()
         self.assert_fire(recording, "CoracleCertificateEnds")
 
-    def test_a_log_that_is_damaged(self):
+    def test_a_log_that_is_corrupt(self):
         """The member needs its peers to report what it lost, but one of them is down."""
         cluster = self.started(3)
         for number in range(30):
             self.assertEqual(cluster.nodes[0].request("PUT", f"/v1/data/{number}", b"x" * 1000).status, 200)
         cluster.wait_until_equal()
-        damaged, away = cluster.followers()
+        corrupt, away = cluster.followers()
         away.kill()
-        damaged.kill()
-        with open(damaged.data / "log/log-0000000000000001.seg", "r+b") as file:
+        corrupt.kill()
+        with open(corrupt.data / "log/log-0000000000000001.seg", "r+b") as file:
             file.seek(12000)
             file.write(b"\xff" * 12000)
-        damaged.start()
-        e2e.wait_until(lambda: (metrics_of(damaged) or {}).get("coracle_raft_recovering") == 1, "it knows of its damage")
+        corrupt.start()
+        e2e.wait_until(lambda: (metrics_of(corrupt) or {}).get("coracle_raft_recovering") == 1, "it has detected the corruption")
         recording = Recording(cluster.nodes)
         for _ in range(20):
             recording.minute()

@@ -19,9 +19,9 @@ class Python(tour.TestCase):
     def python(self, **options):
         install = ["bin/pip", "install", "--quiet", "--requirement", "requirements.txt"]
         sources = [tour.HERE / "python" / "requirements.txt"]
-        folder = self.prepared("python", sources, [sys.executable, "-m", "venv", "."], install)
+        directory = self.prepared("python", sources, [sys.executable, "-m", "venv", "."], install)
         parts = [part for part in tour.PARTS if part != "elections"]
-        self.tour(folder / "bin/python", "-u", "-B", "python/tour.py", parts=parts, **options)
+        self.tour(directory / "bin/python", "-u", "-B", "python/tour.py", parts=parts, **options)
 
 
 if __name__ == "__main__":

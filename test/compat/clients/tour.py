@@ -40,8 +40,8 @@ def add_users(endpoint, tls):
 
     def ask(path, **body):
         data = json.dumps(body).encode()
-        with urllib.request.urlopen(f"http{'s' if tls else ''}://{endpoint}/v3/{path}", data, context=tls) as answer:
-            assert answer.status == 200
+        with urllib.request.urlopen(f"http{'s' if tls else ''}://{endpoint}/v3/{path}", data, context=tls) as response:
+            assert response.status == 200
 
     def text(string):
         return base64.b64encode(string.encode()).decode()
@@ -89,21 +89,21 @@ class TestCase(coracle.TestCase):
             if users:
                 add_users(told["CORACLE_ETCD_ENDPOINTS"].split(",")[0], self.tls)
                 told.update(CORACLE_ETCD_USER=VISITOR, CORACLE_ETCD_ROOT=ROOT)
-                parts = [*parts, "rights"]
+                parts = [*parts, "permissions"]
             output = self.program(command, HERE, {**told, **(environment or {})})
         self.assertCountEqual([line[3:] for line in output.splitlines() if line.startswith("ok ")], parts)
 
     def prepared(self, name, sources, *commands):
         """Returns the directory with a client's dependencies. If there is none, or `sources` have changed, copies the sources to a
         new one and runs `commands` in it."""
-        folder = BUILD / name
-        stamp, wanted = folder / "prepared", b"".join(source.read_bytes() for source in sources)
+        directory = BUILD / name
+        stamp, wanted = directory / "prepared", b"".join(source.read_bytes() for source in sources)
         if not stamp.exists() or stamp.read_bytes() != wanted:
-            shutil.rmtree(folder, ignore_errors=True)
-            folder.mkdir(parents=True)
+            shutil.rmtree(directory, ignore_errors=True)
+            directory.mkdir(parents=True)
             for source in sources:
-                shutil.copy(source, folder)
+                shutil.copy(source, directory)
             for command in commands:
-                self.program(command, folder, {})
+                self.program(command, directory, {})
             stamp.write_bytes(wanted)
-        return folder
+        return directory

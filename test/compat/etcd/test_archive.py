@@ -32,9 +32,9 @@ class ArchiveTest(archiver.TestCase):
 
     def both(self, path, body):
         """Returns the revision after the request."""
-        answers = [call(store, path, body)["header"]["revision"] for store in (self.etcd, self.node)]
-        self.assertEqual(*answers)
-        return int(answers[0])
+        responses = [call(store, path, body)["header"]["revision"] for store in (self.etcd, self.node)]
+        self.assertEqual(*responses)
+        return int(responses[0])
 
     def random_put(self, key):
         lease = self.random.choice([0, 0, *self.leases[-2:]])

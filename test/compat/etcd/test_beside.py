@@ -59,14 +59,14 @@ class Beside(e2e.TestCase):
         return etcd.start()
 
     def log_in(self):
-        self.token = None  # etcd 3.4 would refuse an old one
+        self.token = None  # etcd 3.4 would reject an old one
         self.token = self.call("auth/authenticate", name="root", password="secret")["token"]
 
     def call(self, path, **body):
         headers = {"Authorization": self.token} if self.token else {}
         request = urllib.request.Request(f"http://{self.etcd.endpoint}/v3/{path}", json.dumps(body).encode(), headers)
-        with urllib.request.urlopen(request, timeout=e2e.WAIT_S) as answer:
-            return json.load(answer)
+        with urllib.request.urlopen(request, timeout=e2e.WAIT_S) as response:
+            return json.load(response)
 
     def write(self, *operations):
         return int(self.call("kv/txn", success=list(operations))["header"]["revision"])
@@ -120,16 +120,16 @@ class Beside(e2e.TestCase):
         """Doesn't rely on `coracle compare`. Nothing may write meanwhile."""
         self.assert_equal()
         everything = {"key": encoded("\0"), "range_end": encoded("\0")}
-        answers = self.call("kv/range", **everything), json.loads(self.succeed('coracle get "" --prefix -w json --endpoints=127.0.0.1:7777'))
-        source, copy = ({kv["key"]: kv.get("value") for kv in answer["kvs"]} for answer in answers)
+        responses = self.call("kv/range", **everything), json.loads(self.succeed('coracle get "" --prefix -w json --endpoints=127.0.0.1:7777'))
+        source, copy = ({kv["key"]: kv.get("value") for kv in response["kvs"]} for response in responses)
         source.pop(encoded("coracle-mirror"), None)
         del copy[encoded("coracle-mirror")]
         self.assertEqual(source, copy)
 
     def calls(self):
         """Returns how often each of the etcd's methods was called."""
-        with urllib.request.urlopen(f"http://{self.etcd.endpoint}/metrics") as answer:
-            metrics = answer.read().decode()
+        with urllib.request.urlopen(f"http://{self.etcd.endpoint}/metrics") as response:
+            metrics = response.read().decode()
         return dict(re.findall(r'^grpc_server_started_total\{grpc_method="(\w+)",grpc_service="etcdserverpb.* (\S+)$', metrics, re.M))
 
     def called_since(self, before):
@@ -280,16 +280,16 @@ class Beside(e2e.TestCase):
             ("10.0.0.1:2379", "10.0.0.1:2379", "the same cluster id"),
             ("127.0.0.1:7777", "127.0.0.1:1 --timeout=500", "the source: no node could be reached"),
         ):
-            refused = self.shell(f"coracle mirror {destination} --endpoints={source} --user=root:secret")
-            self.assertNotEqual(refused.returncode, 0)
-            self.assertIn(reason, refused.stderr)
+            rejected = self.shell(f"coracle mirror {destination} --endpoints={source} --user=root:secret")
+            self.assertNotEqual(rejected.returncode, 0)
+            self.assertIn(reason, rejected.stderr)
         self.assertEqual(self.write(), revision)
 
     def test_the_archive_makes_an_etcd_and_leaving_leaves_nothing(self):
         self.write(put("early", "1"))
-        refused = self.start(ARCHIVE.replace("=root-", "=").replace("=root", "=coracle-trial"), "a full copy failed")
-        self.assertIn("an etcd wants the role root", refused.said())
-        refused.end()
+        rejected = self.start(ARCHIVE.replace("=root-", "=").replace("=root", "=coracle-trial"), "a full copy failed")
+        self.assertIn("an etcd wants the role root", rejected.said())
+        rejected.end()
 
         (self.trial / "root-password").write_text("secret\n")
         before = self.calls()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Sends the same random requests to Coracle and a real etcd, and compares the answers.
+"""Sends the same random requests to Coracle and a real etcd, and compares the responses.
 
 The requests go to all members in turn. A follower must forward changes to the leader, and must show them to later readers.
 CORACLE_ETCD_SEED and CORACLE_ETCD_OPERATIONS choose the sequence; by default it is always the same.
@@ -16,7 +16,7 @@ import coracle
 OPERATIONS = "5000" if coracle.e2e.QUICK else "100000"
 
 # After a write that timed out, nothing can be compared, because its outcome is unknown. So the timeouts are as long as etcd's,
-# for busy machines. In its first five seconds, a cluster refuses new members unless the strict check is off, and a fast machine
+# for busy machines. In its first five seconds, a cluster rejects new members unless the strict check is off, and a fast machine
 # adds members that early.
 PATIENCE = {"api-timeout": 7000, "api-fwd-timeout": 7000, "strict-reconfig-check": "false"}
 
@@ -27,7 +27,7 @@ SCENARIOS = [
 
 
 class Differential(coracle.TestCase):
-    def test_same_answers(self):
+    def test_same_responses(self):
         self.go_test(
             "differential",
             *("TestDifferential/" + scenario for scenario in SCENARIOS),

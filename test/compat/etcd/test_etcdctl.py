@@ -149,7 +149,7 @@ alarm list -w json
 alarm list -w fields --hex
 endpoint health
 endpoint health -w json
-put a refused
+put a rejected
 alarm disarm
 (alarm)
 alarm disarm -w json
@@ -445,7 +445,7 @@ class Cluster:
         return found[1] + separator.join(sorted(found[2].split(separator)))
 
 
-def answer_name(query, port):
+def dns_response(query, port):
     """Returns a DNS response for a domain that has only this host, with an etcd without TLS."""
     question = query[12 : query.index(b"\0", 12) + 5]
     kind, records = int.from_bytes(question[-4:-2], "big"), {1: bytes([127, 0, 0, 1])}
@@ -519,7 +519,7 @@ class Etcdctl(coracle.TestCase):
             def serve():
                 while True:
                     query, whose = server.recvfrom(1024)
-                    server.sendto(answer_name(query, port), whose)
+                    server.sendto(dns_response(query, port), whose)
 
             threading.Thread(target=serve, daemon=True).start()
             for tool in (self.theirs, self.ours):

@@ -117,21 +117,21 @@ class Migration(coracle.TestCase):
                 key, value = encoded(chance.choice(keys)), encoded("x" * chance.choice([0, 1, 50, 50, 3000, 20000]))
                 kind = chance.random()
                 if kind < 0.6:
-                    answer = call("kv/put", key=key, value=value, lease=chance.choice([0, 0, *leases]))
+                    reply = call("kv/put", key=key, value=value, lease=chance.choice([0, 0, *leases]))
                 elif kind < 0.8:
-                    answer = call("kv/deleterange", key=key, range_end=encoded(chance.choice(keys)))
+                    reply = call("kv/deleterange", key=key, range_end=encoded(chance.choice(keys)))
                 elif kind < 0.99:
                     other = encoded(chance.choice(keys) + "/other")
                     put = {"request_put": {"key": key, "value": value}}
                     compare = {"key": key, "target": "VERSION", "result": "GREATER", "version": chance.randint(0, 3)}
                     failure = [put, {"request_delete_range": {"key": other}}]
                     success = [put, {"request_put": {"key": other, "value": value}}]
-                    answer = call("kv/txn", compare=[compare], success=success, failure=failure)
+                    reply = call("kv/txn", compare=[compare], success=success, failure=failure)
                 elif revision > compacted + 10:
                     compacted = revision - chance.randint(1, 9)
                     call("kv/compaction", revision=compacted)
                     continue
-                revision = int(answer["header"]["revision"])
+                revision = int(reply["header"]["revision"])
 
     def test_the_runbook(self):
         text = (e2e.REPOSITORY / "docs/OPERATIONS.md").read_text()
@@ -178,9 +178,9 @@ class Migration(coracle.TestCase):
         self.run_text(f"etcdctl --endpoints={old.endpoint} role grant-permission reader read a b")
         self.run_text(f"etcdctl --endpoints={old.endpoint} user add ann --new-user-password=secret")
         self.run_text(f"etcdctl --endpoints={old.endpoint} user grant-role ann reader")
-        refused = e2e.coracle("restore", old.directory, "--keep-revisions", "--id=node-1", f"--data-dir={node.data_dir}")
-        self.assertEqual(refused.returncode, 1, refused)
-        self.assertIn("is used by an etcd", refused.stderr)
+        rejected = e2e.coracle("restore", old.directory, "--keep-revisions", "--id=node-1", f"--data-dir={node.data_dir}")
+        self.assertEqual(rejected.returncode, 1, rejected)
+        self.assertIn("is used by an etcd", rejected.stderr)
         old.end()
         self.run_text(f"coracle restore {old.directory} --keep-revisions --id=node-1 --data-dir={node.data_dir}")
         self.serve(node)

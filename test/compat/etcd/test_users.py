@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares the answers of Coracle and a real etcd with the same users and roles.
+"""Compares the responses of Coracle and a real etcd with the same users and roles.
 
 CORACLE_ETCD_SEED and CORACLE_ETCD_OPERATIONS choose the random part, as for test_differential.py.
 """
@@ -55,10 +55,10 @@ class Users(coracle.TestCase):
         """If certificates are required, their common names are users."""
         module = coracle.etcd_tests()["Dir"]
         names = ("ca.crt", "server.crt", "server.key.insecure")
-        authority, certificate, key = (f"{module}/fixtures/{name}" for name in names)
-        tls = ssl.create_default_context(cafile=authority)
+        ca, certificate, key = (f"{module}/fixtures/{name}" for name in names)
+        tls = ssl.create_default_context(cafile=ca)
         tls.load_cert_chain(certificate, key)
-        files = {"trusted-ca-file": authority, "cert-file": certificate, "key-file": key}
+        files = {"trusted-ca-file": ca, "cert-file": certificate, "key-file": key}
         for asked in ("true", "false"):
             with self.subTest(client_cert_auth=asked):
                 self.go_test(

@@ -268,7 +268,7 @@ func TestCancelAndDeadline(t *testing.T) {
 	if _, err := connection.NewStream(ctx, bidi, "/t.T/Silent"); err != nil {
 		t.Fatal(err)
 	}
-	// On the same connection, the beginning of the stream is sent before this answer.
+	// On the same connection, the beginning of the stream is sent before this response.
 	if _, err := unary(context.Background(), connection, "Unary", nil); err != nil {
 		t.Fatal(err)
 	}
@@ -419,7 +419,7 @@ func TestOurClient(t *testing.T) {
 
 // passedOver lists cases in which h2spec expects an error, but our server ignores the frame. The server forgets a stream as soon
 // as it is closed, because storing closed streams would be most of the cost of a connection. So it ignores later frames for them.
-// Our server also refuses priorities with SETTINGS_NO_RFC7540_PRIORITIES, and ignores their frames. (If the answer is still to
+// Our server also rejects priorities with SETTINGS_NO_RFC7540_PRIORITIES, and ignores their frames. (If the response is still to
 // come, the stream isn't closed yet, and there is an error. So some cases fail at random.)
 var passedOver = []string{
 	"5.1. Stream States: half closed (remote): Sends a DATA frame",

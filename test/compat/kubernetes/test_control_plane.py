@@ -80,13 +80,13 @@ class Program:
 
 
 class Api:
-    """A client of the API servers. Requests go to a server that is ready, and to the next one if there is no answer."""
+    """A client of the API servers. Requests go to a server that is ready, and to the next one if there is no response."""
 
     made = []  # all of them
 
     def __init__(self, servers, tls):
         self.servers, self.tls = servers, tls
-        self.answers = collections.Counter()  # number of answers by status; 0: no answer
+        self.replies = collections.Counter()  # number of responses by status; 0: no response
         self.made.append(self)
         self.turn, self.connections = 0, {}
 
@@ -96,34 +96,34 @@ class Api:
         return self.connections[server]
 
     def send(self, server, method, path, body=None, kind="application/json"):
-        """Sends one request to one server. Returns its status and the answer, or 0 and None if there is none."""
+        """Sends one request to one server. Returns its status and the response, or 0 and None if there is none."""
         connection = self.connection(server)
         headers = {"Authorization": f"Bearer {TOKEN}", "Content-Type": kind}
         try:
             connection.request(method, path, None if body is None else json.dumps(body), headers)
             response = connection.getresponse()
-            status, answer = response.status, response.read()
+            status, reply = response.status, response.read()
         except (OSError, http.client.HTTPException):
             connection.close()
-            status, answer = 0, None
-        self.answers[status] += 1
-        return status, answer and answer.startswith(b"{") and json.loads(answer)
+            status, reply = 0, None
+        self.replies[status] += 1
+        return status, reply and reply.startswith(b"{") and json.loads(reply)
 
     def ask(self, method, path, body=None, expected=(200, 201, 202), **options):
         """Retries a request until the response is conclusive for the object. Returns the status and the object."""
 
-        def answered():
+        def attempt():
             ready = [server for server in self.servers if server.ready]
             if not ready:
                 return None
             self.turn += 1
-            status, answer = self.send(ready[self.turn % len(ready)], method, path, body, **options)
-            return None if status == 0 or status in TRY_AGAIN else (status, answer)
+            status, reply = self.send(ready[self.turn % len(ready)], method, path, body, **options)
+            return None if status == 0 or status in TRY_AGAIN else (status, reply)
 
-        status, answer = e2e.wait_until(answered, f"an answer to {method} {path}", interval=0.1)
+        status, reply = e2e.wait_until(attempt, f"a response to {method} {path}", interval=0.1)
         if status not in expected:
-            raise AssertionError(f"{method} {path}: {status} {answer}")
-        return status, answer
+            raise AssertionError(f"{method} {path}: {status} {reply}")
+        return status, reply
 
     def get(self, path):
         return self.ask("GET", path)[1]
@@ -144,14 +144,14 @@ class Api:
         """Returns all objects by namespace and name. Reads them in pages at one revision."""
         found, more = {}, ""
         while True:
-            status, answer = self.ask("GET", f"{path}?limit=1000&continue={more}", expected=(200, 410))
+            status, reply = self.ask("GET", f"{path}?limit=1000&continue={more}", expected=(200, 410))
             if status == 410:  # the revision was compacted meanwhile
                 found, more = {}, ""
                 continue
-            for item in answer["items"]:
+            for item in reply["items"]:
                 about = item["metadata"]
                 found[about.get("namespace"), about["name"]] = item
-            more = answer["metadata"].get("continue")
+            more = reply["metadata"].get("continue")
             if not more:
                 return found
 
@@ -182,10 +182,10 @@ class Follower(threading.Thread):
             self.failure = error
 
     def list(self, server):
-        status, answer = self.api.send(server, "GET", self.path)
+        status, reply = self.api.send(server, "GET", self.path)
         if status == 200:
-            self.copy = {item["metadata"]["name"]: item["metadata"]["resourceVersion"] for item in answer["items"]}
-            self.revision = int(answer["metadata"]["resourceVersion"])
+            self.copy = {item["metadata"]["name"]: item["metadata"]["resourceVersion"] for item in reply["items"]}
+            self.revision = int(reply["metadata"]["resourceVersion"])
             self.lists += 1
 
     def watch(self, server):
@@ -380,7 +380,7 @@ class ControlPlane(tour.TestCase):
             while True:
                 thing = api.get(path)
                 marks = thing["data"]["marks"].split()
-                if mark in marks:  # the answer was lost, or 409 shows that the change was made
+                if mark in marks:  # the response was lost, or 409 shows that the change was made
                     break
                 thing["data"]["marks"] = " ".join([*marks, mark])
                 api.ask("PUT", path, thing, expected=(200, 409))
@@ -433,8 +433,8 @@ class ControlPlane(tour.TestCase):
         self.say(f"since they were restarted, the nodes had calls with these results: {self.calls(cluster)}")
         cluster.assert_alive()
         cluster.wait_until_equal()
-        answers = sum((api.answers for api in Api.made), collections.Counter())
-        self.say(f"clients had {answers.total()} answers, by status: {dict(answers)}")
+        replies = sum((api.replies for api in Api.made), collections.Counter())
+        self.say(f"clients had {replies.total()} responses, by status: {dict(replies)}")
         self.say(f"the watcher had {follower.events} events, and listed {follower.lists} times")
 
     def say(self, text):
@@ -551,8 +551,8 @@ class ControlPlane(tour.TestCase):
     def keys(self, node):
         """Returns all keys, as etcd's JSON interface lists them."""
         everything = json.dumps({"key": "AA==", "range_end": "AA==", "keys_only": True}).encode()
-        with urllib.request.urlopen(f"https://{node.endpoint()}/v3/kv/range", everything, context=self.tls) as answer:
-            return [base64.b64decode(pair["key"]).decode() for pair in json.load(answer)["kvs"]]
+        with urllib.request.urlopen(f"https://{node.endpoint()}/v3/kv/range", everything, context=self.tls) as reply:
+            return [base64.b64decode(pair["key"]).decode() for pair in json.load(reply)["kvs"]]
 
 
 if __name__ == "__main__":

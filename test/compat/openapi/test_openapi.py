@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks docs/openapi.yaml against a node: Schemathesis derives good and bad requests from it, and compares the answers."""
+"""Checks docs/openapi.yaml against a node: Schemathesis derives good and bad requests from it, and compares the responses."""
 
 # needs: python3-venv
 
@@ -39,7 +39,7 @@ class OpenApi(e2e.TestCase):
             [
                 *[schemathesis(), "--no-color", "--config-file", pathlib.Path(__file__).with_name("schemathesis.toml")],
                 *["run", ROOT / "docs" / "openapi.yaml", "--url", f"http://{cluster.nodes[0].endpoint()}"],
-                *["--exclude-operation-id", "watch"],  # the answer never ends
+                *["--exclude-operation-id", "watch"],  # the response never ends
                 *["--phases", "examples,coverage,fuzzing", "--max-examples", EXAMPLES, "--continue-on-failure"],
                 *["--generation-database", "none", "--seed", SEED],
             ],

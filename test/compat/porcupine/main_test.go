@@ -17,18 +17,18 @@ import (
 const keysMax = 8
 
 type operation struct {
-	Kind     string
-	Outcome  string
-	Key      int
-	Value    uint64
-	Existed  bool
-	Revision int64
-	Mod      int64
-	Create   int64
-	Version  int64
-	Sent     int64
-	Answered int64
-	Client   int
+	Kind      string
+	Outcome   string
+	Key       int
+	Value     uint64
+	Existed   bool
+	Revision  int64
+	Mod       int64
+	Create    int64
+	Version   int64
+	Sent      int64
+	Completed int64
+	Client    int
 }
 
 type history struct {
@@ -92,7 +92,7 @@ func (s *store) get(o operation) bool {
 	return k.create.tell(o.Create, s) && k.create.least < k.mod.least
 }
 
-// change gives the store its next revision: the one in the operation's answer, if there is one.
+// change gives the store its next revision: the one in the operation's response, if there is one.
 func (s *store) change(o operation) (revision, bool) {
 	r := revision{least: s.last + 1}
 	if o.Revision != 0 {
@@ -162,14 +162,14 @@ func judge(h history) bool {
 		if o.Outcome == "nothing" || (o.Outcome == "unknown" && o.Kind == "get") {
 			continue
 		}
-		answered := o.Answered
+		completed := o.Completed
 		if o.Outcome == "unknown" {
 			// The operation may have happened at any time. If it never happened, it counts as the last one, which
 			// makes no difference.
-			answered = math.MaxInt64
+			completed = math.MaxInt64
 		}
 		operations = append(operations,
-			porcupine.Operation{ClientId: o.Client, Input: o, Call: o.Sent, Output: nil, Return: answered})
+			porcupine.Operation{ClientId: o.Client, Input: o, Call: o.Sent, Output: nil, Return: completed})
 	}
 	return porcupine.CheckOperations(model, operations)
 }

@@ -14,9 +14,9 @@ VERSION = "5.2.7"
 class Moto(any_server.Checks, s3_servers.TargetTest):
     def start_server(self):
         install = ["bin/pip", "install", "--quiet", f"moto[server]=={VERSION}"]
-        folder = any_server.installed(f"moto-{VERSION}", [sys.executable, "-m", "venv", "."], install)
+        directory = any_server.installed(f"moto-{VERSION}", [sys.executable, "-m", "venv", "."], install)
         (port,) = e2e.free_ports(1)
-        self.start_process([folder / "bin/python", "-m", "moto.server", "--host=127.0.0.1", f"--port={port}"], port)
+        self.start_process([directory / "bin/python", "-m", "moto.server", "--host=127.0.0.1", f"--port={port}"], port)
         return f"http://127.0.0.1:{port}"
 
     def test_archive_and_restore_with_a_web_identity(self):

@@ -157,15 +157,15 @@ class Server:
         self.process.wait()
 
 
-REFUSALS = {"500": (500, "InternalError"), "503": (503, "SlowDown"), "full": (403, "QuotaExceeded")}
+REJECTIONS = {"500": (500, "InternalError"), "503": (503, "SlowDown"), "full": (403, "QuotaExceeded")}
 # After these, another attempt may succeed.
-PASSING_FAULTS = ["500", "503", "cut upload", "changed upload", "lost answer", "cut answer", "too short", "too long", "slow"]
+TRANSIENT_FAULTS = ["500", "503", "cut upload", "changed upload", "lost response", "cut response", "too short", "too long", "slow"]
 
 
 class FailingServer(http.server.ThreadingHTTPServer):
     """Forwards requests to `server`. `choose(method, path)` returns the fault for a request, or None.
 
-    Besides REFUSALS and PASSING_FAULTS, there are "silent", which never responds, "late error", which is an error with the
+    Besides REJECTIONS and TRANSIENT_FAULTS, there are "silent", which never responds, "late error", which is an error with the
     status 200, and "overwrites", which returns 200 where the server reports that the object exists. A tuple of status, code and
     message is that rejection.
     """
@@ -211,13 +211,13 @@ class FailingHandler(http.server.BaseHTTPRequestHandler):
             if fault == "cut upload":
                 behind.send(body[: len(body) // 2])
                 raise ConnectionError
-            with contextlib.suppress(ConnectionError):  # a refusal may come before the body's end
+            with contextlib.suppress(ConnectionError):  # a rejection may come before the body's end
                 behind.send(bytes([body[0] ^ 1]) + body[1:] if fault == "changed upload" and body else body)
-            answer = behind.getresponse()
-            headers = [one for one in answer.getheaders() if one[0].lower() not in ("content-length", "connection")]
-            return answer.status, headers, answer.read()
+            reply = behind.getresponse()
+            headers = [one for one in reply.getheaders() if one[0].lower() not in ("content-length", "connection")]
+            return reply.status, headers, reply.read()
 
-    def answer(self):
+    def reply(self):
         length = int(self.headers.get("content-length", 0))
         body = self.rfile.read(length)
         if len(body) < length:
@@ -228,12 +228,12 @@ class FailingHandler(http.server.BaseHTTPRequestHandler):
         if fault == "silent":
             self.rfile.read()
             raise ConnectionError
-        if fault in REFUSALS or fault == "late error" or isinstance(fault, tuple):
-            status, code, message = fault if isinstance(fault, tuple) else (*REFUSALS.get(fault, (200, "InternalError")), "planned")
+        if fault in REJECTIONS or fault == "late error" or isinstance(fault, tuple):
+            status, code, message = fault if isinstance(fault, tuple) else (*REJECTIONS.get(fault, (200, "InternalError")), "planned")
             headers, body = [], f"<Error><Code>{code}</Code><Message>{message}</Message></Error>".encode()
         else:
             status, headers, body = self.pass_on(body, fault)
-        if fault == "lost answer":
+        if fault == "lost response":
             raise ConnectionError
         if fault == "overwrites" and status == 412:
             status, body = 200, b""
@@ -246,8 +246,8 @@ class FailingHandler(http.server.BaseHTTPRequestHandler):
             self.send_header(name, value)
         self.send_header("Content-Length", {"too short": len(body) // 2, "too long": len(body) + 7}.get(fault, len(body)))
         self.end_headers()
-        self.wfile.write(body[: len(body) // 2] if fault == "cut answer" else body)
-        if fault in ("cut answer", "too short", "too long"):
+        self.wfile.write(body[: len(body) // 2] if fault == "cut response" else body)
+        if fault in ("cut response", "too short", "too long"):
             self.close_connection = True
 
-    do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = answer
+    do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = reply

@@ -45,7 +45,7 @@ class Target(s3_servers.TargetTest):
         names = [f"{kind}-{i:04}" for kind in "ab" for i in range(1100)]
         for name in [*names, "a-0500 & <foreign>", "a-0600\x01", "a%2D9999"]:
             (self.objects / name).write_bytes(b"12")
-        left = self.front.plan(None, "too short", "cut answer", None, "503")
+        left = self.front.plan(None, "too short", "cut response", None, "503")
         self.assertEqual(self.call("list", "", "").split()[::2], names)
         self.assertEqual(left, [])
         self.assertEqual(self.call("list", "a-", "a-0009").split()[::2], names[10:1100])
@@ -55,7 +55,7 @@ class Target(s3_servers.TargetTest):
     def test_passing_faults_are_overcome(self):
         self.key_file = self.file(b"5a" * 32)
         content = b"readable " * 30_000
-        for number, fault in enumerate(s3_servers.PASSING_FAULTS):
+        for number, fault in enumerate(s3_servers.TRANSIENT_FAULTS):
             with self.subTest(fault):
                 name = f"file-{number}"
                 left = self.front.plan(fault, fault, part=name)
@@ -67,9 +67,9 @@ class Target(s3_servers.TargetTest):
                 self.front.plan(fault, fault)
                 self.assertEqual(self.call("list", name, ""), f"{name} {len(content)}\n")
 
-    def test_a_lost_refusal_is_no_success(self):
+    def test_a_lost_rejection_is_not_a_success(self):
         self.create("one", b"the same")
-        self.front.plan("lost answer", part="/one")
+        self.front.plan("lost response", part="/one")
         self.create("one", b"the same", fails="^exists")
 
     def test_a_silent_server_is_left(self):
@@ -90,7 +90,7 @@ class Target(s3_servers.TargetTest):
 
     def test_large_files_go_in_parts(self):
         content = random.randbytes(1 << 20) * 65 + b"end"
-        faults = {"partNumber=2": ["cut upload"], "large?uploadId": ["late error", "lost answer"]}
+        faults = {"partNumber=2": ["cut upload"], "large?uploadId": ["late error", "lost response"]}
         checksums = []
 
         def choose(method, path):

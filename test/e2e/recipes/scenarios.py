@@ -1,6 +1,6 @@
 """The scenarios for the recipes of docs/RECIPES.md, which are the same in each language.
 
-The recipes reach three nodes through a Spoiler, a proxy that drops the first answer to each change of a key. Each scenario also
+The recipes reach three nodes through a Spoiler, a proxy that drops the first response to each change of a key. Each scenario also
 kills the cluster's leader. A recipe does its "work" by printing a line and reading one, so the scenario decides when it is done.
 """
 
@@ -36,15 +36,15 @@ def encoded(text):
 
 
 def ask(cluster, path, **body):
-    """Returns the answer of any node."""
+    """Returns the response of any node."""
 
-    def answer():
+    def reply():
         for node in cluster.running():
             with contextlib.suppress(e2e.Unavailable):
                 if (response := node.request("POST", f"/v3/{path}", body)).status == 200:
                     return response.json()
 
-    return e2e.wait_until(answer, f"an answer to {path}")
+    return e2e.wait_until(reply, f"a response to {path}")
 
 
 def contents(cluster, prefix=""):

@@ -72,7 +72,7 @@ class Cases:
 
     def test_2_dev_run(self):
         start = f"./dev run --detach --api-port-start={API_PORT} --rpc-port-start={RPC_PORT}"
-        output = self.as_user(f"{start}; curl --silent http://127.0.0.1:{API_PORT + 2}/v1/data/greeting; ./dev stop")
+        output = self.as_user(f"{start}; curl --silent http://127.0.0.1:{API_PORT + 2}/v1/data/message; ./dev stop")
         self.assertIn('"v":"hello from node-1"', output)
         self.assertIn("stopped 3", output)
 

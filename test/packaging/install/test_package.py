@@ -24,7 +24,7 @@ import cluster as e2e  # noqa: E402
 # A stub for systemctl and scp: it passes the request to the test, and waits until the test has carried it out.
 STAND_IN = r"""#!/bin/sh
 printf '%s\0' "${0##*/}" "$PWD" "$@" >/run/asked
-read -r _ </run/answered
+read -r _ </run/replies
 """
 
 
@@ -45,7 +45,7 @@ class Machine:
         for program in ("systemctl", "scp"):
             (self.root / "usr/local/bin" / program).write_text(STAND_IN)
             (self.root / "usr/local/bin" / program).chmod(0o755)
-        self.asked, self.answered = (self.make_pipe(name) for name in ("asked", "answered"))
+        self.asked, self.replies = (self.make_pipe(name) for name in ("asked", "replies"))
 
     def make_pipe(self, name):
         """Both ends stay open, so that neither side blocks in open() or reads EOF."""
@@ -95,7 +95,7 @@ class Machine:
             for file in (self.root / directory.lstrip("/")).glob(source):
                 shutil.copy(file, place)
 
-    def answer(self, program, directory, *arguments):
+    def response(self, program, directory, *arguments):
         if program == "scp":
             self.copy(directory, *arguments[:-1], target=arguments[-1])
         else:
@@ -115,8 +115,8 @@ class Machine:
             self.test.addCleanup(shell.kill)
             while shell.poll() is None:
                 if select.select([self.asked], [], [], 0.05)[0]:
-                    self.answer(*os.read(self.asked, 65536).decode().split("\0")[:-1])
-                    os.write(self.answered, b"done\n")
+                    self.response(*os.read(self.asked, 65536).decode().split("\0")[:-1])
+                    os.write(self.replies, b"done\n")
             log.seek(0)
             said = log.read().decode()
         self.test.assertEqual(shell.returncode, 0, f"{self.name}:\n{said}")

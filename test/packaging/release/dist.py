@@ -34,7 +34,7 @@ def unpack(test, architecture=NATIVE):
 # What `./dev run` does before the README's tour.
 BEFORE_TOUR = """
 export CORACLE_CLUSTER_DIR=$PWD/cluster CORACLE_ENDPOINTS=127.0.0.1:7777,127.0.0.1:7778,127.0.0.1:7779
-{ coracle cluster init && coracle cluster up --detach && coracle put greeting hello; } >&2
+{ coracle cluster init && coracle cluster up --detach && coracle put message hello; } >&2
 """
 
 

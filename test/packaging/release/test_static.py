@@ -125,16 +125,16 @@ class StaticTest(e2e.TestCase):
         self.addCleanup(NameServer("none", []).socket.close)
         self.assertEqual(put(self.program, "only-in-dns.test"), 0)
 
-    def test_finds_the_authorities_of_the_system(self):
+    def test_finds_the_system_ca_bundle(self):
         """Covers both nodes and S3. The node stands in for the S3 server, so its response is invalid, but it proves that TLS
         succeeded."""
-        port, authority = self.start_with_tls()
+        port, ca = self.start_with_tls()
         s3 = s3_servers.environment(f"https://127.0.0.1:{port}")
 
         def is_trusted(path, **variables):
             root = self.directory()
             (root / path).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(authority, root / path)
+            shutil.copy(ca, root / path)
             shutil.copy(self.program, root)
             inside = {"env": {"PATH": os.environ["PATH"], **s3, **variables}, "capture_output": True, "text": True}
             put = subprocess.run(["chroot", root, "/coracle", "put", "a", "b", f"--endpoints=https://127.0.0.1:{port}"], **inside)
@@ -156,7 +156,7 @@ class StaticTest(e2e.TestCase):
         self.addCleanup(archiver.wait)
         self.addCleanup(archiver.kill)
         check = [self.program, "archive", "check", "s3://backups/prod"]
-        e2e.wait_until(lambda: subprocess.run(check, env=environment, capture_output=True).returncode == 0, "a full copy", interval=0.2)
+        e2e.wait_until(lambda: subprocess.run(check, env=environment, capture_output=True).returncode == 0, "a base backup", interval=0.2)
 
 
 if __name__ == "__main__":

@@ -4,7 +4,7 @@ import pathlib
 import re
 import subprocess
 
-# The folders whose headers a folder may include directly, besides its own. The table is the same as in src/meson.build, with the
+# The directories whose headers a directory may include directly, besides its own. The table is the same as in src/meson.build, with the
 # addition of `port`, which only has headers.
 MAY_INCLUDE = {
     "base": set(),
@@ -29,7 +29,7 @@ MAY_INCLUDE = {
     "sim": {"server", "client", "port", "base"},
 }
 
-# These are the log library's public headers for the folders above it. Its other headers are only for itself, for the commands
+# These are the log library's public headers for the directories above it. Its other headers are only for itself, for the commands
 # that read its files, and for the simulator's checkers.
 FACE = {
     "kv": {"replog/replog.h", "replog/log/entry.h"},
@@ -51,7 +51,7 @@ FACE = {
     },
 }
 
-# The files in these folders are deterministic: they make no system calls and read no clock. In replog, this applies to all files
+# The files in these directories are deterministic: they make no system calls and read no clock. In replog, this applies to all files
 # that don't use a port.
 PURE = ["store", "replog", "kv", "codec", "http", "api"]
 
@@ -61,7 +61,7 @@ PURE = ["store", "replog", "kv", "codec", "http", "api"]
 # and the operator that creates join tokens.
 SIM_CHECKER = re.compile(r"^sim_(check|changes|contents|sweep|keeper|middle_box|attacker|tokens)")
 
-# Headers from outside the repository. Pure folders may use the freestanding ones, string.h for mem* and str*, inttypes.h for its
+# Headers from outside the repository. Pure directories may use the freestanding ones, string.h for mem* and str*, inttypes.h for its
 # format macros, sys/param.h for MIN and MAX, and sys/queue.h, which only has macros for lists.
 PURE_SYSTEM_HEADERS = {
     "inttypes.h",
@@ -75,7 +75,7 @@ PURE_SYSTEM_HEADERS = {
     "sys/param.h",
     "sys/queue.h",
 }
-# Headers of third-party libraries, with the only folders that may include them.
+# Headers of third-party libraries, with the only directories that may include them.
 LIBRARY_HEADERS = {
     re.compile(r"^jansson\.h$"): {"codec"},
     re.compile(r"^nghttp2/"): {"http"},
@@ -98,7 +98,7 @@ GENERATED_HEADERS = {
     re.compile(r"^proto/binary\.h$"): {"api", "etcd_files", "client", "backup"},
     re.compile(r"^proto/(?!peer).*\.pb-c\.h$"): {"codec", "api", "client"},
 }
-# The libraries of the generated code, with the pure folders that may link them.
+# The libraries of the generated code, with the pure directories that may link them.
 GENERATED_LIBRARIES = {"peer_proto": {"replog"}, "proto": {"codec", "api"}}
 
 # The only files that may read or write protobuf's wire format by hand. All others use protobuf-c. A fuzz target compares each
@@ -127,7 +127,7 @@ def folder_of(path, root):
 
 
 def uses_a_port(root, path, seen=None):
-    """Returns True if the file includes a port's header, directly or through other files of its folder."""
+    """Returns True if the file includes a port's header, directly or through other files of its directory."""
     seen = set() if seen is None else seen
     if path in seen or not path.exists():
         return False
@@ -140,8 +140,8 @@ def uses_a_port(root, path, seen=None):
 
 
 def is_pure(root, path):
-    folder = folder_of(path, root)
-    return folder in PURE and not (folder == "replog" and uses_a_port(root, path))
+    directory = folder_of(path, root)
+    return directory in PURE and not (directory == "replog" and uses_a_port(root, path))
 
 
 def source_files(root):
@@ -154,12 +154,12 @@ def include_violations(root):
     root = pathlib.Path(root)
     violations = []
     for path in source_files(root):
-        folder = folder_of(path, root)
+        directory = folder_of(path, root)
         for number, line in enumerate(path.read_text().splitlines(), start=1):
             match = INCLUDE.match(line)
             if not match:
                 continue
-            why = include_violation(folder, path.name, match[1] == '"', match[2], is_pure(root, path))
+            why = include_violation(directory, path.name, match[1] == '"', match[2], is_pure(root, path))
             if match[2] == WIRE_FORMAT_HEADER and path.relative_to(root).as_posix() not in WIRE_FORMAT_USERS:
                 why = f"only the hot path may include {WIRE_FORMAT_HEADER}; use protobuf-c"
             if why:
@@ -167,27 +167,27 @@ def include_violations(root):
     return violations
 
 
-def include_violation(folder, file_name, quoted, header, pure):
-    if folder not in MAY_INCLUDE:
-        return f"the folder {folder} has no row in the table of layers"
+def include_violation(directory, file_name, quoted, header, pure):
+    if directory not in MAY_INCLUDE:
+        return f"the directory {directory} has no row in the table of layers"
     for table in (LIBRARY_HEADERS, GENERATED_HEADERS):
-        for pattern, folders in table.items():
+        for pattern, directories in table.items():
             if pattern.match(header):
-                return None if folder in folders else f"{folder} may not use {header}"
+                return None if directory in directories else f"{directory} may not use {header}"
     if not quoted:
         if pure and header not in PURE_SYSTEM_HEADERS:
             return f"a deterministic file may not include <{header}>"
         return None
     used, slash, _ = header.removeprefix("test/").partition("/")
     if not slash:
-        return f'"{header}" names no folder; the include roots are src/ and the repo\'s root'
-    if used == "replog" and folder in FACE and header not in FACE[folder]:
-        return f"{folder} may not include {header}, which is no part of replog's face"
-    if used == folder or used in MAY_INCLUDE[folder]:
+        return f'"{header}" names no directory; the include roots are src/ and the repo\'s root'
+    if used == "replog" and directory in FACE and header not in FACE[directory]:
+        return f"{directory} may not include {header}, which is no part of replog's face"
+    if used == directory or used in MAY_INCLUDE[directory]:
         return None
-    if folder == "sim" and SIM_CHECKER.match(file_name) and used in PURE:
+    if directory == "sim" and SIM_CHECKER.match(file_name) and used in PURE:
         return None
-    return f"{folder} may not include {used}"
+    return f"{directory} may not include {used}"
 
 
 # Symbols that pure objects may leave undefined.
@@ -271,21 +271,21 @@ def writable_objects(archive):
 
 
 def archives_of(build_dir):
-    """Returns the archive of each folder that has one."""
+    """Returns the archive of each directory that has one."""
     found = {}
     for path in sorted(pathlib.Path(build_dir).rglob("libcoracle_*.a")):
         found[path.stem.removeprefix("libcoracle_")] = path
     return found
 
 
-def may_link(folder):
-    """Returns the folders whose symbols a folder may use: those that it may include, and the code generated for it."""
-    generated = {library for library, users in GENERATED_LIBRARIES.items() if folder in users}
-    return {folder} | MAY_INCLUDE.get(folder, set()) | generated
+def may_link(directory):
+    """Returns the directories whose symbols a directory may use: those that it may include, and the code generated for it."""
+    generated = {library for library, users in GENERATED_LIBRARIES.items() if directory in users}
+    return {directory} | MAY_INCLUDE.get(directory, set()) | generated
 
 
 def impure_objects(root):
-    """Returns the objects of pure folders whose sources use ports."""
+    """Returns the objects of pure directories whose sources use ports."""
     sources = (path for path in source_files(root) if path.suffix == ".c" and folder_of(path, root) in PURE)
     return {"_".join(path.relative_to(root / "src").parts) + ".o" for path in sources if not is_pure(root, path)}
 
@@ -293,19 +293,19 @@ def impure_objects(root):
 def symbol_violations(archives, impure=frozenset()):
     """Returns every symbol that makes a pure object impure, as "member: why"."""
     violations = []
-    defined = {folder: defined_symbols(archive) for folder, archive in archives.items()}
-    for folder, archive in archives.items():
-        if folder not in PURE and folder not in GENERATED_LIBRARIES:
+    defined = {directory: defined_symbols(archive) for directory, archive in archives.items()}
+    for directory, archive in archives.items():
+        if directory not in PURE and directory not in GENERATED_LIBRARIES:
             continue
-        usable = set().union(*(defined.get(used, set()) for used in may_link(folder)))
+        usable = set().union(*(defined.get(used, set()) for used in may_link(directory)))
         for member, symbol in undefined_symbols(archive):
             if member in impure:
                 continue
             if symbol in usable or ALLOWED_SYMBOLS.match(symbol):
                 continue
-            if any(pattern.match(symbol) and folder in folders for pattern, folders in LIBRARY_SYMBOLS):
+            if any(pattern.match(symbol) and directory in directories for pattern, directories in LIBRARY_SYMBOLS):
                 continue
-            violations.append(f"{folder}: {member} uses {symbol}")
+            violations.append(f"{directory}: {member} uses {symbol}")
         for member, symbol in writable_objects(archive):
-            violations.append(f"{folder}: {member} has the variable {symbol}")
+            violations.append(f"{directory}: {member} has the variable {symbol}")
     return violations

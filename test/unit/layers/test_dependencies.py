@@ -23,8 +23,8 @@ def documented(own_code):
 
 class Dependencies(unittest.TestCase):
     def test_the_table_has_the_libraries_of_the_build(self):
-        folders = [folder for folder in ROOT.iterdir() if (folder / "meson.build").exists()]
-        files = [ROOT / "meson.build", *(path for folder in folders for path in folder.rglob("meson.build"))]
+        directories = [directory for directory in ROOT.iterdir() if (directory / "meson.build").exists()]
+        files = [ROOT / "meson.build", *(path for directory in directories for path in directory.rglob("meson.build"))]
         self.assertEqual(libraries_in("".join(path.read_text() for path in files)), documented(own_code=False))
 
     def test_the_own_code_exists(self):

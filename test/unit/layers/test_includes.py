@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks which folder includes which in the repository. Also tests the checker with planted violations."""
+"""Checks which directory includes which in the repository. Also tests the checker with planted violations."""
 
 import pathlib
 import tempfile
@@ -15,12 +15,12 @@ class Repo(unittest.TestCase):
         self.assertEqual(layers.include_violations(ROOT), [])
 
     def test_there_is_something_to_check(self):
-        folders = {layers.folder_of(path, ROOT) for path in layers.source_files(ROOT)}
-        self.assertLessEqual({"base", "replog", "store", "port"}, folders)
+        directories = {layers.folder_of(path, ROOT) for path in layers.source_files(ROOT)}
+        self.assertLessEqual({"base", "replog", "store", "port"}, directories)
 
     def test_every_source_folder_has_a_row(self):
-        folders = {path.name for path in (ROOT / "src").iterdir() if path.is_dir()}
-        self.assertLessEqual(folders, set(layers.MAY_INCLUDE))
+        directories = {path.name for path in (ROOT / "src").iterdir() if path.is_dir()}
+        self.assertLessEqual(directories, set(layers.MAY_INCLUDE))
 
 
 class Checker(unittest.TestCase):

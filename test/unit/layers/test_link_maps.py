@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that the simulator runs the code that ships: both link the same objects of the pure folders and of server.
+"""Checks that the simulator runs the code that ships: both link the same objects of the pure directories and of server.
 
 Compares the linker's maps of the server and of each program of the simulator, in the build in CORACLE_BUILD_DIR, which must not
 use LTO.
@@ -21,11 +21,11 @@ MEMBER = re.compile(r"libcoracle_(\w+)\.a(?:\.p/|\()([\w.-]+\.o)\)?")
 
 
 def linked_objects(text):
-    """Returns {(folder, object)} for all objects that a link map lists as linked."""
+    """Returns {(directory, object)} for all objects that a link map lists as linked."""
     return {match.groups() for match in MEMBER.finditer(text)}
 
 
-# Objects of shared folders that only commands use, and no node: `coracle debug` prints files, `coracle backup` reads damaged
+# Objects of shared directories that only commands use, and no node: `coracle debug` prints files, `coracle backup` reads corrupt
 # ones.
 COMMANDS_ONLY = {
     ("replog", "replog_log_log_salvage.c.o"),
@@ -34,7 +34,7 @@ COMMANDS_ONLY = {
 
 
 def shared_objects(text):
-    return {(folder, name) for folder, name in linked_objects(text) if folder in SHARED} - COMMANDS_ONLY
+    return {(directory, name) for directory, name in linked_objects(text) if directory in SHARED} - COMMANDS_ONLY
 
 
 def runs_replicas(path):
@@ -61,7 +61,7 @@ class LinkMaps(unittest.TestCase):
 
     def test_real_ports_are_not_in_the_simulator(self):
         for path in BUILD_DIR.glob("sim_*.map"):
-            linked = {folder for folder, _ in linked_objects(path.read_text())}
+            linked = {directory for directory, _ in linked_objects(path.read_text())}
             self.assertEqual(linked & {"os", "node", "cli"}, set(), path.name)
 
     def test_both_notations_are_understood(self):

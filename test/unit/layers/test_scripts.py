@@ -77,7 +77,7 @@ class Dependencies(unittest.TestCase):
         paths = [path for path in ROOT.glob("test/**/test_*.py") if re.search(r"e2e\.BINARY_NEXT\b", path.read_text())]
         self.assertTrue(paths)
         for path in paths:
-            self.assertIn("coracle-next", self.builds(f"{path.parent.name}/{path.stem.removeprefix('test_')}")["binary"], path)
+            self.assertIn("coracle-next", self.builds(f"{path.parent.relative_to(ROOT / 'test')}/{path.stem.removeprefix('test_')}")["binary"], path)
 
 
 if __name__ == "__main__":

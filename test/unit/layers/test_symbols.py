@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the undefined symbols of the pure folders' objects: none may have side effects, block, or read the time.
+"""Checks the undefined symbols of the pure directories' objects: none may have side effects, block, or read the time.
 
 Reads the static libraries of the build in CORACLE_BUILD_DIR, which must not use LTO.
 """
@@ -23,14 +23,14 @@ class Repo(unittest.TestCase):
 
     def test_every_pure_folder_with_sources_has_its_library(self):
         archives = layers.archives_of(BUILD_DIR)
-        expected = {folder for folder in layers.PURE if any((ROOT / "src" / folder).rglob("*.c"))}
+        expected = {directory for directory in layers.PURE if any((ROOT / "src" / directory).rglob("*.c"))}
         self.assertLessEqual(expected | {"base"}, set(archives))
-        for folder in expected:
-            self.assertTrue(layers.defined_symbols(archives[folder]), folder)
+        for directory in expected:
+            self.assertTrue(layers.defined_symbols(archives[directory]), directory)
 
 
 class Checker(unittest.TestCase):
-    """Compiles a line of C as if it were in a file of this folder, and runs the checker on it."""
+    """Compiles a line of C as if it were in a file of this directory, and runs the checker on it."""
 
     HEAD = (
         "#include <errno.h>\n#include <stdint.h>\n#include <stdio.h>\n#include <stdlib.h>\n"
@@ -39,7 +39,7 @@ class Checker(unittest.TestCase):
         "int json_loadb(char *); int protobuf_c_message_check(void *);\n"
     )
 
-    def violations(self, folder, code, *flags):
+    def violations(self, directory, code, *flags):
         with tempfile.TemporaryDirectory() as scratch:
             scratch = pathlib.Path(scratch)
             files = {
@@ -47,7 +47,7 @@ class Checker(unittest.TestCase):
                 "replog": "int raft_step(int a) { return a; }",
                 "store": "int store_apply(int a) { return a; }",
             }
-            files[folder] = files.get(folder, "") + "\n" + code
+            files[directory] = files.get(directory, "") + "\n" + code
             for name, text in files.items():
                 source, object_file = scratch / f"{name}.c", scratch / f"{name}_planted.o"
                 archive = scratch / f"libcoracle_{name}.a"
@@ -59,10 +59,10 @@ class Checker(unittest.TestCase):
                 subprocess.run(["ar", "crs", archive, object_file], check=True)
             return layers.symbol_violations(layers.archives_of(scratch))
 
-    def assert_caught(self, folder, code, symbol, *flags):
-        violations = self.violations(folder, code, *flags)
+    def assert_caught(self, directory, code, symbol, *flags):
+        violations = self.violations(directory, code, *flags)
         self.assertEqual(len(violations), 1, violations)
-        self.assertTrue(violations[0].startswith(f"{folder}: {folder}_planted.o "), violations)
+        self.assertTrue(violations[0].startswith(f"{directory}: {directory}_planted.o "), violations)
         self.assertTrue(violations[0].endswith(f" {symbol}"), violations)
 
     def test_what_a_pure_object_may_do(self):

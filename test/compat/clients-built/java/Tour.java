@@ -84,7 +84,7 @@ public class Tour {
             tour.part("errors", tour::errors);
             tour.part("leader-dies", tour::leaderDies);
             if (USER != null) {
-                tour.part("rights", tour::rights);
+                tour.part("permissions", tour::permissions);
             }
             code = 0;
         } catch (Throwable error) {
@@ -102,27 +102,27 @@ public class Tour {
         return ByteSequence.from(text.toString(), StandardCharsets.UTF_8);
     }
 
-    static <T> T get(CompletableFuture<T> answer) throws Exception {
-        return answer.get(PATIENCE_S, TimeUnit.SECONDS);
+    static <T> T get(CompletableFuture<T> reply) throws Exception {
+        return reply.get(PATIENCE_S, TimeUnit.SECONDS);
     }
 
     static void equal(String what, Object got, Object want) {
         System.out.println("  " + what + ": " + got);
         if (!Objects.equals(got, want)) {
-            throw new AssertionError(what + ": " + want + " was to be expected");
+            throw new AssertionError(what + ": " + want + " was expected");
         }
     }
 
-    static void refused(String what, String text, CompletableFuture<?> answer) throws Exception {
+    static void expect_error(String what, String text, CompletableFuture<?> reply) throws Exception {
         try {
-            get(answer);
-        } catch (ExecutionException refusal) {
-            System.out.println("  " + what + ": " + refusal.getCause());
-            if (refusal.getMessage().contains(text)) {
+            get(reply);
+        } catch (ExecutionException rejection) {
+            System.out.println("  " + what + ": " + rejection.getCause());
+            if (rejection.getMessage().contains(text)) {
                 return;
             }
         }
-        throw new AssertionError(what + ": '" + text + "' was to be expected");
+        throw new AssertionError(what + ": '" + text + "' was expected");
     }
 
     static String pairs(List<KeyValue> kvs) {
@@ -248,7 +248,7 @@ public class Tour {
     void elections() throws Exception {
         Election election = client.getElectionClient();
         ByteSequence name = bytes("election");
-        refused("nobody", "NoLeaderException", election.leader(name));
+        expect_error("nobody", "NoLeaderException", election.leader(name));
         var first = get(election.campaign(name, lease(), bytes("first"))).getLeader();
         BlockingQueue<String> observed = new LinkedBlockingQueue<>();
         election.observe(name, new Election.Listener() {
@@ -280,13 +280,13 @@ public class Tour {
         try (Client root = connect(ROOT)) {
             get(root.getKVClient().compact(now));
         }
-        refused("what was compacted", "required revision has been compacted", kv.get(bytes("errors"), GetOption.builder().withRevision(old).build()));
-        refused("the future", "required revision is a future revision", kv.get(bytes("errors"), GetOption.builder().withRevision(now + 1000).build()));
-        refused("an empty key", "key is not provided", kv.put(bytes(""), bytes("")));
-        refused("a lease that isn't there", "requested lease not found",
+        expect_error("what was compacted", "required revision has been compacted", kv.get(bytes("errors"), GetOption.builder().withRevision(old).build()));
+        expect_error("the future", "required revision is a future revision", kv.get(bytes("errors"), GetOption.builder().withRevision(now + 1000).build()));
+        expect_error("an empty key", "key is not provided", kv.put(bytes(""), bytes("")));
+        expect_error("a lease that isn't there", "requested lease not found",
             kv.put(bytes("errors"), bytes(""), PutOption.builder().withLeaseId(4711).build()));
         Op put = Op.put(bytes("errors"), bytes(""), PutOption.DEFAULT);
-        refused("a key twice", "duplicate key given in txn request", kv.txn().Then(put, put).commit());
+        expect_error("a key twice", "duplicate key given in txn request", kv.txn().Then(put, put).commit());
         equal("a watch of what was compacted", take(watch("errors", WatchOption.builder().withRevision(old)), 1), List.of("compacted at " + now));
         equal("members", get(client.getClusterClient().listMember()).getMembers().size(), 3);
     }
@@ -298,10 +298,10 @@ public class Tour {
         BlockingQueue<String> told = watch("dies/", prefix());
         List<String> wanted = IntStream.range(0, count).mapToObj(i -> String.format("PUT dies/%03d=%d", i, i)).toList();
         for (int i = 0; i < count; i++) {
-            for (boolean answered = false; !answered;) {
+            for (boolean done = false; !done;) {
                 try {
-                    get(create(String.format("dies/%03d", i), i)); // if the key exists, an earlier attempt without an answer created it
-                    answered = true;
+                    get(create(String.format("dies/%03d", i), i)); // if the key exists, an earlier attempt without an reply created it
+                    done = true;
                 } catch (ExecutionException error) {
                     System.out.println("  again after " + error.getCause());
                     Thread.sleep(100);
@@ -317,22 +317,22 @@ public class Tour {
         get(client.getLockClient().unlock(held));
     }
 
-    void rights() throws Exception {
+    void permissions() throws Exception {
         String denied = "permission denied";
-        refused("a hidden key", denied, kv.get(bytes("HIDDEN")));
-        refused("all keys", denied, kv.get(bytes("\0"), GetOption.builder().withRange(bytes("\0")).build()));
-        refused("changing it", denied, kv.put(bytes("HIDDEN"), bytes(2)));
-        refused("deleting it", denied, kv.delete(bytes("H"), DeleteOption.builder().isPrefix(true).build()));
-        refused("a branch that isn't taken", denied, kv.txn().Else(Op.get(bytes("HIDDEN"), GetOption.DEFAULT)).commit());
-        try (Client root = connect(ROOT); Client stranger = connect("visitor:guessed")) {
+        expect_error("a hidden key", denied, kv.get(bytes("HIDDEN")));
+        expect_error("all keys", denied, kv.get(bytes("\0"), GetOption.builder().withRange(bytes("\0")).build()));
+        expect_error("changing it", denied, kv.put(bytes("HIDDEN"), bytes(2)));
+        expect_error("deleting it", denied, kv.delete(bytes("H"), DeleteOption.builder().isPrefix(true).build()));
+        expect_error("a branch that isn't taken", denied, kv.txn().Else(Op.get(bytes("HIDDEN"), GetOption.DEFAULT)).commit());
+        try (Client root = connect(ROOT); Client intruder = connect("visitor:guessed")) {
             equal("what root sees", pairs(get(root.getKVClient().get(bytes("HIDDEN"))).getKvs()), "HIDDEN=1");
-            refused("a wrong password", "UNAUTHENTICATED", stranger.getKVClient().get(bytes("rights")));
+            expect_error("a wrong password", "UNAUTHENTICATED", intruder.getKVClient().get(bytes("permissions")));
         }
     }
 
     static void nemesis(String path) throws Exception {
         var request = HttpRequest.newBuilder(URI.create(System.getenv("CORACLE_ETCD_NEMESIS") + path)).POST(HttpRequest.BodyPublishers.noBody()).build();
-        var answer = HttpClient.newHttpClient().send(request, HttpResponse.BodyHandlers.ofString());
-        equal(path, answer.statusCode(), 200);
+        var reply = HttpClient.newHttpClient().send(request, HttpResponse.BodyHandlers.ofString());
+        equal(path, reply.statusCode(), 200);
     }
 }

@@ -17,10 +17,10 @@ fn equal<T: PartialEq + Debug>(what: &str, got: T, want: T) {
     assert_eq!(got, want, "{what}");
 }
 
-fn refused<T: Debug>(what: &str, text: &str, answer: Result<T>) {
-    let refusal = answer.expect_err(what).to_string();
-    println!("  {what}: {refusal}");
-    assert!(refusal.contains(text), "{what}: '{text}' was to be expected");
+fn rejected<T: Debug>(what: &str, text: &str, reply: Result<T>) {
+    let rejection = reply.expect_err(what).to_string();
+    println!("  {what}: {rejection}");
+    assert!(rejection.contains(text), "{what}: '{text}' was expected");
 }
 
 fn pairs(kvs: &[KeyValue]) -> String {
@@ -117,10 +117,10 @@ async fn leases(etcd: &mut Client) -> Done {
     }
     let left = etcd.lease_time_to_live(long, Some(LeaseTimeToLiveOptions::new().with_keys())).await?;
     equal("granted", (left.granted_ttl(), left.keys().to_vec()), (500, vec![b"lease/long".to_vec()]));
-    let (mut keeper, mut renewals) = etcd.lease_keep_alive(kept).await?;
+    let (mut renewer, mut renewals) = etcd.lease_keep_alive(kept).await?;
     let mut deletes = etcd.watch("lease/", Some(WatchOptions::new().with_prefix().with_start_revision(start + 1))).await?;
     let expired = loop {
-        keeper.keep_alive().await?;
+        renewer.keep_alive().await?;
         assert_eq!(renewals.message().await?.unwrap().ttl(), 3);
         if let Ok(events) = timeout(Duration::from_millis(500), take(&mut deletes, 1)).await {
             break events?;
@@ -156,7 +156,7 @@ async fn locks(etcd: &mut Client) -> Done {
 async fn elections(etcd: &mut Client) -> Done {
     let lease = etcd.lease_grant(60, None).await?.id();
     let second_lease = etcd.lease_grant(60, None).await?.id();
-    refused("nobody", "election: no leader", etcd.leader("election").await);
+    expect_error("nobody", "election: no leader", etcd.leader("election").await);
     let first = etcd.campaign("election", "first", lease).await?.take_leader().unwrap();
     let mut observer = etcd.observe("election").await?;
     equal("elected", pairs(&[observer.message().await?.unwrap().take_kv().unwrap()]).ends_with("=first"), true);
@@ -175,13 +175,13 @@ async fn errors(etcd: &mut Client) -> Done {
     let now = revision(etcd.put("errors", "2", None).await?.header());
     connect(user("ROOT")).await?.compact(now, None).await?;
     let at = |revision| Some(GetOptions::new().with_revision(revision));
-    refused("what was compacted", "mvcc: required revision has been compacted", etcd.get("errors", at(old)).await);
-    refused("the future", "mvcc: required revision is a future revision", etcd.get("errors", at(now + 1000)).await);
-    refused("an empty key", "key is not provided", etcd.put("", "", None).await);
+    expect_error("what was compacted", "mvcc: required revision has been compacted", etcd.get("errors", at(old)).await);
+    expect_error("the future", "mvcc: required revision is a future revision", etcd.get("errors", at(now + 1000)).await);
+    expect_error("an empty key", "key is not provided", etcd.put("", "", None).await);
     let lost = Some(PutOptions::new().with_lease(4711));
-    refused("a lease that isn't there", "requested lease not found", etcd.put("errors", "", lost).await);
+    expect_error("a lease that isn't there", "requested lease not found", etcd.put("errors", "", lost).await);
     let twice = Txn::new().and_then([TxnOp::put("errors", "1", None), TxnOp::put("errors", "2", None)]);
-    refused("a key twice", "duplicate key given in txn request", etcd.txn(twice).await);
+    expect_error("a key twice", "duplicate key given in txn request", etcd.txn(twice).await);
     let mut late = etcd.watch("errors", Some(WatchOptions::new().with_start_revision(old))).await?;
     let end = loop {
         let response = late.message().await?.unwrap();
@@ -195,11 +195,11 @@ async fn errors(etcd: &mut Client) -> Done {
 }
 
 /// Repeats a call, because the client still sends some requests to the dead member.
-macro_rules! answered {
+macro_rules! retry {
     ($call:expr) => {
         loop {
             match $call.await {
-                Ok(answer) => break answer,
+                Ok(reply) => break reply,
                 Err(error) => println!("  again after {error}"),
             }
             sleep(Duration::from_millis(100)).await;
@@ -219,17 +219,17 @@ async fn leader_dies(etcd: &mut Client) -> Done {
         let create = Txn::new()
             .when([Compare::create_revision(key.clone(), CompareOp::Equal, 0)])
             .and_then([TxnOp::put(key, "", None)]);
-        // If the key exists, an earlier attempt without an answer created it.
-        answered!(etcd.txn(create.clone()));
+        // If the key exists, an earlier attempt without a response created it.
+        retry!(etcd.txn(create.clone()));
         if i == COUNT / 2 {
             nemesis("/kill-leader").await?;
         }
     }
     let seen = watching.await?;
     equal("each seen once, in order", seen == (0..COUNT).map(|i| format!("dies/{i:03}")).collect::<Vec<_>>(), true);
-    equal("the lock is still held", answered!(etcd.get(lock.key(), None)).count(), 1);
+    equal("the lock is still held", retry!(etcd.get(lock.key(), None)).count(), 1);
     nemesis("/restart").await?;
-    answered!(etcd.unlock(lock.key()));
+    retry!(etcd.unlock(lock.key()));
     Ok(())
 }
 
@@ -262,23 +262,23 @@ async fn nemesis(path: &str) -> Done {
     let mut connection = tokio::net::TcpStream::connect(host).await?;
     let request = format!("POST {path} HTTP/1.1\r\nHost: {host}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
     connection.write_all(request.as_bytes()).await?;
-    let mut answer = String::new();
-    connection.read_to_string(&mut answer).await?;
-    assert!(answer.split(' ').nth(1) == Some("200"), "{answer}");
+    let mut reply = String::new();
+    connection.read_to_string(&mut reply).await?;
+    assert!(reply.split(' ').nth(1) == Some("200"), "{reply}");
     Ok(())
 }
 
-async fn rights(etcd: &mut Client) -> Done {
+async fn permissions(etcd: &mut Client) -> Done {
     let denied = "permission denied";
-    refused("a hidden key", denied, etcd.get("HIDDEN", None).await);
-    refused("all keys", denied, etcd.get("", Some(GetOptions::new().with_all_keys())).await);
-    refused("changing it", denied, etcd.put("HIDDEN", "2", None).await);
-    refused("deleting it", denied, etcd.delete("H", Some(DeleteOptions::new().with_prefix())).await);
+    expect_error("a hidden key", denied, etcd.get("HIDDEN", None).await);
+    expect_error("all keys", denied, etcd.get("", Some(GetOptions::new().with_all_keys())).await);
+    expect_error("changing it", denied, etcd.put("HIDDEN", "2", None).await);
+    expect_error("deleting it", denied, etcd.delete("H", Some(DeleteOptions::new().with_prefix())).await);
     let untaken = Txn::new().or_else([TxnOp::get("HIDDEN", None)]);
-    refused("a branch that isn't taken", denied, etcd.txn(untaken).await);
+    expect_error("a branch that isn't taken", denied, etcd.txn(untaken).await);
     let seen = connect(user("ROOT")).await?.get("HIDDEN", None).await?;
     equal("what root sees", pairs(seen.kvs()), "HIDDEN=1".into());
-    refused("a wrong password", "authentication failed", connect(Some("visitor:guessed".into())).await.map(|_| ()));
+    expect_error("a wrong password", "authentication failed", connect(Some("visitor:guessed".into())).await.map(|_| ()));
     Ok(())
 }
 
@@ -312,7 +312,7 @@ async fn main() -> Done {
     }
     tour!(keys transactions watches leases locks elections errors);
     if user("USER").is_some() {
-        tour!(rights);
+        tour!(permissions);
     }
     tour!(leader_dies); // runs last, because the client keeps trying the dead member for some time
     Ok(())

@@ -44,23 +44,23 @@ def ctl(*arguments, **named):
     return output
 
 
-def answer(*arguments):
+def response(*arguments):
     return json.loads(ctl(*arguments, "--write-out=json"))
 
 
 def revision():
-    return answer("get", "x")["header"]["revision"]
+    return response("get", "x")["header"]["revision"]
 
 
 def equal(what, got, want):
     print(f"  {what}: {got!r}")
-    assert got == want, f"{what}: {got!r}, but {want!r} was to be expected"
+    assert got == want, f"{what}: {got!r}, but {want!r} was expected"
 
 
-def refused(what, text, *arguments, **named):
+def expect_error(what, text, *arguments, **named):
     code, _, complaints = ask(*arguments, **named)
     print(f"  {what}: {complaints.strip().splitlines()[-1]}")
-    assert code != 0 and text in complaints, f"{what}: {code}, {complaints!r}, but {text!r} was to be expected"
+    assert code != 0 and text in complaints, f"{what}: {code}, {complaints!r}, but {text!r} was expected"
 
 
 class Running:
@@ -80,7 +80,7 @@ class Running:
 
 
 def keys():
-    first = answer("put", "keys/a", 1)["header"]["revision"]
+    first = response("put", "keys/a", 1)["header"]["revision"]
     for key, value in (("keys/b", 2), ("keys/c", 3)):
         ctl("put", key, value)
     equal("replaced", ctl("put", "keys/a", "one", "--prev-kv"), "OK\nkeys/a\n1")
@@ -106,7 +106,7 @@ def transactions():
 
 
 def watches():
-    start = answer("put", "watch/a", 0)["header"]["revision"]
+    start = response("put", "watch/a", 0)["header"]["revision"]
     live = Running("watch", "--prefix", "watch/", "--prev-kv", f"--rev={start + 1}")
     ctl("put", "watch/a", 1)
     ctl("put", "watch/b", 1)
@@ -174,27 +174,27 @@ def elections():
 
 
 def errors():
-    old = answer("put", "errors", 1)["header"]["revision"]
-    now = answer("put", "errors", 2)["header"]["revision"]
+    old = response("put", "errors", 1)["header"]["revision"]
+    now = response("put", "errors", 2)["header"]["revision"]
     equal("compacted", ctl("compact", now), f"compacted revision {now}")
-    refused("what was compacted", "mvcc: required revision has been compacted", "get", "errors", f"--rev={old}")
-    refused("the future", "mvcc: required revision is a future revision", "get", "errors", f"--rev={now + 1000}")
-    refused("an empty key", "key is not provided", "put", "", "")
-    refused("a lease that isn't there", "requested lease not found", "put", "errors", "", "--lease=4711")
-    refused("a key twice", "duplicate key given in txn request", "txn", typed='version("errors") > "0"\n\nput errors 1\nput errors 2\n\n\n')
-    refused("a TTL too large", "too large lease TTL", "lease", "grant", "9000000001")
-    refused("a watch of what was compacted", "required revision has been compacted", "watch", "errors", f"--rev={old}")
+    expect_error("what was compacted", "mvcc: required revision has been compacted", "get", "errors", f"--rev={old}")
+    expect_error("the future", "mvcc: required revision is a future revision", "get", "errors", f"--rev={now + 1000}")
+    expect_error("an empty key", "key is not provided", "put", "", "")
+    expect_error("a lease that isn't there", "requested lease not found", "put", "errors", "", "--lease=4711")
+    expect_error("a key twice", "duplicate key given in txn request", "txn", typed='version("errors") > "0"\n\nput errors 1\nput errors 2\n\n\n')
+    expect_error("a TTL too large", "too large lease TTL", "lease", "grant", "9000000001")
+    expect_error("a watch of what was compacted", "required revision has been compacted", "watch", "errors", f"--rev={old}")
 
     # Commands of administrators.
-    equal("members", len(answer("member", "list")["members"]), 3)
-    states = answer("endpoint", "status")
+    equal("members", len(response("member", "list")["members"]), 3)
+    states = response("endpoint", "status")
     equal("one leader", len({state["Status"]["leader"] for state in states}), 1)
-    equal("healthy", [state["health"] for state in answer("endpoint", "health")], [True] * 3)
-    hashes = {state["HashKV"]["hash"] for state in answer("endpoint", "hashkv", f"--rev={revision()}")}
+    equal("healthy", [state["health"] for state in response("endpoint", "health")], [True] * 3)
+    hashes = {state["HashKV"]["hash"] for state in response("endpoint", "hashkv", f"--rev={revision()}")}
     equal("different hashes", len(hashes), 1)
     equal("alarms", ctl("alarm", "list"), "")
-    with tempfile.TemporaryDirectory() as folder:
-        snapshot = pathlib.Path(folder, "snapshot")
+    with tempfile.TemporaryDirectory() as directory:
+        snapshot = pathlib.Path(directory, "snapshot")
         ctl("snapshot", "save", snapshot, endpoints=ENDPOINTS.split(",")[0])
         equal("a snapshot", snapshot.stat().st_size > 0, True)
 
@@ -207,7 +207,7 @@ def leader_dies():
     held.take(1)
     watch = Running("watch", "--prefix", "dies/key", f"--rev={revision()}")
     for i in range(count):
-        # If the key exists, an earlier attempt without an answer created it.
+        # If the key exists, an earlier attempt without a response created it.
         while ask("txn", typed=f'create("dies/key{i}") = "0"\n\nput dies/key{i} {i}\n\n\n')[0] != 0:
             print("  again")
         if i == count // 2:
@@ -220,16 +220,16 @@ def leader_dies():
     watch.stop()
 
 
-def rights():
+def permissions():
     """A user may see only some keys, and root changes which ones."""
     denied = "permission denied"
-    refused("a hidden key", denied, "get", "HIDDEN")
-    refused("all keys", denied, "get", "--prefix", "")
-    refused("changing it", denied, "put", "HIDDEN", 2)
-    refused("a branch that isn't taken", denied, "txn", typed="\n\nget HIDDEN\n\n")
-    refused("watching it", "", "watch", "HIDDEN")
-    refused("listing users", denied, "user", "list", user=USER)
-    refused("a wrong password", "authentication failed", "get", "rights", user="visitor:guessed")
+    expect_error("a hidden key", denied, "get", "HIDDEN")
+    expect_error("all keys", denied, "get", "--prefix", "")
+    expect_error("changing it", denied, "put", "HIDDEN", 2)
+    expect_error("a branch that isn't taken", denied, "txn", typed="\n\nget HIDDEN\n\n")
+    expect_error("watching it", "", "watch", "HIDDEN")
+    expect_error("listing users", denied, "user", "list", user=USER)
+    expect_error("a wrong password", "authentication failed", "get", "permissions", user="visitor:guessed")
     equal("what root sees", ctl("get", "HIDDEN", "--print-value-only", user=ROOT), "1")
     equal("users", ctl("user", "list").split(), ["root", "visitor"])
 
@@ -238,12 +238,12 @@ def rights():
     ctl("user", "add", "guest:secret")
     ctl("user", "grant-role", "guest", "guests")
     equal("given a right", ctl("get", "HIDDEN", "--print-value-only", user="guest:secret"), "1")
-    refused("but not to change it", denied, "put", "HIDDEN", 2, user="guest:secret")
+    expect_error("but not to change it", denied, "put", "HIDDEN", 2, user="guest:secret")
     updated = ctl("user", "passwd", "guest", "--interactive=false", typed="changed\n")
     equal("a new password", updated, "Password updated")
-    refused("the old one", "authentication failed", "get", "HIDDEN", user="guest:secret")
+    expect_error("the old one", "authentication failed", "get", "HIDDEN", user="guest:secret")
     ctl("role", "revoke-permission", "guests", "HID", "HIE")
-    refused("a right that was taken", denied, "get", "HIDDEN", user="guest:changed")
+    expect_error("a revoked permission", denied, "get", "HIDDEN", user="guest:changed")
     equal("the last of a user", ctl("user", "delete", "guest"), "User guest deleted")
 
 
@@ -255,7 +255,7 @@ def nemesis(path):
 print(ctl("version"))
 signal.signal(signal.SIGALRM, lambda *_: sys.exit("it hangs"))
 parts = (keys, transactions, watches, leases, locks, elections, errors, leader_dies)
-for part in (*parts, rights) if USER else parts:
+for part in (*parts, permissions) if USER else parts:
     signal.alarm(3 * PATIENCE_S)
     part()
     print("ok", part.__name__.replace("_", "-"), flush=True)

@@ -25,16 +25,16 @@ function connect(user) {
 
 function equal(what, got, want) {
   console.log(`  ${what}: ${JSON.stringify(got)}`);
-  if (!isDeepStrictEqual(got, want)) throw new Error(`${what}: ${JSON.stringify(want)} was to be expected`);
+  if (!isDeepStrictEqual(got, want)) throw new Error(`${what}: ${JSON.stringify(want)} was expected`);
 }
 
-async function refused(what, call, kind, text) {
-  const refusal = await call().then(
+async function expect_error(what, call, kind, text) {
+  const rejection = await call().then(
     () => null,
     (error) => error,
   );
-  console.log(`  ${what}: ${refusal}`);
-  if (!(refusal instanceof kind) || !refusal.message.includes(text)) throw new Error(`${what}: ${kind.name}, '${text}' was to be expected`);
+  console.log(`  ${what}: ${rejection}`);
+  if (!(rejection instanceof kind) || !rejection.message.includes(text)) throw new Error(`${what}: ${kind.name}, '${text}' was expected`);
 }
 
 // Collects the events of a watcher as text. `take(n)` waits for the next n of them.
@@ -120,13 +120,13 @@ async function leases() {
   equal('renewed on request', (await kept.keepaliveOnce()).TTL, '3');
   await kept.revoke();
   equal('revoked', await take(1), ['delete lease/kept=']);
-  await refused('renewing one that is gone', () => short.keepaliveOnce(), EtcdLeaseInvalidError, '');
+  await expect_error('renewing one that is gone', () => short.keepaliveOnce(), EtcdLeaseInvalidError, '');
   await deletes.cancel();
 }
 
 async function locks() {
   const held = await etcd.lock('locks/held').ttl(PATIENCE_S).acquire();
-  await refused('taken twice', () => etcd.lock('locks/held').acquire(), EtcdLockFailedError, '');
+  await expect_error('taken twice', () => etcd.lock('locks/held').acquire(), EtcdLockFailedError, '');
   await held.release();
   equal('taken after that', await etcd.lock('locks/held').do(() => 'done'), 'done');
 }
@@ -157,12 +157,12 @@ async function errors() {
   const root = connect(ROOT);
   await root.kv.compact({ revision: now });
   root.close();
-  await refused('what was compacted', () => etcd.get('errors').revision(old).exec(), Error, 'required revision has been compacted');
-  await refused('the future', () => etcd.get('errors').revision(Number(now) + 1000).exec(), Error, 'required revision is a future revision');
-  await refused('an empty key', () => etcd.put('').value('').exec(), Error, 'key is not provided');
-  await refused("a lease that isn't there", () => etcd.put('errors').lease(4711).value('').exec(), EtcdLeaseInvalidError, '');
+  await expect_error('what was compacted', () => etcd.get('errors').revision(old).exec(), Error, 'required revision has been compacted');
+  await expect_error('the future', () => etcd.get('errors').revision(Number(now) + 1000).exec(), Error, 'required revision is a future revision');
+  await expect_error('an empty key', () => etcd.put('').value('').exec(), Error, 'key is not provided');
+  await expect_error("a lease that isn't there", () => etcd.put('errors').lease(4711).value('').exec(), EtcdLeaseInvalidError, '');
   const twice = () => etcd.if('errors', 'Version', '>', 0).then(etcd.put('errors').value(1), etcd.put('errors').value(2)).commit();
-  await refused('a key twice', twice, Error, 'duplicate key given in txn request');
+  await expect_error('a key twice', twice, Error, 'duplicate key given in txn request');
   equal('members', (await etcd.cluster.memberList({})).members.length, 3);
 }
 
@@ -176,7 +176,7 @@ async function leaderDies() {
   for (let i = 0; i < count; i++) {
     for (;;) {
       try {
-        await etcd.if(name(i), 'Create', '==', 0).then(etcd.put(name(i)).value('')).commit(); // an earlier attempt without an answer may have created it
+        await etcd.if(name(i), 'Create', '==', 0).then(etcd.put(name(i)).value('')).commit(); // an earlier attempt without a response may have created it
         break;
       } catch (error) {
         console.log(`  again after ${error}`);
@@ -194,29 +194,29 @@ async function leaderDies() {
   equal('and ends when it is told to', await etcd.get('dies-lease').exists(), false);
 }
 
-async function rights() {
+async function permissions() {
   const denied = 'permission denied';
-  await refused('a hidden key', () => etcd.get('HIDDEN').exec(), Error, denied);
-  await refused('all keys', () => etcd.getAll().all().exec(), Error, denied);
-  await refused('changing it', () => etcd.put('HIDDEN').value('2').exec(), Error, denied);
-  const isNew = etcd.if('rights', 'Version', '==', 0);
-  const untaken = () => isNew.then(etcd.get('rights')).else(etcd.get('HIDDEN')).commit();
-  await refused("a branch that isn't taken", untaken, Error, denied);
-  const [root, stranger] = [connect(ROOT), connect('visitor:guessed')];
+  await expect_error('a hidden key', () => etcd.get('HIDDEN').exec(), Error, denied);
+  await expect_error('all keys', () => etcd.getAll().all().exec(), Error, denied);
+  await expect_error('changing it', () => etcd.put('HIDDEN').value('2').exec(), Error, denied);
+  const isNew = etcd.if('permissions', 'Version', '==', 0);
+  const untaken = () => isNew.then(etcd.get('permissions')).else(etcd.get('HIDDEN')).commit();
+  await expect_error("a branch that isn't taken", untaken, Error, denied);
+  const [root, intruder] = [connect(ROOT), connect('visitor:guessed')];
   equal('what root sees', await root.get('HIDDEN').string(), '1');
-  await refused('a wrong password', () => stranger.get('rights').exec(), Error, 'authentication failed');
+  await expect_error('a wrong password', () => intruder.get('permissions').exec(), Error, 'authentication failed');
   root.close();
-  stranger.close();
+  intruder.close();
 }
 
 async function nemesis(path) {
-  const answer = await fetch(process.env.CORACLE_ETCD_NEMESIS + path, { method: 'POST' });
-  if (!answer.ok) throw new Error(await answer.text());
+  const reply = await fetch(process.env.CORACLE_ETCD_NEMESIS + path, { method: 'POST' });
+  if (!reply.ok) throw new Error(await reply.text());
 }
 
 async function main() {
   const parts = { keys, transactions, watches, leases, locks, elections, errors, 'leader-dies': leaderDies };
-  if (USER) parts.rights = rights;
+  if (USER) parts.permissions = permissions;
   for (const [name, part] of Object.entries(parts)) {
     const late = setTimeout(() => {
       console.log(`${name} hangs`);

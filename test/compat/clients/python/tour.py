@@ -31,16 +31,16 @@ def client(user=USER):
 
 def equal(what, got, want):
     print(f"  {what}: {got}")
-    assert got == want, f"{what}: {got!r}, but {want!r} was to be expected"
+    assert got == want, f"{what}: {got!r}, but {want!r} was expected"
 
 
-async def refused(what, error, call):
+async def expect_error(what, error, call):
     try:
         await call
-    except error as refusal:
-        print(f"  {what}: {type(refusal).__name__}: {refusal}")
-        return refusal
-    raise AssertionError(f"{what}: it wasn't refused")
+    except error as rejection:
+        print(f"  {what}: {type(rejection).__name__}: {rejection}")
+        return rejection
+    raise AssertionError(f"{what}: it wasn't rejected")
 
 
 def pairs(kvs):
@@ -81,10 +81,10 @@ async def keys(etcd):
 async def transactions(etcd):
     is_new = etcd.transactions.create(b"txn/a") == 0
     put, get = etcd.transactions.put(b"txn/a", b"1"), etcd.transactions.get(b"txn/a")
-    succeeded, answers = await etcd.transaction(compare=[is_new], success=[put, get], failure=[get])
-    equal("created", (succeeded, answers[1][0][0]), (True, b"1"))
-    succeeded, answers = await etcd.transaction(compare=[is_new], success=[put], failure=[get])
-    equal("not created again", (succeeded, answers[0][0][0]), (False, b"1"))
+    succeeded, responses = await etcd.transaction(compare=[is_new], success=[put, get], failure=[get])
+    equal("created", (succeeded, responses[1][0][0]), (True, b"1"))
+    succeeded, responses = await etcd.transaction(compare=[is_new], success=[put], failure=[get])
+    equal("not created again", (succeeded, responses[0][0][0]), (False, b"1"))
     equal("swapped", await etcd.replace(b"txn/a", b"1", b"2"), True)
     equal("not swapped again", await etcd.replace(b"txn/a", b"1", b"3"), False)
     equal("in the end", (await etcd.get(b"txn/a")).value, b"2")
@@ -151,20 +151,20 @@ async def errors(etcd):
     new = (await etcd.put(b"errors", b"2")).header.revision
     async with client(ROOT) as root:
         await root.compact(new)
-        refusal = await refused("compacted twice", aetcd.ClientError, root.compact(new))
-    equal("in etcd's words", str(refusal), "etcdserver: mvcc: required revision has been compacted")
-    refusal = await refused("a watch of what was compacted", aetcd.RevisionCompactedError, take(await etcd.watch(b"errors", start_revision=old), 1))
-    equal("compacted up to", refusal.compacted_revision, new)
-    await refused("an empty key", aetcd.InvalidArgumentError, etcd.put(b"", b""))
-    await refused("a lease that isn't there", aetcd.ClientError, etcd.put(b"errors", b"", lease=4711))
-    await refused("a lease's id twice", aetcd.DuplicateLeaseError, etcd.lease(500, lease_id=(await etcd.lease(500)).id))
-    await refused("a key twice", aetcd.InvalidArgumentError, etcd.transaction([], [etcd.transactions.put(b"errors", b"")] * 2, []))
+        rejection = await expect_error("compacted twice", aetcd.ClientError, root.compact(new))
+    equal("in etcd's words", str(rejection), "etcdserver: mvcc: required revision has been compacted")
+    rejection = await expect_error("a watch of what was compacted", aetcd.RevisionCompactedError, take(await etcd.watch(b"errors", start_revision=old), 1))
+    equal("compacted up to", rejection.compacted_revision, new)
+    await expect_error("an empty key", aetcd.InvalidArgumentError, etcd.put(b"", b""))
+    await expect_error("a lease that isn't there", aetcd.ClientError, etcd.put(b"errors", b"", lease=4711))
+    await expect_error("a lease's id twice", aetcd.DuplicateLeaseError, etcd.lease(500, lease_id=(await etcd.lease(500)).id))
+    await expect_error("a key twice", aetcd.InvalidArgumentError, etcd.transaction([], [etcd.transactions.put(b"errors", b"")] * 2, []))
     members = [member async for member in etcd.members()]
     equal("members", len(members), 3)
     equal("the leader is one of them", (await etcd.status()).leader.id in [member.id for member in members], True)
 
 
-async def until_answered(call):
+async def retry(call):
     """Retries a call that failed because a member died."""
     while True:
         try:
@@ -185,14 +185,14 @@ async def leader_dies(etcd):
         for i in range(count):
             key = b"dies/%03d" % i
             create = [etcd.transactions.create(key) == 0], [etcd.transactions.put(key, b"")], []
-            await until_answered(lambda: etcd.transaction(*create))  # if the key exists, an earlier attempt without an answer created it
+            await retry(lambda: etcd.transaction(*create))  # if the key exists, an earlier attempt without a response created it
             if i == count // 2:
                 nemesis("/kill-leader")
 
     async def follow():
         seen, revision = [], start
         while len(seen) < count:
-            watch = await until_answered(lambda: etcd.watch(b"dies/0", range_end=b"dies/9", start_revision=revision))
+            watch = await retry(lambda: etcd.watch(b"dies/0", range_end=b"dies/9", start_revision=revision))
             try:
                 async for event in watch:
                     seen.append(int(event.kv.key[5:]))
@@ -210,11 +210,11 @@ async def leader_dies(etcd):
     equal("released", await held.release(), True)
 
 
-async def rights(etcd):
+async def permissions(etcd):
     denied = "etcdserver: permission denied"
 
     async def is_denied(what, call):
-        equal(what, str(await refused(what, aetcd.ClientError, call)), denied)
+        equal(what, str(await expect_error(what, aetcd.ClientError, call)), denied)
 
     await is_denied("a hidden key", etcd.get(b"HIDDEN"))
     await is_denied("all keys", etcd.get_all())
@@ -223,18 +223,18 @@ async def rights(etcd):
     await is_denied("a branch that isn't taken", etcd.transaction([], [], [etcd.transactions.get(b"HIDDEN")]))
     async with client(ROOT) as root:
         equal("what root sees", (await root.get(b"HIDDEN")).value, b"1")
-    await refused("a wrong password", aetcd.ClientError, client("visitor:guessed").connect())
+    await expect_error("a wrong password", aetcd.ClientError, client("visitor:guessed").connect())
 
 
 def nemesis(path):
-    with urllib.request.urlopen(urllib.request.Request(os.environ["CORACLE_ETCD_NEMESIS"] + path, method="POST")) as answer:
-        assert answer.status == 200
+    with urllib.request.urlopen(urllib.request.Request(os.environ["CORACLE_ETCD_NEMESIS"] + path, method="POST")) as response:
+        assert response.status == 200
 
 
 async def main():
     async with client() as etcd:
         parts = (keys, transactions, watches, leases, locks, errors, leader_dies)
-        for part in (*parts, rights) if USER else parts:
+        for part in (*parts, permissions) if USER else parts:
             await asyncio.wait_for(part(etcd), 2 * PATIENCE_S)
             print("ok", part.__name__.replace("_", "-"), flush=True)
 

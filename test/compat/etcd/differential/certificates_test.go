@@ -47,12 +47,12 @@ func TestCertificates(t *testing.T) {
 	} else {
 		endpoints[1] = reference.Start(t, 1, secure).Endpoints()
 	}
-	authority, err := os.ReadFile(file("ca.crt"))
+	ca, err := os.ReadFile(file("ca.crt"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	pool := x509.NewCertPool()
-	pool.AppendCertsFromPEM(authority)
+	pool.AppendCertsFromPEM(ca)
 
 	// There is one pair of connections for each certificate. All have the same tokens.
 	var pairs [][2]*target
@@ -82,11 +82,11 @@ func TestCertificates(t *testing.T) {
 	s.ask(userGrantRole, &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"})
 	s.ask(authEnable, &pb.AuthEnableRequest{})
 	s.logIn()
-	s.awaitRights()
+	s.awaitAuth()
 	s.logInWith("server", rootPassword, "server")
 	for i, pair := range pairs {
-		// If a certificate has a common name, a real etcd refuses everything through the gateway. Coracle ignores
-		// the name there (row 'certificates and the gateway'). So its answer must be the one for a client without a
+		// If a certificate has a common name, a real etcd rejects everything through the gateway. Coracle ignores
+		// the name there (row 'certificates and the gateway'). So its response must be the one for a client without a
 		// name.
 		throughGateway := pairs[len(pairs)-1]
 		if told != "" {
@@ -109,7 +109,7 @@ func TestCertificates(t *testing.T) {
 				s.reference, s.candidate = pair[0], pair[1]
 				c := &call{method: one.method, request: one.request, as: as}
 				if told != "" && as == nobody && i > 0 {
-					s.refuses(c)
+					s.checkDenied(c)
 				} else {
 					s.one(c)
 				}
@@ -121,9 +121,9 @@ func TestCertificates(t *testing.T) {
 	t.Logf("reached:\n%s", s.reached)
 }
 
-// refuses checks a client whose certificate doesn't name a user: Coracle must refuse everything. A real etcd allows
+// checkDenied checks a client whose certificate doesn't name a user: Coracle must reject everything. A real etcd allows
 // it to see alarms and leases (row 'certificates that name no user').
-func (s *sequence) refuses(c *call) {
+func (s *sequence) checkDenied(c *call) {
 	a := s.candidate.do(c)
 	if a.code != codes.PermissionDenied && a.text != "etcdserver: user name is empty" {
 		s.differ("a certificate that names no user", fmt.Sprintf("  %s\n  %s: %s", c, s.candidate.name, a))

@@ -33,8 +33,8 @@ func (reached coverage) String() string {
 
 func shortName(c *call) string { return c.method.name[strings.LastIndex(c.method.name, "/")+1:] }
 
-// observe counts the cases that a call and its answer belong to.
-func (reached coverage) observe(c *call, a answer, revisionBefore int64) {
+// observe counts the cases that a call and its response belong to.
+func (reached coverage) observe(c *call, a outcome, revisionBefore int64) {
 	name := shortName(c)
 	if c.gateway {
 		reached.add(fmt.Sprintf("gateway: HTTP %d", a.httpStatus))
@@ -112,7 +112,7 @@ func (reached coverage) observeRange(request *pb.RangeRequest, message proto.Mes
 	reached.addIf(len(request.RangeEnd) == 1 && request.RangeEnd[0] == 0 && response.Count > 1, "Range: every key from one on")
 	reached.addIf(response.Count > stableSortMost, "Range: more keys than etcd sorts stably")
 	for _, kv := range response.Kvs {
-		reached.addIf(kv.Version == 1 && kv.CreateRevision > 2, "Range: a key that was made anew")
+		reached.addIf(kv.Version == 1 && kv.CreateRevision > 2, "Range: a key that was recreated")
 		reached.addIf(kv.Lease != 0, "Range: a key with a lease")
 	}
 	if len(response.Kvs) > 1 {

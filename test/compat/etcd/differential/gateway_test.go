@@ -142,7 +142,7 @@ var texts = []text{
 	{"POST", "/health", ``},
 }
 
-// reply contains the parts of a gateway's answer that must be equal.
+// reply contains the parts of a gateway's response that must be equal.
 type reply struct {
 	status      int
 	contentType string
@@ -251,7 +251,7 @@ func (s *sequence) gatewayTexts(t *testing.T) {
 
 // lines opens a stream of the gateway. next returns its next line, without the values that may differ between equal servers.
 func (s *sequence) lines(target *target, path, body string) (next func() any, end func()) {
-	ctx, cancel := context.WithTimeout(context.Background(), answerLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), responseTimeout)
 	request, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+target.endpoints[0]+path, strings.NewReader(body))
 	response, err := target.http.Do(request)
 	if err != nil {

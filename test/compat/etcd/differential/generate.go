@@ -25,12 +25,12 @@ const (
 	alarmSteps  = 12
 )
 
-// There are few keys, so that requests conflict. Some are neighbours or prefixes of each other, or have bytes from both ends of
+// There are few keys, so that requests conflict. Some are neighbors or prefixes of each other, or have bytes from both ends of
 // the range.
 var keys = strings.Split("a|a\x00|a/|a/1|a/2|ab|b|c|d|e|f|g|\x00|\x00\x00|\xff|\xff\xff|zebra|\xc3\xa9", "|")
 var values = []string{"", "", "0", "1", "2", "10", "\x00", "\xff", "a rather long value, much longer than the others"}
 
-// generator creates random calls. All that it knows about the store comes from the reference server's answers, so the sequence
+// generator creates random calls. All that it knows about the store comes from the reference server's responses, so the sequence
 // depends only on the seed.
 type generator struct {
 	rng       *rand.Rand
@@ -53,7 +53,7 @@ type generator struct {
 	leaders []*v3electionpb.LeaderKey
 	locks   [][]byte
 	// users is nil as long as there are no users.
-	users *authority
+	users *authGenerator
 }
 
 func newGenerator(seed uint64) *generator {
@@ -555,13 +555,13 @@ func (g *generator) alarmChange(action pb.AlarmRequest_AlarmAction, kind pb.Alar
 }
 
 // unusedURL is a URL that no member ever has, and on which nothing listens.
-const strangerURL = "http://127.0.0.1:3"
+const unusedURL = "http://127.0.0.1:3"
 
 var malformedURLs = []string{"", "127.0.0.1:3", "http://127.0.0.1", "http://127.0.0.1:3/path", "http://127.0.0.1:3/", "ftp://127.0.0.1:3",
 	"http://127.0.0.1:port", "http://"}
 
 // learnerComesAndGoes adds a learner that never starts, and removes it. In between, the learner is changed, and some changes are
-// refused. A voting member can't be added, because the reference has one member and would lose its quorum. Each learner has its
+// rejected. A voting member can't be added, because the reference has one member and would lose its quorum. Each learner has its
 // own URLs (row 'ids of new members').
 func (g *generator) learnerComesAndGoes() []*call {
 	g.learners++
@@ -586,12 +586,12 @@ func (g *generator) memberCall(m *method, request proto.Message) *call {
 func (g *generator) besideLearner(urls []string) *call {
 	switch g.rng.IntN(8) {
 	case 0:
-		malformed := pick(g, nil, []string{pick(g, malformedURLs...)}, []string{strangerURL, pick(g, malformedURLs...)})
+		malformed := pick(g, nil, []string{pick(g, malformedURLs...)}, []string{unusedURL, pick(g, malformedURLs...)})
 		return g.memberCall(memberAdd, &pb.MemberAddRequest{PeerURLs: malformed, IsLearner: g.chance(2)})
 	case 1:
-		return g.memberCall(memberAdd, &pb.MemberAddRequest{PeerURLs: []string{strangerURL, urls[0]}, IsLearner: g.chance(2)})
+		return g.memberCall(memberAdd, &pb.MemberAddRequest{PeerURLs: []string{unusedURL, urls[0]}, IsLearner: g.chance(2)})
 	case 2:
-		return g.memberCall(memberAdd, &pb.MemberAddRequest{PeerURLs: []string{strangerURL}, IsLearner: true}) // more learners than allowed
+		return g.memberCall(memberAdd, &pb.MemberAddRequest{PeerURLs: []string{unusedURL}, IsLearner: true}) // more learners than allowed
 	case 3:
 		return g.memberCall(memberUpdate, &pb.MemberUpdateRequest{ID: newMember, PeerURLs: urls[:1+g.rng.IntN(2)]})
 	case 4:
@@ -613,7 +613,7 @@ func (g *generator) ofNoMember() *call {
 	id := pick[uint64](g, 0, 12345)
 	switch g.rng.IntN(4) {
 	case 0:
-		return g.memberCall(memberUpdate, &pb.MemberUpdateRequest{ID: id, PeerURLs: []string{strangerURL}})
+		return g.memberCall(memberUpdate, &pb.MemberUpdateRequest{ID: id, PeerURLs: []string{unusedURL}})
 	case 1:
 		return g.memberCall(memberPromote, &pb.MemberPromoteRequest{ID: id})
 	case 2:
@@ -665,7 +665,7 @@ func (g *generator) leaderKey() *v3electionpb.LeaderKey {
 }
 
 // learn extracts what later requests need from the reference's response.
-func (g *generator) learn(c *call, a answer) {
+func (g *generator) learn(c *call, a outcome) {
 	if a.message == nil {
 		return
 	}

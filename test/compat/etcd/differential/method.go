@@ -1,4 +1,4 @@
-// Package differential drives a real etcd and another server with the same random requests and compares every answer.
+// Package differential drives a real etcd and another server with the same random requests and compares every response.
 package differential
 
 import (
@@ -12,38 +12,38 @@ import (
 
 // method describes a call: its name in gRPC and its path in the JSON gateway ("" if there is none).
 type method struct {
-	name   string
-	path   string
-	answer func() proto.Message
+	name    string
+	path    string
+	outcome func() proto.Message
 	// stream: the server responds with a stream, whose chunks are joined into one message.
 	stream bool
 	// writes: no other call may run at the same time.
 	writes bool
 	// changesAuth: the call changes users, roles or permissions.
-	rights bool
+	changesAuth bool
 }
 
 func unary[M any, P interface {
 	*M
 	proto.Message
 }](name, path string, writes bool) *method {
-	return &method{name: name, path: path, writes: writes, answer: func() proto.Message { return P(new(M)) }}
+	return &method{name: name, path: path, writes: writes, outcome: func() proto.Message { return P(new(M)) }}
 }
 
 // authChange returns a mutating method of the Auth service.
-func rights[M any, P interface {
+func authChange[M any, P interface {
 	*M
 	proto.Message
 }](name, path string) *method {
 	m := unary[M, P]("/etcdserverpb.Auth/"+name, "/v3/auth/"+path, true)
-	m.rights = true
+	m.changesAuth = true
 	return m
 }
 
 var (
 	rangeKeys   = unary[pb.RangeResponse]("/etcdserverpb.KV/Range", "/v3/kv/range", false)
 	rangeStream = &method{name: "/etcdserverpb.KV/RangeStream", stream: true,
-		answer: func() proto.Message { return new(pb.RangeStreamResponse) }}
+		outcome: func() proto.Message { return new(pb.RangeStreamResponse) }}
 	put         = unary[pb.PutResponse]("/etcdserverpb.KV/Put", "/v3/kv/put", true)
 	deleteRange = unary[pb.DeleteRangeResponse]("/etcdserverpb.KV/DeleteRange", "/v3/kv/deleterange", true)
 	txn         = unary[pb.TxnResponse]("/etcdserverpb.KV/Txn", "/v3/kv/txn", true)
@@ -55,7 +55,7 @@ var (
 	leaseTimeToLive = unary[pb.LeaseTimeToLiveResponse]("/etcdserverpb.Lease/LeaseTimeToLive", "/v3/lease/timetolive", false)
 	leaseLeases     = unary[pb.LeaseLeasesResponse]("/etcdserverpb.Lease/LeaseLeases", "/v3/lease/leases", false)
 	leaseKeepAlive  = &method{name: "/etcdserverpb.Lease/LeaseKeepAlive", path: "/v3/lease/keepalive", stream: true, writes: true,
-		answer: func() proto.Message { return new(pb.LeaseKeepAliveResponse) }}
+		outcome: func() proto.Message { return new(pb.LeaseKeepAliveResponse) }}
 
 	memberList    = unary[pb.MemberListResponse]("/etcdserverpb.Cluster/MemberList", "/v3/cluster/member/list", false)
 	memberAdd     = unary[pb.MemberAddResponse]("/etcdserverpb.Cluster/MemberAdd", "/v3/cluster/member/add", true)
@@ -71,23 +71,23 @@ var (
 	moveLeader = unary[pb.MoveLeaderResponse]("/etcdserverpb.Maintenance/MoveLeader", "/v3/maintenance/transfer-leadership", true)
 	downgrade  = unary[pb.DowngradeResponse]("/etcdserverpb.Maintenance/Downgrade", "/v3/maintenance/downgrade", true)
 	snapshot   = &method{name: "/etcdserverpb.Maintenance/Snapshot", path: "/v3/maintenance/snapshot", stream: true,
-		answer: func() proto.Message { return new(pb.SnapshotResponse) }}
+		outcome: func() proto.Message { return new(pb.SnapshotResponse) }}
 
 	authStatus     = unary[pb.AuthStatusResponse]("/etcdserverpb.Auth/AuthStatus", "/v3/auth/status", false)
 	authenticate   = unary[pb.AuthenticateResponse]("/etcdserverpb.Auth/Authenticate", "/v3/auth/authenticate", true)
-	authEnable     = rights[pb.AuthEnableResponse]("AuthEnable", "enable")
-	authDisable    = rights[pb.AuthDisableResponse]("AuthDisable", "disable")
-	userAdd        = rights[pb.AuthUserAddResponse]("UserAdd", "user/add")
-	userDelete     = rights[pb.AuthUserDeleteResponse]("UserDelete", "user/delete")
-	changePassword = rights[pb.AuthUserChangePasswordResponse]("UserChangePassword", "user/changepw")
-	userGrantRole  = rights[pb.AuthUserGrantRoleResponse]("UserGrantRole", "user/grant")
-	userRevokeRole = rights[pb.AuthUserRevokeRoleResponse]("UserRevokeRole", "user/revoke")
+	authEnable     = authChange[pb.AuthEnableResponse]("AuthEnable", "enable")
+	authDisable    = authChange[pb.AuthDisableResponse]("AuthDisable", "disable")
+	userAdd        = authChange[pb.AuthUserAddResponse]("UserAdd", "user/add")
+	userDelete     = authChange[pb.AuthUserDeleteResponse]("UserDelete", "user/delete")
+	changePassword = authChange[pb.AuthUserChangePasswordResponse]("UserChangePassword", "user/changepw")
+	userGrantRole  = authChange[pb.AuthUserGrantRoleResponse]("UserGrantRole", "user/grant")
+	userRevokeRole = authChange[pb.AuthUserRevokeRoleResponse]("UserRevokeRole", "user/revoke")
 	userGet        = unary[pb.AuthUserGetResponse]("/etcdserverpb.Auth/UserGet", "/v3/auth/user/get", false)
 	userList       = unary[pb.AuthUserListResponse]("/etcdserverpb.Auth/UserList", "/v3/auth/user/list", false)
-	roleAdd        = rights[pb.AuthRoleAddResponse]("RoleAdd", "role/add")
-	roleDelete     = rights[pb.AuthRoleDeleteResponse]("RoleDelete", "role/delete")
-	roleGrant      = rights[pb.AuthRoleGrantPermissionResponse]("RoleGrantPermission", "role/grant")
-	roleRevoke     = rights[pb.AuthRoleRevokePermissionResponse]("RoleRevokePermission", "role/revoke")
+	roleAdd        = authChange[pb.AuthRoleAddResponse]("RoleAdd", "role/add")
+	roleDelete     = authChange[pb.AuthRoleDeleteResponse]("RoleDelete", "role/delete")
+	roleGrant      = authChange[pb.AuthRoleGrantPermissionResponse]("RoleGrantPermission", "role/grant")
+	roleRevoke     = authChange[pb.AuthRoleRevokePermissionResponse]("RoleRevokePermission", "role/revoke")
 	roleGet        = unary[pb.AuthRoleGetResponse]("/etcdserverpb.Auth/RoleGet", "/v3/auth/role/get", false)
 	roleList       = unary[pb.AuthRoleListResponse]("/etcdserverpb.Auth/RoleList", "/v3/auth/role/list", false)
 

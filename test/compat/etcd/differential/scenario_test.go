@@ -62,7 +62,7 @@ func (rawCodec) Name() string { return "proto" }
 
 func (s *sequence) calls(t *testing.T) {
 	invoke := func(target *target, name string, request any) (codes.Code, string) {
-		ctx, cancel := context.WithTimeout(context.Background(), answerLimit)
+		ctx, cancel := context.WithTimeout(context.Background(), responseTimeout)
 		defer cancel()
 		var nothing any = new(pb.PutResponse)
 		err := target.conns[0].Invoke(ctx, name, request, nothing, grpc.ForceCodec(rawCodec{}))
@@ -115,7 +115,7 @@ func (s *sequence) calls(t *testing.T) {
 		s.reached.add(fmt.Sprintf("a raw call: %s", expectedCode))
 	}
 	s.one(&call{method: rangeKeys, request: &pb.RangeRequest{Key: []byte("a")}})
-	// Deep nesting must get an answer, which isn't compared (row 'deep nesting').
+	// Deep nesting must get a response, which isn't compared (row 'deep nesting').
 	deep := &pb.TxnRequest{}
 	for range 3000 {
 		deep = &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestTxn{RequestTxn: deep}}}}
@@ -234,7 +234,7 @@ func (s *sequence) keptAlive(t *testing.T) {
 	var done sync.WaitGroup
 	for i, target := range []*target{s.reference, s.candidate} {
 		done.Go(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), answerLimit)
+			ctx, cancel := context.WithTimeout(context.Background(), responseTimeout)
 			defer cancel()
 			stream, err := pb.NewLeaseClient(target.conns[len(target.conns)-1]).LeaseKeepAlive(ctx)
 			if err != nil {
@@ -271,7 +271,7 @@ func (s *sequence) keptAlive(t *testing.T) {
 
 // waiting starts a call that waits on both servers. The returned function compares the results.
 func (s *sequence) waiting(c *call) (compare func()) {
-	var expected, got answer
+	var expected, got outcome
 	var done sync.WaitGroup
 	done.Go(func() { expected = s.reference.do(c) })
 	done.Go(func() { got = s.candidate.do(c) })
@@ -285,7 +285,7 @@ func (s *sequence) waiting(c *call) (compare func()) {
 // untilKeys waits until count keys have the prefix on both servers.
 func (s *sequence) untilKeys(prefix string, count int64) {
 	for _, target := range []*target{s.reference, s.candidate} {
-		for deadline := time.Now().Add(answerLimit); ; {
+		for deadline := time.Now().Add(responseTimeout); ; {
 			a := target.do(&call{method: rangeKeys, request: &pb.RangeRequest{Key: []byte(prefix), RangeEnd: prefixEnd([]byte(prefix)), CountOnly: true}})
 			if response, ok := a.message.(*pb.RangeResponse); ok && response.Count == count {
 				break
@@ -418,7 +418,7 @@ func (s *sequence) election(t *testing.T) {
 func (s *sequence) snapshots(t *testing.T) {
 	for _, target := range []*target{s.reference, s.candidate} {
 		for node := range target.conns {
-			ctx, cancel := context.WithTimeout(context.Background(), answerLimit)
+			ctx, cancel := context.WithTimeout(context.Background(), responseTimeout)
 			stream, err := pb.NewMaintenanceClient(target.conns[node]).Snapshot(ctx, &pb.SnapshotRequest{})
 			if err != nil {
 				t.Fatal(err)
@@ -453,7 +453,7 @@ func (s *sequence) snapshots(t *testing.T) {
 
 // maintenance tests calls that need the leader, or a cluster of several members.
 func (s *sequence) maintenance(t *testing.T) {
-	var answers [2]answer
+	var outcomes [2]outcome
 	for i, target := range []*target{s.reference, s.candidate} {
 		for node := range target.conns {
 			state := new(pb.StatusResponse)
@@ -462,14 +462,14 @@ func (s *sequence) maintenance(t *testing.T) {
 			}
 			a := target.do(&call{method: moveLeader, request: &pb.MoveLeaderRequest{TargetID: 12345}, node: node})
 			if state.Leader == state.Header.MemberId {
-				answers[i] = a
+				outcomes[i] = a
 			} else if a.code != codes.FailedPrecondition || a.text != "etcdserver: not leader" {
 				target.broke("MoveLeader at a follower: %s", a)
 			}
 		}
 	}
-	if !equal(answers[0], answers[1]) {
-		s.differ("MoveLeader", fmt.Sprintf("  to a stranger: %s and %s", answers[0], answers[1]))
+	if !equal(outcomes[0], outcomes[1]) {
+		s.differ("MoveLeader", fmt.Sprintf("  to a non-member: %s and %s", outcomes[0], outcomes[1]))
 	}
 	for node := range s.candidate.conns {
 		s.one(&call{method: defragment, request: &pb.DefragmentRequest{}, node: node})

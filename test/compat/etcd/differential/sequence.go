@@ -73,7 +73,7 @@ func (s *sequence) run(count int) {
 			continue
 		}
 		switch {
-		case c.method.rights:
+		case c.method.changesAuth:
 			s.syncWatches()
 			if s.generator.users.endsStreams(c) {
 				s.endWatches()
@@ -93,8 +93,8 @@ func (s *sequence) run(count int) {
 			s.watchStep(false)
 		}
 		s.one(c)
-		if c.method.rights {
-			s.rightsChanged(c)
+		if c.method.changesAuth {
+			s.authChanged(c)
 		}
 	}
 	s.all(together)
@@ -108,7 +108,7 @@ func (s *sequence) awaitReady() {
 	for _, target := range []*target{s.reference, s.candidate} {
 		for node := range target.conns {
 			read := &call{method: rangeKeys, request: &pb.RangeRequest{Key: []byte("a")}, node: node}
-			for deadline := time.Now().Add(answerLimit); ; time.Sleep(50 * time.Millisecond) {
+			for deadline := time.Now().Add(responseTimeout); ; time.Sleep(50 * time.Millisecond) {
 				a := target.do(read)
 				if a.code == codes.OK {
 					a = target.do(&call{method: status, request: &pb.StatusRequest{}, node: node})
@@ -148,7 +148,7 @@ func (s *sequence) one(c *call) { s.all([]*call{c}) }
 
 // all makes calls whose order doesn't matter.
 func (s *sequence) all(calls []*call) {
-	expected, got := make([]answer, len(calls)), make([]answer, len(calls))
+	expected, got := make([]outcome, len(calls)), make([]outcome, len(calls))
 	var done sync.WaitGroup
 	for i, c := range calls {
 		done.Go(func() { expected[i] = s.reference.do(c) })
@@ -161,7 +161,7 @@ func (s *sequence) all(calls []*call) {
 	}
 }
 
-func (s *sequence) compare(c *call, expected, got answer) {
+func (s *sequence) compare(c *call, expected, got outcome) {
 	before := s.generator.revision
 	s.learnLease(c, expected, got)
 	s.generator.learn(c, expected)
@@ -194,7 +194,7 @@ func (s *sequence) takeBroken(when any) {
 	}
 }
 
-func (s *sequence) learnLease(c *call, expected, got answer) {
+func (s *sequence) learnLease(c *call, expected, got outcome) {
 	if _, ok := c.request.(*pb.LeaseGrantRequest); !ok || !serverChooses(c) || expected.message == nil || got.message == nil {
 		return
 	}
@@ -206,14 +206,14 @@ func (s *sequence) learnLease(c *call, expected, got answer) {
 	here.ID = there.ID
 }
 
-func equal(a, b answer) bool {
+func equal(a, b outcome) bool {
 	return a.code == b.code && a.text == b.text && a.httpStatus == b.httpStatus && reflect.DeepEqual(a.body, b.body) &&
 		proto.Equal(a.message, b.message)
 }
 
 // kindOf returns a name for a difference, so that the same kind isn't reported a hundred times.
-func kindOf(c *call, expected, got answer) string {
-	outcome := func(a answer) string {
+func kindOf(c *call, expected, got outcome) string {
+	outcome := func(a outcome) string {
 		switch {
 		case a.httpStatus != 0:
 			return fmt.Sprint(a.httpStatus)
@@ -240,7 +240,7 @@ func differingFields(a, b proto.Message) (names []string) {
 	return names
 }
 
-func revisionOf(a answer) int64 {
+func revisionOf(a outcome) int64 {
 	if a.message == nil {
 		return 0
 	}

@@ -27,13 +27,13 @@ func (l *listener) Errorf(string, ...any) {
 	l.reports++
 }
 
-// TestFindsDifferences changes the answers of one of two etcds slightly. Every change must be found.
+// TestFindsDifferences changes the responses of one of two etcds slightly. Every change must be found.
 func TestFindsDifferences(t *testing.T) {
 	etcd := dial(t, "etcd", reference.Start(t, 1).Endpoints())
 	etcd.leaky = true
 	other := dial(t, "other etcd", reference.Start(t, 1).Endpoints())
 
-	// All sequences share one state, because the servers continue where they were. Only their answers
+	// All sequences share one state, because the servers continue where they were. Only their responses
 	// are changed.
 	generator := newGenerator(1)
 	mustFind := func(t *testing.T, changed *bool) {
@@ -50,12 +50,12 @@ func TestFindsDifferences(t *testing.T) {
 			t.Fatal("nothing was changed: the sequence never came to it")
 		}
 		if heard.reports == 0 {
-			t.Fatal("a change of one answer wasn't found")
+			t.Fatal("a change of one response wasn't found")
 		}
 	}
 
 	// Each function changes one response that it applies to, and returns true if it did.
-	answers := map[string]func(c *call, message proto.Message) bool{
+	outcomes := map[string]func(c *call, message proto.Message) bool{
 		"a range without its last key": func(c *call, message proto.Message) bool {
 			response, ok := message.(*pb.RangeResponse)
 			if !ok || len(response.Kvs) < 2 {
@@ -133,7 +133,7 @@ func TestFindsDifferences(t *testing.T) {
 			return ok
 		},
 	}
-	for name, change := range answers {
+	for name, change := range outcomes {
 		t.Run(name, func(t *testing.T) {
 			var once sync.Mutex
 			changed := false

@@ -28,7 +28,7 @@ import (
 )
 
 // responseTimeout bounds the wait for a response. Only a server that hangs takes that long.
-const answerLimit = 30 * time.Second
+const responseTimeout = 30 * time.Second
 
 // call is one request, in the form for the reference server.
 type call struct {
@@ -51,8 +51,8 @@ type call struct {
 // nobody stands for a call without a token.
 const nobody = "nobody"
 
-// answer is the result of a call: a message or an error.
-type answer struct {
+// outcome is the result of a call: a message or an error.
+type outcome struct {
 	message proto.Message
 	code    codes.Code
 	text    string
@@ -61,7 +61,7 @@ type answer struct {
 	body       any
 }
 
-func (a answer) String() string {
+func (a outcome) String() string {
 	if a.httpStatus != 0 && a.message == nil {
 		text, _ := json.Marshal(a.body)
 		return fmt.Sprintf("HTTP %d %s", a.httpStatus, shorten(string(text)))
@@ -83,7 +83,7 @@ type target struct {
 	// leaky: a real etcd, whose watchers may get the previous value that another watcher requested (docs/ETCD.md, row 'previous
 	// values nobody asked for').
 	leaky bool
-	// tamper and tamperWatch change answers, to test the comparison itself.
+	// tamper and tamperWatch change responses, to test the comparison itself.
 	tamper      func(c *call, message proto.Message, err error) error
 	tamperWatch func(response *pb.WatchResponse) []*pb.WatchResponse
 
@@ -114,7 +114,7 @@ func dialSecurely(t testing.TB, name string, endpoints []string, security *tls.C
 	}
 	target := &target{
 		t: t, name: name, endpoints: endpoints, scheme: scheme,
-		http: &http.Client{Timeout: answerLimit,
+		http: &http.Client{Timeout: responseTimeout,
 			Transport: &http.Transport{MaxIdleConnsPerHost: 16, TLSClientConfig: security}},
 		memberIDs:   map[int]uint64{},
 		toReference: map[int64]int64{}, fromReference: map[int64]int64{}, tokens: map[string]string{},
@@ -131,13 +131,13 @@ func dialSecurely(t testing.TB, name string, endpoints []string, security *tls.C
 	return target
 }
 
-// do makes the call and returns its answer, without the values that may differ between equal servers.
-func (target *target) do(c *call) answer {
+// do makes the call and returns its response, without the values that may differ between equal servers.
+func (target *target) do(c *call) outcome {
 	request := proto.Clone(c.request)
 	target.translateLeases(request.ProtoReflect(), target.fromReference)
 	node := c.node % len(target.conns)
 	target.nameMember(request, node)
-	ctx, cancel := context.WithTimeout(context.Background(), answerLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), responseTimeout)
 	defer cancel()
 	if c.gateway {
 		return target.doJSON(ctx, c, node, request)
@@ -148,7 +148,7 @@ func (target *target) do(c *call) answer {
 	if c.hasLeader {
 		ctx = metadata.AppendToOutgoingContext(ctx, "hasleader", "true")
 	}
-	message := c.method.answer()
+	message := c.method.outcome()
 	var err error
 	switch {
 	case c.method == rangeStream:
@@ -163,10 +163,10 @@ func (target *target) do(c *call) answer {
 	}
 	if err != nil {
 		s := grpcstatus.Convert(err)
-		return answer{code: s.Code(), text: s.Message()}
+		return outcome{code: s.Code(), text: s.Message()}
 	}
-	target.normalise(c, node, message)
-	return answer{message: message}
+	target.normalize(c, node, message)
+	return outcome{message: message}
 }
 
 // token returns the token with this name. If there is none, it returns the name itself.
@@ -180,7 +180,7 @@ func (target *target) token(name string) string {
 	return token
 }
 
-// keep removes the token from an answer, because each server creates its own.
+// keep removes the token from a response, because each server creates its own.
 func (target *target) keep(name string, response *pb.AuthenticateResponse) {
 	if response.Token == "" {
 		target.broke("Authenticate: no token")
@@ -191,7 +191,7 @@ func (target *target) keep(name string, response *pb.AuthenticateResponse) {
 	response.Token = ""
 }
 
-// firstOfStream sends one request and reads one answer. A keep-alive stream has no more than that.
+// firstOfStream sends one request and reads one response. A keep-alive stream has no more than that.
 func (target *target) firstOfStream(ctx context.Context, m *method, node int, request, message proto.Message) error {
 	stream, err := target.conns[node].NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, m.name)
 	if err != nil {
@@ -207,10 +207,10 @@ func (target *target) firstOfStream(ctx context.Context, m *method, node int, re
 		return err
 	}
 	stream.CloseSend()
-	rest := m.answer()
+	rest := m.outcome()
 	switch err := stream.RecvMsg(rest); {
 	case err == nil:
-		target.broke("%s: a second answer to one request: %s", m.name, show(rest))
+		target.broke("%s: a second response to one request: %s", m.name, show(rest))
 	case !errors.Is(err, io.EOF):
 		return err
 	}
@@ -256,7 +256,7 @@ func (target *target) readRangeStream(ctx context.Context, node int, request pro
 
 var toJSON = protojson.MarshalOptions{UseProtoNames: true}
 
-func (target *target) doJSON(ctx context.Context, c *call, node int, request proto.Message) answer {
+func (target *target) doJSON(ctx context.Context, c *call, node int, request proto.Message) outcome {
 	body, err := toJSON.Marshal(request)
 	if err != nil {
 		target.t.Fatalf("%s: %v", c.method.name, err)
@@ -277,17 +277,17 @@ func sameJSON(one, other []byte) bool {
 	return json.Unmarshal(one, &a) == nil && json.Unmarshal(other, &b) == nil && reflect.DeepEqual(a, b)
 }
 
-func (target *target) readJSON(c *call, node int, request *http.Request) answer {
+func (target *target) readJSON(c *call, node int, request *http.Request) outcome {
 	response, err := target.http.Do(request)
 	if err != nil {
-		return answer{code: codes.Unavailable, text: err.Error()}
+		return outcome{code: codes.Unavailable, text: err.Error()}
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
 	if err != nil {
-		return answer{code: codes.Unavailable, text: err.Error()}
+		return outcome{code: codes.Unavailable, text: err.Error()}
 	}
-	a := answer{httpStatus: response.StatusCode}
+	a := outcome{httpStatus: response.StatusCode}
 	parsed := new(any)
 	if err := json.Unmarshal(body, parsed); err != nil {
 		a.body = "not JSON: " + string(body)
@@ -301,7 +301,7 @@ func (target *target) readJSON(c *call, node int, request *http.Request) answer 
 				inner = wrapped.Result
 			}
 		}
-		a.message = c.method.answer()
+		a.message = c.method.outcome()
 		if err := protojson.Unmarshal(inner, a.message); err != nil {
 			a.body = fmt.Sprintf("not a %T: %v: %s", a.message, err, inner)
 			return a
@@ -310,7 +310,7 @@ func (target *target) readJSON(c *call, node int, request *http.Request) answer 
 		if again, _ := toJSON.Marshal(a.message); !sameJSON(inner, again) {
 			target.broke("%s: not as JSON is written: %s, but %s", c.method.path, inner, again)
 		}
-		target.normalise(c, node, a.message)
+		target.normalize(c, node, a.message)
 		return a
 	}
 	a.body = *parsed
@@ -349,9 +349,9 @@ func (target *target) takeBroken() []string {
 	return broken
 }
 
-// invoke makes a call and doesn't change its answer.
+// invoke makes a call and doesn't change its response.
 func (target *target) invoke(node int, name string, request, response proto.Message) error {
-	ctx, cancel := context.WithTimeout(context.Background(), answerLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), responseTimeout)
 	defer cancel()
 	if token := target.token(""); token != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, "token", token)
@@ -400,13 +400,13 @@ func translateLeases(message protoreflect.Message, names map[int64]int64) {
 	})
 }
 
-// normalise checks the values that describe a server, and removes them.
-func (target *target) normalise(c *call, node int, message proto.Message) {
+// normalize checks the values that describe a server, and removes them.
+func (target *target) normalize(c *call, node int, message proto.Message) {
 	target.translateLeases(message.ProtoReflect(), target.toReference)
 	if field := message.ProtoReflect().Descriptor().Fields().ByName("header"); field != nil && message.ProtoReflect().Has(field) {
 		target.checkHeader(c.method.name, node, message.ProtoReflect().Get(field).Message().Interface().(*pb.ResponseHeader))
 	}
-	target.normaliseMessage(c, message)
+	target.normalizeMessage(c, message)
 }
 
 func (target *target) checkHeader(where string, node int, header *pb.ResponseHeader) {

@@ -22,14 +22,14 @@ const (
 )
 
 var (
-	userNames = []string{"ann", "ann", "ben", "ben", "eve", "root", "stranger", ""}
+	userNames = []string{"ann", "ann", "ben", "ben", "eve", "root", "unknown", ""}
 	roleNames = []string{"first", "second", "third", "third", "root", "unknown", ""} // roles that only the sequence gives permissions
 	secrets   = []string{"secret", "Secret", ""}
 )
 
 // authGenerator creates the calls of the Auth service, and chooses the user of other calls. Like the generator, it learns about
 // users and roles from the reference server's responses.
-type authority struct {
+type authGenerator struct {
 	g *generator
 	// expiring: tokens become invalid when users or roles change, like JSON web tokens.
 	expiring bool
@@ -45,7 +45,7 @@ type authority struct {
 }
 
 func (g *generator) addUsers(expiring bool) {
-	g.users = &authority{g: g, expiring: expiring, enabled: true, passwords: map[string]string{"root": rootPassword},
+	g.users = &authGenerator{g: g, expiring: expiring, enabled: true, passwords: map[string]string{"root": rootPassword},
 		granted: map[string][]*authpb.Permission{}}
 }
 
@@ -67,7 +67,7 @@ func (g *generator) someone() string {
 }
 
 // call creates a call of the service Auth.
-func (a *authority) call() *call {
+func (a *authGenerator) call() *call {
 	g := a.g
 	if !a.enabled && a.changesOff >= changesWhileOff {
 		a.changesOff = 0
@@ -84,7 +84,7 @@ func (a *authority) call() *call {
 }
 
 // enabling returns the calls that enable authentication, whichever users exist.
-func (a *authority) enabling() []*call {
+func (a *authGenerator) enabling() []*call {
 	return []*call{
 		a.g.at(userAdd, &pb.AuthUserAddRequest{Name: "root", Password: rootPassword}),
 		a.g.at(changePassword, &pb.AuthUserChangePasswordRequest{Name: "root", Password: rootPassword}),
@@ -93,7 +93,7 @@ func (a *authority) enabling() []*call {
 	}
 }
 
-func (a *authority) anyCall() *call {
+func (a *authGenerator) anyCall() *call {
 	g := a.g
 	user, role := pick(g, userNames...), pick(g, roleNames...)
 	switch n := g.rng.IntN(100); {
@@ -144,7 +144,7 @@ func (a *authority) anyCall() *call {
 
 // login requests a token, usually with the correct password. Each token has its own name, because older ones may still be
 // valid.
-func (a *authority) login(user string) *call {
+func (a *authGenerator) login(user string) *call {
 	password, known := a.passwords[user]
 	if !known || a.g.chance(8) {
 		password = pick(a.g, secrets...)
@@ -154,7 +154,7 @@ func (a *authority) login(user string) *call {
 		keeps: fmt.Sprintf("%s's token %d", user, a.given)}
 }
 
-func (a *authority) grant(role string) *call {
+func (a *authGenerator) grant(role string) *call {
 	g := a.g
 	permission := &authpb.Permission{PermType: pick(g, authpb.READ, authpb.WRITE, authpb.READWRITE, authpb.READWRITE)}
 	permission.Key, permission.RangeEnd = a.keyRange()
@@ -177,7 +177,7 @@ func (a *authority) grant(role string) *call {
 	return &call{method: roleGrant, request: request}
 }
 
-func (a *authority) revoke(role string) *call {
+func (a *authGenerator) revoke(role string) *call {
 	request := &pb.AuthRoleRevokePermissionRequest{Role: role}
 	request.Key, request.RangeEnd = a.keyRange()
 	if granted := a.granted[role]; len(granted) > 0 && !a.g.chance(4) {
@@ -188,7 +188,7 @@ func (a *authority) revoke(role string) *call {
 }
 
 // keyRange returns one of the sequence's ranges, or that of locks and elections.
-func (a *authority) keyRange() (key, end []byte) {
+func (a *authGenerator) keyRange() (key, end []byte) {
 	if a.g.chance(8) {
 		return []byte("of "), []byte("of!")
 	}
@@ -202,14 +202,14 @@ func sameRange(key, end []byte) func(*authpb.Permission) bool {
 }
 
 // endsStreams returns true if a real etcd checks the tokens of open streams again after this call. Coracle checks them
-// when a stream begins (row 'requests under way while users change').
-func (a *authority) endsStreams(c *call) bool {
+// when a stream begins (row 'requests in flight while users change').
+func (a *authGenerator) endsStreams(c *call) bool {
 	return a.expiring || c.method == authEnable || c.method == authDisable
 }
 
 // learn records what a successful call has changed.
-func (a *authority) learn(c *call) {
-	if c.method.rights && !a.enabled {
+func (a *authGenerator) learn(c *call) {
+	if c.method.changesAuth && !a.enabled {
 		a.changesOff++
 	}
 	switch request := c.request.(type) {
@@ -238,13 +238,13 @@ func (a *authority) learn(c *call) {
 }
 
 // forget drops the JSON web tokens of a deleted user (row 'tokens of users who are gone').
-func (a *authority) forget(user string) {
+func (a *authGenerator) forget(user string) {
 	if a.expiring {
 		a.tokens = slices.DeleteFunc(a.tokens, func(name string) bool { return strings.HasPrefix(name, user+"'s token ") })
 	}
 }
 
-func (a *authority) drop(role string, key, end []byte) {
+func (a *authGenerator) drop(role string, key, end []byte) {
 	a.granted[role] = slices.DeleteFunc(a.granted[role], sameRange(key, end))
 }
 
@@ -257,7 +257,7 @@ func (s *sequence) logIn() {
 }
 
 // authChanged waits until all members have applied the last change, and cancels the watches of users that lost the permission.
-func (s *sequence) rightsChanged(c *call) {
+func (s *sequence) authChanged(c *call) {
 	users := s.generator.users
 	if users == nil || s.lost {
 		return
@@ -266,8 +266,8 @@ func (s *sequence) rightsChanged(c *call) {
 	if users.enabled && (users.expiring || c.method == authEnable || (changesPassword && request.Name == "root")) {
 		s.logIn()
 	}
-	s.awaitRights()
-	s.judgeWatches()
+	s.awaitAuth()
+	s.reauthorizeWatches()
 }
 
 // endUsers leaves authentication enabled, whatever state the sequence has reached.
@@ -278,7 +278,7 @@ func (s *sequence) endUsers() {
 		}
 	}
 	s.logIn()
-	s.awaitRights()
+	s.awaitAuth()
 	s.generator.users = nil
 }
 
@@ -299,8 +299,8 @@ func (s *sequence) tokenOfStream() string {
 	return as
 }
 
-func (s *sequence) awaitRights() {
-	revision := func(a answer) uint64 {
+func (s *sequence) awaitAuth() {
+	revision := func(a outcome) uint64 {
 		state, _ := a.message.(*pb.AuthStatusResponse)
 		return state.GetAuthRevision()
 	}
@@ -308,7 +308,7 @@ func (s *sequence) awaitRights() {
 	for node := range s.candidate.conns {
 		ask := &call{method: authStatus, request: &pb.AuthStatusRequest{}, node: node}
 		got := s.candidate.do(ask)
-		for deadline := time.Now().Add(answerLimit); !equal(expected, got) && time.Now().Before(deadline); {
+		for deadline := time.Now().Add(responseTimeout); !equal(expected, got) && time.Now().Before(deadline); {
 			if revision(got) >= revision(expected) {
 				break // the two will never become equal
 			}
@@ -319,9 +319,9 @@ func (s *sequence) awaitRights() {
 	}
 }
 
-// judgeWatches ends the watches on a real etcd whose users may no longer read the range. Coracle ends them itself and
-// gives the reason (row 'watches and rights that are lost').
-func (s *sequence) judgeWatches() {
+// reauthorizeWatches ends the watches on a real etcd whose users may no longer read the range. Coracle ends them itself and
+// gives the reason (row 'watches and permissions that are lost').
+func (s *sequence) reauthorizeWatches() {
 	for _, w := range s.watches {
 		w.ids = slices.DeleteFunc(w.ids, func(id int64) bool {
 			w.streams[0].lock.Lock()
@@ -331,18 +331,18 @@ func (s *sequence) judgeWatches() {
 			if len(read.Key) == 0 {
 				read.Key = []byte{0}
 			}
-			refused := s.reference.do(&call{method: rangeKeys, request: read, as: w.as})
-			if refused.code == codes.OK {
+			rejected := s.reference.do(&call{method: rangeKeys, request: read, as: w.as})
+			if rejected.code == codes.OK {
 				return false
 			}
-			w.both(func(stream *watchStream) { stream.loseRight(id, refused.text) })
-			s.reached.add("Watch: ended with the right to read: " + refused.text)
+			w.both(func(stream *watchStream) { stream.losePermission(id, rejected.text) })
+			s.reached.add("Watch: ended by losing read permission: " + rejected.text)
 			return true
 		})
 	}
 }
 
-func (stream *watchStream) loseRight(id int64, reason string) {
+func (stream *watchStream) losePermission(id int64, reason string) {
 	if stream.target.leaky {
 		cancel := &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: id}}
 		stream.send(&pb.WatchRequest{RequestUnion: cancel})

@@ -60,7 +60,7 @@ func TestUsers(t *testing.T) {
 		t.Errorf("seed %d, %d operations: less was tested than should be:\n%s", seed, count, strings.Join(untested, "\n"))
 	}
 	if !s.lost {
-		t.Run("under-way", s.underWay)
+		t.Run("in-flight", s.inFlight)
 	}
 	t.Logf("reached:\n%s", s.reached)
 }
@@ -90,8 +90,8 @@ func (s *sequence) logInWith(user, password, keeps string) {
 	s.one(&call{method: authenticate, request: request, keeps: keeps})
 }
 
-// enabling compares the answers of each call without and with authentication, up to the removal of root's role,
-// which is refused.
+// enabling compares the responses of each call without and with authentication, up to the removal of root's role,
+// which is rejected.
 func (s *sequence) enabling(t *testing.T) {
 	add := func(name, password string) { s.ask(userAdd, &pb.AuthUserAddRequest{Name: name, Password: password}) }
 	give := func(user, role string) { s.ask(userGrantRole, &pb.AuthUserGrantRoleRequest{User: user, Role: role}) }
@@ -227,7 +227,7 @@ func txnOp(request *pb.TxnRequest) *pb.RequestOp {
 
 // withFreshName gives a lock or an election a new name. If a client that is already queued repeats its request, only Coracle
 // creates a revision (docs/ETCD.md).
-func (s *sequence) anew(request proto.Message) proto.Message {
+func (s *sequence) withFreshName(request proto.Message) proto.Message {
 	switch r := request.(type) {
 	case *v3lockpb.LockRequest:
 		return &v3lockpb.LockRequest{Name: fmt.Appendf(nil, "%s at %d", r.Name, s.step), Lease: r.Lease}
@@ -315,7 +315,7 @@ func (s *sequence) everyMethod(as string, free, foreign, own int64) {
 		{memberList, &pb.MemberListRequest{}},
 		{memberList, &pb.MemberListRequest{Linearizable: true}},
 		{memberAdd, &pb.MemberAddRequest{}},
-		{memberUpdate, &pb.MemberUpdateRequest{ID: 12345, PeerURLs: []string{strangerURL}}},
+		{memberUpdate, &pb.MemberUpdateRequest{ID: 12345, PeerURLs: []string{unusedURL}}},
 		{memberPromote, &pb.MemberPromoteRequest{ID: 12345}},
 		{memberRemove, &pb.MemberRemoveRequest{ID: 12345}},
 		{alarm, &pb.AlarmRequest{}},
@@ -353,7 +353,7 @@ func (s *sequence) everyMethod(as string, free, foreign, own int64) {
 	} {
 		s.one(&call{method: one.method, request: one.request, as: as})
 		if one.method.path != "" && !one.method.stream {
-			s.one(&call{method: one.method, request: s.anew(one.request), as: as, gateway: true})
+			s.one(&call{method: one.method, request: s.withFreshName(one.request), as: as, gateway: true})
 		}
 	}
 	if as != "" { // root would get a full snapshot, and only the leader can transfer the leadership
@@ -430,16 +430,16 @@ func (s *sequence) tokens(expiring bool) {
 	s.logInAs("bearer", "bearer")
 	for _, field := range []string{"token", "authorization", "Authorization", "Token", "other"} {
 		for _, prefix := range []string{"", "Bearer "} { // for "bearer " see the row 'the word Bearer'
-			var answers [2]string
+			var outcomes [2]string
 			for i, target := range []*target{s.reference, s.candidate} {
-				ctx, cancel := context.WithTimeout(context.Background(), answerLimit)
+				ctx, cancel := context.WithTimeout(context.Background(), responseTimeout)
 				ctx = metadata.AppendToOutgoingContext(ctx, field, prefix+target.token("bearer"))
 				err := target.conns[0].Invoke(ctx, rangeKeys.name, &pb.RangeRequest{Key: []byte("a")}, new(pb.RangeResponse))
-				answers[i] = grpcstatus.Code(err).String() + " " + grpcstatus.Convert(err).Message()
+				outcomes[i] = grpcstatus.Code(err).String() + " " + grpcstatus.Convert(err).Message()
 				cancel()
 			}
-			if answers[0] != answers[1] {
-				s.differ("how a token is sent", fmt.Sprintf("  %s: %sTOKEN\n  %s\n  %s", field, prefix, answers[0], answers[1]))
+			if outcomes[0] != outcomes[1] {
+				s.differ("how a token is sent", fmt.Sprintf("  %s: %sTOKEN\n  %s\n  %s", field, prefix, outcomes[0], outcomes[1]))
 			}
 		}
 	}
@@ -458,7 +458,7 @@ func (s *sequence) tokens(expiring bool) {
 	after := func(m *method, request proto.Message) {
 		s.ask(m, request)
 		s.logIn()
-		s.awaitRights()
+		s.awaitAuth()
 		look()
 	}
 	s.logInAs("bearer", "bearer's second")
@@ -474,7 +474,7 @@ func (s *sequence) tokens(expiring bool) {
 	s.logIn()
 	look()
 	s.ask(authDisable, &pb.AuthDisableRequest{})
-	s.awaitRights()
+	s.awaitAuth()
 	look()
 	after(authEnable, &pb.AuthEnableRequest{})
 }
@@ -482,7 +482,7 @@ func (s *sequence) tokens(expiring bool) {
 // inFlight: if a user loses a permission while its requests are in flight, each request either succeeds or is denied. After the
 // revocation was acknowledged, no member may accept one. A real etcd may also deny requests that were in flight when users or roles
 // changed (row 'requests in flight while users change').
-func (s *sequence) underWay(t *testing.T) {
+func (s *sequence) inFlight(t *testing.T) {
 	const rounds = 20
 	for _, target := range []*target{s.reference, s.candidate} {
 		ask := func(m *method, request proto.Message) {
@@ -490,17 +490,17 @@ func (s *sequence) underWay(t *testing.T) {
 				t.Fatalf("%s: %s: %s", target.name, m.name, a)
 			}
 		}
-		put := func(key string, node int) answer {
+		put := func(key string, node int) outcome {
 			return target.do(&call{method: put, request: &pb.PutRequest{Key: []byte(key)}, as: "runner", node: node})
 		}
 		root := &pb.AuthenticateRequest{Name: "root", Password: rootPassword}
 		key, end := []byte("run/"), []byte("run0")
 		ask(authenticate, root)
-		ask(roleAdd, &pb.AuthRoleAddRequest{Name: "moment"})
+		ask(roleAdd, &pb.AuthRoleAddRequest{Name: "temporary"})
 		ask(userAdd, &pb.AuthUserAddRequest{Name: "runner", Password: "secret"})
-		ask(userGrantRole, &pb.AuthUserGrantRoleRequest{User: "runner", Role: "moment"})
+		ask(userGrantRole, &pb.AuthUserGrantRoleRequest{User: "runner", Role: "temporary"})
 		for range rounds {
-			ask(roleGrant, &pb.AuthRoleGrantPermissionRequest{Name: "moment",
+			ask(roleGrant, &pb.AuthRoleGrantPermissionRequest{Name: "temporary",
 				Perm: &authpb.Permission{PermType: authpb.READWRITE, Key: key, RangeEnd: end}})
 			ask(authenticate, root)
 			target.do(&call{method: authenticate, keeps: "runner",
@@ -517,7 +517,7 @@ func (s *sequence) underWay(t *testing.T) {
 					}
 				})
 			}
-			ask(roleRevoke, &pb.AuthRoleRevokePermissionRequest{Role: "moment", Key: key, RangeEnd: end})
+			ask(roleRevoke, &pb.AuthRoleRevokePermissionRequest{Role: "temporary", Key: key, RangeEnd: end})
 			for node := range target.conns {
 				if a := put("run/late", node); a.code == codes.OK {
 					target.broke("a put at member %d after the right to it was lost", node)
@@ -526,5 +526,5 @@ func (s *sequence) underWay(t *testing.T) {
 			running.Wait()
 		}
 	}
-	s.takeBroken("rights that are lost under way")
+	s.takeBroken("permissions that are lost in flight")
 }

@@ -18,7 +18,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
-// fragmentBytes is the size from which an answer is split for a client that asked for fragments.
+// fragmentBytes is the size from which a response is split for a client that asked for fragments.
 const fragmentBytes = 2 << 20
 
 // watchStream is one stream of watches of one target. The stream stores the responses for each of its watchers until they
@@ -43,7 +43,7 @@ type watchStream struct {
 	progress  int64
 	// ended: the server ended the stream with this status.
 	ended  bool
-	status answer
+	status outcome
 	// compacted contains the watchers that a compaction canceled. The response to canceling them again is ignored.
 	compacted map[int64]bool
 }
@@ -82,7 +82,7 @@ func (stream *watchStream) receive() {
 			stream.ended = true
 			if !errors.Is(err, io.EOF) {
 				s := grpcstatus.Convert(err)
-				stream.status = answer{code: s.Code(), text: s.Message()}
+				stream.status = outcome{code: s.Code(), text: s.Message()}
 			}
 		} else {
 			responses := []*pb.WatchResponse{response}
@@ -179,13 +179,13 @@ func (stream *watchStream) wake() {
 
 // await waits until the condition holds, and reports a difference if it never does.
 func (stream *watchStream) await(what string, so func() bool) {
-	deadline := time.AfterFunc(answerLimit, stream.wake)
+	deadline := time.AfterFunc(responseTimeout, stream.wake)
 	defer deadline.Stop()
 	started := time.Now()
 	stream.lock.Lock()
 	defer stream.lock.Unlock()
 	for !so() {
-		if stream.ended || time.Since(started) > answerLimit {
+		if stream.ended || time.Since(started) > responseTimeout {
 			stream.target.broke("Watch: never came: %s (stream ended: %t, %s)", what, stream.ended, stream.status)
 			return
 		}
@@ -193,7 +193,7 @@ func (stream *watchStream) await(what string, so func() bool) {
 	}
 }
 
-// create sends the request and returns the watch id of the answer.
+// create sends the request and returns the watch id of the response.
 func (stream *watchStream) create(request *pb.WatchCreateRequest) int64 {
 	stream.lock.Lock()
 	stream.creating = request
@@ -222,7 +222,7 @@ func (stream *watchStream) sync(revision int64) bool {
 	for {
 		stream.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}})
 		stream.lock.Lock()
-		// A progress request gets no answer while a watcher is still catching up, so it is repeated.
+		// A progress request gets no response while a watcher is still catching up, so it is repeated.
 		pause := time.AfterFunc(5*time.Millisecond, stream.wake)
 		if stream.progress < revision && !stream.ended {
 			stream.changed.Wait()
@@ -233,7 +233,7 @@ func (stream *watchStream) sync(revision int64) bool {
 		if progress >= revision {
 			return true
 		}
-		if ended || time.Since(started) > answerLimit {
+		if ended || time.Since(started) > responseTimeout {
 			stream.target.broke("Watch: no progress to revision %d, only to %d (stream ended: %t)", revision, progress, ended)
 			return false
 		}
@@ -414,7 +414,7 @@ func (s *sequence) syncWatches() {
 		return
 	}
 	s.reachFuture()
-	// If a client campaigns again, there is one more write than the answer's header shows.
+	// If a client campaigns again, there is one more write than the response's header shows.
 	s.one(s.generator.at(rangeKeys, &pb.RangeRequest{Key: []byte("a"), CountOnly: true}))
 	var stuck atomic.Bool
 	for _, w := range s.watches {
@@ -451,7 +451,7 @@ func (s *sequence) reachFuture() {
 			s.unalarm()
 			s.one(s.generator.at(put, &pb.PutRequest{Key: []byte("a"), Value: []byte("on to the future")}))
 			if s.generator.revision == before {
-				s.t.Fatalf("step %d of seed %d: etcd refuses a put", s.step, s.seed)
+				s.t.Fatalf("step %d of seed %d: etcd rejects a put", s.step, s.seed)
 			}
 		}
 	}

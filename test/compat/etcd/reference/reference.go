@@ -1,6 +1,6 @@
 // Package reference runs a real etcd inside the calling process.
 //
-// The etcd keeps its data in memory if possible, and never syncs it, because only the answers to clients are compared.
+// The etcd keeps its data in memory if possible, and never syncs it, because only the responses to clients are compared.
 package reference
 
 import (
@@ -162,7 +162,7 @@ func localURL(port int) url.URL {
 }
 
 // webTokens creates a key and returns the setting for tokens that are signed with it. A cluster needs this: with simple
-// tokens, a real etcd member refuses a token that it hasn't applied yet.
+// tokens, a real etcd member rejects a token that it hasn't applied yet.
 func webTokens(directory string) (string, error) {
 	_, key, err := ed25519.GenerateKey(nil)
 	if err != nil {

@@ -1,8 +1,8 @@
 //go:build suite
 
-// Package robustness runs etcd's own checkers on the answers of nodes that are killed, replaced and partitioned.
+// Package robustness runs etcd's own checkers on the responses of nodes that are killed, replaced and partitioned.
 //
-// The checkers are those of etcd's robustness tests. The answers must be linearizable, and watches must keep all of
+// The checkers are those of etcd's robustness tests. The responses must be linearizable, and watches must keep all of
 // etcd's guarantees (ordered, unique, atomic, resumable, reliable, bookmarkable). The checkers also need the order of
 // all changes. For an etcd, they read it from its log. Here it comes from a watcher of each member, and these must
 // agree.
@@ -35,7 +35,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	traffic.RequestTimeout = time.Second // requests without an answer make the check much longer
+	traffic.RequestTimeout = time.Second // requests without a response make the check much longer
 	framework.E2eTestRunner.TestMain(m)
 }
 
@@ -89,7 +89,7 @@ func check(t *testing.T, cluster *e2e.EtcdProcessCluster, requests traffic.Traff
 	}
 }
 
-// run returns the requests and answers of the clients, and the events of the watchers of all keys, one at each member.
+// run returns the requests and responses of the clients, and the events of the watchers of all keys, one at each member.
 func run(
 	t *testing.T, log *zap.Logger, cluster *e2e.EtcdProcessCluster, requests traffic.Traffic, fault failpoint.Failpoint,
 ) (seen, watched []report.ClientReport) {

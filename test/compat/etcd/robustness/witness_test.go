@@ -45,7 +45,7 @@ func TestWitnessDropKubernetes(t *testing.T) {
 
 // A new node replaces a data member. The new node has etcd's flags, because the fault changes one of them.
 func TestWitnessReplacePuts(t *testing.T) {
-	cluster := foundWithWitness(t)
+	cluster := bootstrapWithWitness(t)
 	for i, member := range cluster.data.Procs {
 		member.Config().ExecPath, member.Config().Args = e2e.BinPath.Etcd, cluster.etcdFlags[i]
 	}
@@ -56,12 +56,12 @@ func TestWitnessLostDiskPuts(t *testing.T)       { testLostDisk(t, traffic.EtcdP
 func TestWitnessLostDiskKubernetes(t *testing.T) { testLostDisk(t, traffic.Kubernetes) }
 
 func testEach(t *testing.T, requests traffic.Traffic, fault failpoint.Failpoint) {
-	cluster := foundWithWitness(t)
+	cluster := bootstrapWithWitness(t)
 	check(t, cluster.data, requests, eachMember{fault, cluster.all})
 }
 
 func testLostDisk(t *testing.T, requests traffic.Traffic) {
-	cluster := foundWithWitness(t)
+	cluster := bootstrapWithWitness(t)
 	check(t, cluster.data, requests, lostDisk{failpoint.KillFailpoint})
 	log := strings.Join(cluster.all.Procs[2].Logs().Lines(), "")
 	require.Contains(t, log, "became leader", "only the witness had the newest entries")
@@ -73,7 +73,7 @@ type twoAndOne struct {
 }
 
 // bootstrapWithWitness starts the nodes with `coracle serve`, because etcd's flags can't declare a witness.
-func foundWithWitness(t *testing.T) twoAndOne {
+func bootstrapWithWitness(t *testing.T) twoAndOne {
 	e2e.BeforeTest(t)
 	config := e2e.NewConfig(options...)
 	all, err := e2e.InitEtcdProcessCluster(t, config)
@@ -83,10 +83,10 @@ func foundWithWitness(t *testing.T) twoAndOne {
 
 	cluster := twoAndOne{all: all, data: part(all, all.Procs[:2]...)}
 	path := filepath.Join(t.TempDir(), "cluster.json")
-	var founders []map[string]any
+	var initialMembers []map[string]any
 	for i, member := range all.Procs {
 		node := member.Config()
-		founders = append(founders, map[string]any{
+		initialMembers = append(initialMembers, map[string]any{
 			"node_id": node.Name, "rpc_url": node.PeerURL.String(), "api_url": node.ClientURL, "witness": i == 2,
 		})
 		cluster.etcdFlags = append(cluster.etcdFlags, node.Args)
@@ -97,7 +97,7 @@ func foundWithWitness(t *testing.T) twoAndOne {
 			"--watch-progress-notify-interval=100",
 		}, node.TLSArgs)
 	}
-	list, err := json.Marshal(founders)
+	list, err := json.Marshal(initialMembers)
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(path, list, 0o600))
 
@@ -109,12 +109,12 @@ func foundWithWitness(t *testing.T) twoAndOne {
 
 func knowsWitness(member e2e.EtcdProcess) bool {
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	answer, err := client.Get(member.Config().ClientURL + "/v1/cluster")
+	response, err := client.Get(member.Config().ClientURL + "/v1/cluster")
 	if err != nil {
 		return false
 	}
-	defer answer.Body.Close()
-	status, _ := io.ReadAll(answer.Body)
+	defer response.Body.Close()
+	status, _ := io.ReadAll(response.Body)
 	return strings.Contains(string(status), `"witness":true`)
 }
 
@@ -184,12 +184,12 @@ func waitForWrites(ctx context.Context, member e2e.EtcdProcess) error {
 	}
 	defer observer.Close()
 	for goal := int64(0); ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
-		answer, err := observer.Get(ctx, "any key")
+		response, err := observer.Get(ctx, "any key")
 		switch {
 		case err != nil: // there is no leader yet
 		case goal == 0:
-			goal = answer.Header.Revision + 50
-		case answer.Header.Revision >= goal:
+			goal = response.Header.Revision + 50
+		case response.Header.Revision >= goal:
 			return nil
 		}
 	}

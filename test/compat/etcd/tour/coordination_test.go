@@ -129,27 +129,27 @@ func lockService(t *testing.T, cluster *cluster) {
 	if err := mutex.Lock(ctx); err != nil {
 		t.Fatal(err)
 	}
-	type answer struct {
+	type reply struct {
 		response *v3lockpb.LockResponse
 		err      error
 	}
-	answers, locked := make(chan answer, 1), make(chan error, 1)
+	replies, locked := make(chan reply, 1), make(chan error, 1)
 	go func() {
 		response, err := service.Lock(ctx, &v3lockpb.LockRequest{Name: []byte("locks/both"), Lease: int64(other.Lease())})
-		answers <- answer{response, err}
+		replies <- reply{response, err}
 	}()
 	for must(one.Client().Get(ctx, "locks/both/", clientv3.WithPrefix(), clientv3.WithCountOnly()))(t).Count < 2 {
 		time.Sleep(time.Millisecond)
 	}
 	select {
-	case early := <-answers:
+	case early := <-replies:
 		t.Fatalf("the service gave a lock that is held: %v, %v", early.response, early.err)
 	default:
 	}
 	if err := mutex.Unlock(ctx); err != nil {
 		t.Fatal(err)
 	}
-	got := receive(t, "the service's lock", answers)
+	got := receive(t, "the service's lock", replies)
 	if got.err != nil {
 		t.Fatal(got.err)
 	}

@@ -60,7 +60,7 @@ func TestKubernetes(t *testing.T) {
 	background.Go(func() { servers[2].checkLists(ctx, &compared) })
 
 	// Several workers create objects, and change them based on the version that they know.
-	var answered, unanswered atomic.Int64
+	var acknowledged, indeterminate atomic.Int64
 	each := func(count int, do func(server *apiServer, i int)) {
 		var next atomic.Int64
 		var done sync.WaitGroup
@@ -73,7 +73,7 @@ func TestKubernetes(t *testing.T) {
 		}
 		done.Wait()
 	}
-	each(objects, func(server *apiServer, i int) { server.change(ctx, podKey(i), &answered, &unanswered) })
+	each(objects, func(server *apiServer, i int) { server.change(ctx, podKey(i), &acknowledged, &indeterminate) })
 	var recording sync.WaitGroup
 	recording.Go(func() { happenings.recordEvents(ctx, objects/10) })
 	each(objects, func(server *apiServer, i int) {
@@ -83,7 +83,7 @@ func TestKubernetes(t *testing.T) {
 		case objects * 2 / 3:
 			cluster.restart(t)
 		}
-		server.change(ctx, podKey(rand.IntN(objects)), &answered, &unanswered)
+		server.change(ctx, podKey(rand.IntN(objects)), &acknowledged, &indeterminate)
 	})
 	sum := int64(0)
 	stored, revision := servers[0].mustList(ctx)
@@ -91,8 +91,8 @@ func TestKubernetes(t *testing.T) {
 		sum += countIn(kv)
 	}
 	equal(t, "objects", len(stored), objects)
-	if sum < answered.Load() || sum > answered.Load()+unanswered.Load() {
-		t.Errorf("%d changes are stored, but %d succeeded, and %d had no answer", sum, answered.Load(), unanswered.Load())
+	if sum < acknowledged.Load() || sum > acknowledged.Load()+indeterminate.Load() {
+		t.Errorf("%d changes are stored, but %d succeeded, and %d had no response", sum, acknowledged.Load(), indeterminate.Load())
 	}
 	each(objects/10, func(server *apiServer, i int) { server.remove(ctx, podKey(10*i)) })
 
@@ -260,8 +260,8 @@ func (server *apiServer) waitFor(ctx context.Context, revision int64) {
 }
 
 // change adds one to an object, or creates it. The first attempt uses the version in the copy, and later ones use the version in
-// the answer.
-func (server *apiServer) change(ctx context.Context, key string, answered, unanswered *atomic.Int64) {
+// the response.
+func (server *apiServer) change(ctx context.Context, key string, acknowledged, indeterminate *atomic.Int64) {
 	server.lock.Lock()
 	known := server.objects[key]
 	server.lock.Unlock()
@@ -273,10 +273,10 @@ func (server *apiServer) change(ctx context.Context, key string, answered, unans
 		put, err := server.client.Kubernetes.OptimisticPut(ctx, key, object(count+1), revision, kubernetes.PutOptions{GetOnFailure: true})
 		switch {
 		case err != nil:
-			unanswered.Add(1)
+			indeterminate.Add(1)
 			time.Sleep(backoff)
 		case put.Succeeded:
-			answered.Add(1)
+			acknowledged.Add(1)
 			return
 		default:
 			known = put.KV

@@ -36,31 +36,31 @@ func largeRanges(t *testing.T, cluster *cluster) {
 		}
 		written <- rounds
 	}()
-	check := func(what string, answer *clientv3.GetResponse, err error) {
+	check := func(what string, response *clientv3.GetResponse, err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
-		last := len(answer.Kvs) - 1
-		equal(t, what+": keys", len(answer.Kvs), int(answer.Count))
-		equal(t, what+": more", answer.More, false)
-		if last != rangeKeys+1 || !bytes.Equal(answer.Kvs[0].Value, answer.Kvs[last].Value) {
-			t.Fatalf("%s: %d keys; the first %q, the last %q", what, last+1, answer.Kvs[0].Value, answer.Kvs[last].Value)
+		last := len(response.Kvs) - 1
+		equal(t, what+": keys", len(response.Kvs), int(response.Count))
+		equal(t, what+": more", response.More, false)
+		if last != rangeKeys+1 || !bytes.Equal(response.Kvs[0].Value, response.Kvs[last].Value) {
+			t.Fatalf("%s: %d keys; the first %q, the last %q", what, last+1, response.Kvs[0].Value, response.Kvs[last].Value)
 		}
-		for _, kv := range answer.Kvs[1:last] {
-			if !bytes.Equal(kv.Value, value) || kv.ModRevision > answer.Header.Revision {
-				t.Fatalf("%s: %s is %q at %d, read at %d", what, kv.Key, kv.Value, kv.ModRevision, answer.Header.Revision)
+		for _, kv := range response.Kvs[1:last] {
+			if !bytes.Equal(kv.Value, value) || kv.ModRevision > response.Header.Revision {
+				t.Fatalf("%s: %s is %q at %d, read at %d", what, kv.Key, kv.Value, kv.ModRevision, response.Header.Revision)
 			}
 		}
 	}
 	for len(must(client.Get(ctx, "ranges/~"))(t).Kvs) == 0 {
 	}
 	for round := 0; round < 5; round++ {
-		answer, err := client.Get(ctx, "ranges/", clientv3.WithPrefix())
-		check("Get", answer, err)
+		response, err := client.Get(ctx, "ranges/", clientv3.WithPrefix())
+		check("Get", response, err)
 		stream := must(client.GetStream(ctx, "ranges/", clientv3.WithPrefix()))(t)
-		answer, err = clientv3.GetStreamToGetResponse(stream)
-		check("GetStream", answer, err)
+		response, err = clientv3.GetStreamToGetResponse(stream)
+		check("GetStream", response, err)
 	}
 	stop()
 	if rounds := <-written; rounds < 2 {

@@ -32,7 +32,7 @@ func (toured *cluster) tour(t *testing.T) {
 		{"watches", watches},
 		{"leases", leases},
 		{"compaction", compaction},
-		{"errors", refusals},
+		{"errors", rejections},
 		{"locks", locks},
 		{"elections", elections},
 		{"lock-service", lockService},
@@ -255,7 +255,7 @@ func compaction(t *testing.T, cluster *cluster) {
 		fmt.Sprint(rpctypes.ErrCompacted, revisions[3]))
 }
 
-func refusals(t *testing.T, cluster *cluster) {
+func rejections(t *testing.T, cluster *cluster) {
 	ctx, client := limited(t), cluster.client(t)
 	must(client.Put(ctx, "errors", ""))(t)
 	granted := must(client.Grant(ctx, 100))(t)
@@ -400,7 +400,7 @@ func leaderMoves(t *testing.T, cluster *cluster) {
 	}
 	one := connect(t, cluster.root, leading)
 	if _, err := one.MoveLeader(ctx, 4711); !errors.Is(err, rpctypes.ErrBadLeaderTransferee) {
-		t.Errorf("to a stranger: %v", err)
+		t.Errorf("to a non-member: %v", err)
 	}
 	must(one.MoveLeader(ctx, others[0]))(t)
 	state := must(one.Status(ctx, leading))(t)
@@ -416,7 +416,7 @@ func leaderDies(t *testing.T, cluster *cluster) {
 	events := client.Watch(clientv3.WithRequireLeader(ctx), "dies/count", clientv3.WithRev(start))
 	held := holdLock(t, client, "dies/lock")
 
-	// Each worker increments the counter by compare and swap. If an attempt gets no answer, the worker finds out
+	// Each worker increments the counter by compare and swap. If an attempt gets no response, the worker finds out
 	// whether it took effect.
 	const writers, each = 4, 50
 	var done sync.WaitGroup

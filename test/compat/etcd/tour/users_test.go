@@ -15,7 +15,7 @@ import (
 func TestTourWithUsers(t *testing.T) {
 	toured := startCluster(t)
 	toured.addUsers(t)
-	t.Run("rights", func(t *testing.T) { rights(t, toured) })
+	t.Run("permissions", func(t *testing.T) { permissions(t, toured) })
 	toured.tour(t)
 }
 
@@ -39,18 +39,18 @@ func (cluster *cluster) addUsers(t *testing.T) {
 	cluster.user, cluster.root = user, root
 }
 
-func rights(t *testing.T, cluster *cluster) {
+func permissions(t *testing.T, cluster *cluster) {
 	ctx, client, root := limited(t), cluster.client(t), cluster.administrator(t)
 	errorOf := func(_ any, err error) error { return err }
 	watched := func(key string, options ...clientv3.OpOption) error {
 		response := receive(t, "the end of a watch", client.Watch(ctx, key, options...))
-		// The client gets the reason for a refused watch only as text.
+		// The client gets the reason for a rejected watch only as text.
 		if err := response.Err(); err == nil || !strings.HasSuffix(err.Error(), rpctypes.ErrPermissionDenied.Error()) {
 			return err
 		}
 		return rpctypes.ErrPermissionDenied
 	}
-	hidden, open := clientv3.OpGet("HIDDEN"), clientv3.OpGet("rights")
+	hidden, open := clientv3.OpGet("HIDDEN"), clientv3.OpGet("permissions")
 	for _, one := range []struct {
 		name string
 		got  error
@@ -77,7 +77,7 @@ func rights(t *testing.T, cluster *cluster) {
 	if secure != nil { // the certificate belongs to the visitor
 		want = nil
 	}
-	if _, err := nobody.Get(ctx, "rights"); !errors.Is(err, want) {
+	if _, err := nobody.Get(ctx, "permissions"); !errors.Is(err, want) {
 		t.Errorf("without a password: %v, want %v", err, want)
 	}
 	if _, err := clientv3.New(clientv3.Config{Endpoints: cluster.endpoints, TLS: secure, Username: "visitor", Password: "guessed",
@@ -93,6 +93,6 @@ func rights(t *testing.T, cluster *cluster) {
 	equal(t, "and taken", errorOf(client.Get(ctx, "HIDDEN")), error(rpctypes.ErrPermissionDenied))
 	cluster.user.password = "another secret"
 	must(root.UserChangePassword(ctx, cluster.user.name, cluster.user.password))(t)
-	equal(t, "with the old password", errorOf(client.Get(ctx, "rights")), error(rpctypes.ErrAuthFailed))
-	must(cluster.client(t).Put(ctx, "rights", ""))(t)
+	equal(t, "with the old password", errorOf(client.Get(ctx, "permissions")), error(rpctypes.ErrAuthFailed))
+	must(cluster.client(t).Put(ctx, "permissions", ""))(t)
 }

@@ -66,7 +66,7 @@ func messageTypes(t *testing.T) []protoreflect.MessageType {
 	return types
 }
 
-// ask sends all questions to our program, and checks the answers.
+// ask sends all questions to our program, and checks the responses.
 func ask(t *testing.T, questions []question) {
 	program := exec.Command(os.Getenv("CORACLE_WIRE_ECHO"))
 	program.Stderr = os.Stderr
@@ -89,18 +89,18 @@ func ask(t *testing.T, questions []question) {
 		out.Flush()
 		stdin.Close()
 	}()
-	answers := bufio.NewReaderSize(stdout, 1<<20)
+	responses := bufio.NewReaderSize(stdout, 1<<20)
 	for _, q := range questions {
-		answer, err := answers.ReadString('\n')
+		response, err := responses.ReadString('\n')
 		if err != nil {
-			t.Fatalf("no answer to %s %s %q: %v", q.what, q.name, q.input, err)
+			t.Fatalf("no response to %s %s %q: %v", q.what, q.name, q.input, err)
 		}
-		verdict, result, _ := strings.Cut(strings.TrimSuffix(answer, "\n"), " ")
+		verdict, result, _ := strings.Cut(strings.TrimSuffix(response, "\n"), " ")
 		if err := q.check(verdict == "good", result); err != nil {
 			t.Errorf("%s %s %q: %v", q.what, q.name, q.input, err)
 		}
 	}
-	io.Copy(io.Discard, answers)
+	io.Copy(io.Discard, responses)
 	if err := program.Wait(); err != nil {
 		t.Error(err)
 	}
@@ -143,7 +143,7 @@ func sameMessage(kind protoreflect.MessageType, encoded string, expected proto.M
 	return nil
 }
 
-// looseNumber finds a number in a string with other characters after it. protojson ignores these, but we refuse them.
+// looseNumber finds a number in a string with other characters after it. protojson ignores these, but we reject them.
 var looseNumber = regexp.MustCompile(`"-?[0-9][0-9.eE+-]*[^0-9a-zA-Z._+"-]`)
 
 // repeatsName reads a valid value, and returns true if one of its objects has a name twice. protojson accepts that for
@@ -174,9 +174,9 @@ func fromJSON(kind protoreflect.MessageType, text []byte, counts map[string]int)
 	expected, goError := parse(kind, text)
 	return question{what: "FROM", name: kind.Descriptor().FullName(), input: text, check: func(good bool, result string) error {
 		if goError != nil {
-			counts["refused"]++
+			counts["rejected"]++
 			if good {
-				return fmt.Errorf("Go refuses it: %v", goError)
+				return fmt.Errorf("Go rejects it: %v", goError)
 			}
 			return nil
 		}
@@ -187,7 +187,7 @@ func fromJSON(kind protoreflect.MessageType, text []byte, counts map[string]int)
 			if strings.Contains(result, "duplicate object key") && repeatsName(json.NewDecoder(bytes.NewReader(text))) {
 				return nil
 			}
-			return fmt.Errorf("refused: %s", result)
+			return fmt.Errorf("rejected: %s", result)
 		}
 		counts["taken"]++
 		return sameMessage(kind, result, expected)
@@ -236,7 +236,7 @@ func TestRandomMessages(t *testing.T) {
 					if strings.Contains(result, "zero byte") && bytes.Contains(encoded, []byte{0}) {
 						return nil
 					}
-					return fmt.Errorf("refused: %s", result)
+					return fmt.Errorf("rejected: %s", result)
 				}
 				return sameMessage(kind, result, message)
 			}})
@@ -295,13 +295,13 @@ func TestMutatedJSON(t *testing.T) {
 		}
 	}
 	ask(t, questions)
-	if counts["taken"] < len(questions)/10 || counts["refused"] < len(questions)/10 {
+	if counts["taken"] < len(questions)/10 || counts["rejected"] < len(questions)/10 {
 		t.Errorf("too few to tell: %v", counts)
 	}
 	t.Logf("%v", counts)
 }
 
-// hasGroup returns true if there is an unknown group, which Go skips but we refuse.
+// hasGroup returns true if there is an unknown group, which Go skips but we reject.
 func hasGroup(message protoreflect.Message) bool {
 	for unknown := message.GetUnknown(); len(unknown) > 0; {
 		_, wireType, n := protowire.ConsumeField(unknown)
@@ -327,7 +327,7 @@ func hasGroup(message protoreflect.Message) bool {
 }
 
 // TestMutatedProtobuf changes valid protobuf. If we accept it, Go must accept it too, with the same meaning. If only we
-// refuse it, there must be a known reason.
+// reject it, there must be a known reason.
 func TestMutatedProtobuf(t *testing.T) {
 	random := rand.New(rand.NewSource(3))
 	pieces := []string{"\x00", "\x01", "\x7f", "\xff", "\x80\x01", "\x0a\x00", "\x12\x00", "\x0a\x01a", "\x08\x01", "\x10\x00",
@@ -358,14 +358,14 @@ func TestMutatedProtobuf(t *testing.T) {
 			for _, what := range []string{"TO", "UNPACK"} {
 				questions = append(questions, question{what: what, name: name, input: encoded, check: func(good bool, result string) error {
 					if goError != nil {
-						counts["refused"]++
+						counts["rejected"]++
 						if good {
-							return fmt.Errorf("Go refuses it: %v", goError)
+							return fmt.Errorf("Go rejects it: %v", goError)
 						}
 						return nil
 					}
 					if !good {
-						counts["refused by us alone"]++
+						counts["rejected by us alone"]++
 						for _, reason := range reasons {
 							if strings.Contains(result, reason) {
 								return nil
@@ -374,7 +374,7 @@ func TestMutatedProtobuf(t *testing.T) {
 						if group {
 							return nil
 						}
-						return fmt.Errorf("refused: %s", result)
+						return fmt.Errorf("rejected: %s", result)
 					}
 					counts["taken"]++
 					if what == "UNPACK" {
@@ -389,7 +389,7 @@ func TestMutatedProtobuf(t *testing.T) {
 		}
 	}
 	ask(t, questions)
-	if counts["taken"] < len(questions)/10 || counts["refused"] < len(questions)/10 {
+	if counts["taken"] < len(questions)/10 || counts["rejected"] < len(questions)/10 {
 		t.Errorf("too few to tell: %v", counts)
 	}
 	t.Logf("%v", counts)
@@ -445,7 +445,7 @@ func TestForms(t *testing.T) {
 		}
 	}
 	ask(t, questions)
-	if counts["taken"] < 40 || counts["refused"] < 40 {
+	if counts["taken"] < 40 || counts["rejected"] < 40 {
 		t.Errorf("too few to tell: %v", counts)
 	}
 	t.Logf("%v", counts)

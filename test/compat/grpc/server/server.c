@@ -12,7 +12,7 @@
  *     /t.T/Silent        never responds
  *     /t.T/Hold          holds the call forever
  *     /t.T/Shutdown      responds like Unary, and starts a graceful shutdown of the connection
- *     GET /closed        returns the number of calls that were closed without an answer
+ *     GET /closed        returns the number of calls that were closed without a response
  *     GET /memory        returns the most memory that a connection has used
  * *     anything else      responds with the body, or with the path if there is none
  */

@@ -292,14 +292,14 @@ func (m *machine) assertHolds(keys []string) {
 	m.t.Helper()
 	client := connect(m.t, m, m.endpoint())
 	found := map[string]bool{}
-	waitUntil(m.t, m.node+" answers", func() bool {
+	waitUntil(m.t, m.node+" responds", func() bool {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
-		answer, err := client.Get(ctx, prefix, clientv3.WithPrefix(), clientv3.WithKeysOnly())
+		response, err := client.Get(ctx, prefix, clientv3.WithPrefix(), clientv3.WithKeysOnly())
 		if err != nil {
 			return false
 		}
-		for _, pair := range answer.Kvs {
+		for _, pair := range response.Kvs {
 			found[string(pair.Key)] = true
 		}
 		return true
@@ -321,10 +321,10 @@ func (m *machine) assertListed(machines []*machine) {
 		expected[other.node] = etcdutil.GetPeerURL(&other.cfg.LocalAPIEndpoint) + " " + other.endpoint()
 	}
 	waitUntil(m.t, m.node+" lists where clients find all members", func() bool {
-		answer, err := client.MemberList(context.Background())
+		response, err := client.MemberList(context.Background())
 		m.must(err)
 		found := map[string]string{}
-		for _, member := range answer.Members {
+		for _, member := range response.Members {
 			peer, _, _ := strings.Cut(expected[member.Name], " ")
 			if len(member.PeerURLs) != 1 || member.PeerURLs[0] != peer || member.IsLearner {
 				m.t.Fatalf("%s lists %v, and not %s", m.node, member, peer)
@@ -452,13 +452,13 @@ func TestKubeadm(t *testing.T) {
 
 // assertEqual compares the members' hashes at one revision.
 func assertEqual(t *testing.T, client *clientv3.Client, endpoints []string) {
-	answer, err := client.Get(context.Background(), prefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
+	response, err := client.Get(context.Background(), prefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
 	if err != nil {
 		t.Fatal(err)
 	}
 	hashes := map[uint32]bool{}
 	for _, endpoint := range endpoints {
-		hash, err := client.HashKV(context.Background(), endpoint, answer.Header.Revision)
+		hash, err := client.HashKV(context.Background(), endpoint, response.Header.Revision)
 		if err != nil {
 			t.Fatal(errors.Join(errors.New(endpoint), err))
 		}

@@ -27,15 +27,15 @@ const (
 )
 
 // kubelet runs the static pod manifests of one machine, as far as they concern etcd, and reports all static pods to the API
-// server. An image is a folder with the program `etcd`. The kubelet restarts a program that has exited, and stops one whose
+// server. An image is a directory with the program `etcd`. The kubelet restarts a program that has exited, and stops one whose
 // manifest was changed or removed.
 type kubelet struct {
 	t         *testing.T
 	client    clientset.Interface // the API server
 	node      string
 	namespace string            // network namespace
-	manifests string            // folder with the manifests
-	images    map[string]string // folders by tag
+	manifests string            // directory with the manifests
+	images    map[string]string // directories by tag
 	log       string            // log file
 
 	stop, stopped chan struct{}
@@ -158,12 +158,12 @@ func (k *kubelet) run(pod *corev1.Pod) bool {
 func (k *kubelet) probe(container *corev1.Container) bool {
 	get := container.ReadinessProbe.HTTPGet
 	client := http.Client{Transport: &http.Transport{DialContext: dialIn(k.namespace), DisableKeepAlives: true}, Timeout: time.Second}
-	answer, err := client.Get(fmt.Sprintf("http://%s:%d%s", get.Host, container.Ports[0].ContainerPort, get.Path))
+	response, err := client.Get(fmt.Sprintf("http://%s:%d%s", get.Host, container.Ports[0].ContainerPort, get.Path))
 	if err != nil {
 		return false
 	}
-	answer.Body.Close()
-	return answer.StatusCode == http.StatusOK
+	response.Body.Close()
+	return response.StatusCode == http.StatusOK
 }
 
 // tell creates or updates the API server's mirror of a static pod.

@@ -33,7 +33,7 @@ static void print_operation(const struct sim_operation *operation)
     static const char *const kinds[] = {"put", "get", "delete"}, *const outcomes[] = {"unknown", "done", "nothing"};
     printf("{\"kind\":\"%s\",\"outcome\":\"%s\",\"key\":%" PRIu32 ",\"value\":%" PRIu64 ",\"existed\":%s,"
            "\"revision\":%" PRId64 ",\"mod\":%" PRId64 ",\"create\":%" PRId64 ",\"version\":%" PRId64
-           ",\"sent\":%" PRIu64 ",\"answered\":%" PRIu64 ",\"client\":%" PRIu32 "}",
+           ",\"sent\":%" PRIu64 ",\"completed\":%" PRIu64 ",\"client\":%" PRIu32 "}",
            kinds[operation->kind], outcomes[operation->outcome], operation->key, operation->value,
            operation->existed ? "true" : "false", operation->revision, operation->mod_revision,
            operation->create_revision, operation->version, operation->sent, operation->answered, operation->client);

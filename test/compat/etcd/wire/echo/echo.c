@@ -5,7 +5,7 @@
  *     FROM MESSAGE-NAME BASE64      JSON to protobuf, printed as base64
  *     UNPACK MESSAGE-NAME BASE64    protobuf unpacked by protobuf-c and packed again
  *
- * The answer is "good RESULT" or "bad SENTENCE".
+ * The response is "good RESULT" or "bad SENTENCE".
  */
 #include <stdio.h>
 #include <stdlib.h>

@@ -16,7 +16,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
-// thisMember stands for the id of the member that gets the request, in the requests of a sequence and in answers.
+// thisMember stands for the id of the member that gets the request, in the requests of a sequence and in responses.
 const thisMember = 1
 
 // newMember stands for the id of the latest new member.
@@ -29,8 +29,8 @@ const stableSortMost = 12
 // Go's protobuf writes one or two spaces between fields, which depends on the build.
 var alarmOfMember = regexp.MustCompile(`memberID:\d+ +`)
 
-// normaliseMessage removes from an answer what may differ between two equal servers. All removed values are checked.
-func (target *target) normaliseMessage(c *call, message proto.Message) {
+// normalizeMessage removes from a response what may differ between two equal servers. All removed values are checked.
+func (target *target) normalizeMessage(c *call, message proto.Message) {
 	switch message := message.(type) {
 	case *pb.RangeResponse:
 		if request, ok := c.request.(*pb.RangeRequest); ok {
@@ -62,18 +62,18 @@ func (target *target) normaliseMessage(c *call, message proto.Message) {
 	case *pb.HashResponse:
 		message.Hash = 0
 	case *pb.StatusResponse:
-		target.normaliseStatus(message)
+		target.normalizeStatus(message)
 	case *pb.MemberAddResponse:
 		target.learnMember(message)
-		message.Members = target.normaliseMembers(message.Members)
+		message.Members = target.normalizeMembers(message.Members)
 	case *pb.MemberUpdateResponse:
-		message.Members = target.normaliseMembers(message.Members)
+		message.Members = target.normalizeMembers(message.Members)
 	case *pb.MemberPromoteResponse:
-		message.Members = target.normaliseMembers(message.Members)
+		message.Members = target.normalizeMembers(message.Members)
 	case *pb.MemberRemoveResponse:
-		message.Members = target.normaliseMembers(message.Members)
+		message.Members = target.normalizeMembers(message.Members)
 	case *pb.MemberListResponse:
-		message.Members = target.normaliseMembers(message.Members)
+		message.Members = target.normalizeMembers(message.Members)
 	}
 }
 
@@ -91,7 +91,7 @@ func (target *target) checkMember(id *uint64, where string) {
 	}
 }
 
-func (target *target) normaliseStatus(status *pb.StatusResponse) {
+func (target *target) normalizeStatus(status *pb.StatusResponse) {
 	if !strings.HasPrefix(status.Version, "3.7.") {
 		target.broke("Status: version is %q", status.Version)
 	}
@@ -121,8 +121,8 @@ func (target *target) learnMember(response *pb.MemberAddResponse) {
 	response.Member.ID = newMember
 }
 
-// normaliseMembers removes all members except the latest new one, because clusters of one and of three members may be compared.
-func (target *target) normaliseMembers(list []*pb.Member) (added []*pb.Member) {
+// normalizeMembers removes all members except the latest new one, because clusters of one and of three members may be compared.
+func (target *target) normalizeMembers(list []*pb.Member) (added []*pb.Member) {
 	target.lock.Lock()
 	defer target.lock.Unlock()
 	broke := func(format string, arguments ...any) {
@@ -150,7 +150,7 @@ func (target *target) normaliseMembers(list []*pb.Member) (added []*pb.Member) {
 	}
 	for _, id := range target.memberIDs {
 		if !ids[id] {
-			broke("a member that answers isn't in it")
+			broke("the responding member isn't in it")
 		}
 	}
 	return added

@@ -49,10 +49,10 @@ class Place(e2e.TestCase):
         features = re.findall(r"^    ([A-Za-z]+)=true\|false", self.help, re.MULTILINE)
         self.assertGreater(len(features), 5)
         gates = ",".join(f"{feature}=true" for feature in features)
-        refused = e2e.coracle("etcd", f"--feature-gates={gates},Unheard=true", "--data-dir=/dev/null/x").stderr
-        self.assertIn("--feature-gates: isn't a feature with =true or =false (\"Unheard=true\")", refused)
-        self.assertEqual(refused.count("--feature-gates: isn't"), 1)
-        self.assertEqual(sorted(re.findall(r"; the features are (.*)", refused)[0].split(", ")), sorted(features))
+        rejected = e2e.coracle("etcd", f"--feature-gates={gates},Unheard=true", "--data-dir=/dev/null/x").stderr
+        self.assertIn("--feature-gates: isn't a feature with =true or =false (\"Unheard=true\")", rejected)
+        self.assertEqual(rejected.count("--feature-gates: isn't"), 1)
+        self.assertEqual(sorted(re.findall(r"; the features are (.*)", rejected)[0].split(", ")), sorted(features))
 
     def started(self, program, data, *flags):
         """Starts the binary on this data directory. Returns its log up to when it serves or exits."""

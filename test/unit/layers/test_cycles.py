@@ -23,7 +23,7 @@ BUILD_DIR = pathlib.Path(os.environ.get("CORACLE_BUILD_DIR", ROOT / "build" / "d
 KNOWN = [
     (
         "test/sim/ports/sim_disk test/sim/ports/sim_inode",
-        "a file's pages count against the room of its disk, and the disk's operations change its files",
+        "a file's pages count against the capacity of its disk, and the disk's operations change its files",
     ),
 ]
 
@@ -68,7 +68,7 @@ def calls(root, archives):
     return graph
 
 
-def circles(*graphs):
+def cycles(*graphs):
     """Returns the strongly connected components that have more than one module, sorted (Tarjan's algorithm)."""
     above = {}
     for graph in graphs:
@@ -98,11 +98,11 @@ def circles(*graphs):
 
 
 class Repo(unittest.TestCase):
-    def test_no_new_circle(self):
-        found = circles(includes(ROOT), calls(ROOT, layers.archives_of(BUILD_DIR)))
+    def test_no_new_cycle(self):
+        found = cycles(includes(ROOT), calls(ROOT, layers.archives_of(BUILD_DIR)))
         known = [set(modules.split()) for modules, _ in KNOWN]
-        new = [modules for modules in found if not any(set(modules) <= circle for circle in known)]
-        self.assertEqual(new, [], "these files form new circles")
+        new = [modules for modules in found if not any(set(modules) <= cycle for cycle in known)]
+        self.assertEqual(new, [], "these files form new cycles")
 
     def test_there_is_something_to_check(self):
         graph = calls(ROOT, layers.archives_of(BUILD_DIR))
@@ -111,10 +111,10 @@ class Repo(unittest.TestCase):
 
 
 class Checker(unittest.TestCase):
-    def test_circles(self):
-        self.assertEqual(circles({"a": {"b", "a"}, "b": {"c"}, "c": set()}), [])
-        self.assertEqual(circles({"a": {"b"}, "b": {"a", "c"}}), [["a", "b"]])
-        self.assertEqual(circles({"a": {"b"}, "b": {"c"}}, {"c": {"a"}, "d": {"e"}, "e": {"d"}}), [["a", "b", "c"], ["d", "e"]])
+    def test_cycles(self):
+        self.assertEqual(cycles({"a": {"b", "a"}, "b": {"c"}, "c": set()}), [])
+        self.assertEqual(cycles({"a": {"b"}, "b": {"a", "c"}}), [["a", "b"]])
+        self.assertEqual(cycles({"a": {"b"}, "b": {"c"}}, {"c": {"a"}, "d": {"e"}, "e": {"d"}}), [["a", "b", "c"], ["d", "e"]])
 
     def test_modules(self):
         with tempfile.TemporaryDirectory() as root:

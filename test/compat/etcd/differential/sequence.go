@@ -213,7 +213,7 @@ func equal(a, b outcome) bool {
 
 // kindOf returns a name for a difference, so that the same kind isn't reported a hundred times.
 func kindOf(c *call, expected, got outcome) string {
-	outcome := func(a outcome) string {
+	summary := func(a outcome) string {
 		switch {
 		case a.httpStatus != 0:
 			return fmt.Sprint(a.httpStatus)
@@ -222,7 +222,7 @@ func kindOf(c *call, expected, got outcome) string {
 		}
 		return "OK"
 	}
-	kind := shortName(c) + " " + outcome(expected) + " " + outcome(got)
+	kind := shortName(c) + " " + summary(expected) + " " + summary(got)
 	if expected.message != nil && got.message != nil {
 		kind += " " + strings.Join(differingFields(expected.message, got.message), ",")
 	}

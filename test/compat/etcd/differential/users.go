@@ -22,8 +22,8 @@ const (
 )
 
 var (
-	userNames = []string{"ann", "ann", "ben", "ben", "eve", "root", "unknown", ""}
-	roleNames = []string{"first", "second", "third", "third", "root", "unknown", ""} // roles that only the sequence gives permissions
+	userNames = []string{"ann", "ann", "ben", "ben", "eve", "root", "outsider", ""}
+	roleNames = []string{"first", "second", "third", "third", "root", "outsider", ""} // roles that only the sequence gives permissions
 	secrets   = []string{"secret", "Secret", ""}
 )
 

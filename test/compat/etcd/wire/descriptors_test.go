@@ -42,7 +42,7 @@ func repoRoot(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return filepath.Join(here, "..", "..", "..")
+	return filepath.Join(here, "..", "..", "..", "..")
 }
 
 func describeEnum(enum protoreflect.EnumDescriptor, facts map[string]string) {

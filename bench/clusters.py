@@ -1,0 +1,304 @@
+"""Clusters of Coracle and of etcd on loopback, and the resource usage of their processes."""
+
+import base64
+import http.client
+import json
+import os
+import re
+import socket
+import ssl
+import subprocess
+import time
+
+TICKS = os.sysconf("SC_CLK_TCK")
+
+
+def free_ports(count):
+    sockets = [socket.socket() for _ in range(count)]
+    for s in sockets:
+        s.bind(("127.0.0.1", 0))
+    ports = [s.getsockname()[1] for s in sockets]
+    for s in sockets:
+        s.close()
+    return ports
+
+
+def cpu_seconds(pid):
+    with open(f"/proc/{pid}/stat") as f:
+        fields = f.read().rsplit(")", 1)[1].split()
+    return (int(fields[11]) + int(fields[12])) / TICKS
+
+
+def thread_nanoseconds(pid):
+    """Returns the CPU time of the process's threads by name. The core thread is named after the binary."""
+    kinds = {}
+    for task in os.listdir(f"/proc/{pid}/task"):
+        with open(f"/proc/{pid}/task/{task}/comm") as f:
+            kind = f.read().strip().split("-")[0]
+        with open(f"/proc/{pid}/task/{task}/schedstat") as f:
+            kinds[kind] = kinds.get(kind, 0) + int(f.read().split()[0])
+    return kinds
+
+
+def cpu_nanoseconds(pid):
+    return sum(thread_nanoseconds(pid).values())
+
+
+def wait_until_idle(pids):
+    """A member that was stopped during a snapshot restarts that snapshot. This work must not be attributed to the next load."""
+    def is_idle():
+        before = sum(map(cpu_seconds, pids))
+        time.sleep(0.5)
+        return sum(map(cpu_seconds, pids)) - before < 0.05
+    wait_for(is_idle, 120, "idle members")
+
+
+def resident_bytes(pid):
+    with open(f"/proc/{pid}/status") as f:
+        return int(re.search(r"VmRSS:\s+(\d+) kB", f.read()).group(1)) * 1024
+
+
+def bytes_read(pid):
+    """Returns the number of bytes that the process has read from the disk."""
+    with open(f"/proc/{pid}/io") as f:
+        return int(re.search(r"^read_bytes: (\d+)", f.read(), re.MULTILINE).group(1))
+
+
+def connect(port, timeout, tls=None):
+    """Connects with TLS if an ssl.SSLContext is given."""
+    if tls is None:
+        return http.client.HTTPConnection("127.0.0.1", port, timeout=timeout)
+    return http.client.HTTPSConnection("127.0.0.1", port, timeout=timeout, context=tls)
+
+
+def request(port, method, path, body=None, timeout=5, tls=None):
+    connection = connect(port, timeout, tls)
+    try:
+        connection.request(method, path, body)
+        response = connection.getresponse()
+        return response.status, response.read()
+    finally:
+        connection.close()
+
+
+def wait_for(condition, timeout, what):
+    deadline = time.monotonic() + timeout
+    while time.monotonic() < deadline:
+        try:
+            value = condition()
+            if value:
+                return value
+        except (OSError, http.client.HTTPException, ValueError):
+            pass
+        time.sleep(0.02)
+    raise SystemExit(f"bench/run.py: timed out waiting for {what}")
+
+
+def quietly(function, *arguments):
+    try:
+        return function(*arguments)
+    except (OSError, http.client.HTTPException):
+        return False
+
+
+def wait_for_fast(condition, timeout):
+    deadline = time.monotonic() + timeout
+    while time.monotonic() < deadline:
+        try:
+            if condition():
+                return
+        except (OSError, http.client.HTTPException):
+            pass
+        time.sleep(0.001)
+    raise SystemExit("bench/run.py: timed out waiting")
+
+
+class Certificates:
+    """A CA, with certificates for the members n0, n1 and n2 and for the client `root`."""
+
+    def __init__(self, directory, binary):
+        self.directory = directory
+        subprocess.run([binary, "cert", "init", "n0", "n1", "n2", f"--cert-dir={directory}"], check=True, capture_output=True)
+
+    def member_flags(self, name):
+        """Returns flags that both stores accept, for clients and for the other members."""
+        return [f"--{side}{flag}" for side in ("", "peer-") for flag in (
+            f"cert-file={self.directory}/{name}.crt", f"key-file={self.directory}/{name}.key",
+            f"trusted-ca-file={self.directory}/ca.crt", "client-cert-auth")]
+
+    def client_flags(self):
+        return [f"--cacert={self.directory}/ca.crt", f"--cert={self.directory}/root.crt", f"--key={self.directory}/root.key"]
+
+    def context(self, protocol="http/1.1"):
+        context = ssl.create_default_context(cafile=f"{self.directory}/ca.crt")
+        context.set_alpn_protocols([protocol])
+        context.load_cert_chain(f"{self.directory}/root.crt", f"{self.directory}/root.key")
+        return context
+
+
+class Coracle:
+    name = "coracle"
+    put_script = "coracle_put.lua"
+    get_script = "coracle_get.lua"
+
+    def __init__(self, directory, size, binary, certificates=None):
+        self.directory, self.size, self.binary = directory, size, binary
+        self.certificates = certificates  # None if there is no TLS
+        self.tls = certificates and certificates.context()
+        self.scheme = "https" if certificates else "http"
+        self.flags = []
+        self.api, self.rpc = free_ports(2 * size)[:size], None
+        ports = free_ports(2 * size)
+        self.api, self.rpc = ports[:size], ports[size:]
+        self.processes = [None] * size
+        os.makedirs(directory)
+        members = [{"node_id": f"n{i}", "rpc_url": f"127.0.0.1:{self.rpc[i]}", "api_url": f"127.0.0.1:{self.api[i]}"}
+                   for i in range(size)]
+        self.members = os.path.join(directory, "cluster.json")
+        with open(self.members, "w") as f:
+            json.dump(members, f)
+        self.secret = os.path.join(directory, "secret")
+        with open(os.open(self.secret, os.O_CREAT | os.O_WRONLY, 0o600), "w") as f:
+            f.write(os.urandom(32).hex())
+
+    def start(self, i):
+        command = [self.binary, "serve", f"--id=n{i}", f"--api-port={self.api[i]}", f"--rpc-port={self.rpc[i]}",
+                   f"--data-dir={self.directory}/n{i}", f"--cluster-secret-file={self.secret}", *self.flags, *self.tls_flags(i)]
+        if self.size > 1:
+            command.append(f"--cluster-config-path={self.members}")
+        log = open(f"{self.directory}/n{i}.log", "a")
+        self.processes[i] = subprocess.Popen(command, stderr=log, stdout=log)
+        log.close()
+
+    def tls_flags(self, i):
+        return self.certificates.member_flags(f"n{i}") if self.certificates else []
+
+    def client_flags(self):
+        return self.certificates.client_flags() if self.certificates else []
+
+    def request(self, i, method, path, body=None, timeout=5):
+        return request(self.api[i], method, path, body, timeout, self.tls)
+
+    def start_all(self):
+        for i in range(self.size):
+            self.start(i)
+        self.wait_ready()
+
+    def wait_ready(self):
+        wait_for(lambda: self.request(0, "POST", "/v1/data", '{"k":"ready","v":"1"}')[0] == 200, 30, "a leader")
+        for i in range(self.size):  # a member that still reads its snapshot would distort the measured time
+            wait_for(lambda: self.request(i, "GET", "/readyz")[0] == 200, 30, "all members")
+
+    def leader(self):
+        def find_leader():
+            for i in range(self.size):
+                if self.processes[i] is None:
+                    continue
+                try:
+                    status = json.loads(self.request(i, "GET", "/v1/cluster", timeout=1)[1])
+                except (OSError, http.client.HTTPException):
+                    continue
+                if status["role"] == "leader":
+                    return i + 1
+            return None
+        return wait_for(find_leader, 30, "a leader") - 1
+
+    def url(self, i):
+        return f"{self.scheme}://127.0.0.1:{self.api[i]}"
+
+    def pids(self):
+        return [p.pid for p in self.processes if p is not None]
+
+    def kill(self, i):
+        self.processes[i].kill()
+        self.processes[i].wait()
+        self.processes[i] = None
+
+    def stop(self):
+        for p in self.processes:
+            if p is not None:
+                p.terminate()
+        for p in self.processes:
+            if p is not None:
+                p.wait()
+
+    def put_request(self, key, value):
+        return "/v1/data", json.dumps({"k": key, "v": value})
+
+    def try_put(self, i, key, value, timeout=1):
+        return self.request(i, "POST", *self.put_request(key, value), timeout)[0] == 200
+
+    def set_aside(self, dead):
+        """Moves the dead member's data away, as if it were on another machine. Removing that much data would delay the syncs of
+        the other members."""
+        os.rename(f"{self.directory}/n{dead}", f"{self.directory}/n{dead}-before")
+
+    def replace(self, dead, by):
+        """Replaces a dead member by an empty node. Returns when the new member votes."""
+        def members():
+            return json.loads(self.request(by, "GET", "/v1/cluster")[1])["members"]
+        old = {member["member_id"] for member in members()}
+        self.set_aside(dead)
+        log = open(f"{self.directory}/n{dead}.log", "a")
+        self.processes[dead] = subprocess.Popen(
+            [self.binary, "serve", f"--id=n{dead}", f"--api-port={self.api[dead]}", f"--rpc-port={self.rpc[dead]}",
+             f"--data-dir={self.directory}/n{dead}", f"--join=127.0.0.1:{self.rpc[by]}", f"--cluster-secret-file={self.secret}",
+             *self.flags], stderr=log, stdout=log)
+        log.close()
+        wait_for(lambda: any(m["member_id"] not in old and not m["learner"] and "joining" not in m for m in members()), 300, "a vote")
+
+    def get(self, i, key):
+        status, body = self.request(i, "GET", f"/v1/data/{key}")
+        return json.loads(body)["v"] if status == 200 else None
+
+
+class Etcd(Coracle):
+    name = "etcd"
+    put_script = "etcd_put.lua"
+    get_script = "etcd_get.lua"
+
+    def start(self, i, state="new"):
+        cluster = ",".join(f"n{j}={self.scheme}://127.0.0.1:{self.rpc[j]}" for j in range(self.size))
+        log = open(f"{self.directory}/n{i}.log", "a")
+        self.processes[i] = subprocess.Popen(
+            [self.binary, "--name", f"n{i}", "--data-dir", f"{self.directory}/n{i}",
+             "--listen-client-urls", self.url(i),
+             "--advertise-client-urls", self.url(i),
+             "--listen-peer-urls", f"{self.scheme}://127.0.0.1:{self.rpc[i]}",
+             "--initial-advertise-peer-urls", f"{self.scheme}://127.0.0.1:{self.rpc[i]}",
+             "--initial-cluster", cluster, "--initial-cluster-state", state, "--quota-backend-bytes", "8589934592", "--log-level", "error",
+             *self.tls_flags(i)],
+            stderr=log, stdout=log)
+        log.close()
+
+    def wait_ready(self):
+        wait_for(lambda: self.try_put(0, "ready", "1"), 30, "etcd's leader")
+
+    def leader(self):
+        for i in range(self.size):
+            status = json.loads(self.request(i, "POST", "/v3/maintenance/status", "{}")[1])
+            if status["header"]["member_id"] == status["leader"]:
+                return i
+        raise SystemExit("bench/run.py: etcd has no leader")
+
+    def put_request(self, key, value):
+        return "/v3/kv/put", json.dumps({"key": base64.b64encode(key.encode()).decode(),
+                                         "value": base64.b64encode(value.encode()).decode()})
+
+    def replace(self, dead, by):
+        """Follows etcd's manual: remove the dead member, add a learner, start it, promote it."""
+        def call(what, body):
+            status, reply = self.request(by, "POST", f"/v3/cluster/member/{what}", json.dumps(body), 30)
+            return json.loads(reply) if status == 200 else None
+        old = next(member["ID"] for member in call("list", {})["members"] if member["name"] == f"n{dead}")
+        wait_for(lambda: call("remove", {"ID": old}), 30, "the removal")
+        peers = [f"http://127.0.0.1:{self.rpc[dead]}"]
+        new = wait_for(lambda: call("add", {"peerURLs": peers, "isLearner": True}), 30, "the learner")["member"]["ID"]
+        self.set_aside(dead)
+        self.start(dead, "existing")
+        wait_for(lambda: call("promote", {"ID": new}), 300, "a vote")
+
+    def get(self, i, key):
+        body = json.dumps({"key": base64.b64encode(key.encode()).decode()})
+        reply = json.loads(self.request(i, "POST", "/v3/kv/range", body)[1])
+        return base64.b64decode(reply["kvs"][0]["value"]).decode() if "kvs" in reply else None

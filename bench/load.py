@@ -1,0 +1,251 @@
+"""Load generators for the benchmarks, and checks of the data that they wrote."""
+
+import json
+import multiprocessing
+import os
+import random
+import re
+import socket
+import ssl
+import struct
+import subprocess
+import threading
+import time
+
+from clusters import connect
+
+KEYS = 1_000_000
+VALUE_BYTES = 256
+OUTSTANDING_64 = ["--connections=16", "--outstanding=4"]  # arguments of `coracle bench`
+OUTSTANDING_1000 = ["--connections=100", "--outstanding=10"]
+ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+
+
+def wrk(url, script, connections, seconds, threads):
+    out = subprocess.run(["wrk", f"-t{threads}", f"-c{connections}", f"-d{seconds}s", "--latency",
+                          "-s", f"bench/wrk/{script}", url], cwd=ROOT, capture_output=True, text=True, check=True).stdout
+    if "Non-2xx" in out and script.endswith("put.lua"):
+        raise SystemExit(f"bench/run.py: requests failed\n{out}")
+    scale = {"us": 1e-3, "ms": 1, "s": 1e3}
+
+    def latency(percent):
+        number, unit = re.search(rf"{percent}%\s+([\d.]+)(us|ms|s)", out).groups()
+        return float(number) * scale[unit]
+    return {"per_second": float(re.search(r"Requests/sec:\s+([\d.]+)", out).group(1)),
+            "count": int(re.search(r"(\d+) requests in", out).group(1)),
+            "p50_ms": latency(50), "p99_ms": latency(99)}
+
+
+def bench_command(binary, endpoints, seconds, *arguments):
+    """Returns a `coracle bench` command that uses gRPC and sends everything to the first endpoint."""
+    return [binary, "bench", "--grpc", "--target=first", "--json", "--quiet", "--keep", "--timeout=30000", f"--duration={seconds}",
+            f"--keys={KEYS}", f"--value-size={VALUE_BYTES}", f"--endpoints={endpoints}", *arguments]
+
+
+def coracle_bench(binary, endpoints, seconds, *arguments):
+    out = subprocess.run(bench_command(binary, endpoints, seconds, *arguments), capture_output=True, text=True)
+    if out.returncode != 0:
+        raise SystemExit(f"bench/run.py: coracle bench failed\n{out.stdout}{out.stderr}")
+    results = [json.loads(line) for line in out.stdout.splitlines()]
+    result = next(r for r in results if r["operation"] not in ("fill", "verify"))
+    return {"per_second": result["per_second"], "count": result["count"], "client_us": result["client_cpu_us"],
+            "nodes_us": list(result["node_cpu_us"].values()), "watchers": result.get("watchers"),
+            "p50_ms": result["latency_us"]["p50"] / 1000, "p99_ms": result["latency_us"]["p99"] / 1000}
+
+
+def protobuf_field(number, value):
+    """Encodes a field of a short message: bytes, or a number below 128."""
+    return bytes([number << 3 | 2, len(value)]) + value if isinstance(value, bytes) else bytes([number << 3, value])
+
+
+def grpc_call(s, path, message):
+    """Sends the first call on a new connection, and returns the size of the response. The response is discarded as fast as
+    possible, so the client costs little compared with the server."""
+    def frame(kind, flags, stream, payload):
+        return struct.pack(">I", len(payload))[1:] + bytes([kind, flags]) + struct.pack(">I", stream) + payload
+
+    def header(name, value):
+        return b"\0" + bytes([len(name)]) + name + bytes([len(value)]) + value
+
+    window = struct.pack(">HI", 4, 2**31 - 1)
+    headers = b"".join(header(*field) for field in [
+        (b":method", b"POST"), (b":scheme", b"http"), (b":path", path), (b":authority", b"bench"),
+        (b"content-type", b"application/grpc"), (b"te", b"trailers")])
+    s.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, window) + frame(8, 0, 0, struct.pack(">I", 2**31 - 65536)) +
+              frame(1, 4, 1, headers) + frame(0, 1, 1, b"\0" + struct.pack(">I", len(message)) + message))
+    reader, total = s.makefile("rb", buffering=1 << 20), 0
+    while True:
+        head = reader.read(9)
+        size, kind, flags = int.from_bytes(head[:3], "big"), head[3], head[4]
+        reader.read(size)
+        total += size if kind == 0 else 0
+        if kind in (0, 1) and flags & 1:
+            return total
+        if kind in (3, 7):
+            raise SystemExit(f"bench/run.py: {path.decode()} was ended by the server")
+
+
+def make_text():
+    alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
+    state, out = 12345, []
+    for _ in range(65536):
+        # Computes the numbers like bench/wrk/common.lua, in double precision.
+        state = int(float(state) * 1103515245.0 + 12345.0) % 2147483648
+        out.append(alphabet[state // 65536 % 64])
+    return "".join(out)
+
+
+TEXT = make_text()
+
+
+def value_is_right(number, value):
+    if len(value) != VALUE_BYTES or int(value[:12]) != number:
+        return False
+    offset = int(value[12:18])
+    return value[18:] == TEXT[offset - 1:offset - 1 + VALUE_BYTES - 18]
+
+
+def verify(cluster, samples=2000):
+    """Reads random keys through every member. Each value must belong to its key, and all members must agree."""
+    found = 0
+    for _ in range(samples):
+        number = random.randrange(KEYS)
+        key = f"key-{number:012d}"
+        values = {cluster.get(i, key) for i in range(cluster.size)}
+        if len(values) != 1:
+            raise SystemExit(f"bench/run.py: {cluster.name}: members differ on {key}")
+        value = values.pop()
+        if value is None:
+            continue
+        if not value_is_right(number, value):
+            raise SystemExit(f"bench/run.py: {cluster.name}: wrong value of {key}: {value!r}")
+        found += 1
+    return found
+
+
+def fill(port, keys=KEYS, connections=32, batch=32):
+    """Writes each key once, pipelined, with the same contents as the wrk scripts."""
+    def worker(which):
+        generator = random.Random(which)
+        s = socket.create_connection(("127.0.0.1", port))
+        s.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        reader = s.makefile("rb")
+        mine = range(which, keys, connections)
+        for begin in range(0, len(mine), batch):
+            part = []
+            for number in mine[begin:begin + batch]:
+                offset = generator.randrange(1, 65536 - VALUE_BYTES)
+                value = f"{number:012d}{offset:06d}" + TEXT[offset - 1:offset - 1 + VALUE_BYTES - 18]
+                body = '{"k":"key-%012d","v":"%s"}' % (number, value)
+                part.append("POST /v1/data HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+            s.sendall("".join(part).encode())
+            for _ in part:
+                status = reader.readline()
+                if b" 200 " not in status:
+                    failures.append(status)
+                    return
+                length = 0
+                while True:
+                    line = reader.readline()
+                    if line == b"\r\n":
+                        break
+                    if line.lower().startswith(b"content-length:"):
+                        length = int(line.split(b":")[1])
+                reader.read(length)
+        s.close()
+    failures = []
+    threads = [threading.Thread(target=worker, args=(i,)) for i in range(connections)]
+    for t in threads:
+        t.start()
+    for t in threads:
+        t.join()
+    if failures:
+        raise SystemExit(f"bench/run.py: filling failed: {failures[0]!r}")
+
+
+class SteadyPuts:
+    """Four connections that each put a key every `interval` seconds until the block ends."""
+
+    def __init__(self, cluster, member, interval=0.01):
+        self.interval = interval
+        self.done = []  # time and latency in ms of each put
+        self.ended = threading.Event()
+        self.threads = [threading.Thread(target=self.run, args=(cluster, member, which)) for which in range(4)]
+
+    def run(self, cluster, member, which):
+        connection = connect(cluster.api[member], 30, cluster.tls)
+        connection.connect()
+        due = time.monotonic()
+        while not self.ended.is_set():
+            path, body = cluster.put_request(f"steady-{which}", "x" * VALUE_BYTES)
+            connection.request("POST", path, body)
+            response = connection.getresponse()
+            response.read()
+            if response.status == 200:
+                self.done.append((time.monotonic(), (time.monotonic() - due) * 1000))
+            due += self.interval
+            time.sleep(max(0, due - time.monotonic()))
+
+    def __enter__(self):
+        for thread in self.threads:
+            thread.start()
+        return self
+
+    def __exit__(self, *unused):
+        self.ended.set()
+        for thread in self.threads:
+            thread.join()
+
+    def percentile(self, percent, begin, end):
+        times = sorted(milliseconds for at, milliseconds in self.done if begin <= at < end)
+        return times[len(times) * percent // 100] if times else float("nan")
+
+    def longest_pause(self, begin):
+        times = sorted(at for at, _ in self.done if at >= begin)
+        return max(b - a for a, b in zip([begin, *times], times)) * 1000
+
+
+class HandshakeFlood:
+    """A process with 32 clients that start handshakes and disconnect on the server's first byte, until the block exits.
+
+    All clients send the same precomputed ClientHello. So a handshake costs them almost nothing, but costs the server as much as
+    a real one."""
+
+    def __init__(self, cluster):
+        outgoing = ssl.MemoryBIO()
+        try:
+            cluster.tls.wrap_bio(ssl.MemoryBIO(), outgoing, server_hostname="127.0.0.1").do_handshake()
+        except ssl.SSLWantReadError:
+            pass
+        self.port, self.hello = cluster.api[0], outgoing.read()
+        self.begun, self.ended = multiprocessing.Event(), multiprocessing.Event()
+        self.count = multiprocessing.Value("L", 0)
+        self.process = multiprocessing.Process(target=self.run, daemon=True)
+        self.process.start()
+
+    def run(self):
+        self.begun.wait()
+        threads = [threading.Thread(target=self.run_client) for _ in range(32)]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join()
+
+    def run_client(self):
+        while not self.ended.is_set():
+            try:
+                with socket.create_connection(("127.0.0.1", self.port), timeout=1) as s:
+                    s.sendall(self.hello)
+                    received = len(s.recv(1))
+            except OSError:
+                continue  # the server may close connections that wait too long
+            with self.count.get_lock():
+                self.count.value += received
+
+    def __enter__(self):
+        self.begun.set()
+        return self
+
+    def __exit__(self, *unused):
+        self.ended.set()
+        self.process.join()

@@ -1,0 +1,777 @@
+"""The sections of the benchmark. Each is a method of Bench, and is listed in SECTIONS in run.py."""
+
+import http.client
+import json
+import os
+import re
+import shutil
+import signal
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+
+from clusters import (
+    Certificates,
+    Coracle,
+    Etcd,
+    bytes_read,
+    cpu_nanoseconds,
+    cpu_seconds,
+    quietly,
+    request,
+    resident_bytes,
+    thread_nanoseconds,
+    wait_for,
+    wait_for_fast,
+    wait_until_idle,
+)
+from load import (
+    HandshakeFlood,
+    KEYS,
+    OUTSTANDING_1000,
+    OUTSTANDING_64,
+    ROOT,
+    SteadyPuts,
+    VALUE_BYTES,
+    bench_command,
+    coracle_bench,
+    fill,
+    grpc_call,
+    protobuf_field,
+    value_is_right,
+    verify,
+    wrk,
+)
+
+
+class Bench:
+    def __init__(self, options):
+        self.options = options
+        self.binary = os.environ.get("CORACLE_BINARY", os.path.join(ROOT, "build/release/coracle"))
+        self.floor_binary = os.environ.get("BENCH_FLOOR", os.path.join(ROOT, "build/release/bench/bench_floor"))
+        self.etcd_binary = os.environ.get("ETCD_BINARY") or shutil.which("etcd")
+        # On the repository's disk and not on a tmpfs, because syncs are part of the measurement.
+        os.makedirs(os.path.join(ROOT, "build"), exist_ok=True)
+        self.directory = tempfile.mkdtemp(prefix="bench-", dir=os.path.join(ROOT, "build"))
+        self.results = {}
+        self.clusters = []
+
+    def cluster(self, kind, size, name, directory=None, certificates=None):
+        binary = self.binary if kind is Coracle else self.etcd_binary
+        cluster = kind(os.path.join(directory or self.directory, name), size, binary, certificates)
+        self.clusters.append(cluster)
+        return cluster
+
+    def say(self, text):
+        print(text, flush=True)
+
+    def cleanup(self):
+        for cluster in self.clusters:
+            for p in cluster.processes:
+                if p is not None and p.poll() is None:
+                    p.kill()
+                    p.wait()
+            shutil.rmtree(cluster.directory, ignore_errors=True)
+        shutil.rmtree(self.directory, ignore_errors=True)
+
+    def floor(self):
+        out = subprocess.run([self.floor_binary, self.directory], capture_output=True, text=True, check=True).stdout
+        return tuple(float(x) for x in out.split())
+
+    def measure(self, cluster, script, connections, seconds, threads):
+        return self.measure_load(cluster, lambda leader: wrk(cluster.url(leader), script, connections, seconds, threads))
+
+    def measure_load(self, cluster, load):
+        leader = cluster.leader()
+        pids = [p.pid for p in cluster.processes]
+        wait_until_idle(pids)
+        before = [cpu_seconds(p) for p in pids]
+        result = load(leader)
+        used = [(cpu_seconds(p) - b) * 1e6 / result["count"] for p, b in zip(pids, before)]
+        result["leader_us"] = used.pop(leader)
+        result["followers_us"] = used
+        return result
+
+    def measure_grpc(self, cluster, seconds, arguments, offset=0):
+        """Sends the load to the leader, or to the member `offset` positions after it."""
+        first = cluster.leader() + offset
+        endpoints = ",".join(f"127.0.0.1:{cluster.api[(first + i) % cluster.size]}" for i in range(cluster.size))
+        return self.measure_load(cluster, lambda _: coracle_bench(self.binary, endpoints, seconds, *cluster.client_flags(), *arguments))
+
+    def show(self, what, name, result):
+        followers = ", ".join(f"{x:.1f}" for x in result["followers_us"])
+        total = result["leader_us"] + sum(result["followers_us"])
+        self.say(f"| {what} | {name} | {result['per_second']:,.0f} | {result['p50_ms']:.2f}, {result['p99_ms']:.2f} | "
+                 f"{total:.1f} = {result['leader_us']:.1f} + {followers} |")
+
+    def throughput(self):
+        """Measures puts and gets, in rounds that alternate between Coracle and etcd."""
+        seconds = 3 if self.options.quick else 10
+        rounds = 1 if self.options.quick else 3
+        kinds = [Coracle] + ([Etcd] if self.etcd_binary else [])
+        clusters = [self.cluster(kind, 3, "throughput-" + kind.name) for kind in kinds]
+        self.say("\n| load, 64 connections | store | requests/s | p50, p99 ms | CPU µs a request: all = leader + followers |")
+        self.say("| --- | --- | --- | --- | --- |")
+        for what, field in (("put", "put_script"), ("linearizable get", "get_script")):
+            samples = {kind.name: [] for kind in kinds}
+            for _ in range(rounds):
+                for cluster in clusters:
+                    # Only one store runs at a time. The other one is stopped and keeps its data.
+                    cluster.start_all()
+                    if what != "put" and not getattr(cluster, "filled", False):
+                        cluster.filled = True
+                        if cluster.name == "coracle":
+                            fill(cluster.api[cluster.leader()])
+                    result = self.measure(cluster, getattr(cluster, field), 64, seconds, 2)
+                    samples[cluster.name].append(result)
+                    self.show(what, cluster.name, result)
+                    if what == "put":
+                        result["verified"] = verify(cluster, 200)
+                    cluster.stop()
+            medians = {n: statistics.median(r["per_second"] for r in rs) for n, rs in samples.items()}
+            line = f"{what}: median {medians['coracle']:,.0f}/s"
+            if "etcd" in medians:
+                line += f", etcd {medians['etcd']:,.0f}/s: {medians['coracle'] / medians['etcd']:.1f} times"
+            self.results[what] = {"samples": samples, "medians": medians}
+            self.say(f"\n{line}\n")
+
+    def grpc(self):
+        """Measures the etcd API, with the same load generator for both stores, in alternating rounds."""
+        seconds, rounds = (2, 1) if self.options.quick else (6, 3)
+        kinds = [Coracle] + ([Etcd] if self.etcd_binary else [])
+        clusters = [self.cluster(kind, 3, "grpc-" + kind.name) for kind in kinds]
+        loads = [
+            ("put, 1", 0, ["--op=put", "--connections=1"]),
+            ("put, 64", 0, ["--op=put", *OUTSTANDING_64]),
+            ("put, 1,000", 0, ["--op=put", *OUTSTANDING_1000]),
+            ("put through a follower, 64", 1, ["--op=put", *OUTSTANDING_64]),
+            ("linearizable range, 64", 0, ["--op=get", *OUTSTANDING_64]),
+            ("linearizable range, 1,000", 0, ["--op=get", *OUTSTANDING_1000]),
+            ("serializable range, 64", 0, ["--op=get", "--serializable", *OUTSTANDING_64]),
+            ("serializable range, 1,000", 0, ["--op=get", "--serializable", *OUTSTANDING_1000]),
+            ("compare and put, 64", 0, ["--op=txn", *OUTSTANDING_64]),
+            ("lease renewal, 64", 0, ["--op=lease", *OUTSTANDING_64]),
+        ]
+        self.say("\n| gRPC, outstanding | store | requests/s | p50, p99 ms | CPU µs a request: all = leader + followers |")
+        self.say("| --- | --- | --- | --- | --- |")
+        summary = ["\n| gRPC, outstanding | throughput | p99 | CPU of all members |", "| --- | --- | --- | --- |"]
+        for what, offset, arguments in loads:
+            samples = {kind.name: [] for kind in kinds}
+            for _ in range(rounds):
+                for cluster in clusters:
+                    cluster.start_all()
+                    result = self.measure_grpc(cluster, seconds, arguments, offset)
+                    samples[cluster.name].append(result)
+                    self.show(what, cluster.name, result)
+                    cluster.stop()
+            self.results["grpc: " + what] = samples
+            if len(samples) == 2:
+                def median(name, value):
+                    return statistics.median(value(r) for r in samples[name])
+
+                def ratio(value, over, under):
+                    return median(over, value) / max(median(under, value), 1e-9)
+                summary.append(
+                    f"| {what} | {ratio(lambda r: r['per_second'], 'coracle', 'etcd'):.1f} × | "
+                    f"1/{ratio(lambda r: r['p99_ms'], 'etcd', 'coracle'):.1f} | "
+                    f"1/{ratio(lambda r: r['leader_us'] + sum(r['followers_us']), 'etcd', 'coracle'):.1f} |")
+        self.say("\n".join(summary) + "\n")
+        cluster = clusters[0]
+        cluster.start_all()
+        endpoints = f"127.0.0.1:{cluster.api[cluster.leader()]}"
+        coracle_bench(self.binary, endpoints, 1 if self.options.quick else 5, "--op=put", *OUTSTANDING_1000, "--verify")
+        self.say(f"{KEYS:,} keys read and checked after a run of puts: all as written\n")
+        cluster.stop()
+
+    def watch(self):
+        """Measures watchers on a one-member cluster of each store, in alternating rounds."""
+        seconds, rounds, many = (2, 1, 10_000) if self.options.quick else (5, 3, 100_000)
+        kinds = [Coracle] + ([Etcd] if self.etcd_binary else [])
+        one = ["--watchers=1", "--connections=1", "--outstanding=64", "--rate=500"]
+        crowd = [f"--watchers={many}", "--connections=10", "--outstanding=6"]
+        loads = [
+            ("1 watcher, 500 puts/s", one, None),
+            ("1,000 watchers that all see each put, 60 puts in flight",
+             ["--watchers=1000", "--keys=1", "--connections=10", "--outstanding=6"], None),
+            (f"{many:,} watchers of a key each, 500 puts/s", [*crowd, "--rate=500"], None),
+            (f"1 watcher, 500 puts/s, while {many:,} others come and catch up with an event each", one, [*crowd, "--fill", "--rate=1"]),
+        ]
+        self.say("\n| watchers | store | events/s | p50, p99 ms | CPU µs an event | s until all are created, caught up | MB more |")
+        self.say("| --- | --- | --- | --- | --- | --- | --- |")
+        for n, (what, arguments, others) in enumerate(loads):
+            samples = {kind.name: [] for kind in kinds}
+            for round_number in range(rounds):
+                for kind in kinds:
+                    cluster = self.cluster(kind, 1, f"watch-{kind.name}-{n}-{round_number}")
+                    cluster.start_all()
+                    result = self.measure_watchers(cluster, seconds, arguments, others)
+                    samples[kind.name].append(result)
+                    watchers = result["watchers"]
+                    self.say(f"| {what} | {kind.name} | {result['per_second']:,.0f} | {result['p50_ms']:.2f}, {result['p99_ms']:.2f} | "
+                             f"{result['nodes_us'][0]:.2f} | {watchers['made_seconds']:.1f}, {watchers['past_seconds']:.1f} | "
+                             f"{sum(watchers['node_bytes'].values()) / 1e6:.1f} |")
+                    cluster.stop()
+            self.results["watch: " + what] = samples
+
+    def measure_watchers(self, cluster, seconds, arguments, others):
+        """Measures watchers. `others` are the arguments for additional watchers that run concurrently. If given, the result reports
+        the number, timing and memory of those."""
+        endpoints = f"127.0.0.1:{cluster.api[0]}"
+        arguments = ["--op=watch", "--value-size=16", *arguments]
+        if others is None:
+            return coracle_bench(self.binary, endpoints, seconds, *arguments)
+        command = bench_command(self.binary, endpoints, 1, "--op=watch", "--value-size=16", *others)
+        with subprocess.Popen(command, text=True, stdout=subprocess.PIPE) as process:
+            process.stdout.readline()  # now the keys of the watchers exist
+            result = coracle_bench(self.binary, endpoints, seconds, *arguments)
+            result["watchers"] = json.loads(process.stdout.readline())["watchers"]
+        return result
+
+    def latency(self):
+        cluster = self.cluster(Coracle, 3, "latency")
+        cluster.start_all()
+        seconds = 3 if self.options.quick else 8
+        rows = []
+        for _ in range(1 if self.options.quick else 3):
+            sync, trip, _ = self.floor()
+            result = self.measure(cluster, cluster.put_script, 1, seconds, 1)
+            bound = sync + 2 * trip
+            rows.append(result["p50_ms"] * 1000 / bound)
+            self.say(f"one connection: put p50 {result['p50_ms'] * 1000:.0f} µs, p99 {result['p99_ms'] * 1000:.0f} µs; sync with "
+                     f"three writers {sync:.0f} µs + 2 round trips of {trip:.0f} µs = {bound:.0f} µs: {rows[-1]:.2f} times")
+        cluster.stop()
+        self.results["latency"] = {"times_the_floor": rows}
+
+    def memory_and_restart(self):
+        cluster = self.cluster(Coracle, 1, "one")
+        cluster.start_all()
+        keys = 100_000 if self.options.quick else KEYS
+        payload = keys * (16 + VALUE_BYTES)
+        fill(cluster.api[0], keys)
+        filled = resident_bytes(cluster.pids()[0])
+        self.read_all(cluster, keys)
+        read = resident_bytes(cluster.pids()[0])
+        bound = payload + 100 * keys + 32 * 1024 * 1024
+        self.say(f"{keys:,} keys, one member: resident {filled / 1e6:.0f} MB, after every key was read {read / 1e6:.0f} MB; "
+                 f"bound {bound / 1e6:.0f} MB (payload {payload / 1e6:.0f})")
+        self.results["memory"] = {"filled": filled, "read": read, "bound": bound}
+        times = []
+        for _ in range(3):
+            self.to_just_before_a_snapshot(cluster, keys)
+            cluster.kill(0)
+            began = time.monotonic()
+            cluster.start(0)
+            wait_for_fast(lambda: cluster.get(0, "key-000000000007") is not None, 60)
+            times.append(time.monotonic() - began)
+            after = resident_bytes(cluster.pids()[0])
+            self.say(f"killed before the next snapshot; start to the first linearizable read: {times[-1]:.2f} s; "
+                     f"resident {after / 1e6:.0f} MB")
+        cluster.stop()
+        self.results["restart"] = {"seconds": times}
+
+    def resident(self):
+        """Compares the memory of one member of each store, after the same keys were put through gRPC."""
+        keys = 100_000 if self.options.quick else KEYS
+        samples = self.results["resident"] = {}
+        for kind in [Coracle] + ([Etcd] if self.etcd_binary else []):
+            cluster = self.cluster(kind, 1, "resident-" + kind.name)
+            cluster.start_all()
+            subprocess.run([self.binary, "bench", "--grpc", "--op=fill", *OUTSTANDING_1000, "--quiet", "--keep", "--target=first",
+                            f"--keys={keys}", f"--value-size={VALUE_BYTES}", f"--endpoints=127.0.0.1:{cluster.api[0]}"],
+                           check=True, capture_output=True)
+            samples[kind.name] = resident_bytes(cluster.pids()[0])
+            cluster.stop()
+        self.say(f"resident with {keys:,} keys: " + ", ".join(f"{name} {size / 1e6:.0f} MB" for name, size in samples.items()))
+
+    def witness(self):
+        """Measures a witness's peak memory and disk usage in each of its situations."""
+        cluster = self.cluster(Coracle, 3, "witness")
+        with open(cluster.members) as f:
+            members = json.load(f)
+        with open(cluster.members, "w") as f:
+            json.dump([*members[:2], members[2] | {"witness": True}], f)
+        cluster.start_all()
+        keys = 300_000 if self.options.quick else KEYS
+        samples = self.results["witness"] = {}
+
+        def record(situation):
+            with open(f"/proc/{cluster.processes[2].pid}/status") as f:
+                peak = int(re.search(r"VmHWM:\s+(\d+) kB", f.read()).group(1)) * 1024
+            with open(f"/proc/{cluster.processes[2].pid}/clear_refs", "w") as f:
+                f.write("5")  # resets the peak
+            disk = int(subprocess.run(["du", "-sB1", f"{cluster.directory}/n2"], capture_output=True).stdout.split()[0])
+            samples[situation] = {"peak": peak, "disk": disk}
+            self.say(f"the witness of {keys:,} keys, {situation}: resident at most {peak / 1e6:.1f} MB; {disk / 1e6:.0f} MB on its disk")
+
+        leader = cluster.leader()
+        other = 1 - leader
+        load = [self.binary, "bench", f"--endpoints=127.0.0.1:{cluster.api[leader]}", "--grpc", "--op=fill", f"--keys={keys}", "--keep", *OUTSTANDING_1000]
+        subprocess.run(load, check=True, capture_output=True)
+        record("while all is well")
+        cluster.kill(other)
+        subprocess.run(load, check=True, capture_output=True)
+        record("while a data member is away")
+        cluster.kill(leader)
+        cluster.kill(2)
+        cluster.start(2)
+        wait_for(lambda: cluster.request(2, "GET", "/v1/cluster")[0] == 200, 60, "the witness")
+        record("when it starts")
+        cluster.start(other)
+        wait_for(lambda: cluster.try_put(other, "back", "1"), 300, "the member that was away")
+        record("while it leads")
+        cluster.stop()
+
+    def restart(self):
+        """Measures a restart of three members with all keys: the time from the kill to the first linearizable read, and the CPU
+        time of the core thread."""
+        cluster = self.cluster(Coracle, 3, "restart")
+        cluster.start_all()
+        keys = 100_000 if self.options.quick else KEYS
+        fill(cluster.api[cluster.leader()], keys)
+        filled = [resident_bytes(pid) / 1e6 for pid in cluster.pids()]
+        self.say(f"{keys:,} keys, {keys * (16 + VALUE_BYTES) / 1e6:.0f} MB, are there: resident {', '.join(f'{x:.0f}' for x in filled)} MB")
+        samples = {"all members": [], "one follower": []}
+        for _ in range(1 if self.options.quick else 3):
+            samples["all members"].append(self.kill_and_read(cluster, range(3)))
+            follower = (cluster.leader() + 1) % 3
+            time.sleep(2)  # let the other members finish their startup work
+            samples["one follower"].append(self.kill_and_read(cluster, [follower]))
+        self.say(f"\n| {keys:,} keys, killed and started | first linearizable read after s | CPU s of its core thread | MB that it read | resident MB |")
+        self.say("| --- | --- | --- | --- | --- |")
+        for what, rows in samples.items():
+            columns = ([f"{row[name]:{form}}" for row in rows] for name, form in (("seconds", ".2f"), ("cpu_seconds", ".2f"), ("read_mb", ".0f"), ("resident_mb", ".0f")))
+            self.say(f"| {what} | {' | '.join(', '.join(column) for column in columns)} |")
+        cluster.stop()
+        self.results["restart of three"] = samples
+
+    def kill_and_read(self, cluster, members):
+        for i in members:
+            cluster.kill(i)
+        began = time.monotonic()
+        for i in members:
+            cluster.start(i)
+        reader = members[0]
+        wait_for_fast(lambda: cluster.get(reader, "key-000000000007") is not None, 120)
+        pid = cluster.processes[reader].pid
+        return {"seconds": time.monotonic() - began, "cpu_seconds": thread_nanoseconds(pid)["coracle"] / 1e9,
+                "read_mb": bytes_read(pid) / 1e6, "resident_mb": resident_bytes(pid) / 1e6}
+
+    def ranges(self):
+        """Measures ranges over all keys (the best of several), and how long a put waits meanwhile."""
+        cluster = self.cluster(Coracle, 1, "ranges")
+        cluster.start_all()
+        keys = 100_000 if self.options.quick else KEYS
+        fill(cluster.api[0], keys)
+        self.measure_ranges(cluster.api[0], cluster.pids()[0], keys)
+        cluster.stop()
+
+    def measure_ranges(self, port, pid, keys):
+        everything = protobuf_field(1, b"\0") + protobuf_field(2, b"\0")
+        variants = {"their count": protobuf_field(9, 1), "100 of them": protobuf_field(3, 100), "all without values": protobuf_field(8, 1),
+                "all with values": b"", "all, the newest first": protobuf_field(5, 2) + protobuf_field(6, 3)}
+        self.say(f"\n| of {keys:,} keys | MB | ms | the server's CPU, ms | resident MB more | puts beside it: median, longest, ms |")
+        self.say("| --- | --- | --- | --- | --- | --- |")
+        rows = []
+        for what, more in {"nothing": None, **variants}.items():
+            before, times, cpu, size = resident_bytes(pid), [], [], 0
+            puts = subprocess.Popen([self.binary, "bench", "--op=put", "--connections=1", "--keys=1000", "--duration=4", "--quiet", "--json", "--keep",
+                                     f"--endpoints=127.0.0.1:{port}"], stdout=subprocess.PIPE)
+            time.sleep(0.5)
+            if more is None:
+                puts.wait()
+            while puts.poll() is None or len(times) < 3 and more is not None:
+                began, used = time.monotonic(), cpu_nanoseconds(pid)
+                with socket.create_connection(("127.0.0.1", port)) as s:
+                    size = grpc_call(s, b"/etcdserverpb.KV/Range", everything + more)
+                times.append(time.monotonic() - began)
+                cpu.append(cpu_nanoseconds(pid) - used)
+            put = {name: microseconds / 1000 for name, microseconds in json.loads(puts.stdout.read())["latency_us"].items()}
+            rows.append({"what": what, "bytes": size, "seconds": times, "cpu_ns": cpu, "put_ms": put,
+                         "resident_more": resident_bytes(pid) - before})
+            self.say(f"| {what} | {size / 1e6:.1f} | {min(times, default=0) * 1000:.1f} | {min(cpu, default=0) / 1e6:.1f} | "
+                     f"{rows[-1]['resident_more'] / 1e6:.1f} | {put['p50']:.1f}, {put['max']:.0f} |")
+        self.results["ranges"] = rows
+
+    def read_all(self, cluster, keys):
+        s = socket.create_connection(("127.0.0.1", cluster.api[0]))
+        reader = s.makefile("rb")
+        for begin in range(0, keys, 64):
+            numbers = range(begin, min(begin + 64, keys))
+            s.sendall(b"".join(b"GET /v1/data/key-%012d HTTP/1.1\r\nHost: localhost\r\n\r\n" % n for n in numbers))
+            for n in numbers:
+                if b" 200 " not in reader.readline():
+                    raise SystemExit(f"bench/run.py: key {n} is missing")
+                while True:
+                    line = reader.readline()
+                    if line == b"\r\n":
+                        break
+                    if line.lower().startswith(b"content-length:"):
+                        length = int(line.split(b":")[1])
+                body = json.loads(reader.read(length))
+                if not value_is_right(n, body["v"]):
+                    raise SystemExit(f"bench/run.py: wrong value of key {n}")
+        s.close()
+
+    def to_just_before_a_snapshot(self, cluster, keys):
+        """Overwrites keys until a snapshot is made, then writes nearly as much log as the next snapshot needs."""
+        def made():
+            metrics = request(cluster.api[0], "GET", "/metrics")[1].decode()
+            return int(float(re.search(r"^coracle_snapshots_made_total (\S+)", metrics, re.M).group(1)))
+        begin, count = made(), 0
+        while made() == begin and count < 3 * keys:
+            fill(cluster.api[0], keys // 20)
+            count += keys // 20
+        # The next snapshot is due when the log reaches half of the state's size. Stop at 45 %.
+        for _ in range(9 if count >= keys // 10 else 0):
+            fill(cluster.api[0], keys // 20)
+
+    def failover(self):
+        rounds = 5 if self.options.quick else 30
+        for how in ("SIGKILL", "SIGSTOP"):
+            cluster = self.cluster(Coracle, 3, "failover-" + how)
+            cluster.start_all()
+            times = []
+            for n in range(rounds if how == "SIGKILL" else rounds // 3 + 1):
+                leader = cluster.leader()
+                others = [i for i in range(3) if i != leader]
+                time.sleep(0.3)
+                victim = cluster.processes[leader]
+                victim.send_signal(signal.SIGKILL if how == "SIGKILL" else signal.SIGSTOP)
+                began = time.monotonic()
+                wait_for_fast(lambda: any(quietly(cluster.try_put, i, f"failover-{n}", "x", 0.2) for i in others), 30)
+                times.append((time.monotonic() - began) * 1000)
+                if how == "SIGKILL":
+                    victim.wait()
+                    cluster.processes[leader] = None
+                    cluster.start(leader)
+                else:
+                    victim.send_signal(signal.SIGCONT)
+                wait_for(lambda: all(json.loads(request(p, "GET", "/v1/cluster")[1])["leader"] for p in cluster.api), 30,
+                         "all members to know the leader")
+            cluster.stop()
+            times.sort()
+            p99 = times[min(len(times) - 1, int(len(times) * 0.99))]
+            self.results["failover " + how] = times
+            self.say(f"{how} of the leader, {len(times)} times: until a write succeeds again: median "
+                     f"{statistics.median(times):.0f} ms, p99 {p99:.0f} ms, worst {times[-1]:.0f} ms (election timeout 1000 ms)")
+
+    def replace(self):
+        """Measures how a new node replaces a lost member while puts continue, with the usual number of keys.
+
+        The data is in memory. On one shared disk, the new member would delay the syncs of the others, which normally have their
+        own disks."""
+        keys = KEYS // 50 if self.options.quick else KEYS
+        self.say(f"\n| {keys:,} keys, a member replaced | new one votes after | longest pause of puts | p99 before, during, after |")
+        self.say("| --- | --- | --- | --- |")
+        for kind in [Coracle] + ([Etcd] if self.etcd_binary else []):
+            memory = tempfile.mkdtemp(prefix="bench-", dir="/dev/shm")
+            cluster = self.cluster(kind, 3, "replace-" + kind.name, memory)
+            cluster.start_all()
+            leader = cluster.leader()
+            subprocess.run([self.binary, "bench", "--grpc", "--op=fill", "--connections=16", "--outstanding=32", "--quiet", "--keep", "--target=first",
+                            f"--keys={keys}", f"--value-size={VALUE_BYTES}", f"--endpoints=127.0.0.1:{cluster.api[leader]}"],
+                           check=True, capture_output=True)
+            time.sleep(15)  # wait for the snapshots and compactions that the fill triggered
+            victim = next(i for i in range(3) if i != leader)
+            with SteadyPuts(cluster, leader) as load:
+                time.sleep(10)
+                cluster.kill(victim)
+                began = time.monotonic()
+                cluster.replace(victim, leader)
+                ended = time.monotonic()
+                time.sleep(10)
+            before, during, after = (load.percentile(99, *span) for span in ((0, began), (began, ended), (ended, time.monotonic())))
+            pause = load.longest_pause(began)
+            self.results["replace " + kind.name] = {"votes_s": ended - began, "pause_ms": pause, "p99_ms": [before, during, after]}
+            self.say(f"| {kind.name} | {ended - began:.1f} s | {pause:.0f} ms | {before:.1f}, {during:.1f}, {after:.1f} ms |")
+            cluster.stop()
+            shutil.rmtree(memory)
+
+    def cables(self):
+        """Partitions the leader from the other members by silently dropping its packets."""
+        sys.path.insert(0, os.path.join(ROOT, "test", "e2e"))
+        import cluster as e2e  # provides networks that can be partitioned
+
+        if not e2e.namespaces_work():
+            self.say("cables: network namespaces aren't available, skipped")
+            return
+        times = []
+        with e2e.Network(3) as network, e2e.Cluster(3, network=network) as cluster:
+            cluster.start()
+            cluster.wait_until_writable()
+            for n in range(3 if self.options.quick else 11):
+                leader = cluster.wait_for_leader()
+                others = [node for node in cluster.nodes if node is not leader]
+                time.sleep(0.3)
+                network.unplug(cluster.nodes.index(leader))
+                began = time.monotonic()
+
+                def writes(node, body={"k": f"cables-{n}", "v": "x"}):
+                    try:
+                        return node.request("POST", "/v1/data", body, timeout_s=0.2).status == 200
+                    except e2e.Unavailable:
+                        return False
+
+                wait_for_fast(lambda: any(writes(node) for node in others), 30)
+                times.append((time.monotonic() - began) * 1000)
+                network.heal()
+                cluster.wait_until_writable()
+        times.sort()
+        self.results["cables"] = times
+        self.say(f"leader partitioned, {len(times)} times: until a write succeeds again: median "
+                 f"{statistics.median(times):.0f} ms, worst {times[-1]:.0f} ms (election timeout 1000 ms)")
+
+    def far(self):
+        """Measures a learner that serves clients, with a round trip of 100 ms between it and three voters."""
+        sys.path.insert(0, os.path.join(ROOT, "test", "e2e"))
+        import cluster as e2e
+
+        if not e2e.link_delay_works():
+            self.say("far: network namespaces aren't available, skipped")
+            return
+        count = 20 if self.options.quick else 100
+        self.results["far"] = {}
+
+        def measure(what, act, times=count):
+            took = []
+            for _ in range(times):
+                began = time.monotonic()
+                act()
+                took.append((time.monotonic() - began) * 1000)
+            took.sort()
+            self.results["far"][what] = took
+            self.say(f"far, {what}: median {statistics.median(took):.2f} ms, 99th percentile {took[len(took) * 99 // 100]:.2f} ms")
+
+        def send(client, method, query=""):
+            response = client.request(method, f"/v1/data/far{query}", b"x" * VALUE_BYTES if method == "PUT" else None)
+            if response.status != 200:
+                raise SystemExit(f"bench/run.py: {response}")
+
+        with e2e.Network(4) as network, e2e.Cluster(3, network=network) as cluster:
+            network.add_link_delay(3, 0.1)
+            cluster.start().wait_until_writable()
+            leader = cluster.wait_for_leader()
+            with leader.client() as near:
+                measure("write at the leader, without the learner", lambda: send(near, "PUT"), 10 * count)
+            added = e2e.coracle("member", "add", f"{network.peer_address(3)}:6666", "--learner", "--force", f"--endpoints={leader.endpoint()}")
+            learner = e2e.Node("far", cluster.directory / "far", (network.client_address(3), 7777), (network.peer_address(3), 6666),
+                               [*added.stdout.split()[-2:], "--listen-host=0.0.0.0", "--learner", "--serve-clients"],
+                               network.prefix(3))
+            cluster.nodes.append(learner)
+            learner.start()
+            e2e.wait_until_writable(learner)
+            with leader.client() as near, learner.client() as far:
+                measure("write at the leader", lambda: send(near, "PUT"), 10 * count)
+                measure("write through the learner", lambda: send(far, "PUT"))
+                measure("serializable read at the learner", lambda: send(far, "GET", "?serializable=true"), 100 * count)
+                measure("linearizable read at the learner", lambda: send(far, "GET"))
+                watch = http.client.HTTPConnection(learner.api_host, learner.api_port, timeout=10)
+                watch.request("GET", "/v1/watch?key=far")
+                events = watch.getresponse()
+
+                def write_and_watch():
+                    send(near, "PUT")
+                    while b'"far"' not in events.readline():
+                        pass
+
+                measure("write at the leader until a watcher at the learner has it", write_and_watch)
+                watch.close()
+
+    def idle(self):
+        cluster = self.cluster(Coracle, 3, "idle")
+        cluster.start_all()
+        time.sleep(3)
+        seconds = 10 if self.options.quick else 40
+        before = [cpu_nanoseconds(p) for p in cluster.pids()]
+        time.sleep(seconds)
+        shares = [(cpu_nanoseconds(p) - b) / seconds / 1e9 * 100 for p, b in zip(cluster.pids(), before)]
+        resident = [resident_bytes(p) / 1e6 for p in cluster.pids()]
+        leader = cluster.leader()
+        self.say(f"idle, heartbeat 100 ms: leader {shares[leader]:.3f} % of a core, followers "
+                 + ", ".join(f"{s:.3f} %" for i, s in enumerate(shares) if i != leader)
+                 + "; resident " + ", ".join(f"{r:.1f}" for r in resident) + " MB")
+        self.results["idle"] = {"percent": shares, "resident_mb": resident}
+        cluster.stop()
+
+    def first(self):
+        times = []
+        for n in range(3 if self.options.quick else 10):
+            cluster = self.cluster(Coracle, 1, f"first-{n}")
+            began = time.monotonic()
+            cluster.start(0)
+            wait_for_fast(lambda: quietly(cluster.try_put, 0, "first", "x"), 10)
+            times.append((time.monotonic() - began) * 1000)
+            cluster.stop()
+        self.results["first"] = times
+        self.say(f"a one-member cluster in an empty directory, start until the first write completes: median "
+                 f"{statistics.median(times):.1f} ms (best {min(times):.1f}, worst {max(times):.1f})")
+
+    def steady(self):
+        """Compares the time of a put at the start of a load and after ten minutes: medians of three times ten seconds."""
+        cluster = self.cluster(Coracle, 3, "steady")
+        cluster.start_all()
+        load = ["--op=put", "--keys=100000", "--rate=10000", *OUTSTANDING_64]
+
+        def syncs():
+            metrics = [cluster.request(i, "GET", "/metrics")[1] for i in range(cluster.size)]
+            return sum(int(re.search(rb"^etcd_disk_wal_fsync_duration_seconds_count (\d+)", text, re.M).group(1)) for text in metrics)
+
+        def measure():
+            before = syncs()
+            result = self.measure_grpc(cluster, 10, load)
+            return {"cpu_us": result["leader_us"] + sum(result["followers_us"]), "syncs": (syncs() - before) / result["count"],
+                    "p50_ms": result["p50_ms"], "p99_ms": result["p99_ms"], "memory_mb": max(map(resident_bytes, cluster.pids())) / 1e6}
+        coracle_bench(self.binary, cluster.url(cluster.leader())[7:], 1, "--op=get", "--keys=100000", "--fill")
+        samples = {"at the beginning": [measure() for _ in range(3)]}
+        self.measure_grpc(cluster, 60 if self.options.quick else 570, load)
+        samples["after a minute" if self.options.quick else "after ten minutes"] = [measure() for _ in range(3)]
+        self.results["steady"] = samples
+        self.say("\n| 10,000 puts/s on 100,000 keys | CPU µs a put, all members | syncs a put, all members | p50, p99 ms | memory of a member |")
+        self.say("| --- | --- | --- | --- | --- |")
+        for when, rows in samples.items():
+            cpu, writes, p50, p99, memory = (statistics.median(row[what] for row in rows) for what in rows[0])
+            self.say(f"| {when} | {cpu:.1f} | {writes:.3f} | {p50:.1f}, {p99:.1f} | {memory:.0f} MB |")
+
+    def archive(self):
+        """Compares the leader's CPU time for a put without an archiver and with one, in alternating rounds."""
+        cluster = self.cluster(Coracle, 3, "archive")
+        cluster.start_all()
+        leader = cluster.leader()
+        endpoints = [cluster.url(i % 3)[7:] for i in range(leader, leader + 3)]
+        coracle_bench(self.binary, endpoints[0], 1, "--op=get", "--fill", *OUTSTANDING_1000)
+        log = f"{cluster.directory}/archive.log"
+
+        def start_archiver(sources, awaited="writing the archive"):
+            command = [self.binary, "archive", f"{cluster.directory}/target", f"--endpoints={sources}"]
+            with open(log, "w") as written, open(log) as read:
+                cluster.processes.append(subprocess.Popen(command, stderr=written))
+                wait_for(lambda: awaited in read.read(), 120, "the archiver")
+
+        def stop_archiver():
+            cluster.processes[-1].terminate()
+            cluster.processes.pop().wait()
+
+        def revision():
+            return json.loads(cluster.request(leader, "GET", "/v1/cluster")[1])["revision"]
+
+        def measure(sources):
+            if sources:
+                start_archiver(sources)
+                time.sleep(0.3)  # it catches up, and moves from the leader to a follower
+            before, first = cpu_nanoseconds(cluster.pids()[leader]), revision()
+            time.sleep(0.7)
+            used, count = cpu_nanoseconds(cluster.pids()[leader]) - before, revision() - first
+            if sources:
+                stop_archiver()
+            return used / count / 1000
+
+        before = cpu_nanoseconds(cluster.pids()[leader])
+        start_archiver(endpoints[0], "made a full copy")
+        copy_s = (cpu_nanoseconds(cluster.pids()[leader]) - before) / 1e9
+        stop_archiver()
+        kinds = {"no archiver": None, "an archiver with all endpoints": ",".join(endpoints), "one that only knows the leader": endpoints[0]}
+        load = subprocess.Popen(bench_command(self.binary, endpoints[0], 3600, "--op=put", "--rate=5000", *OUTSTANDING_64), stdout=subprocess.DEVNULL)
+        cluster.processes.append(load)
+        time.sleep(1)
+        rounds = [{name: measure(sources) for name, sources in kinds.items()} for _ in range(30 if self.options.quick else 100)]
+        load.kill()
+        self.results["archive"] = {"rounds": rounds, "copy_cpu_s": copy_s}
+        self.say(f"1,000,000 keys, 5,000 puts/s: a base backup costs a member {copy_s:.1f} s of CPU time. The leader's CPU time for a put:")
+        for name in kinds:
+            low, more, high = statistics.quantiles(100 * (row[name] / row["no archiver"] - 1) for row in rounds)
+            self.say(f"  {name}: {statistics.median(row[name] for row in rounds):.1f} µs, {more:+.1f} % "
+                     f"(half of the rounds from {low:+.1f} to {high:+.1f})")
+        cluster.stop()
+
+    def tls(self):
+        """Measures the cost of encryption for both stores, with the same certificates. All clusters run, but only one has load at
+        a time."""
+        rounds = 1 if self.options.quick else 5
+        certificates = Certificates(os.path.join(self.directory, "certs"), self.binary)
+        costs, floods = {}, {}
+
+        def record(cluster, measured):
+            for what, cost in measured.items():
+                costs.setdefault(what, {}).setdefault(f"{cluster.name} {cluster.scheme}", []).append(cost)
+        clusters = self.start_with_and_without(certificates, 3)
+        for _ in range(rounds):
+            for operation, name in (("put", "put"), ("get", "linearizable range")):
+                for outstanding, arguments in (("64", OUTSTANDING_64), ("1,000", OUTSTANDING_1000)):
+                    for cluster in clusters:
+                        # Uses few keys, so that each key exists when it is read.
+                        result = self.measure_grpc(cluster, 1 if self.options.quick else 2, [f"--op={operation}", "--keys=1000", *arguments])
+                        record(cluster, {f"{name}, {outstanding} outstanding: CPU µs": result["leader_us"] + sum(result["followers_us"])})
+        for cluster in clusters:
+            cluster.stop()
+        clusters = self.start_with_and_without(certificates, 1)
+        for cluster in clusters:
+            record(cluster, self.connection_costs(cluster))
+        for cluster in rounds * [cluster for cluster in clusters if cluster.tls]:
+            floods.setdefault(cluster.name, []).append(self.flood(cluster))
+        for cluster in clusters:
+            cluster.stop()
+        self.results["tls"] = {"costs": costs, "floods": floods}
+        self.show_tls(costs, floods)
+
+    def start_with_and_without(self, certificates, size):
+        clusters = [self.cluster(kind, size, f"tls-{kind.name}-{size}-{'with' if used else 'without'}", certificates=used)
+                    for kind in [Coracle] + ([Etcd] if self.etcd_binary else []) for used in (None, certificates)]
+        for cluster in clusters:
+            cluster.start_all()
+        return clusters
+
+    def connection_costs(self, cluster):
+        """Measures gRPC clients that connect one after another, send one request, and stay connected. The first ones aren't
+        counted, because they include the node's one-time costs."""
+        pid, warm, count = cluster.pids()[0], 50, 100 if self.options.quick else 400
+        tls = cluster.tls and cluster.certificates.context("h2")
+        connections = []
+        for number in range(warm + count):
+            if number == warm:
+                cpu, memory = cpu_nanoseconds(pid), resident_bytes(pid)
+            s = socket.create_connection(("127.0.0.1", cluster.api[0]))
+            s = tls.wrap_socket(s, server_hostname="127.0.0.1") if tls else s
+            connections.append(s)
+            grpc_call(s, b"/etcdserverpb.KV/Range", protobuf_field(1, b"ready"))
+        costs = {"new connection: CPU µs": (cpu_nanoseconds(pid) - cpu) / 1000 / count,
+                 "idle connection: KiB": (resident_bytes(pid) - memory) / 1024 / count}
+        for s in connections:
+            s.close()
+        return costs
+
+    def flood(self, cluster):
+        """Measures puts on existing connections, before and during a flood of handshakes: median and p99 in ms, then handshakes a
+        second."""
+        seconds, flood = 1 if self.options.quick else 3, HandshakeFlood(cluster)
+        with SteadyPuts(cluster, 0, 0.05) as load:
+            time.sleep(seconds)
+            with flood:
+                began = time.monotonic()
+                time.sleep(seconds)
+                ended = time.monotonic()
+        latencies = [load.percentile(percent, *span) for span in ((0, began), (began, ended)) for percent in (50, 99)]
+        return [*latencies, flood.count.value / (ended - began)]
+
+    def show_tls(self, costs, floods):
+        """Prints the medians of all rounds."""
+        self.say("\n| without TLS, with it | " + " | ".join(floods) + (" | etcd to coracle, both with it |" if "etcd" in floods else " |"))
+        self.say("| --- |" + " --- |" * (2 * len(floods) - 1))
+        for what, samples in costs.items():
+            medians = {variant: statistics.median(rounds) for variant, rounds in samples.items()}
+            cells = []
+            for name in floods:
+                plain, secured = medians[f"{name} http"], medians[f"{name} https"]
+                ratio = f": {secured / plain:.2f} ×" if plain > 0 else ""  # 0 if no new pages were needed
+                cells.append(f"{plain:,.1f}, {secured:,.1f}{ratio}")
+            if "etcd" in floods:
+                ours = medians["coracle https"]
+                cells.append(f"{medians['etcd https'] / ours:.1f} ×" if ours > 0 else "")
+            self.say(f"| {what} | {' | '.join(cells)} |")
+        self.say("\n| 80 puts/s with TLS | p50, p99 ms before | during a flood of handshakes | handshakes/s |")
+        self.say("| --- | --- | --- | --- |")
+        for name, rounds in floods.items():
+            p50, p99, flood_p50, flood_p99, handshakes = map(statistics.median, zip(*rounds))
+            self.say(f"| {name} | {p50:.1f}, {p99:.1f} | {flood_p50:.1f}, {flood_p99:.1f} | {handshakes:,.0f} |")

@@ -209,12 +209,18 @@ class Bench:
                     cluster.start_all()
                     result = self.measure_watchers(cluster, seconds, arguments, others)
                     samples[kind.name].append(result)
-                    watchers = result["watchers"]
-                    self.say(f"| {what} | {kind.name} | {result['per_second']:,.0f} | {result['p50_ms']:.2f}, {result['p99_ms']:.2f} | "
-                             f"{result['nodes_us'][0]:.2f} | {watchers['made_seconds']:.1f}, {watchers['past_seconds']:.1f} | "
-                             f"{sum(watchers['node_bytes'].values()) / 1e6:.1f} |")
+                    self.show_watchers(what, kind.name, result)
                     cluster.stop()
             self.results["watch: " + what] = samples
+
+    def show_watchers(self, what, name, result):
+        """Prints one row. `coracle bench` reports null for a node's CPU time or memory if it can't read them from the metrics."""
+        watchers = result["watchers"]
+        cpu_us, (memory_bytes,) = result["nodes_us"][0], watchers["node_bytes"].values()
+        cpu = "unknown" if cpu_us is None else f"{cpu_us:.2f}"
+        memory = "unknown" if memory_bytes is None else f"{memory_bytes / 1e6:.1f}"
+        self.say(f"| {what} | {name} | {result['per_second']:,.0f} | {result['p50_ms']:.2f}, {result['p99_ms']:.2f} | "
+                 f"{cpu} | {watchers['made_seconds']:.1f}, {watchers['past_seconds']:.1f} | {memory} |")
 
     def measure_watchers(self, cluster, seconds, arguments, others):
         """Measures watchers. `others` are the arguments for additional watchers that run concurrently. If given, the result reports

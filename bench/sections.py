@@ -675,7 +675,7 @@ class Bench:
             return used / count / 1000
 
         before = cpu_nanoseconds(cluster.pids()[leader])
-        start_archiver(endpoints[0], "made a full copy")
+        start_archiver(endpoints[0], "base backup completed")
         copy_s = (cpu_nanoseconds(cluster.pids()[leader]) - before) / 1e9
         stop_archiver()
         kinds = {"no archiver": None, "an archiver with all endpoints": ",".join(endpoints), "one that only knows the leader": endpoints[0]}

@@ -17,8 +17,8 @@ import subprocess
 import sys
 
 SECTIONS = ["DESCRIPTION", "COMMANDS", "OPTIONS", "ENVIRONMENT", "EXIT STATUS", "EXAMPLES"]
-HEADINGS = {"Examples:": "EXAMPLES", "A first try:": "EXAMPLES"}
-GROUPS = ["Run:", "Keys:", "The past:", "Cluster:", "Users:", "Copies:", "Tools:", "Rarely needed:"]  # of `coracle help --all`
+HEADINGS = {"Examples:": "EXAMPLES", "Quick start:": "EXAMPLES"}
+GROUPS = ["Run:", "Keys:", "History:", "Cluster:", "Users:", "Backups:", "Tools:", "Rarely needed:"]  # of `coracle help --all`
 ETCD = ["etcd", "etcdctl", "etcdutl"]
 TERM = r"  (\S+(?: \S+)*)  +(\S.*)"
 FLAG = r"  (?:-(\w), )?--([\w-]+)(?:=(\S+))?(?: \(also --([\w-]+)\))?(?:   \[(.*)\])?"

@@ -53,7 +53,7 @@ def simulators_verdict(operations):
     rows, keys = as_numbers(operations)
     done = subprocess.run([JUDGE], input=json.dumps(rows), capture_output=True, text=True)
     if done.returncode not in (RIGHT, UNDECIDED, VIOLATED):
-        raise RuntimeError(f"{JUDGE} ended with exit code {done.returncode}: {done.stderr}")
+        raise RuntimeError(f"{JUDGE} exited with code {done.returncode}: {done.stderr}")
     names = {number: key for key, number in keys.items()}
     text = done.stdout.strip()
     return done.returncode, text + (f"\n({names})" if done.returncode == VIOLATED and len(names) < 50 else "")

@@ -86,7 +86,7 @@ class Disk:
             self.process.wait()
             text = self.log.read_text(errors="replace").strip()
             self.close()
-            raise DiskFailed(text or "it ended")
+            raise DiskFailed(text or "it exited")
         self.connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         self.connection.connect(str(self.control))
         self.responses = self.connection.makefile("r")

@@ -293,7 +293,7 @@ class Nemesis:
             raise Broken(f"{node.name} goes on after a failed {call}\n{node.tail()}") from None
         said = node.log().encode()[log_bytes:].decode(errors="replace")
         if code != 1:
-            raise e2e.UnexpectedExit(f"{node.name} ended with exit code {code}, not 1, after a failed {call}\n{node.tail()}")
+            raise e2e.UnexpectedExit(f"{node.name} exited with code {code}, not 1, after a failed {call}\n{node.tail()}")
         if "Input/output error" not in said or str(node.disk.mount) not in said:
             raise Broken(f"{node.name} doesn't say which file's {call} failed\n{node.tail()}")
 
@@ -447,13 +447,13 @@ def disk_totals(cluster):
 def log_counts(cluster):
     """Counts these events in the nodes' logs."""
     marks = {
-        "snapshots made": "made a snapshot",
-        "snapshots installed": "installed a leader's snapshot",
+        "snapshots made": "created a snapshot",
+        "snapshots installed": "installed a snapshot from the leader",
     }
     text = "\n".join(node.log() for node in cluster.nodes)
     counts = {name: text.count(mark) for name, mark in marks.items()}
     if cluster.witness is not None:
-        marks = {"witness led": "became leader", "witness kept a snapshot": "snapshot counts", "witness sent one": "snapshot is sent"}
+        marks = {"witness led": "became leader", "witness kept a snapshot": "snapshot saved", "witness sent one": "sending snapshot"}
         text = cluster.witness.log()
         counts |= {name: text.count(mark) for name, mark in marks.items()}
     return counts

@@ -151,8 +151,8 @@ class Run:
         response = witness.request("GET", "/v1/data/are-you-there")
         if response.status in (200, 404):
             raise chaos.Broken(f"the witness served a read: {response}")
-        if "snapshot begins" in witness.log():
-            raise chaos.Broken("the witness made a snapshot of its own")
+        if "creating snapshot" in witness.log():
+            raise chaos.Broken("the witness created a snapshot of its own")
 
     def read(self, client, key, node):
         def reply():

@@ -7,14 +7,14 @@ from test_members import Machines, wait_for_members
 class Consul(Replay):
     def test_deposed_leader_reads(self):
         old, other, _ = self.begin_with_unsuspecting_leader(3, cables=True)
-        put(old, "colour", "old")
+        put(old, "color", "old")
         self.cut_off_leader()
-        put(other, "colour", "new")
-        self.assertIn(old.request("GET", "/v1/data/colour").status, (503, 504), "a stale read")
-        self.assertEqual(get(old, "colour", "?serializable=true"), "old")
+        put(other, "color", "new")
+        self.assertIn(old.request("GET", "/v1/data/color").status, (503, 504), "a stale read")
+        self.assertEqual(get(old, "color", "?serializable=true"), "old")
         self.assertEqual(status(old)["role"], "leader")  # it considered itself leader throughout
         self.heal()
-        self.assertEqual(get(old, "colour"), "new")
+        self.assertEqual(get(old, "color"), "new")
 
     def test_all_join_at_once(self):
         machines = Machines(self, 5, secret=True)
@@ -25,7 +25,7 @@ class Consul(Replay):
         for i, node in enumerate(others):
             machines.join(node, f"node-{i + 2}", [one for one in machines.nodes if one is not node])
         for node in others:
-            wait_for_log(node, "a member can't be reached")
+            wait_for_log(node, "a member is unreachable")
         first.resume()
         wait_for_members(machines.nodes)
         self.assertEqual(len({status(node)["cluster_id"] for node in machines.nodes}), 1)

@@ -123,7 +123,7 @@ class Crashes(Replay):
             self.assert_hold(nodes, {f"app/{life}/{node.name}": "x" for node in nodes})
             self.assert_same_history(nodes)
             if life == "installed":
-                wait_for_log(away, "installed a leader's snapshot")
+                wait_for_log(away, "installed a snapshot from the leader")
                 away.kill()
                 away.start()
 
@@ -161,7 +161,7 @@ class Crashes(Replay):
         written = fill(one, "first", 3)
         drop_log([one, other], status(one)["last_index"])
         slow.start()
-        wait_for_log(slow, "log begins anew")
+        wait_for_log(slow, "resetting the WAL after a snapshot")
         slow.pause()
         wait_until_given_up(slow, [one, other])
         written |= fill(one, "second", 3)
@@ -184,16 +184,16 @@ class Crashes(Replay):
     def test_paused_members_read(self):
         old, other, _ = self.begin_with_unsuspecting_leader(3)
         for _ in ("as the leader", "as a follower"):
-            put(other, "colour", "old")
-            self.assertEqual(get(old, "colour"), "old")
+            put(other, "color", "old")
+            self.assertEqual(get(old, "color"), "old")
             old.pause()
-            put(other, "colour", "new")
-            with send(old, "GET /v1/data/colour") as waiting:
+            put(other, "color", "new")
+            with send(old, "GET /v1/data/color") as waiting:
                 old.resume()
                 response, _ = e2e.read_response(lambda: waiting.recv(65536))
             if response.status < 500:
                 self.assertEqual(response.json()["v"], "new", "a stale read")
-            self.assertEqual(get(old, "colour"), "new")
+            self.assertEqual(get(old, "color"), "new")
 
 
 class Watches(Replay):
@@ -264,7 +264,7 @@ class Watches(Replay):
         drop_log([one, other], status(one)["last_index"])
         self.heal()
         get(behind, "w/a")
-        wait_for_log(behind, "installed a leader's snapshot")
+        wait_for_log(behind, "installed a snapshot from the leader")
         expected += put_two(one, "w/a", "w/b", "after")
         self.assertEqual(present.until(expected[-1][0]), expected)
         events = []

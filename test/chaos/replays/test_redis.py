@@ -156,7 +156,7 @@ class Redis(Replay):
             written.update(fill(node, f"round {len(written)}", 1))
             self.enterContext(send(node, "POST /v1/snapshot"))
 
-        for _ in self.lose_power_during(node, begin, "snapshot begins", "made a snapshot"):
+        for _ in self.lose_power_during(node, begin, "creating snapshot", "created a snapshot"):
             self.assert_hold([node], written)
         self.assertEqual(status(node)["revision"], revision + len(written))  # no entry was skipped, or applied twice
 
@@ -170,7 +170,7 @@ class Redis(Replay):
             drop_log([one, other], status(one)["last_index"])
             behind.start()
 
-        for _ in self.lose_power_during(behind, begin, "snapshot of the leader arrives", "installed a leader"):
+        for _ in self.lose_power_during(behind, begin, "receiving snapshot from the leader", "installed a snapshot"):
             self.assert_hold(nodes, written)
 
     def test_mixed_faults(self):
@@ -223,7 +223,7 @@ class Redis(Replay):
                 victim.start()
                 wait_for_members(nodes)
         clients.check_history(nodes)
-        self.assertTrue(any("installed a leader's snapshot" in node.log() for node in nodes))
+        self.assertTrue(any("installed a snapshot from the leader" in node.log() for node in nodes))
 
 
 if __name__ == "__main__":

@@ -101,7 +101,7 @@ class Servers(Replay):
             self.assertEqual(flip(corrupt.data / name, SLOT_BYTES - 1), 0)
         corrupt.start()
         self.assert_hold(nodes, written)
-        for found in ("log segment is damaged", "raft state slot is damaged", "log metadata slot is damaged", "damage is repaired"):
+        for found in ("WAL segment is corrupt", "slot of the raft state is corrupt", "slot of the WAL metadata is corrupt", "repaired corruption"):
             wait_for_log(corrupt, found)
 
     def test_all_disks_corrupt_while_serving(self):
@@ -170,7 +170,7 @@ class Servers(Replay):
         drop_log(upgraded, status(upgraded[0])["last_index"])
         late.start()
         self.assert_hold(nodes, written)
-        wait_for_log(late, "installed a leader's snapshot")
+        wait_for_log(late, "installed a snapshot from the leader")
         late.kill()
         late.binary = e2e.BINARY_NEXT
         late.start()

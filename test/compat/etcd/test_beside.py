@@ -110,7 +110,7 @@ class Beside(e2e.TestCase):
         return process
 
     def mirror(self, flags=""):
-        return self.start(f"{MIRROR.strip()} {flags}", "following the changes")
+        return self.start(f"{MIRROR.strip()} {flags}", "mirroring changes")
 
     def assert_equal(self):
         """On a busy machine, the mirror may stall for longer than the default timeout."""
@@ -191,7 +191,7 @@ class Beside(e2e.TestCase):
         self.etcd.start()
         self.log_in()
         self.write(put("leased", "1", self.call("lease/grant", TTL=5)["ID"]))
-        e2e.wait_until(lambda: "kvs" not in self.call("kv/range", key=encoded("leased")), "the lease ends")
+        e2e.wait_until(lambda: "kvs" not in self.call("kv/range", key=encoded("leased")), "the lease expires")
         self.assert_same_contents()
 
     def test_the_copy_outlives_the_loss_of_the_etcds_disk(self):
@@ -287,13 +287,13 @@ class Beside(e2e.TestCase):
 
     def test_the_archive_makes_an_etcd_and_leaving_leaves_nothing(self):
         self.write(put("early", "1"))
-        rejected = self.start(ARCHIVE.replace("=root-", "=").replace("=root", "=coracle-trial"), "a full copy failed")
-        self.assertIn("an etcd wants the role root", rejected.said())
+        rejected = self.start(ARCHIVE.replace("=root-", "=").replace("=root", "=coracle-trial"), "base backup failed")
+        self.assertIn("etcd requires the root role", rejected.said())
         rejected.end()
 
         (self.trial / "root-password").write_text("secret\n")
         before = self.calls()
-        archiver = self.start(ARCHIVE, "made a full copy")
+        archiver = self.start(ARCHIVE, "base backup completed")
         revision = self.write(put("late", "2", self.call("lease/grant", TTL=1000)["ID"]))
         e2e.wait_until(lambda: f" to {revision}\n" in self.shell(RESTORE.splitlines()[0]).stdout, "the change is in the archive")
         reads = {"Authenticate", "AuthStatus", "LeaseTimeToLive", "Range", "Snapshot", "Status", "Watch"}

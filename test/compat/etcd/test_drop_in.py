@@ -88,7 +88,7 @@ class Place(e2e.TestCase):
                     code, log = self.started(theirs, data, *flags)
                     self.assertNotEqual(code, 0)
                     self.assertNotIn("ready to serve", log)
-                    self.assertIn("holds the data of an etcd" if theirs is us else "coracle.wal", log)
+                    self.assertIn("contains etcd data" if theirs is us else "coracle.wal", log)
                 code, log = self.started(ours, data, *flags)
                 self.assertIn("ready to serve", log)
                 for left in place.glob("wal"):

@@ -528,7 +528,7 @@ class Etcdctl(coracle.TestCase):
                 self.assertEqual((found.stdout, found.returncode), (b"OK\n", 0), found.stderr)
         missing = subprocess.run([self.ours, "get", "a", "--discovery-srv=example.invalid"], capture_output=True, text=True)
         self.assertEqual(missing.returncode, 1)
-        self.assertIn("has no SRV records of nodes", missing.stderr)
+        self.assertIn("no usable SRV records", missing.stderr)
 
     def test_coracle(self):
         @contextlib.contextmanager

@@ -180,7 +180,7 @@ class Migration(coracle.TestCase):
         self.run_text(f"etcdctl --endpoints={old.endpoint} user grant-role ann reader")
         rejected = e2e.coracle("restore", old.directory, "--keep-revisions", "--id=node-1", f"--data-dir={node.data_dir}")
         self.assertEqual(rejected.returncode, 1, rejected)
-        self.assertIn("is used by an etcd", rejected.stderr)
+        self.assertIn("is in use by an etcd", rejected.stderr)
         old.end()
         self.run_text(f"coracle restore {old.directory} --keep-revisions --id=node-1 --data-dir={node.data_dir}")
         self.serve(node)

@@ -81,7 +81,7 @@ class Target(s3_servers.TargetTest):
         for fault, text in (
             ("500", "^network: can't create one in the archive s3://.* responded with 500 InternalError"),
             ("cut upload", "^network"),
-            ("full", "^no_space: .*make room in the bucket"),
+            ("full", "^no_space: .*free up space in the bucket"),
             ("overwrites", "^config: .*ignores If-None-Match"),
         ):
             self.front.choose = lambda method, path: fault if fault == "overwrites" or "/one" in path else None

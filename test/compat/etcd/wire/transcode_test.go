@@ -233,7 +233,7 @@ func TestRandomMessages(t *testing.T) {
 			}})
 			questions = append(questions, question{what: "UNPACK", name: name, input: encoded, check: func(good bool, result string) error {
 				if !good {
-					if strings.Contains(result, "zero byte") && bytes.Contains(encoded, []byte{0}) {
+					if strings.Contains(result, "NUL byte") && bytes.Contains(encoded, []byte{0}) {
 						return nil
 					}
 					return fmt.Errorf("rejected: %s", result)
@@ -332,7 +332,7 @@ func TestMutatedProtobuf(t *testing.T) {
 	random := rand.New(rand.NewSource(3))
 	pieces := []string{"\x00", "\x01", "\x7f", "\xff", "\x80\x01", "\x0a\x00", "\x12\x00", "\x0a\x01a", "\x08\x01", "\x10\x00",
 		"\x18\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01", "\xfa\x07\x01x", "\x0d\x01\x02\x03\x04", "\x2a\x02\x00\x01"}
-	reasons := []string{"comes twice", "another wire type", "zero byte"}
+	reasons := []string{"occurs twice", "the wrong wire type", "NUL byte"}
 	counts := map[string]int{}
 	var questions []question
 	for _, kind := range messageTypes(t) {

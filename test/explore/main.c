@@ -3,9 +3,9 @@
 #include <unistd.h>
 
 #include "base/options.h"
+#include "counterexample.h"
 #include "search.h"
 #include "test/sim/mutant.h"
-#include "way.h"
 
 enum { EXIT_CLEAN, EXIT_GAVE_UP, EXIT_USAGE, EXIT_BROKEN };
 

@@ -5,7 +5,7 @@ explore_library = static_library(
     'member.c',
     'raft_digest.c',
     'search.c',
-    'way.c',
+    'counterexample.c',
     'world.c',
     link_with: harness_library,
     dependencies: [sim_dep, threads],

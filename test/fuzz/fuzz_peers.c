@@ -8,7 +8,7 @@
 #include "base/check.h"
 #include "base/crc32c.h"
 #include "test/sim/ports/sim_keys.h"
-#include "test/unit/replog/peer_rig.h"
+#include "test/unit/replog/peer_fixture.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

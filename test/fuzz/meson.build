@@ -58,7 +58,7 @@ fuzz_sources = {
     'api': files('../unit/http/http2_frames.c'),
     'client': files('../unit/http/http2_frames.c'),
     'json_body': files('../unit/api/fixture.c'),
-    'peers': files('../unit/replog/peer_rig.c'),
+    'peers': files('../unit/replog/peer_fixture.c'),
     'store_snapshot': files('../unit/store/store_invariants.c'),
     'txn_format': files('../unit/store/store_invariants.c'),
 }

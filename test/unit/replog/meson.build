@@ -42,9 +42,9 @@ replog_tests = [
     'startup_recovery',
     'startup_verification',
     'step_timing',
-    'turns',
+    'loop_iterations',
     'unreadable',
     'upgrades',
     'writes',
 ]
-test_support += files('disk_rig.c', 'log_bench.c', 'log_fixture.c', 'peer_rig.c')
+test_support += files('disk_fixture.c', 'wal_fixture.c', 'log_fixture.c', 'peer_fixture.c')

@@ -1,5 +1,5 @@
 /* The scrub: the order and times of its reads. The scrub must find all damage, and report nothing else. */
-#include "snapshot_bench.h"
+#include "snapshot_fixture.h"
 
 #include "../quick.h"
 #include "replog/files/raft_state_file.h"

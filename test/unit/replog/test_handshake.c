@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "os/crypto.h"
-#include "peer_rig.h"
+#include "peer_fixture.h"
 #include "test/sim/ports/sim_keys.h"
 
 static const struct private_key token = {"a join token"};

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "../harness/harness.h"
-#include "disk_rig.h"
+#include "disk_fixture.h"
 #include "replog/cluster/membership.h"
 #include "test/sim/ports/sim_keys.h"
 

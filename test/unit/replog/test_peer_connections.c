@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "peer_rig.h"
+#include "peer_fixture.h"
 #include "test/sim/ports/sim_keys.h"
 
 static struct peer_rig rig;

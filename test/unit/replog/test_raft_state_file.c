@@ -9,7 +9,7 @@
 
 #include "../quick.h"
 #include "base/mem.h"
-#include "disk_rig.h"
+#include "disk_fixture.h"
 #include "replog/files/slot_file.h"
 
 #define PATH "/data/state/raft"

@@ -1,5 +1,5 @@
 /* The snapshot handler: making and loading snapshots. test_snapshot_transfer.c tests sending and receiving. */
-#include "snapshot_bench.h"
+#include "snapshot_fixture.h"
 
 #include "../quick.h"
 

@@ -1,5 +1,5 @@
 /* The snapshot handler: sending a snapshot to a peer, and receiving one from a leader. */
-#include "snapshot_bench.h"
+#include "snapshot_fixture.h"
 
 #include "../quick.h"
 

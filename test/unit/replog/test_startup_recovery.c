@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
-#include "disk_rig.h"
+#include "disk_fixture.h"
 #include "replog/log/wal_format.h"
 #include "test/sim/ports/sim_keys.h"
 

@@ -1,6 +1,6 @@
 /* The log manager: appending, new segments, reading, removing, a full disk, and damage. test_wal_faults.c tests crashes
    and failures at every operation. */
-#include "log_bench.h"
+#include "wal_fixture.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

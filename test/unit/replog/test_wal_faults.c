@@ -2,7 +2,7 @@
  * The log manager, with a power loss or a failure at every operation. All acknowledged entries are there after the next
  * start, and a crash alone never makes the log uncertain.
  */
-#include "log_bench.h"
+#include "wal_fixture.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* Logs whose files were copied one after the other while the log was written: a member that votes alone can start from
    them, and has everything that was acknowledged before (wal.h). */
-#include "log_bench.h"
+#include "wal_fixture.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* Clients download the current snapshot. */
 #include "server/snapshot_download.h"
 
-#include "../replog/snapshot_bench.h"
+#include "../replog/snapshot_fixture.h"
 #include "base/digest.h"
 
 static struct node node;

@@ -1,12 +1,12 @@
 /*
- * log_bench.h - for tests of the log manager: one manager on a rig, generated entries, and a model of the log.
+ * wal_fixture.h - for tests of the log manager: one manager on a rig, generated entries, and a model of the log.
  *
  * The model holds the log as last acknowledged, and the log as it will be after the write in progress.
  */
 #ifndef CORACLE_TEST_SERVER_LOG_BENCH_H
 #define CORACLE_TEST_SERVER_LOG_BENCH_H
 
-#include "disk_rig.h"
+#include "disk_fixture.h"
 #include "replog/log/wal.h"
 
 #define LOG_DIRECTORY "/data/log"

@@ -1,4 +1,4 @@
-#include "log_bench.h"
+#include "wal_fixture.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

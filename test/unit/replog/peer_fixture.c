@@ -1,4 +1,4 @@
-#include "peer_rig.h"
+#include "peer_fixture.h"
 
 #include "base/check.h"
 #include "base/mem.h"

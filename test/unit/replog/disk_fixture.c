@@ -1,4 +1,4 @@
-#include "disk_rig.h"
+#include "disk_fixture.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

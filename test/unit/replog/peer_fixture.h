@@ -1,5 +1,5 @@
 /*
- * peer_rig.h - one real `struct peers` on the simulated network, and fake peers that say whatever a test wants.
+ * peer_fixture.h - one real `struct peers` on the simulated network, and fake peers that say whatever a test wants.
  *
  * The cluster has two members, and each one's host has its name. Admission is decided by the real admission_decide, from
  * rules that a test may change. At first, both keys are pinned, and the cluster has a secret.

@@ -1,5 +1,5 @@
 /*
- * disk_rig.h - for tests of modules that own files: the simulated disk, and a queue whose jobs run only when the test
+ * disk_fixture.h - for tests of modules that own files: the simulated disk, and a queue whose jobs run only when the test
  * runs them.
  *
  * The simulated disk causes the faults: rig.disk.crash_at and fail_at give the number of an operation. After a crash,

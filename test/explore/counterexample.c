@@ -1,4 +1,4 @@
-#include "way.h"
+#include "counterexample.h"
 
 #include <inttypes.h>
 

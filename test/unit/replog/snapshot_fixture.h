@@ -1,5 +1,5 @@
 /*
- * snapshot_bench.h - for tests of the snapshot handler: a node with a handler on a rig, and a log whose state machine
+ * snapshot_fixture.h - for tests of the snapshot handler: a node with a handler on a rig, and a log whose state machine
  * holds a string of bytes. The bytes identify the state, so that a test notices a mix of two states.
  */
 #ifndef CORACLE_TEST_SERVER_SNAPSHOT_BENCH_H
@@ -17,7 +17,7 @@
 #include "base/check.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "disk_rig.h"
+#include "disk_fixture.h"
 
 #define DIRECTORY "/data/snapshot"
 #define KIB 1024u

@@ -1,5 +1,5 @@
 /*
- * way.h - writes a way through the worlds as a script for test/unit/replog/scripts.
+ * counterexample.h - writes a way through the worlds as a script for test/unit/replog/scripts.
  */
 #ifndef CORACLE_TEST_EXPLORE_WAY_H
 #define CORACLE_TEST_EXPLORE_WAY_H

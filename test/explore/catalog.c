@@ -20,57 +20,58 @@ struct slot {
     uint32_t number; /* 0 if the slot is free */
 } __attribute__((packed));
 
-struct shelf {
+struct intern_table {
     struct slot *slots;
     size_t slot_count; /* a power of two */
     uint32_t count;    /* the items have the numbers 1 to this */
     char *pages[PAGES_MAX];
 };
 
-static inline void *shelf_item(const struct shelf *shelf, uint32_t number, size_t item_bytes)
+static inline void *intern_item(const struct intern_table *intern_table, uint32_t number, size_t item_bytes)
 {
-    return shelf->pages[number / PAGE_ITEMS] + number % PAGE_ITEMS * item_bytes;
+    return intern_table->pages[number / PAGE_ITEMS] + number % PAGE_ITEMS * item_bytes;
 }
 
-static inline struct slot *shelf_slot(const struct shelf *shelf, uint64_t key)
+static inline struct slot *intern_slot(const struct intern_table *intern_table, uint64_t key)
 {
     for (size_t at = key * 0x9e3779b97f4a7c15u >> 32;; at++) {
-        struct slot *slot = &shelf->slots[at & (shelf->slot_count - 1)];
+        struct slot *slot = &intern_table->slots[at & (intern_table->slot_count - 1)];
         if (slot->number == 0 || slot->key == key) return slot;
     }
 }
 
-static void shelf_grow(struct shelf *shelf)
+static void intern_grow(struct intern_table *intern_table)
 {
-    struct slot *old = shelf->slots;
-    size_t old_count = shelf->slot_count;
-    shelf->slot_count = old_count == 0 ? 1024 : 2 * old_count;
-    shelf->slots = mem_alloc_zero(shelf->slot_count * sizeof old[0]);
+    struct slot *old = intern_table->slots;
+    size_t old_count = intern_table->slot_count;
+    intern_table->slot_count = old_count == 0 ? 1024 : 2 * old_count;
+    intern_table->slots = mem_alloc_zero(intern_table->slot_count * sizeof old[0]);
     for (size_t i = 0; i < old_count; i++) {
-        if (old[i].number != 0) *shelf_slot(shelf, old[i].key) = old[i];
+        if (old[i].number != 0) *intern_slot(intern_table, old[i].key) = old[i];
     }
     mem_free(old);
 }
 
 /* Returns the number of the item with this key. If there is none, adds a zeroed one, and sets *added to it. */
-static inline uint32_t shelf_take(struct shelf *shelf, uint64_t key, size_t item_bytes, void **added)
+static inline uint32_t intern_find_or_add(struct intern_table *intern_table, uint64_t key, size_t item_bytes,
+                                          void **added)
 {
     *added = NULL;
-    if (2 * (size_t)shelf->count >= shelf->slot_count) shelf_grow(shelf);
-    struct slot *slot = shelf_slot(shelf, key);
+    if (2 * (size_t)intern_table->count >= intern_table->slot_count) intern_grow(intern_table);
+    struct slot *slot = intern_slot(intern_table, key);
     if (slot->number != 0) return slot->number;
-    *slot = (struct slot){key, ++shelf->count};
+    *slot = (struct slot){key, ++intern_table->count};
     CHECK(slot->number / PAGE_ITEMS < PAGES_MAX);
-    char **page = &shelf->pages[slot->number / PAGE_ITEMS];
+    char **page = &intern_table->pages[slot->number / PAGE_ITEMS];
     if (*page == NULL) *page = mem_alloc_zero(PAGE_ITEMS * item_bytes);
-    *added = shelf_item(shelf, slot->number, item_bytes);
+    *added = intern_item(intern_table, slot->number, item_bytes);
     return slot->number;
 }
 
-static void shelf_free(struct shelf *shelf)
+static void intern_free(struct intern_table *intern_table)
 {
-    for (uint32_t page = 0; page <= shelf->count / PAGE_ITEMS; page++) mem_free(shelf->pages[page]);
-    mem_free(shelf->slots);
+    for (uint32_t page = 0; page <= intern_table->count / PAGE_ITEMS; page++) mem_free(intern_table->pages[page]);
+    mem_free(intern_table->slots);
 }
 
 /* ---- members and messages ---- */
@@ -78,17 +79,17 @@ static void shelf_free(struct shelf *shelf)
 struct catalog {
     const struct bounds *bounds;
     pthread_mutex_t lock; /* for finding and adding */
-    struct shelf members, messages;
+    struct intern_table members, messages;
 };
 
 const struct known_member *catalog_member(const struct catalog *catalog, uint32_t number)
 {
-    return shelf_item(&catalog->members, number, sizeof(struct known_member));
+    return intern_item(&catalog->members, number, sizeof(struct known_member));
 }
 
 const struct known_message *catalog_message(const struct catalog *catalog, uint32_t number)
 {
-    return shelf_item(&catalog->messages, number, sizeof(struct known_message));
+    return intern_item(&catalog->messages, number, sizeof(struct known_message));
 }
 
 uint32_t catalog_member_count(const struct catalog *catalog)
@@ -101,12 +102,12 @@ static uint32_t number_member(struct catalog *catalog, const struct member *memb
     uint64_t digest = member_digest(member, namings[0]);
     void *added;
     pthread_mutex_lock(&catalog->lock);
-    uint32_t number = shelf_take(&catalog->members, digest, sizeof(struct known_member), &added);
+    uint32_t number = intern_find_or_add(&catalog->members, digest, sizeof(struct known_member), &added);
     if (added != NULL) {
         struct known_member *known = added;
         *known = (struct known_member){.digests = {digest}, .parent = parent, .input = input};
         for (uint32_t i = 1; i < NAMINGS; i++) known->digests[i] = member_digest(member, namings[i]);
-        member_look(member, &known->view);
+        member_inspect(member, &known->view);
     }
     pthread_mutex_unlock(&catalog->lock);
     return number;
@@ -119,7 +120,7 @@ static uint32_t number_message(struct catalog *catalog, const struct peer_messag
     peer_message_encode(message, &frame);
     void *added;
     pthread_mutex_lock(&catalog->lock);
-    uint32_t number = shelf_take(&catalog->messages, digest, sizeof(struct known_message), &added);
+    uint32_t number = intern_find_or_add(&catalog->messages, digest, sizeof(struct known_message), &added);
     if (added != NULL) {
         struct known_message *known = added;
         *known = (struct known_message){
@@ -150,11 +151,11 @@ struct catalog *catalog_new(const struct bounds *bounds)
 void catalog_free(struct catalog *catalog)
 {
     for (uint32_t number = 1; number <= catalog->messages.count; number++) {
-        struct known_message *known = shelf_item(&catalog->messages, number, sizeof *known);
+        struct known_message *known = intern_item(&catalog->messages, number, sizeof *known);
         buffer_free(&known->frame);
     }
-    shelf_free(&catalog->members);
-    shelf_free(&catalog->messages);
+    intern_free(&catalog->members);
+    intern_free(&catalog->messages);
     pthread_mutex_destroy(&catalog->lock);
     mem_free(catalog);
 }
@@ -165,7 +166,7 @@ void catalog_free(struct catalog *catalog)
 
 struct catalog_reader {
     struct catalog *catalog;
-    struct shelf outcomes;
+    struct intern_table outcomes;
     struct step_result result;
     struct {
         uint32_t number;
@@ -183,7 +184,7 @@ struct catalog_reader *catalog_reader_new(struct catalog *catalog)
 void catalog_reader_free(struct catalog_reader *reader)
 {
     for (uint32_t i = 0; i < MEMBERS_KEPT; i++) member_free(reader->kept[i].member);
-    shelf_free(&reader->outcomes);
+    intern_free(&reader->outcomes);
     raft_effects_free(&reader->result.effects);
     mem_free(reader);
 }
@@ -238,8 +239,8 @@ const struct outcome *catalog_step(struct catalog_reader *reader, uint32_t numbe
 {
     uint64_t key = (uint64_t)number << 32 | (uint64_t)input.argument << 4 | input.kind;
     void *added;
-    uint32_t found = shelf_take(&reader->outcomes, key, sizeof(struct outcome), &added);
-    if (added == NULL) return shelf_item(&reader->outcomes, found, sizeof(struct outcome));
+    uint32_t found = intern_find_or_add(&reader->outcomes, key, sizeof(struct outcome), &added);
+    if (added == NULL) return intern_item(&reader->outcomes, found, sizeof(struct outcome));
     struct member *member = make_member(reader, number);
     if (reader->kept[number % MEMBERS_KEPT].number != number) {
         member_free(reader->kept[number % MEMBERS_KEPT].member);

@@ -137,10 +137,10 @@ static void write_move(struct writer *writer, uint32_t at)
     case INPUT_RESTART:
         write_restart(writer, move, member);
         break;
-    case INPUT_GREETING: /* one command for the moves of both sides, of which the lower id is the first */
-        if (id > GREETING_PEER(argument)) break;
-        buffer_append_format(text, "connect %u %u\n", id, GREETING_PEER(argument));
-        lose_between(writer, id, GREETING_PEER(argument));
+    case INPUT_HELLO: /* one command for the moves of both sides, of which the lower id is the first */
+        if (id > HELLO_PEER(argument)) break;
+        buffer_append_format(text, "connect %u %u\n", id, HELLO_PEER(argument));
+        lose_between(writer, id, HELLO_PEER(argument));
         break;
     }
     const struct outcome *outcome = catalog_step(writer->explorer.reader, move->before, move->input);
@@ -161,14 +161,14 @@ struct second_opinion {
     struct buffer commands, traced, breaches;
 };
 
-static void ask_harness(void *argument)
+static void run_in_harness(void *argument)
 {
     struct second_opinion *opinion = argument;
     script_run((char *)opinion->commands.data, &opinion->traced, &opinion->breaches);
 }
 
-void way_write_script(const struct bounds *bounds, struct catalog *catalog, const uint32_t *way, uint32_t length,
-                      struct buffer *out)
+void counterexample_write_script(const struct bounds *bounds, struct catalog *catalog, const uint32_t *path,
+                                 uint32_t length, struct buffer *out)
 {
     struct writer writer = {.explorer = {.bounds = bounds, .catalog = catalog, .reader = catalog_reader_new(catalog)},
                             .moves = mem_alloc(length * STEP_MOVES_MAX * sizeof writer.moves[0])};
@@ -176,7 +176,7 @@ void way_write_script(const struct bounds *bounds, struct catalog *catalog, cons
     world_begin(&writer.explorer, &step);
     for (uint32_t i = 0; i < length; i++) {
         struct world world = step.world;
-        world_step(&writer.explorer, &world, way[i], &step);
+        world_step(&writer.explorer, &world, path[i], &step);
         for (uint32_t j = 0; j < step.move_count; j++) writer.moves[writer.move_count++] = step.moves[j];
     }
     write_cluster(bounds, &writer.text);
@@ -186,7 +186,7 @@ void way_write_script(const struct bounds *bounds, struct catalog *catalog, cons
     struct second_opinion opinion = {0};
     buffer_append(&opinion.commands, writer.text.data, writer.text.size);
     buffer_append_byte(&opinion.commands, 0);
-    if (!survives(ask_harness, &opinion)) {
+    if (!survives(run_in_harness, &opinion)) {
         buffer_append(out, writer.text.data, writer.text.size);
         buffer_append_string(out, "\n# The harness agrees: an assertion fails\n");
     } else {

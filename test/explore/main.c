@@ -133,7 +133,7 @@ static int explore(uint64_t *states)
     }
     if (report.broken != 0) {
         struct buffer script = {0};
-        way_write_script(&bounds, catalog, report.way, report.depth + 1, &script);
+        counterexample_write_script(&bounds, catalog, report.path, report.depth + 1, &script);
         fwrite(script.data, 1, script.size, stdout);
         buffer_free(&script);
     }
@@ -154,7 +154,7 @@ static int explore_prepared(void)
 }
 
 /* Returns what is wrong with the flags, or NULL. */
-static const char *take_flags(void)
+static const char *validate_flags(void)
 {
     for (enum rule rule = 0; rule < RULE_COUNT; rule++) {
         if (rule_name == NULL || strcmp(rule_name, rules[rule].name) == 0) options.rules |= (rule_set)(1u << rule);
@@ -197,7 +197,7 @@ int main(int count, char **arguments)
         for (enum rule rule = 0; rule < RULE_COUNT; rule++) printf("%-21s %s\n", rules[rule].name, rules[rule].text);
         return EXIT_CLEAN;
     }
-    const char *problem = take_flags();
+    const char *problem = validate_flags();
     if (problem != NULL) {
         fprintf(stderr, "coracle-explore: %s\n", problem);
         return EXIT_USAGE;

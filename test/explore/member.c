@@ -28,13 +28,13 @@ struct member {
 
 /* ---- failures in raft ---- */
 
-static _Thread_local jmp_buf *way_out;
+static _Thread_local jmp_buf *failure_jump;
 static _Thread_local bool has_logged_error;
 
 /* Replaces the function in base/check.c. */
 _Noreturn void check_failed(const char *condition, const char *file, int line)
 {
-    if (way_out != NULL) longjmp(*way_out, 1);
+    if (failure_jump != NULL) longjmp(*failure_jump, 1);
     fprintf(stderr, "coracle-explore: check failed at %s:%d: %s\n", file, line, condition);
     abort();
 }
@@ -42,13 +42,13 @@ _Noreturn void check_failed(const char *condition, const char *file, int line)
 bool survives(void (*function)(void *argument), void *argument)
 {
     jmp_buf here;
-    way_out = &here;
+    failure_jump = &here;
     if (setjmp(here) == 0) {
         function(argument);
-        way_out = NULL;
+        failure_jump = NULL;
         return true;
     }
-    way_out = NULL;
+    failure_jump = NULL;
     return false;
 }
 
@@ -185,7 +185,7 @@ void member_free(struct member *member)
 
 /* ---- looking ---- */
 
-static void look_at_logs(const struct member *member, struct member_view *out)
+static void inspect_logs(const struct member *member, struct member_view *out)
 {
     for (raft_index index = 1; index <= member->disk.last_index; index++) {
         out->disk.last_index++;
@@ -213,7 +213,7 @@ static uint64_t count_entries(const struct member *member, const struct log_view
     return count;
 }
 
-void member_look(const struct member *member, struct member_view *out)
+void member_inspect(const struct member *member, struct member_view *out)
 {
     const struct bounds *bounds = member->bounds;
     const struct configuration *members = raft_members(member->raft);
@@ -226,7 +226,7 @@ void member_look(const struct member *member, struct member_view *out)
                                 .saves = member->save.number != 0,
                                 .writes = member->write.entry_count > 0,
                                 .reads_log = member->log_read_count > 0};
-    look_at_logs(member, out);
+    inspect_logs(member, out);
     bool serves = status.role == RAFT_LEADER && !configuration_is_witness(members, member->id);
     out->may_propose = serves && count_entries(member, &out->log, ENTRY_COMMAND) < bounds->proposals;
     bool changes = serves && count_entries(member, &out->log, ENTRY_MEMBERSHIP) < bounds->changes;
@@ -261,7 +261,7 @@ uint64_t member_digest(const struct member *member, const member_id *names)
 
 /* ---- a turn ---- */
 
-struct turn {
+struct iteration {
     struct member *member;
     struct input input;
     const struct peer_message *message;
@@ -282,20 +282,20 @@ static struct entry *change_of(const struct member *member, member_id id)
     return configuration_entry(&next);
 }
 
-static struct raft_event greeting_of(const struct member *member, uint32_t argument)
+static struct raft_event hello_of(const struct member *member, uint32_t argument)
 {
-    member_id peer = GREETING_PEER(argument);
+    member_id peer = HELLO_PEER(argument);
     uint64_t incarnation = raft_peer_incarnation_record(member->raft, peer).incarnation + (argument >> 3 & 1);
     return (struct raft_event){RAFT_PEER_CONNECTED,
                                .connected = {.peer = peer, .incarnation = incarnation, .term = argument >> 4}};
 }
 
-static void take_input(const struct turn *turn, struct raft_effects *effects)
+static void take_input(const struct iteration *iteration, struct raft_effects *effects)
 {
-    struct member *member = turn->member;
-    uint32_t argument = turn->input.argument;
+    struct member *member = iteration->member;
+    uint32_t argument = iteration->input.argument;
     struct raft_event event = {.type = RAFT_TICK};
-    switch ((enum input_kind)turn->input.kind) {
+    switch ((enum input_kind)iteration->input.kind) {
     case INPUT_TIMEOUT:
         member->now += 2 * ELECTION_TIMEOUT;
         break;
@@ -303,7 +303,7 @@ static void take_input(const struct turn *turn, struct raft_effects *effects)
         member->now += HEARTBEAT_INTERVAL;
         break;
     case INPUT_MESSAGE:
-        event = (struct raft_event){RAFT_MESSAGE, .message = turn->message};
+        event = (struct raft_event){RAFT_MESSAGE, .message = iteration->message};
         break;
     case INPUT_SAVED:
         event = (struct raft_event){RAFT_STATE_SAVED, .number = member->save.number};
@@ -337,15 +337,15 @@ static void take_input(const struct turn *turn, struct raft_effects *effects)
         corruption_disk(member, (enum corruption)argument);
         start(member, effects);
         return;
-    case INPUT_GREETING:
-        event = greeting_of(member, argument);
+    case INPUT_HELLO:
+        event = hello_of(member, argument);
         step_raft(member, (struct raft_event){RAFT_PEER_LOST, .lost = {.peer = event.connected.peer}}, effects);
         break;
     }
     step_raft(member, event, effects);
 }
 
-static rule_set judge_message(const struct member *member, const struct peer_message *message)
+static rule_set check_message(const struct member *member, const struct peer_message *message)
 {
     const struct log_disk *disk = &member->disk;
     if (message->type == PEER_PREVOTE || (message->type == PEER_PREVOTE_REPLY && !message->rejected)) return 0;
@@ -372,13 +372,14 @@ static bool confirms_read(const struct raft_effects *effects)
 }
 
 /* Returns true if the member, or its leader, did what raft.h forbids under 'Recovering'. */
-static bool counts_too_early(const struct turn *turn, const struct raft_status *before, const struct raft_status *after)
+static bool counts_too_early(const struct iteration *iteration, const struct raft_status *before,
+                             const struct raft_status *after)
 {
-    const struct peer_message *got = turn->message;
-    const struct raft_uncertainty *lost = &turn->member->lost;
+    const struct peer_message *got = iteration->message;
+    const struct raft_uncertainty *lost = &iteration->member->lost;
     if (after->recovering && after->role != RAFT_FOLLOWER) return true;
     if (got == NULL) return false;
-    if (got->type == PEER_APPEND_REPLY && got->recovering) return confirms_read(&turn->result->effects);
+    if (got->type == PEER_APPEND_REPLY && got->recovering) return confirms_read(&iteration->result->effects);
     bool has_voted = after->vote != 0 && (after->vote != before->vote || after->term != before->term);
     if (!has_voted) return false;
     if (after->term < before->no_vote_before_term) return true;
@@ -386,27 +387,27 @@ static bool counts_too_early(const struct turn *turn, const struct raft_status *
     return after->recovering && (!lost->extent_known || had_more);
 }
 
-static void run_turn(void *argument)
+static void run_iteration(void *argument)
 {
-    const struct turn *turn = argument;
-    struct member *member = turn->member;
+    const struct iteration *iteration = argument;
+    struct member *member = iteration->member;
     const struct bounds *bounds = member->bounds;
-    struct step_result *result = turn->result;
+    struct step_result *result = iteration->result;
     struct raft_effects *effects = &result->effects;
     struct raft_status before = raft_status(member->raft);
-    take_input(turn, effects);
+    take_input(iteration, effects);
     step_raft(member, (struct raft_event){.type = RAFT_FLUSH}, effects);
     struct raft_status after = raft_status(member->raft);
     if (after.commit > after.applied)
         step_raft(member, (struct raft_event){RAFT_APPLIED, .index = after.commit}, effects);
     take_disk_work(member, effects);
 
-    result->broken = counts_too_early(turn, &before, &after) ? RULE(RECOVERING) : 0;
+    result->broken = counts_too_early(iteration, &before, &after) ? RULE(RECOVERING) : 0;
     result->beyond_bounds =
         after.term > bounds->terms || after.last_index > EXPLORE_LOG_MAX || raft_backlog(member->raft) > bounds->nodes;
     for (uint32_t i = 0; i < effects->message_count; i++) {
         const struct peer_message *message = &effects->messages[i];
-        result->broken |= judge_message(member, message);
+        result->broken |= check_message(member, message);
         /* A repeated request would begin one read barrier after the other. */
         result->beyond_bounds |= message->type == PEER_APPEND && message->context > bounds->reads + bounds->corruptions;
     }
@@ -417,7 +418,7 @@ void member_step(struct member *member, struct input input, const struct peer_me
 {
     raft_effects_clear(&result->effects);
     has_logged_error = false;
-    if (!survives(run_turn, &(struct turn){member, input, message, result})) {
+    if (!survives(run_iteration, &(struct iteration){member, input, message, result})) {
         member->raft = NULL; /* it may be in any state */
         result->broken = RULE(NO_ERROR);
         result->beyond_bounds = true;

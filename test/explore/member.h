@@ -22,13 +22,13 @@ enum input_kind {
     INPUT_TRANSFER, /* argument: the next leader */
     INPUT_CHANGE,   /* argument: a voter that is removed, a learner that is promoted, or a node that is added */
     INPUT_RESTART,  /* argument: enum damage. Work in progress is lost */
-    INPUT_GREETING, /* argument: GREETING. The peer connects, again or for the first time */
+    INPUT_HELLO,    /* argument: GREETING. The peer connects, again or for the first time */
 };
 
 enum corruption { CORRUPTION_NONE, CORRUPTION_LAST_ENTRY, CORRUPTION_UNKNOWN_END, CORRUPTION_WIPED };
 
-#define GREETING(peer, term, restarted) ((uint32_t)((peer) | (restarted) << 3 | (term) << 4))
-#define GREETING_PEER(argument) ((argument) % 8u)
+#define HELLO(peer, term, restarted) ((uint32_t)((peer) | (restarted) << 3 | (term) << 4))
+#define HELLO_PEER(argument) ((argument) % 8u)
 
 struct input {
     uint32_t kind : 4;
@@ -74,7 +74,7 @@ void member_free(struct member *member);
 void member_step(struct member *member, struct input input, const struct peer_message *message,
                  struct step_result *result);
 
-void member_look(const struct member *member, struct member_view *out);
+void member_inspect(const struct member *member, struct member_view *out);
 /* As raft_digest, with the disk. */
 uint64_t member_digest(const struct member *member, const member_id *names);
 

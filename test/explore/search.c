@@ -205,7 +205,7 @@ struct run {
     struct level next;
     struct buffer links; /* of all worlds, by their numbers */
     struct search_report *report;
-    double began_s, told_s;
+    double began_s, reported_s;
 };
 
 static double clock_s(void)
@@ -215,12 +215,12 @@ static double clock_s(void)
     return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
 }
 
-static void find_way(struct run *run, const struct worker *worker)
+static void find_path(struct run *run, const struct worker *worker)
 {
     uint64_t link = worker->broken_link;
     run->report->broken = worker->broken;
     for (uint32_t at = run->report->depth + 1; at-- > 0;) {
-        run->report->way[at] = link & ((1u << POSITION_BITS) - 1);
+        run->report->path[at] = link & ((1u << POSITION_BITS) - 1);
         memcpy(&link, run->links.data + (link >> POSITION_BITS) * sizeof link, sizeof link);
     }
 }
@@ -238,7 +238,7 @@ static void collect(struct run *run, struct worker *worker)
     worker->steps = 0;
     buffer_clear(&worker->worlds);
     buffer_clear(&worker->links);
-    if (worker->broken != 0) find_way(run, worker);
+    if (worker->broken != 0) find_path(run, worker);
 }
 
 /* Returns false if the search is over. */
@@ -255,10 +255,10 @@ static bool expand_batch(struct run *run)
         for (uint32_t i = 0; i < options->threads; i++) pthread_join(run->workers[i].thread, NULL);
         for (uint32_t i = 0; i < options->threads; i++) collect(run, &run->workers[i]);
     }
-    if (options->progress != NULL && clock_s() >= run->told_s + 10) {
-        run->told_s = clock_s();
+    if (options->progress != NULL && clock_s() >= run->reported_s + 10) {
+        run->reported_s = clock_s();
         fprintf(options->progress, "  after %.0f s: %" PRIu64 " states, %u steps deep, %" PRIu64 " in the frontier\n",
-                run->told_s - run->began_s, report->states, report->depth,
+                run->reported_s - run->began_s, report->states, report->depth,
                 report->states - batch->first_number - batch->count);
     }
     return report->broken == 0 && (options->states_max == 0 || report->states <= options->states_max);
@@ -271,16 +271,16 @@ static bool expand_level(struct run *run)
     struct level level = run->next;
     run->next = (struct level){0};
     if (level.rest != NULL) need_file(fseek(level.rest, 0, SEEK_SET) == 0);
-    bool goes_on = true;
-    for (uint64_t left = level.count; left > 0 && goes_on; left -= batch->count) {
+    bool continues = true;
+    for (uint64_t left = level.count; left > 0 && continues; left -= batch->count) {
         batch->first_number += batch->count;
         batch->count = left < BATCH_WORLDS ? left : BATCH_WORLDS;
         level_take(&level, batch->worlds, batch->count * batch->world_bytes);
-        goes_on = expand_batch(run);
+        continues = expand_batch(run);
     }
     level_free(&level);
-    run->report->is_complete = goes_on && run->next.count == 0;
-    return goes_on && run->next.count > 0;
+    run->report->is_complete = continues && run->next.count == 0;
+    return continues && run->next.count > 0;
 }
 
 void search(const struct bounds *bounds, struct catalog *catalog, const struct search_options *options,
@@ -288,7 +288,7 @@ void search(const struct bounds *bounds, struct catalog *catalog, const struct s
 {
     *out = (struct search_report){0};
     struct run run = {.batch = {.options = options, .world_bytes = world_bytes(bounds)}, .report = out};
-    run.began_s = run.told_s = clock_s();
+    run.began_s = run.reported_s = clock_s();
     run.batch.worlds = mem_alloc(BATCH_WORLDS * run.batch.world_bytes);
     visited_grow(&run.batch.visited);
     run.workers = mem_alloc_zero(options->threads * sizeof run.workers[0]);

@@ -31,7 +31,7 @@ struct search_report {
     bool is_complete; /* longer histories lead to no other worlds */
     rule_set broken;
     /* If a rule is broken: a shortest way there, as positions for world_step. It has depth + 1 steps. */
-    uint32_t way[SEARCH_DEPTH_MAX + 1];
+    uint32_t path[SEARCH_DEPTH_MAX + 1];
 };
 
 /* Exits with a message if the frontier can't be written. */

@@ -95,10 +95,10 @@ static void test_equal_digests_react_equally(void **state)
         random_seed(&choice.random, (uint64_t)(bounds - wide));
         struct catalog *catalog = catalog_new(bounds);
         struct explorer explorer = {bounds, catalog, catalog_reader_new(catalog), choose_step, &choice};
-        uint64_t compared = 0, by_another_way = 0, commits = 0;
+        uint64_t compared = 0, by_another_path = 0, commits = 0;
         for (int walk = 0; walk < 1500; walk += (int)quick_step(25)) {
             struct member *members[EXPLORE_NODES_MAX];
-            bool has_own_way[EXPLORE_NODES_MAX] = {0};
+            bool has_own_path[EXPLORE_NODES_MAX] = {0};
             for (uint32_t i = 0; i < bounds->nodes; i++) members[i] = member_new(bounds, i + 1);
             world_begin(&explorer, &choice.step);
             for (int length = 0; length < 150; length++) {
@@ -106,8 +106,8 @@ static void test_equal_digests_react_equally(void **state)
                      move++) {
                     uint32_t after = compare(&explorer, members[move->id - 1], move->before, move->input);
                     compared++;
-                    by_another_way += has_own_way[move->id - 1];
-                    has_own_way[move->id - 1] |= catalog_member(catalog, after)->parent != move->before;
+                    by_another_path += has_own_path[move->id - 1];
+                    has_own_path[move->id - 1] |= catalog_member(catalog, after)->parent != move->before;
                 }
                 struct world world = choice.step.world;
                 look_ahead(&explorer, &world, members);
@@ -119,8 +119,8 @@ static void test_equal_digests_react_equally(void **state)
             for (uint32_t i = 0; i < bounds->nodes; i++) member_free(members[i]);
         }
         print_message("%" PRIu64 " inputs, %" PRIu64 " of them after another past; %" PRIu64 " commits\n", compared,
-                      by_another_way, commits);
-        assert_true(by_another_way > compared / 2 && commits > 0);
+                      by_another_path, commits);
+        assert_true(by_another_path > compared / 2 && commits > 0);
         catalog_reader_free(explorer.reader);
         catalog_free(catalog);
     }
@@ -207,7 +207,7 @@ static struct member *make_member(const struct explorer *explorer, uint32_t numb
 
 /* Walks miss rare states. So within small bounds, each input that leads to a digest is followed by each input that a
    member with this digest can get. */
-static void test_all_ways_to_a_digest_react_equally(void **state)
+static void test_all_paths_to_a_digest_behave_equally(void **state)
 {
     (void)state;
     static const struct bounds small[] = {
@@ -260,7 +260,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_equal_digests_react_equally),
-        cmocka_unit_test(test_all_ways_to_a_digest_react_equally),
+        cmocka_unit_test(test_all_paths_to_a_digest_behave_equally),
         cmocka_unit_test(test_search_counts_as_a_plain_one),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -39,7 +39,7 @@ static bool logs_match(const struct log_view *a, const struct log_view *b)
     return true;
 }
 
-static rule_set judge_leaders(const struct explorer *explorer, const struct world *world)
+static rule_set check_leaders(const struct explorer *explorer, const struct world *world)
 {
     for (uint32_t id = 1; id <= explorer->bounds->nodes; id++) {
         const struct member_view *member = view_of(explorer, world, id);
@@ -53,10 +53,10 @@ static rule_set judge_leaders(const struct explorer *explorer, const struct worl
 
 /* Judges a leader whose commit index has just grown. The leader may count a member that has lost the entry since, if it
    can't know that yet. */
-static rule_set judge_commit(const struct explorer *explorer, const struct world *world, uint32_t leader_id)
+static rule_set check_commit(const struct explorer *explorer, const struct world *world, uint32_t leader_id)
 {
     const struct member_view *leader = view_of(explorer, world, leader_id);
-    int voters = 0, holders = 0, certain = 0;
+    int voters = 0, holders = 0, recovered = 0;
     for (uint32_t id = 1; id <= explorer->bounds->nodes; id++) {
         if (!has(leader->voters, id)) continue;
         const struct member_view *voter = view_of(explorer, world, id);
@@ -64,10 +64,10 @@ static rule_set judge_commit(const struct explorer *explorer, const struct world
         bool holds = agree(&voter->disk, &leader->log, leader->commit);
         voters++;
         holders += excused || holds;
-        certain += excused || (holds && !voter->recovering);
+        recovered += excused || (holds && !voter->recovering);
     }
     if (2 * holders <= voters) return RULE(DURABLE_COMMIT);
-    return 2 * certain <= voters ? RULE(RECOVERING) : 0;
+    return 2 * recovered <= voters ? RULE(RECOVERING) : 0;
 }
 
 static rule_set note_commit(struct world *world, const struct member_view *member)
@@ -88,7 +88,7 @@ static rule_set note_commit(struct world *world, const struct member_view *membe
 
 /* A member may stop recovering only once its disk has all that was committed when the damage came. If several members
    recover at once, the first damage counts. */
-static rule_set judge_recovery(const struct explorer *explorer, struct world *world, const struct member_view *member)
+static rule_set check_recovery(const struct explorer *explorer, struct world *world, const struct member_view *member)
 {
     uint32_t recovering = 0;
     for (uint32_t id = 1; id <= explorer->bounds->nodes; id++) recovering += view_of(explorer, world, id)->recovering;
@@ -102,8 +102,8 @@ static rule_set judge_recovery(const struct explorer *explorer, struct world *wo
 }
 
 /* Checks all that can have changed with this member, and adds to the past. */
-static rule_set judge(const struct explorer *explorer, struct world *world, uint32_t id,
-                      const struct member_view *before)
+static rule_set check_rules(const struct explorer *explorer, struct world *world, uint32_t id,
+                            const struct member_view *before)
 {
     const struct member_view *member = view_of(explorer, world, id);
     bool leads = member->role == RAFT_LEADER, is_elected = leads && before->role != RAFT_LEADER;
@@ -119,11 +119,11 @@ static rule_set judge(const struct explorer *explorer, struct world *world, uint
         if (!logs_match(&member->log, &view->log) || !logs_match(&member->log, &view->disk))
             broken |= RULE(LOG_MATCHING);
     }
-    if (member->recovering != before->recovering) broken |= judge_recovery(explorer, world, member);
+    if (member->recovering != before->recovering) broken |= check_recovery(explorer, world, member);
     bool commits = member->commit > before->commit;
     if (commits || log_changed) broken |= note_commit(world, member);
-    if (commits && leads) broken |= judge_commit(explorer, world, id);
-    if (commits || log_changed || is_elected) broken |= judge_leaders(explorer, world);
+    if (commits && leads) broken |= check_commit(explorer, world, id);
+    if (commits || log_changed || is_elected) broken |= check_leaders(explorer, world);
     return broken;
 }
 
@@ -169,7 +169,7 @@ static bool move(const struct explorer *explorer, struct step *step, uint32_t id
         if (outcome->read_indexes[read] < world->past.read_floors[read]) step->broken |= RULE(FRESH_READ);
         world->past.read_floors[read] = 0;
     }
-    step->broken |= judge(explorer, world, id, before);
+    step->broken |= check_rules(explorer, world, id, before);
     return true;
 }
 
@@ -330,15 +330,15 @@ static void cut(const struct explorer *explorer, struct world *world, uint32_t a
 static bool connect_pair(const struct explorer *explorer, struct step *step, uint32_t a, uint32_t b)
 {
     struct world *world = &step->world;
-    uint32_t to_a = GREETING(b, view_of(explorer, world, b)->disk_term, has(world->unmet[a - 1], b));
-    uint32_t to_b = GREETING(a, view_of(explorer, world, a)->disk_term, has(world->unmet[b - 1], a));
+    uint32_t to_a = HELLO(b, view_of(explorer, world, b)->disk_term, has(world->unmet[a - 1], b));
+    uint32_t to_b = HELLO(a, view_of(explorer, world, a)->disk_term, has(world->unmet[b - 1], a));
     cut(explorer, world, a, (node_set)(1u << b));
     world->unmet[a - 1] &= (node_set) ~(1u << b);
     world->unmet[b - 1] &= (node_set) ~(1u << a);
-    return move(explorer, step, a, INPUT_GREETING, to_a) && move(explorer, step, b, INPUT_GREETING, to_b);
+    return move(explorer, step, a, INPUT_HELLO, to_a) && move(explorer, step, b, INPUT_HELLO, to_b);
 }
 
-static void forget_life(const struct explorer *explorer, struct world *world, uint32_t id)
+static void forget_incarnation(const struct explorer *explorer, struct world *world, uint32_t id)
 {
     for (uint32_t other = 1; other <= explorer->bounds->nodes; other++) {
         if (other == id) continue;
@@ -365,7 +365,7 @@ static void try_faults(const struct explorer *explorer, const struct world *worl
         if (needs_entry && view_of(explorer, world, id)->disk.last_index == 0) continue;
         begin(&step, world)->world.past.crashes++;
         step.world.past.corruptions += corruption != CORRUPTION_NONE;
-        forget_life(explorer, &step.world, id);
+        forget_incarnation(explorer, &step.world, id);
         if (move(explorer, &step, id, INPUT_RESTART, corruption)) finish(explorer, &step);
     }
 }
@@ -431,7 +431,7 @@ void world_begin(const struct explorer *explorer, struct step *out)
     uint32_t nodes = (uint32_t)explorer->bounds->nodes;
     for (uint32_t id = 1; id <= nodes; id++) {
         out->world.members[id - 1] = id;
-        forget_life(explorer, &out->world, id);
+        forget_incarnation(explorer, &out->world, id);
     }
     for (uint32_t a = 1; a <= nodes; a++) {
         for (uint32_t b = a + 1; b <= nodes; b++) CHECK(connect_pair(explorer, out, a, b));

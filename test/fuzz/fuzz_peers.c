@@ -27,7 +27,7 @@ enum action {
     ACTION_COUNT,
 };
 
-static struct peer_rig rig;
+static struct peer_fixture rig;
 
 static void send_frame(struct fake_peer *fake, enum peer_frame_kind kind, struct bytes content)
 {
@@ -47,7 +47,7 @@ static void act(struct fake_peer **fake, const struct fake_script *script, enum 
     if (action == SEND_HANDSHAKE) send_frame(*fake, PEER_FRAME_HANDSHAKE, content);
     if (action == SEND_MESSAGE) send_frame(*fake, PEER_FRAME_MESSAGE, content);
     if (action == SEND_BYTES && content.size > 0) fake_send_bytes(*fake, content);
-    if (action == WAIT) peer_rig_run(&rig, rig.config.rpc_timeout / 4);
+    if (action == WAIT) peer_fixture_run(&rig, rig.config.rpc_timeout / 4);
     if (action == RECONNECT) {
         fake_abort(*fake);
         *fake = fake_connect(&rig, HOST_THIRD, NULL);
@@ -55,9 +55,9 @@ static void act(struct fake_peer **fake, const struct fake_script *script, enum 
     if (action == REMOVE_MEMBER && rig.members.count > 1) {
         configuration_remove(&rig.members, rig.members.items[HOST_OTHER].id);
         rig.members.index++;
-        peer_rig_refresh(&rig);
+        peer_fixture_refresh(&rig);
     }
-    peer_rig_run(&rig, 2 * PEER_RIG_STEP);
+    peer_fixture_run(&rig, 2 * PEER_FIXTURE_STEP);
 }
 
 static void check_unauthenticated(const struct fake_peer *fake)
@@ -73,21 +73,21 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct reader reader = reader_of(bytes_of(data, size));
     uint8_t flags = reader_u8(&reader);
-    peer_rig_init(&rig, &sim_keys, flags & NODE_DIALS);
+    peer_fixture_init(&rig, &sim_keys, flags & NODE_DIALS);
     rig.verdict = (enum handshake_state)(HANDSHAKE_ESTABLISHED - (flags >> VERDICT_SHIFT) % 4);
-    struct fake_script script = fake_script_of(rig.other, &peer_rig_unknown_key);
-    if (flags & HAS_SECRET) script.keys[PROOF_OF_CLUSTER_SECRET] = &peer_rig_secret;
+    struct fake_script script = fake_script_of(rig.other, &peer_fixture_unknown_key);
+    if (flags & HAS_SECRET) script.keys[PROOF_OF_CLUSTER_SECRET] = &peer_fixture_secret;
 
     fake_listen(&rig, NULL);
-    peer_rig_start(&rig);
+    peer_fixture_start(&rig);
     fake_connect(&rig, HOST_THIRD, NULL);
     if (!(flags & NODE_DIALS)) fake_connect(&rig, HOST_THIRD, NULL);
-    peer_rig_settle(&rig);
+    peer_fixture_settle(&rig);
     struct fake_peer *fakes[] = {rig.fakes[0], rig.fakes[1]}, *member = NULL;
     if (!(flags & (MEMBER_IS_AWAY | NODE_DIALS))) {
-        struct fake_script pinned = fake_script_of(rig.other, &peer_rig_other_key);
+        struct fake_script pinned = fake_script_of(rig.other, &peer_fixture_other_key);
         member = fake_connect(&rig, HOST_OTHER, &pinned);
-        peer_rig_settle(&rig);
+        peer_fixture_settle(&rig);
     }
 
     for (unsigned i = 0; i < STEPS_MAX && reader_left(&reader) >= 2; i++) {
@@ -101,11 +101,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(member == NULL || member->stream != NULL || rig.members.count == 1);
     if (!(flags & HAS_SECRET)) {
         CHECK(rig.rejected_count + rig.message_count == 0);
-        CHECK(member != NULL || rig.judged_count == 0);
+        CHECK(member != NULL || rig.verdict_count == 0);
         for (unsigned i = 0; i < rig.fake_count; i++) {
             if (rig.fakes[i] != member) check_unauthenticated(rig.fakes[i]);
         }
     }
-    peer_rig_free(&rig);
+    peer_fixture_free(&rig);
     return 0;
 }

@@ -21,11 +21,11 @@ struct sample {
     uint32_t value_bytes_max;
 };
 
-static struct bytes key_of(uint32_t number, char room[static 300])
+static struct bytes key_of(uint32_t number, char storage[static 300])
 {
-    int size = snprintf(room, 300, "%08u", number);
-    if (number % 7 == 0) size += snprintf(room + size, 300 - (size_t)size, "%0*u", (int)(number % 280), 0);
-    return bytes_of(room, (size_t)size);
+    int size = snprintf(storage, 300, "%08u", number);
+    if (number % 7 == 0) size += snprintf(storage + size, 300 - (size_t)size, "%0*u", (int)(number % 280), 0);
+    return bytes_of(storage, (size_t)size);
 }
 
 static size_t value_bytes_of(const struct sample *sample, uint32_t number)
@@ -38,9 +38,9 @@ static void put_all(struct bolt_writer *writer, const struct sample *samples, si
 {
     for (size_t i = 0; i < sample_count; i++) {
         for (uint32_t number = 0; number < samples[i].count; number++) {
-            char room[300];
+            char storage[300];
             size_t value_bytes = value_bytes_of(&samples[i], number);
-            uint8_t *value = bolt_writer_put(writer, key_of(number, room), value_bytes);
+            uint8_t *value = bolt_writer_put(writer, key_of(number, storage), value_bytes);
             assert_int_equal(value == NULL, writer->out == NULL);
             if (value != NULL) memset(value, (int)(number & 0xff), value_bytes);
         }
@@ -68,9 +68,9 @@ static void check_bucket(struct bolt *bolt, const struct sample *sample, const s
     struct bolt_item item;
     bolt_cursor_open(&cursor, bolt, bucket);
     for (uint32_t number = 0; number < sample->count; number++) {
-        char room[300];
+        char storage[300];
         assert_int_equal(bolt_cursor_next(&cursor, &item), ERR_OK);
-        assert_true(bytes_equal(item.key, key_of(number, room)));
+        assert_true(bytes_equal(item.key, key_of(number, storage)));
         assert_int_equal(item.value.size, value_bytes_of(sample, number));
         for (size_t i = 0; i < item.value.size; i++) assert_int_equal(item.value.data[i], number & 0xff);
         struct bytes key, value;

@@ -35,7 +35,7 @@ static void fill_in(struct harness_options *options)
     if (options->content_scrub.interval == 0) {
         options->content_scrub = (struct content_scrub_limits){.interval = 3, .keys_max = 5, .bytes_max = 64};
     }
-    if (options->apply_looks_max == 0) options->apply_looks_max = KV_APPLY_VISITS_MAX;
+    if (options->apply_cost_max == 0) options->apply_cost_max = KV_APPLY_VISITS_MAX;
     if (options->history_bytes_budget == 0) options->history_bytes_budget = KV_HISTORY_BYTES_BUDGET;
 }
 
@@ -54,7 +54,7 @@ static void configure(struct harness *harness, struct harness_member *member)
         .cluster_id = HARNESS_CLUSTER_ID,
         .snapshot_log_bytes_min = options->snapshot_log_bytes_min,
         .snapshot_state_percent = options->snapshot_state_percent,
-        .apply_work_max = options->apply_looks_max,
+        .apply_work_max = options->apply_cost_max,
         .memory_budget = options->history_bytes_budget,
         .requests_max = options->requests_max,
         .request_timeout = options->request_timeout,
@@ -153,7 +153,7 @@ static void carry_out(struct harness *harness, struct harness_member *member)
         CHECK(member->save.number == 0);
         member->save = effects->raft.save;
     }
-    harness_take_write(member);
+    harness_begin_write(member);
     for (uint32_t i = 0; i < effects->raft.log_read_count; i++) {
         CHECK(member->log_read_count < HARNESS_LOG_READS_MAX);
         member->log_reads[member->log_read_count++] = effects->raft.log_reads[i];
@@ -164,7 +164,7 @@ static void carry_out(struct harness *harness, struct harness_member *member)
     kv_drain_results(member->kv, &member->responses);
     for (uint32_t i = 0; i < member->responses.count; i++) {
         struct kv_result *result = &member->responses.items[i];
-        harness_take_result(harness, member, result);
+        harness_check_result(harness, member, result);
         if (!harness->options.any_commands) continue;
         harness->requests[result->request].outcome = result->outcome;
         result->outcome = NULL;
@@ -366,14 +366,14 @@ static bool busy_round(struct harness *harness)
         bool acted = !member->disk_hangs && harness_complete_save(harness, id, true);
         acted = (!member->disk_hangs && harness_complete_write(harness, id, true)) || acted;
         acted = harness_complete_install(harness, id) || acted;
-        acted = harness_answer_log_read(harness, id, false) || acted;
+        acted = harness_complete_log_read(harness, id, false) || acted;
         acted = deliver_waiting(harness, id) || acted;
-        if (!harness->options.ticks_by_hand && replog_deadline(member->replog) <= harness->now) {
+        if (!harness->options.manual_ticks && replog_deadline(member->replog) <= harness->now) {
             harness_tick(harness, id);
             acted = true;
         }
         if (member->making.active && harness->options.make_snapshots) {
-            harness_snapshot_slice(harness, id);
+            harness_snapshot_step(harness, id);
             acted = true;
         }
         acted = acted || member->touched;

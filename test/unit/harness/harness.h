@@ -48,13 +48,13 @@ struct harness_options {
     uint64_t append_bytes_max, inflight_bytes_max, cache_bytes_max, unapplied_bytes_max;
     uint64_t history_bytes_budget; /* replaces KV_HISTORY_BYTES_BUDGET */
     struct content_scrub_limits content_scrub;
-    uint64_t apply_looks_max;
+    uint64_t apply_cost_max;
     size_t value_bytes;  /* values are padded to this size */
     bool make_snapshots; /* make snapshots when they are due; otherwise only harness_snapshot_begin makes them */
     raft_index log_tail; /* entries that the log keeps before a snapshot's index */
     bool duplicates;     /* the test duplicates messages, so a refusal may answer a copy */
     bool any_commands;   /* the test uses harness_command: no history is recorded, and only agreement is checked */
-    bool ticks_by_hand;  /* only harness_run and the test tick members whose time has come */
+    bool manual_ticks;   /* only harness_run and the test tick members whose time has come */
 };
 
 struct harness_receive {
@@ -152,7 +152,7 @@ struct harness_request {
     time_ns lease_safe_until;
     uint64_t count;             /* for a command */
     struct kv_outcome *outcome; /* for a command; owned by the harness */
-    time_ns asked, answered;
+    time_ns sent_at, responded_at;
 };
 
 struct harness_lease {
@@ -245,7 +245,7 @@ const struct harness_request *harness_request(const struct harness *harness, uin
 bool harness_complete_save(struct harness *harness, member_id id, bool report);
 bool harness_complete_write(struct harness *harness, member_id id, bool report);
 /* If `gone` is true, the log no longer has the entries. */
-bool harness_answer_log_read(struct harness *harness, member_id id, bool gone);
+bool harness_complete_log_read(struct harness *harness, member_id id, bool gone);
 bool harness_complete_install(struct harness *harness, member_id id);
 
 /* ---- disks of members that are down ---- */
@@ -262,7 +262,7 @@ void harness_tamper(struct harness *harness, member_id id, unsigned revisions);
 
 enum error harness_snapshot_begin(struct harness *harness, member_id id);
 /* Writes one slice. Returns true if it was the last one; the snapshot is then saved, and the log is cut. */
-bool harness_snapshot_slice(struct harness *harness, member_id id);
+bool harness_snapshot_step(struct harness *harness, member_id id);
 void harness_snapshot_fail(struct harness *harness, member_id id);
 /* Copies a snapshot's file. Each chunk of type `type` appears `times` times in the copy, with `payload` if that isn't
    NULL. */
@@ -310,7 +310,7 @@ void harness_print_status(struct harness *harness, member_id id);
 
 /* Checks the member after a flush. */
 void harness_check_member(struct harness *harness, struct harness_member *member);
-void harness_take_result(struct harness *harness, struct harness_member *member, const struct kv_result *result);
+void harness_check_result(struct harness *harness, struct harness_member *member, const struct kv_result *result);
 /* Checks that all running members hold the same state, and that it agrees with the answers that clients got. */
 void harness_check_end(struct harness *harness);
 /* Returns true if a running member has applied the put and its change hasn't been lost. */

@@ -116,7 +116,7 @@ struct harness_lease *harness_lease(struct harness *harness, uint64_t id)
 }
 
 /* Records which leases appeared or ended. The member has applied at least as much as any other. */
-static void look_at_leases(struct harness *harness, const struct store *store)
+static void observe_leases(struct harness *harness, const struct store *store)
 {
     for (uint64_t id = 1; id <= HARNESS_LEASES; id++) {
         struct harness_lease *lease = harness_lease(harness, id);
@@ -142,7 +142,7 @@ static bool is_of_lease(enum harness_kind kind)
     return kind == HARNESS_GRANT || kind == HARNESS_REVOKE || kind == HARNESS_RENEW || kind == HARNESS_TIME;
 }
 
-static void take_lease_result(struct harness *harness, struct harness_request *request, uint64_t number)
+static void check_lease_result(struct harness *harness, struct harness_request *request, uint64_t number)
 {
     struct harness_lease *lease = harness_lease(harness, request->lease);
     if (request->kind == HARNESS_REVOKE) return;
@@ -155,7 +155,7 @@ static void take_lease_result(struct harness *harness, struct harness_request *r
         harness_breach(harness, "request %" PRIu64 " says that too little time is left", number);
     }
     if (request->kind == HARNESS_TIME || !lease->there) return;
-    time_ns until = request->asked + request->granted_ttl_s * TIME_NS_PER_S;
+    time_ns until = request->sent_at + request->granted_ttl_s * TIME_NS_PER_S;
     if (lease->ttl_s == request->granted_ttl_s && until > lease->safe_until) lease->safe_until = until;
 }
 
@@ -167,7 +167,7 @@ void harness_check_member(struct harness *harness, struct harness_member *member
     if (status->applied >= harness->applied && !member->tampered && !member->config.raft.witness) {
         harness->applied = status->applied;
         harness->revision = member->revision;
-        if (!harness->options.any_commands) look_at_leases(harness, kv_store(member->kv));
+        if (!harness->options.any_commands) observe_leases(harness, kv_store(member->kv));
     }
     if (any_tampered(harness)) return;
     sim_checker_look(&harness->checker, (unsigned)member->id - 1);
@@ -205,7 +205,8 @@ static enum sim_operation_outcome outcome_of(const struct harness *harness, enum
 }
 
 /* Records the answer in the history. A successful request must be applied on this member (contract rule 4). */
-static void note_answer(struct harness *harness, const struct harness_member *member, struct harness_request *request)
+static void record_response(struct harness *harness, const struct harness_member *member,
+                            struct harness_request *request)
 {
     const struct store *store = kv_store(member->kv);
     enum sim_operation_outcome outcome = outcome_of(harness, request->error);
@@ -229,7 +230,7 @@ static void note_answer(struct harness *harness, const struct harness_member *me
     }
 }
 
-void harness_take_result(struct harness *harness, struct harness_member *member, const struct kv_result *result)
+void harness_check_result(struct harness *harness, struct harness_member *member, const struct kv_result *result)
 {
     uint64_t number = result->request;
     if (number == 0 || number > harness->request_count) {
@@ -248,19 +249,19 @@ void harness_take_result(struct harness *harness, struct harness_member *member,
     request->revision = result->revision;
     request->existed = result->count > 0;
     request->count = result->count;
-    request->answered = harness->now;
+    request->responded_at = harness->now;
     if (request->kind != HARNESS_GRANT) {
         request->ttl_s = result->ttl_s;
         request->granted_ttl_s = result->granted_ttl_s;
     }
     harness_close_request(harness, request);
     if (member->tampered) return;
-    if (is_of_history(request->kind)) note_answer(harness, member, request);
+    if (is_of_history(request->kind)) record_response(harness, member, request);
     if (result->error != ERR_OK) return;
     if (request->kind == HARNESS_READ && member->status.raft.applied < request->applied) {
         harness_breach(harness, "request %" PRIu64 " read an older state than a member had before", number);
     }
-    if (is_of_lease(request->kind)) take_lease_result(harness, request, number);
+    if (is_of_lease(request->kind)) check_lease_result(harness, request, number);
     /* The snapshot must be the current one on disk, and include every revision that was answered before the request. */
     if (request->kind == HARNESS_SNAPSHOT &&
         (result->index != member->disk.snapshot_index || result->revision < request->floor)) {

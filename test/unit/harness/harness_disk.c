@@ -16,7 +16,7 @@ void harness_keep_snapshot(struct log_disk *disk, const struct snapshot_header *
 
 /* ---- writes in progress ---- */
 
-void harness_take_write(struct harness_member *member)
+void harness_begin_write(struct harness_member *member)
 {
     struct raft_write *write = &member->effects.raft.write;
     if (write->entry_count == 0) return;
@@ -54,7 +54,7 @@ bool harness_complete_write(struct harness *harness, member_id id, bool report)
     return true;
 }
 
-bool harness_answer_log_read(struct harness *harness, member_id id, bool gone)
+bool harness_complete_log_read(struct harness *harness, member_id id, bool gone)
 {
     struct harness_member *member = harness_member(harness, id);
     if (member->replog == NULL || member->log_read_count == 0) return false;

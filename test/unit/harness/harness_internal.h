@@ -17,7 +17,7 @@ struct harness_member *harness_member(struct harness *harness, member_id id);
 
 void harness_keep_snapshot(struct log_disk *disk, const struct snapshot_header *header, struct bytes file);
 /* Takes over the write that the member's effects ask for, as the write in progress. */
-void harness_take_write(struct harness_member *member);
+void harness_begin_write(struct harness_member *member);
 
 /* ---- network ---- */
 
@@ -30,7 +30,7 @@ void harness_lose_connection(struct harness *harness, member_id id, member_id pe
 /* ---- snapshots ---- */
 
 /* Handles a chunk that the replica accepted. */
-void harness_take_chunk(struct harness *harness, struct harness_member *member, const struct peer_message *message);
+void harness_receive_chunk(struct harness *harness, struct harness_member *member, const struct peer_message *message);
 void harness_drop_making(struct harness_member *member);
 void harness_drop_receive(struct harness_member *member);
 

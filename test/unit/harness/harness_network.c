@@ -47,7 +47,8 @@ void harness_receive(struct harness *harness, const struct peer_message *message
     member->effects.snapshot_chunk = false;
     struct replog_event event = {.type = REPLOG_MESSAGE, .message = message};
     harness_step(harness, member->id, &event);
-    if (message->type == PEER_SNAPSHOT && member->effects.snapshot_chunk) harness_take_chunk(harness, member, message);
+    if (message->type == PEER_SNAPSHOT && member->effects.snapshot_chunk)
+        harness_receive_chunk(harness, member, message);
     if (message->type != PEER_SNAPSHOT_REPLY) return;
     struct replog_event sent = {
         REPLOG_RAFT,

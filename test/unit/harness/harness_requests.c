@@ -12,7 +12,7 @@ static uint64_t *open_of(struct harness *harness, enum harness_kind kind)
     return writes ? &harness->open_writes : &harness->open_reads;
 }
 
-static uint64_t ask(struct harness *harness, enum harness_kind kind, member_id id, uint32_t key)
+static uint64_t submit(struct harness *harness, enum harness_kind kind, member_id id, uint32_t key)
 {
     CHECK(key < HARNESS_KEYS && harness_member(harness, id)->replog != NULL);
     uint64_t number = ++harness->request_count;
@@ -25,7 +25,7 @@ static uint64_t ask(struct harness *harness, enum harness_kind kind, member_id i
                                                          .key = key,
                                                          .floor = harness->floor,
                                                          .applied = harness->applied,
-                                                         .asked = harness->now};
+                                                         .sent_at = harness->now};
     harness_print(harness, "%" PRIu64 " gets request %" PRIu64, id, number);
     *open_of(harness, kind) += 1;
     enum sim_operation_kind operation = kind == HARNESS_PUT ? SIM_PUT : kind == HARNESS_DELETE ? SIM_DELETE : SIM_GET;
@@ -77,7 +77,7 @@ uint64_t harness_put(struct harness *harness, member_id id, uint32_t key)
 
 uint64_t harness_put_leased(struct harness *harness, member_id id, uint32_t key, uint64_t lease)
 {
-    uint64_t number = ask(harness, HARNESS_PUT, id, key);
+    uint64_t number = submit(harness, HARNESS_PUT, id, key);
     harness->requests[number].lease = lease;
     char text[12];
     /* Keys with a lease are deleted when it ends, without a client's request. So these keys aren't part of the
@@ -93,7 +93,7 @@ uint64_t harness_put_leased(struct harness *harness, member_id id, uint32_t key,
 
 uint64_t harness_delete(struct harness *harness, member_id id, uint32_t key)
 {
-    uint64_t number = ask(harness, HARNESS_DELETE, id, key);
+    uint64_t number = submit(harness, HARNESS_DELETE, id, key);
     char text[12];
     harness_key_text(key, text);
     return propose(harness, number, command_delete(bytes_of_string(text)));
@@ -101,7 +101,7 @@ uint64_t harness_delete(struct harness *harness, member_id id, uint32_t key)
 
 uint64_t harness_read(struct harness *harness, member_id id, uint32_t key)
 {
-    uint64_t number = ask(harness, HARNESS_READ, id, key);
+    uint64_t number = submit(harness, HARNESS_READ, id, key);
     struct replog_event event = {REPLOG_READ, .request = {.id = number, .owner = harness->owner}};
     harness_step(harness, id, &event);
     return number;
@@ -109,9 +109,9 @@ uint64_t harness_read(struct harness *harness, member_id id, uint32_t key)
 
 /* ---- leases ---- */
 
-static uint64_t ask_for_lease(struct harness *harness, enum harness_kind kind, member_id id, uint64_t lease)
+static uint64_t submit_lease_command(struct harness *harness, enum harness_kind kind, member_id id, uint64_t lease)
 {
-    uint64_t number = ask(harness, kind, id, 0);
+    uint64_t number = submit(harness, kind, id, 0);
     harness->requests[number].lease = lease;
     harness->requests[number].lease_was_there = harness_lease(harness, lease)->there;
     harness_lease(harness, lease)->known = true;
@@ -121,7 +121,7 @@ static uint64_t ask_for_lease(struct harness *harness, enum harness_kind kind, m
 
 uint64_t harness_grant(struct harness *harness, member_id id, uint64_t lease, int64_t ttl_s)
 {
-    uint64_t number = ask_for_lease(harness, HARNESS_GRANT, id, lease);
+    uint64_t number = submit_lease_command(harness, HARNESS_GRANT, id, lease);
     harness->requests[number].granted_ttl_s = ttl_s;
     return propose(harness, number, command_lease_grant(lease, ttl_s));
 }
@@ -129,12 +129,12 @@ uint64_t harness_grant(struct harness *harness, member_id id, uint64_t lease, in
 uint64_t harness_revoke(struct harness *harness, member_id id, uint64_t lease)
 {
     harness_lease(harness, lease)->client_revokes = true;
-    return propose(harness, ask_for_lease(harness, HARNESS_REVOKE, id, lease), command_lease_revoke(lease));
+    return propose(harness, submit_lease_command(harness, HARNESS_REVOKE, id, lease), command_lease_revoke(lease));
 }
 
-static uint64_t ask_leader(struct harness *harness, enum harness_kind kind, member_id id, uint64_t lease)
+static uint64_t submit_to_leader(struct harness *harness, enum harness_kind kind, member_id id, uint64_t lease)
 {
-    uint64_t number = ask_for_lease(harness, kind, id, lease);
+    uint64_t number = submit_lease_command(harness, kind, id, lease);
     struct kv_lease_request request = {.lease = lease, .renew = kind == HARNESS_RENEW};
     struct replog_event event = {REPLOG_MACHINE_REQUEST,
                                  .request = {.id = number, .owner = harness->owner, .payload = &request}};
@@ -144,12 +144,12 @@ static uint64_t ask_leader(struct harness *harness, enum harness_kind kind, memb
 
 uint64_t harness_renew(struct harness *harness, member_id id, uint64_t lease)
 {
-    return ask_leader(harness, HARNESS_RENEW, id, lease);
+    return submit_to_leader(harness, HARNESS_RENEW, id, lease);
 }
 
 uint64_t harness_time(struct harness *harness, member_id id, uint64_t lease)
 {
-    return ask_leader(harness, HARNESS_TIME, id, lease);
+    return submit_to_leader(harness, HARNESS_TIME, id, lease);
 }
 
 /* ---- others ---- */
@@ -157,12 +157,12 @@ uint64_t harness_time(struct harness *harness, member_id id, uint64_t lease)
 uint64_t harness_command(struct harness *harness, member_id id, struct entry *entry)
 {
     CHECK(harness->options.any_commands);
-    return propose(harness, ask(harness, HARNESS_COMMAND, id, 0), entry);
+    return propose(harness, submit(harness, HARNESS_COMMAND, id, 0), entry);
 }
 
 uint64_t harness_want_snapshot(struct harness *harness, member_id id)
 {
-    uint64_t number = ask(harness, HARNESS_SNAPSHOT, id, 0);
+    uint64_t number = submit(harness, HARNESS_SNAPSHOT, id, 0);
     struct replog_event event = {REPLOG_WANT_SNAPSHOT, .request = {.id = number}};
     harness_step(harness, id, &event);
     return number;
@@ -170,7 +170,7 @@ uint64_t harness_want_snapshot(struct harness *harness, member_id id)
 
 uint64_t harness_move_leader(struct harness *harness, member_id id, member_id target)
 {
-    uint64_t number = ask(harness, HARNESS_MOVE, id, 0);
+    uint64_t number = submit(harness, HARNESS_MOVE, id, 0);
     struct replog_event event = {REPLOG_MOVE_LEADER, .request = {.id = number, .target = target}};
     harness_step(harness, id, &event);
     return number;

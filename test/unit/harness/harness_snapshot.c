@@ -83,7 +83,7 @@ enum error harness_snapshot_begin(struct harness *harness, member_id id)
     return ERR_OK;
 }
 
-bool harness_snapshot_slice(struct harness *harness, member_id id)
+bool harness_snapshot_step(struct harness *harness, member_id id)
 {
     struct harness_member *member = harness_member(harness, id);
     struct harness_making *making = &member->making;
@@ -179,7 +179,7 @@ static void received(struct harness *harness, struct harness_member *member)
     harness_drop_receive(member);
 }
 
-void harness_take_chunk(struct harness *harness, struct harness_member *member, const struct peer_message *message)
+void harness_receive_chunk(struct harness *harness, struct harness_member *member, const struct peer_message *message)
 {
     struct harness_receive *receive = &member->receive;
     if (receive->installing) return;

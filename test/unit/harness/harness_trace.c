@@ -102,8 +102,8 @@ static void append_fields(const struct peer_message *message, struct buffer *out
     default:
         break;
     }
-    bool says_so = message->type == PEER_READ_REPLY || message->type == PEER_FORWARD_REPLY;
-    if (message->rejected && says_so) buffer_append_string(out, " rejected");
+    bool prints_rejected = message->type == PEER_READ_REPLY || message->type == PEER_FORWARD_REPLY;
+    if (message->rejected && prints_rejected) buffer_append_string(out, " rejected");
 }
 
 void harness_print_message(struct harness *harness, const char *arrow, const struct peer_message *message,

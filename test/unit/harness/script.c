@@ -102,7 +102,7 @@ static void do_cluster(struct script *script)
         .cache_bytes_max = option_number(script, "cache"),
         .unapplied_bytes_max = option_number(script, "unapplied"),
         .any_commands = true,
-        .ticks_by_hand = true,
+        .manual_ticks = true,
     };
     script->harness = harness_new(&options);
     script->harness->trace = &script->trace;
@@ -123,7 +123,7 @@ static void do_disk(struct script *script)
     }
 }
 
-static void do_greet(struct script *script)
+static void do_hello(struct script *script)
 {
     struct replog_event event = {
         REPLOG_RAFT, .raft = {RAFT_PEER_CONNECTED, .connected = {.peer = id_at(script, 2),
@@ -259,7 +259,7 @@ static void do_receive(struct script *script)
     peer_message_release(&message);
 }
 
-static void do_cut(struct script *script, bool cut)
+static void do_partition(struct script *script, bool cut)
 {
     const char *links = word(script, 1);
     const char *dash = strchr(links, '-');
@@ -291,7 +291,7 @@ static bool make_snapshot(struct harness *harness, member_id id, raft_index keep
 {
     harness->options.log_tail = keep;
     if (harness_snapshot_begin(harness, id) != ERR_OK) return false;
-    while (!harness_snapshot_slice(harness, id)) continue;
+    while (!harness_snapshot_step(harness, id)) continue;
     return true;
 }
 
@@ -367,7 +367,7 @@ static bool is(const struct script *script, const char *command)
     return strcmp(script->words[0], command) == 0;
 }
 
-static bool do_life(struct script *script)
+static bool do_lifecycle(struct script *script)
 {
     struct harness *harness = script->harness;
     if (is(script, "cluster")) {
@@ -407,7 +407,7 @@ static bool do_network(struct script *script)
     } else if (is(script, "receive")) {
         do_receive(script);
     } else if (is(script, "cut") || is(script, "mend")) {
-        do_cut(script, is(script, "cut"));
+        do_partition(script, is(script, "cut"));
     } else if (is(script, "isolate")) {
         isolate(harness, id_at(script, 1), true);
     } else if (is(script, "heal")) {
@@ -417,7 +417,7 @@ static bool do_network(struct script *script)
     } else if (is(script, "disconnect")) {
         harness_disconnect(harness, id_at(script, 1), id_at(script, 2));
     } else if (is(script, "greet")) {
-        do_greet(script);
+        do_hello(script);
     } else {
         return false;
     }
@@ -468,7 +468,7 @@ static bool do_disk_work(struct script *script)
             .raft = {is(script, "report-save") ? RAFT_STATE_SAVED : RAFT_LOG_WRITTEN, .number = number(script, 2)}};
         harness_step(harness, id, &event);
     } else if (is(script, "read-log")) {
-        done = harness_answer_log_read(harness, id, flag(script, "gone"));
+        done = harness_complete_log_read(harness, id, flag(script, "gone"));
     } else if (is(script, "snapshot")) {
         done = make_snapshot(harness, id, number(script, 2));
     } else if (is(script, "send-snapshot")) {
@@ -520,7 +520,8 @@ static void run_command(struct script *script, char *line)
     if (script->word_count == 0) return;
     if (script->harness == NULL && !is(script, "cluster")) reject("'%s' before 'cluster'", script->words[0]);
     if (script->harness != NULL) script->harness->quiet = quiet;
-    if (!do_life(script) && !do_network(script) && !do_time(script) && !do_request(script) && !do_disk_work(script)) {
+    if (!do_lifecycle(script) && !do_network(script) && !do_time(script) && !do_request(script) &&
+        !do_disk_work(script)) {
         reject("no command '%s'", script->words[0]);
     }
     if (flushed) harness_flush_all(script->harness);

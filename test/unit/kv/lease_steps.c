@@ -27,7 +27,7 @@ void lease_put(struct harness *harness, member_id id, uint32_t key, uint64_t lea
     requests_assert_done(harness, number, ERR_OK);
 }
 
-const struct harness_request *lease_ask(struct harness *harness, uint64_t number, enum error error)
+const struct harness_request *lease_await(struct harness *harness, uint64_t number, enum error error)
 {
     harness_stabilize(harness);
     requests_assert_done(harness, number, error);

@@ -99,7 +99,7 @@ static void test_corrupt(void **state)
 }
 
 /* Commands that members propose themselves are delayed, too, and carried out afterwards. */
-static void test_corrupt_holds_up_our_own(void **state)
+static void test_corrupt_alarm_defers_internal_commands(void **state)
 {
     (void)state;
     struct harness_options options = {.count = 3, .seed = 13, .any_commands = true, .history_bytes_budget = 2000};
@@ -138,7 +138,7 @@ static void test_in_a_snapshot(void **state)
     count_of(harness, command_alarm(1, ALARM_NO_SPACE, true));
     count_of(harness, command_alarm(3, ALARM_CORRUPT, true));
     assert_int_equal(harness_snapshot_begin(harness, leader), ERR_OK);
-    while (!harness_snapshot_slice(harness, leader)) {}
+    while (!harness_snapshot_step(harness, leader)) {}
     struct harness_member *member = &harness->members[leader];
     struct kv *kv = harness_kv(member);
     struct replog *loaded = replog_new(&member->config, &kv_machine, kv, NULL);
@@ -191,7 +191,7 @@ static void test_the_quota(void **state)
     requests_end(harness);
 }
 
-static void test_senseless_payloads(void **state)
+static void test_invalid_payloads(void **state)
 {
     (void)state;
     struct alarms alarms = {.count = 0};
@@ -211,10 +211,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_no_space),
         cmocka_unit_test(test_corrupt),
-        cmocka_unit_test(test_corrupt_holds_up_our_own),
+        cmocka_unit_test(test_corrupt_alarm_defers_internal_commands),
         cmocka_unit_test(test_in_a_snapshot),
         cmocka_unit_test(test_the_quota),
-        cmocka_unit_test(test_senseless_payloads),
+        cmocka_unit_test(test_invalid_payloads),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -79,7 +79,7 @@ static void test_delete_and_compact(void **state)
     entry_unref(entry);
 }
 
-static void test_put_room(void **state)
+static void test_put_reserves_space(void **state)
 {
     (void)state;
     uint8_t *key, *value;
@@ -116,7 +116,7 @@ static void check_first_key(const struct entry *entry)
     assert_true(key.data >= payload.data && key.data + key.size <= payload.data + payload.size);
 }
 
-static void first_keys_are_told_at_a_glance(void **state)
+static void first_keys_are_found_without_decoding(void **state)
 {
     (void)state;
     struct bytes key = bytes_of_string("first"), other = bytes_of_string("other");
@@ -276,8 +276,8 @@ int main(void)
         cmocka_unit_test(test_put),
         cmocka_unit_test(test_bytes),
         cmocka_unit_test(test_delete_and_compact),
-        cmocka_unit_test(test_put_room),
-        cmocka_unit_test(first_keys_are_told_at_a_glance),
+        cmocka_unit_test(test_put_reserves_space),
+        cmocka_unit_test(first_keys_are_found_without_decoding),
         cmocka_unit_test(test_largest),
         cmocka_unit_test(test_corrupt),
         cmocka_unit_test(test_key_too_long),

@@ -207,7 +207,7 @@ static struct bytes cursor_of(const struct harness *harness, member_id id)
 }
 
 /* Runs until the scrub stands in the middle of the keys, halfway between two slices. */
-static void to_the_midst(struct harness *harness, member_id leader)
+static void run_to_mid_scrub(struct harness *harness, member_id leader)
 {
     do {
         harness_put(harness, leader, 0);
@@ -215,13 +215,13 @@ static void to_the_midst(struct harness *harness, member_id leader)
     } while (cursor_of(harness, leader).size == 0 || applied(harness, leader) % INTERVAL != INTERVAL / 2);
 }
 
-static void test_a_restart_from_a_snapshot_goes_on(void **state)
+static void test_resumes_after_a_restart_from_a_snapshot(void **state)
 {
     (void)state;
     member_id leader;
     struct harness *harness = new_harness(&(struct harness_options){.count = 3}, &leader);
     member_id other = harness_follower(harness);
-    to_the_midst(harness, leader);
+    run_to_mid_scrub(harness, leader);
     struct bytes at_begin = cursor_of(harness, other);
     struct buffer kept = {0};
     buffer_append(&kept, at_begin.data, at_begin.size);
@@ -231,7 +231,7 @@ static void test_a_restart_from_a_snapshot_goes_on(void **state)
     for (uint32_t i = 0; i < 2 * INTERVAL; i++) harness_put(harness, leader, 0);
     harness_run(harness, 3 * HARNESS_HEARTBEAT);
     assert_false(bytes_equal(cursor_of(harness, other), buffer_bytes(&kept)));
-    while (!harness_snapshot_slice(harness, other)) {}
+    while (!harness_snapshot_step(harness, other)) {}
 
     struct kv *kv = harness_kv(&harness->members[other]);
     struct replog *loaded = replog_new(&harness->members[other].config, &kv_machine, kv, &logger_none);
@@ -257,16 +257,16 @@ static void test_a_restart_from_a_snapshot_goes_on(void **state)
     end(harness);
 }
 
-static void test_an_installed_snapshot_goes_on(void **state)
+static void test_resumes_after_a_snapshot_is_installed(void **state)
 {
     (void)state;
     member_id leader;
     struct harness *harness = new_harness(&(struct harness_options){.count = 3}, &leader);
     member_id away = harness_follower(harness);
     harness_crash(harness, away, true);
-    to_the_midst(harness, leader);
+    run_to_mid_scrub(harness, leader);
     assert_int_equal(harness_snapshot_begin(harness, leader), ERR_OK);
-    while (!harness_snapshot_slice(harness, leader)) {}
+    while (!harness_snapshot_step(harness, leader)) {}
     harness_start(harness, away);
     harness_run(harness, 5 * HARNESS_HEARTBEAT);
     assert_int_equal(harness->members[away].snapshots_installed, 1);
@@ -299,7 +299,7 @@ static void test_when_members_free_makes_no_difference(void **state)
         harness_run(harness, HARNESS_HEARTBEAT / 4);
         if (i % 50 == 49) {
             assert_int_equal(harness_snapshot_begin(harness, restless), ERR_OK);
-            while (!harness_snapshot_slice(harness, restless)) {}
+            while (!harness_snapshot_step(harness, restless)) {}
             harness_crash(harness, restless, true);
             harness_start(harness, restless);
         }
@@ -309,7 +309,7 @@ static void test_when_members_free_makes_no_difference(void **state)
     assert_true(store_compacted_revision(kv_store(harness->members[leader].kv)) > compacted);
     assert_true(store_memory_bytes(kv_store(harness->members[slow].kv)) >
                 store_memory_bytes(kv_store(harness->members[leader].kv)) + 10000);
-    while (!harness_snapshot_slice(harness, slow)) {}
+    while (!harness_snapshot_step(harness, slow)) {}
     for (member_id id = 1; id <= 3; id++) assert_false(diverged(harness, id));
     harness_check_end(harness);
     end(harness);
@@ -374,9 +374,9 @@ static void test_a_snapshot_from_before(void **state)
     (void)state;
     member_id leader;
     struct harness *harness = new_harness(&(struct harness_options){.count = 1}, &leader);
-    to_the_midst(harness, leader);
+    run_to_mid_scrub(harness, leader);
     assert_int_equal(harness_snapshot_begin(harness, leader), ERR_OK);
-    while (!harness_snapshot_slice(harness, leader)) {}
+    while (!harness_snapshot_step(harness, leader)) {}
     struct bytes file = buffer_bytes(&harness->members[leader].disk.snapshot);
     for (unsigned cursors = 0; cursors <= 2; cursors++) {
         struct buffer copy = {0};
@@ -405,8 +405,8 @@ int main(void)
         cmocka_unit_test(test_a_flip_of_any_key),
         cmocka_unit_test(test_a_flip_beside_the_keys),
         cmocka_unit_test(test_overwritten_in_time),
-        cmocka_unit_test(test_a_restart_from_a_snapshot_goes_on),
-        cmocka_unit_test(test_an_installed_snapshot_goes_on),
+        cmocka_unit_test(test_resumes_after_a_restart_from_a_snapshot),
+        cmocka_unit_test(test_resumes_after_a_snapshot_is_installed),
         cmocka_unit_test(test_when_members_free_makes_no_difference),
         cmocka_unit_test(test_encode_decode),
         cmocka_unit_test(test_a_snapshot_from_before),

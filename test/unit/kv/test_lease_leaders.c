@@ -53,7 +53,7 @@ static void test_deposed_leader(void **state)
     assert_true(lease_last_index(harness, old) > harness->members[old].status.raft.commit);
     assert_non_null(lease_at(harness, old, 2));
     assert_true(lease_is_there(harness, 1) && lease_is_there(harness, 2));
-    lease_ask(harness, harness_renew(harness, leader, 2), ERR_OK);
+    lease_await(harness, harness_renew(harness, leader, 2), ERR_OK);
     harness_heal(harness);
     harness_run(harness, 1700 * MS);
     assert_true(lease_is_there(harness, 2));
@@ -71,7 +71,7 @@ static void test_deposed_leader(void **state)
 }
 
 /* A deposed leader forwards the requests that it couldn't answer to the new leader. */
-static void test_handed_on_by_a_deposed_leader(void **state)
+static void test_forwarded_by_a_deposed_leader(void **state)
 {
     (void)state;
     struct harness *harness = lease_harness(3);
@@ -127,7 +127,7 @@ static void test_new_leader_extends(void **state)
     member_id next = leader % 3 + 1;
     requests_transfer(harness, leader, next);
     time_ns since = harness->now;
-    int64_t left = lease_ask(harness, harness_time(harness, leader, 1), ERR_OK)->ttl_s;
+    int64_t left = lease_await(harness, harness_time(harness, leader, 1), ERR_OK)->ttl_s;
     assert_in_range(left, 5, 6);
     harness_run(harness, 5 * S + HARNESS_ELECTION_TIMEOUT - 50 * MS);
     assert_true(lease_is_there(harness, 1));
@@ -175,7 +175,7 @@ static void test_pause(void **state)
     harness_run(harness, 4 * S);
     member_id next = harness_leader(harness);
     assert_int_not_equal(next, leader);
-    lease_ask(harness, harness_renew(harness, next, 1), ERR_OK);
+    lease_await(harness, harness_renew(harness, next, 1), ERR_OK);
     struct replog_event wake = {.type = REPLOG_TICK};
     harness_step(harness, leader, &wake);
     harness_heal(harness);
@@ -214,19 +214,19 @@ static void test_after_a_snapshot(void **state)
     lease_grant(harness, leader, 2, 160);
     lease_put(harness, leader, 1, 1);
     harness_run(harness, 3 * S);
-    lease_ask(harness, harness_renew(harness, leader, 1), ERR_OK);
+    lease_await(harness, harness_renew(harness, leader, 1), ERR_OK);
     harness_run(harness, 20 * S); /* the first lease expires, and the second one is checkpointed */
     assert_false(lease_is_there(harness, 1));
     int64_t remaining = lease_at(harness, leader, 2)->remaining_s;
     assert_in_range(remaining, 130, 145);
     assert_int_equal(harness_snapshot_begin(harness, leader), ERR_OK);
-    while (!harness_snapshot_slice(harness, leader)) continue;
+    while (!harness_snapshot_step(harness, leader)) continue;
     harness_start(harness, behind);
     harness_run(harness, 1 * S);
     assert_int_equal(harness->members[behind].snapshots_installed, 1);
     assert_int_equal(lease_at(harness, behind, 2)->remaining_s, remaining);
     requests_transfer(harness, leader, behind);
-    int64_t left = lease_ask(harness, harness_time(harness, leader, 2), ERR_OK)->ttl_s;
+    int64_t left = lease_await(harness, harness_time(harness, leader, 2), ERR_OK)->ttl_s;
     assert_in_range(left, remaining, remaining + 1);
     harness_run(harness, (remaining + 2) * S);
     assert_false(lease_is_there(harness, 2));
@@ -248,7 +248,7 @@ static void test_remaining_time_survives(void **state)
         harness_run(harness, 3 * S);
         member_id next = harness_leader(harness);
         assert_int_not_equal(next, 0);
-        int64_t left = lease_ask(harness, harness_time(harness, next, 1), ERR_OK)->ttl_s;
+        int64_t left = lease_await(harness, harness_time(harness, next, 1), ERR_OK)->ttl_s;
         /* Each leader change adds at most an eighth of the TTL, the time without a leader, and an election timeout. */
         assert_in_range(left, 80 - 23 * i, 80 - 23 * i + (10 + 3 + 1) * i);
         harness_start(harness, leader);
@@ -310,9 +310,9 @@ static void test_renewal_of_a_checkpointed_lease(void **state)
     }
     assert_int_equal(lease_last_index(harness, leader), before + 1);
     assert_false(requests_done(harness, third));
-    lease_ask(harness, renewals[0], ERR_OK);
-    lease_ask(harness, renewals[1], ERR_OK);
-    lease_ask(harness, third, ERR_OK);
+    lease_await(harness, renewals[0], ERR_OK);
+    lease_await(harness, renewals[1], ERR_OK);
+    lease_await(harness, third, ERR_OK);
     assert_int_equal(lease_at(harness, leader, 1)->remaining_s, 0);
     /* The leader crashes at once, and the next one gives the lease its whole TTL. */
     harness_crash(harness, leader, true);
@@ -326,7 +326,7 @@ static void test_renewal_of_a_checkpointed_lease(void **state)
 }
 
 /* Nothing can be proposed during a leadership transfer. The final leader answers. */
-static void test_reset_while_leadership_is_handed_over(void **state)
+static void test_reset_during_a_leadership_transfer(void **state)
 {
     (void)state;
     struct harness *harness = lease_harness(3);
@@ -348,7 +348,7 @@ static void test_reset_while_leadership_is_handed_over(void **state)
 }
 
 /* A renewal comes while a checkpoint is in progress. The leader treats the checkpoint as written. */
-static void test_renewal_after_a_checkpoint_under_way(void **state)
+static void test_renewal_during_a_checkpoint(void **state)
 {
     (void)state;
     struct harness *harness = lease_harness(3);
@@ -367,7 +367,7 @@ static void test_renewal_after_a_checkpoint_under_way(void **state)
     assert_int_equal(lease_at(harness, leader, 1)->remaining_s, 0);
     uint64_t renewal = harness_renew(harness, leader, 1);
     harness_flush_all(harness);
-    lease_ask(harness, renewal, ERR_OK);
+    lease_await(harness, renewal, ERR_OK);
     assert_int_equal(lease_last_index(harness, leader), before + 2);
     assert_int_equal(lease_at(harness, leader, 1)->remaining_s, 0);
     harness_crash(harness, leader, true);
@@ -390,7 +390,7 @@ static void test_renewed_leases_stay_out_of_the_log(void **state)
         raft_index before = lease_last_index(harness, leader);
         for (int i = 0; i < 30; i++) {
             harness_run(harness, 10 * S);
-            lease_ask(harness, harness_renew(harness, leader, 1), ERR_OK);
+            lease_await(harness, harness_renew(harness, leader, 1), ERR_OK);
         }
         entries[round] = (uint32_t)(lease_last_index(harness, leader) - before);
     }
@@ -404,7 +404,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_deposed_leader),
-        cmocka_unit_test(test_handed_on_by_a_deposed_leader),
+        cmocka_unit_test(test_forwarded_by_a_deposed_leader),
         cmocka_unit_test(test_deposed_leader_for_good),
         cmocka_unit_test(test_new_leader_extends),
         cmocka_unit_test(test_revoke_lost_with_its_leader),
@@ -414,8 +414,8 @@ int main(void)
         cmocka_unit_test(test_remaining_time_survives),
         cmocka_unit_test(test_leases_end_under_leaders_that_come_and_go),
         cmocka_unit_test(test_renewal_of_a_checkpointed_lease),
-        cmocka_unit_test(test_reset_while_leadership_is_handed_over),
-        cmocka_unit_test(test_renewal_after_a_checkpoint_under_way),
+        cmocka_unit_test(test_reset_during_a_leadership_transfer),
+        cmocka_unit_test(test_renewal_during_a_checkpoint),
         cmocka_unit_test(test_renewed_leases_stay_out_of_the_log),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

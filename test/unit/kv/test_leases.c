@@ -80,9 +80,9 @@ static void test_revoked_by_a_client(void **state)
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     lease_grant(harness, leader, 1, 2);
     lease_put(harness, follower, 1, 1);
-    lease_ask(harness, harness_revoke(harness, follower, 1), ERR_OK);
+    lease_await(harness, harness_revoke(harness, follower, 1), ERR_OK);
     assert_false(lease_is_there(harness, 1));
-    lease_ask(harness, harness_revoke(harness, leader, 1), ERR_LEASE_NOT_FOUND);
+    lease_await(harness, harness_revoke(harness, leader, 1), ERR_LEASE_NOT_FOUND);
     /* A new lease with the same ID has its own deadline. */
     lease_grant(harness, leader, 1, 20);
     raft_index before = lease_last_index(harness, leader);
@@ -110,9 +110,9 @@ static void test_full_disk(void **state)
     /* The remaining time of the other lease is in the log now, so a renewal has to reset it. */
     assert_int_not_equal(lease_at(harness, leader, 2)->remaining_s, 0);
     lease_set_disk_full(harness, leader, true);
-    lease_ask(harness, harness_renew(harness, leader, 2), ERR_NO_SPACE);
+    lease_await(harness, harness_renew(harness, leader, 2), ERR_NO_SPACE);
     lease_set_disk_full(harness, leader, false);
-    lease_ask(harness, harness_renew(harness, leader, 2), ERR_OK);
+    lease_await(harness, harness_renew(harness, leader, 2), ERR_OK);
     assert_int_equal(lease_at(harness, leader, 2)->remaining_s, 0);
     requests_end(harness);
 }
@@ -131,7 +131,7 @@ static void test_renewal(void **state)
         harness_run(harness, 1 * S);
         /* Renews through each member in turn. */
         const struct harness_request *response =
-            lease_ask(harness, harness_renew(harness, 1 + (member_id)i % 3, 1), ERR_OK);
+            lease_await(harness, harness_renew(harness, 1 + (member_id)i % 3, 1), ERR_OK);
         assert_int_equal(response->ttl_s, 3);
         assert_int_equal(response->granted_ttl_s, 3);
         assert_int_equal(response->revision, harness->revision);
@@ -141,7 +141,8 @@ static void test_renewal(void **state)
     harness_run(harness, 3010 * MS);
     assert_false(lease_is_there(harness, 1));
     for (member_id id = 1; id <= 3; id++) {
-        const struct harness_request *response = lease_ask(harness, harness_renew(harness, id, 1), ERR_LEASE_NOT_FOUND);
+        const struct harness_request *response =
+            lease_await(harness, harness_renew(harness, id, 1), ERR_LEASE_NOT_FOUND);
         assert_int_equal(response->ttl_s, 0);
     }
     requests_end(harness);
@@ -155,22 +156,23 @@ static void test_time(void **state)
     lease_grant(harness, leader, 1, 9);
     for (int passed = 0; passed < 9; passed++) {
         for (member_id id = 1; id <= 3; id++) {
-            const struct harness_request *response = lease_ask(harness, harness_time(harness, id, 1), ERR_OK);
+            const struct harness_request *response = lease_await(harness, harness_time(harness, id, 1), ERR_OK);
             assert_int_equal(response->ttl_s, 9 - passed);
             assert_int_equal(response->granted_ttl_s, 9);
         }
         harness_run(harness, 1 * MS);
-        assert_int_equal(lease_ask(harness, harness_time(harness, leader, 1), ERR_OK)->ttl_s, 8 - passed); /* rounded */
+        assert_int_equal(lease_await(harness, harness_time(harness, leader, 1), ERR_OK)->ttl_s,
+                         8 - passed); /* rounded */
         harness_run(harness, 999 * MS);
     }
     harness_run(harness, 1 * MS);
     assert_false(lease_is_there(harness, 1));
-    for (member_id id = 1; id <= 3; id++) lease_ask(harness, harness_time(harness, id, 1), ERR_LEASE_NOT_FOUND);
+    for (member_id id = 1; id <= 3; id++) lease_await(harness, harness_time(harness, id, 1), ERR_LEASE_NOT_FOUND);
     requests_end(harness);
 }
 
 /* A follower answers only when it has applied as much as the leader had, so that the lease's keys can be read there. */
-static void test_follower_answers_when_applied(void **state)
+static void test_follower_responds_when_applied(void **state)
 {
     (void)state;
     struct harness *harness = lease_harness(3);
@@ -212,7 +214,7 @@ static void test_renewal_waits_for_a_quorum(void **state)
 }
 
 /* The lease's deadline passes while the renewal waits for confirmation. The renewal came in time. */
-static void test_renewal_in_the_last_moment(void **state)
+static void test_renewal_just_before_the_deadline(void **state)
 {
     (void)state;
     struct harness *harness = lease_harness(3);
@@ -278,9 +280,9 @@ static void test_too_many(void **state)
         for (int i = 0; i < 7; i++) {
             numbers[i] = i % 2 == 0 ? harness_renew(harness, id, 1) : harness_time(harness, id, 1);
         }
-        for (int i = 4; i < 7; i++) lease_ask(harness, numbers[i], ERR_OVERLOADED);
-        for (int i = 0; i < 4; i++) lease_ask(harness, numbers[i], ERR_OK);
-        lease_ask(harness, harness_renew(harness, id, 1), ERR_OK);
+        for (int i = 4; i < 7; i++) lease_await(harness, numbers[i], ERR_OVERLOADED);
+        for (int i = 0; i < 4; i++) lease_await(harness, numbers[i], ERR_OK);
+        lease_await(harness, harness_renew(harness, id, 1), ERR_OK);
     }
     requests_end(harness);
 }
@@ -305,16 +307,16 @@ static void test_no_leader(void **state)
     requests_end(harness);
 }
 
-static void test_lost_on_the_way(void **state)
+static void test_lost_in_transit(void **state)
 {
     (void)state;
-    for (int way = 0; way < 2; way++) {
+    for (int variant = 0; variant < 2; variant++) {
         struct harness *harness = lease_harness(3);
         member_id leader = harness_elect(harness), follower = harness_follower(harness);
         lease_grant(harness, leader, 1, 10);
         uint64_t renewal = harness_renew(harness, follower, 1), later = 0;
         harness_flush(harness, follower);
-        if (way == 0) {
+        if (variant == 0) {
             /* The message is lost, but the connection stays. The sender can't notice this, and reports a timeout. */
             assert_int_equal(harness_drop_all(harness, PEER_MACHINE_REQUEST, follower, leader), 1);
             harness_run(harness, 1490 * MS);
@@ -328,14 +330,14 @@ static void test_lost_on_the_way(void **state)
             harness_run(harness, 100 * MS);
             assert_false(requests_done(harness, renewal));
             harness_connect(harness, follower, leader);
-            lease_ask(harness, renewal, ERR_OK);
-            lease_ask(harness, later, ERR_OK);
+            lease_await(harness, renewal, ERR_OK);
+            lease_await(harness, later, ERR_OK);
         }
         requests_end(harness);
     }
 }
 
-static void test_late_and_repeated_answers(void **state)
+static void test_late_and_repeated_responses(void **state)
 {
     (void)state;
     struct harness_options options = {.count = 3, .seed = 3, .duplicates = true};
@@ -345,7 +347,7 @@ static void test_late_and_repeated_answers(void **state)
     uint64_t renewal = harness_renew(harness, follower, 1);
     harness_flush(harness, follower);
     harness_duplicate(harness, harness_find(harness, PEER_MACHINE_REQUEST, follower, leader));
-    lease_ask(harness, renewal, ERR_OK); /* a second result would be a breach */
+    lease_await(harness, renewal, ERR_OK); /* a second result would be a breach */
     uint64_t second = harness_renew(harness, follower, 1);
     struct peer_message strange = {.type = PEER_MACHINE_REPLY,
                                    .from = leader,
@@ -361,22 +363,22 @@ static void test_late_and_repeated_answers(void **state)
     harness_receive(harness, &strange);
     harness_flush(harness, follower);
     assert_false(requests_done(harness, second));
-    assert_int_equal(lease_ask(harness, second, ERR_OK)->ttl_s, 10);
+    assert_int_equal(lease_await(harness, second, ERR_OK)->ttl_s, 10);
     requests_end(harness);
 }
 
 /* The leader has crashed. The request waits for the next leader, and is sent to it. */
-static void test_next_leader_answers(void **state)
+static void test_next_leader_responds(void **state)
 {
     (void)state;
-    for (int way = 0; way < 2; way++) {
+    for (int variant = 0; variant < 2; variant++) {
         struct harness_options options = {.count = 3, .seed = 5, .request_timeout = 20 * S, .forward_timeout = 15 * S};
         struct harness *harness = harness_new(&options);
         member_id leader = harness_elect(harness), follower = harness_follower(harness);
         lease_grant(harness, leader, 1, 30);
         uint64_t renewal = harness_renew(harness, follower, 1);
         harness_flush(harness, follower);
-        if (way == 1) requests_deliver_first(harness, PEER_MACHINE_REQUEST, follower, leader);
+        if (variant == 1) requests_deliver_first(harness, PEER_MACHINE_REQUEST, follower, leader);
         harness_crash(harness, leader, true);
         harness_run(harness, 5 * S);
         assert_int_not_equal(harness_leader(harness), 0);
@@ -408,7 +410,7 @@ static void test_rejected_by_a_follower(void **state)
 
 /* The member that was asked says that it isn't the leader, and no other leader is known. The request is repeated a
    little later. */
-static void test_rejected_for_a_moment(void **state)
+static void test_rejected_temporarily(void **state)
 {
     (void)state;
     struct harness *harness = lease_harness(3);
@@ -436,7 +438,7 @@ static void test_rejected_for_a_moment(void **state)
     rejection.context = 2;
     rejection.reason = ERR_NO_SPACE;
     harness_receive(harness, &rejection);
-    lease_ask(harness, second, ERR_NO_SPACE);
+    lease_await(harness, second, ERR_NO_SPACE);
     requests_end(harness);
 }
 
@@ -514,7 +516,7 @@ static void test_random(void **state)
 }
 
 /* Somebody who knows the seed could choose keys that collide. Also, no ID may be used twice. */
-static void test_new_ids_tell_nothing_of_the_seed(void **state)
+static void test_new_ids_do_not_reveal_the_seed(void **state)
 {
     (void)state;
     struct harness_options options = {.count = 1, .seed = 1}, others = {.count = 1, .seed = 2};
@@ -546,18 +548,18 @@ int main(void)
         cmocka_unit_test(test_full_disk),
         cmocka_unit_test(test_renewal),
         cmocka_unit_test(test_time),
-        cmocka_unit_test(test_follower_answers_when_applied),
+        cmocka_unit_test(test_follower_responds_when_applied),
         cmocka_unit_test(test_renewal_waits_for_a_quorum),
-        cmocka_unit_test(test_renewal_in_the_last_moment),
+        cmocka_unit_test(test_renewal_just_before_the_deadline),
         cmocka_unit_test(test_renewal_of_an_expired_lease),
         cmocka_unit_test(test_too_many),
         cmocka_unit_test(test_no_leader),
-        cmocka_unit_test(test_lost_on_the_way),
-        cmocka_unit_test(test_late_and_repeated_answers),
-        cmocka_unit_test(test_next_leader_answers),
+        cmocka_unit_test(test_lost_in_transit),
+        cmocka_unit_test(test_late_and_repeated_responses),
+        cmocka_unit_test(test_next_leader_responds),
         cmocka_unit_test(test_rejected_by_a_follower),
-        cmocka_unit_test(test_rejected_for_a_moment),
-        cmocka_unit_test(test_new_ids_tell_nothing_of_the_seed),
+        cmocka_unit_test(test_rejected_temporarily),
+        cmocka_unit_test(test_new_ids_do_not_reveal_the_seed),
         cmocka_unit_test(test_random),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -15,175 +15,176 @@
 #define MANY 100000u
 
 /* A single member, and the size of its writes. */
-struct alone {
+struct single_node {
     struct harness *harness;
     struct harness_member *member;
     const struct store *store;
     uint32_t entries_max; /* the most in one turn */
-    uint64_t entries, bytes, turns;
+    uint64_t entries, bytes, iterations;
 };
 
 /* Reports the completed writes, and runs one turn. */
-static void alone_turn(struct alone *alone)
+static void single_node_iterate(struct single_node *single_node)
 {
-    harness_complete_save(alone->harness, 1, true);
-    harness_complete_write(alone->harness, 1, true);
-    harness_tick(alone->harness, 1);
-    harness_flush(alone->harness, 1);
-    const struct raft_write *write = &alone->member->write;
-    for (uint32_t i = 0; i < write->entry_count; i++) alone->bytes += write->entries[i]->record_bytes;
-    if (write->entry_count > alone->entries_max) alone->entries_max = write->entry_count;
-    alone->entries += write->entry_count;
-    alone->turns++;
+    harness_complete_save(single_node->harness, 1, true);
+    harness_complete_write(single_node->harness, 1, true);
+    harness_tick(single_node->harness, 1);
+    harness_flush(single_node->harness, 1);
+    const struct raft_write *write = &single_node->member->write;
+    for (uint32_t i = 0; i < write->entry_count; i++) single_node->bytes += write->entries[i]->record_bytes;
+    if (write->entry_count > single_node->entries_max) single_node->entries_max = write->entry_count;
+    single_node->entries += write->entry_count;
+    single_node->iterations++;
 }
 
-static void alone_start(struct alone *alone)
+static void alone_start(struct single_node *single_node)
 {
     struct harness_options options = {
         .count = 1, .requests_max = REPLOG_REQUESTS_LIMIT, .unapplied_bytes_max = 64 << 20, .any_commands = true};
     struct harness *harness = harness_new(&options);
     harness_elect(harness);
-    *alone =
-        (struct alone){.harness = harness, .member = &harness->members[1], .store = kv_store(harness->members[1].kv)};
+    *single_node = (struct single_node){
+        .harness = harness, .member = &harness->members[1], .store = kv_store(harness->members[1].kv)};
 }
 
-static void alone_grant(struct alone *alone, uint32_t count, int64_t ttl_s)
+static void alone_grant(struct single_node *single_node, uint32_t count, int64_t ttl_s)
 {
     for (uint64_t id = 1; id <= count; id++) {
-        harness_command(alone->harness, 1, command_lease_grant(id * 0x9e3779b97f4a7c15u, ttl_s));
-        if (id % 4000 == 0 || id == count) alone_turn(alone);
+        harness_command(single_node->harness, 1, command_lease_grant(id * 0x9e3779b97f4a7c15u, ttl_s));
+        if (id % 4000 == 0 || id == count) single_node_iterate(single_node);
     }
-    alone_turn(alone);
-    assert_int_equal(store_lease_count(alone->store), count);
+    single_node_iterate(single_node);
+    assert_int_equal(store_lease_count(single_node->store), count);
 }
 
 /* Checks that the member has nothing left to do at once. */
-static void assert_rests(const struct alone *alone)
+static void assert_rests(const struct single_node *single_node)
 {
-    assert_true(replog_deadline(alone->member->replog) > alone->harness->now);
+    assert_true(replog_deadline(single_node->member->replog) > single_node->harness->now);
 }
 
 static void test_many_expire(void **state)
 {
     (void)state;
-    struct alone alone;
-    alone_start(&alone);
-    alone_grant(&alone, MANY, 5);
-    alone.harness->now += 5 * S - 1;
-    alone_turn(&alone);
-    assert_int_equal(store_lease_count(alone.store), MANY);
-    alone.harness->now += 1;
-    alone.entries_max = 0;
-    alone.turns = 0;
+    struct single_node single_node;
+    alone_start(&single_node);
+    alone_grant(&single_node, MANY, 5);
+    single_node.harness->now += 5 * S - 1;
+    single_node_iterate(&single_node);
+    assert_int_equal(store_lease_count(single_node.store), MANY);
+    single_node.harness->now += 1;
+    single_node.entries_max = 0;
+    single_node.iterations = 0;
     uint64_t left = MANY;
     while (left > 0) {
         /* The member asks for another turn while there is more to do that isn't in progress. */
-        alone_turn(&alone);
-        assert_true(store_lease_count(alone.store) + LESSOR_ITERATION_REVOKES_MAX >= left);
-        assert_true(store_lease_count(alone.store) < left || alone.turns <= 3);
-        left = store_lease_count(alone.store);
+        single_node_iterate(&single_node);
+        assert_true(store_lease_count(single_node.store) + LESSOR_ITERATION_REVOKES_MAX >= left);
+        assert_true(store_lease_count(single_node.store) < left || single_node.iterations <= 3);
+        left = store_lease_count(single_node.store);
     }
-    assert_int_equal(alone.entries_max, LESSOR_ITERATION_REVOKES_MAX);
-    struct kv_status leases = kv_status(alone.member->kv);
+    assert_int_equal(single_node.entries_max, LESSOR_ITERATION_REVOKES_MAX);
+    struct kv_status leases = kv_status(single_node.member->kv);
     assert_int_equal(leases.leases_expired, MANY);
-    struct replog_status status = replog_status(alone.member->replog);
+    struct replog_status status = replog_status(single_node.member->replog);
     assert_int_equal(status.proposals_pending, 0);
-    assert_rests(&alone);
-    requests_end(alone.harness);
+    assert_rests(&single_node);
+    requests_end(single_node.harness);
 }
 
 /* The log's writes don't complete. The work in progress is limited, and the member doesn't spin. */
-static void test_under_way_is_bounded(void **state)
+static void test_work_in_flight_is_bounded(void **state)
 {
     (void)state;
     static const struct {
         int64_t ttl_s, passed_s;
-        uint64_t under_way;
+        uint64_t in_flight;
     } samples[] = {{5, 6, LESSOR_REVOKES_IN_FLIGHT_MAX}, {480, 61, 1}};
     for (size_t sample = 0; sample < ARRAY_COUNT(samples); sample++) {
-        struct alone alone;
-        alone_start(&alone);
-        alone_grant(&alone, 3 * LESSOR_BATCH_LEASES_MAX, samples[sample].ttl_s);
-        alone_turn(&alone);
-        alone.harness->now += samples[sample].passed_s * S;
+        struct single_node single_node;
+        alone_start(&single_node);
+        alone_grant(&single_node, 3 * LESSOR_BATCH_LEASES_MAX, samples[sample].ttl_s);
+        single_node_iterate(&single_node);
+        single_node.harness->now += samples[sample].passed_s * S;
         for (int i = 0; i < 20; i++) {
-            harness_tick(alone.harness, 1);
-            harness_flush(alone.harness, 1);
+            harness_tick(single_node.harness, 1);
+            harness_flush(single_node.harness, 1);
         }
-        struct replog_status status = replog_status(alone.member->replog);
-        assert_int_equal(status.raft.last_index - status.raft.commit, samples[sample].under_way);
-        assert_rests(&alone);
-        for (int i = 0; i < 50; i++) alone_turn(&alone);
-        if (sample == 0) assert_int_equal(store_lease_count(alone.store), 0);
-        assert_rests(&alone);
-        requests_end(alone.harness);
+        struct replog_status status = replog_status(single_node.member->replog);
+        assert_int_equal(status.raft.last_index - status.raft.commit, samples[sample].in_flight);
+        assert_rests(&single_node);
+        for (int i = 0; i < 50; i++) single_node_iterate(&single_node);
+        if (sample == 0) assert_int_equal(store_lease_count(single_node.store), 0);
+        assert_rests(&single_node);
+        requests_end(single_node.harness);
     }
 }
 
 static void test_many_checkpoints(void **state)
 {
     (void)state;
-    struct alone alone;
-    alone_start(&alone);
-    alone_grant(&alone, MANY, 480);
-    alone_turn(&alone);
-    alone.entries = alone.bytes = 0;
-    alone.entries_max = 0;
+    struct single_node single_node;
+    alone_start(&single_node);
+    alone_grant(&single_node, MANY, 480);
+    single_node_iterate(&single_node);
+    single_node.entries = single_node.bytes = 0;
+    single_node.entries_max = 0;
     for (int second = 0; second < 130; second++) {
-        alone.harness->now += 1 * S;
-        for (int i = 0; i < 3 || replog_deadline(alone.member->replog) <= alone.harness->now; i++) alone_turn(&alone);
-        for (int i = 0; i < 3; i++) alone_turn(&alone);
+        single_node.harness->now += 1 * S;
+        for (int i = 0; i < 3 || replog_deadline(single_node.member->replog) <= single_node.harness->now; i++)
+            single_node_iterate(&single_node);
+        for (int i = 0; i < 3; i++) single_node_iterate(&single_node);
     }
     /* Each lease was checkpointed twice, in batches. */
-    assert_in_range(alone.entries, 2 * MANY / LESSOR_BATCH_LEASES_MAX, 2 * MANY / LESSOR_BATCH_LEASES_MAX + 4);
-    assert_true(alone.bytes < 2ull * MANY * 17);
-    assert_int_equal(alone.entries_max, 1);
-    const struct store *store = alone.store;
-    for (size_t place = 0; place < store_lease_count(store); place++) {
-        assert_in_range(store_lease_at(store, place)->remaining_s, 358, 361);
+    assert_in_range(single_node.entries, 2 * MANY / LESSOR_BATCH_LEASES_MAX, 2 * MANY / LESSOR_BATCH_LEASES_MAX + 4);
+    assert_true(single_node.bytes < 2ull * MANY * 17);
+    assert_int_equal(single_node.entries_max, 1);
+    const struct store *store = single_node.store;
+    for (size_t slot = 0; slot < store_lease_count(store); slot++) {
+        assert_in_range(store_lease_at(store, slot)->remaining_s, 358, 361);
     }
-    requests_end(alone.harness);
+    requests_end(single_node.harness);
 }
 
 /* The client that revokes the lease waits until all keys are deleted. Other clients don't wait. */
 static void test_many_keys(void **state)
 {
     (void)state;
-    struct alone alone;
-    alone_start(&alone);
-    alone_grant(&alone, 1, 60);
-    const struct store *store = alone.store;
+    struct single_node single_node;
+    alone_start(&single_node);
+    alone_grant(&single_node, 1, 60);
+    const struct store *store = single_node.store;
     uint64_t lease = store_lease_at(store, 0)->id;
     for (uint32_t i = 0; i < MANY; i++) {
         char key[16];
         snprintf(key, sizeof key, "%05u", i);
-        harness_command(alone.harness, 1, command_put(bytes_of_string(key), bytes_of_string("v"), lease));
-        if (i % 4000 == 0) alone_turn(&alone);
+        harness_command(single_node.harness, 1, command_put(bytes_of_string(key), bytes_of_string("v"), lease));
+        if (i % 4000 == 0) single_node_iterate(&single_node);
     }
-    while (store_key_count(store) < MANY) alone_turn(&alone);
-    alone_turn(&alone);
-    uint64_t revoke = harness_command(alone.harness, 1, command_lease_revoke(lease)), left = MANY;
-    for (int turns = 0; !requests_done(alone.harness, revoke); turns++) {
-        assert_true(turns < 50);
-        alone_turn(&alone);
+    while (store_key_count(store) < MANY) single_node_iterate(&single_node);
+    single_node_iterate(&single_node);
+    uint64_t revoke = harness_command(single_node.harness, 1, command_lease_revoke(lease)), left = MANY;
+    for (int iterations = 0; !requests_done(single_node.harness, revoke); iterations++) {
+        assert_true(iterations < 50);
+        single_node_iterate(&single_node);
         assert_true(store_key_count(store) + 2 * LEASE_REVOKED_KEYS_MAX >= left);
         left = store_key_count(store);
-        assert_int_equal(requests_done(alone.harness, revoke), left == 0 && store_lease_count(store) == 0);
+        assert_int_equal(requests_done(single_node.harness, revoke), left == 0 && store_lease_count(store) == 0);
     }
-    requests_assert_done(alone.harness, revoke, ERR_OK);
-    alone_turn(&alone);
-    alone_turn(&alone);
-    struct replog_status status = replog_status(alone.member->replog);
+    requests_assert_done(single_node.harness, revoke, ERR_OK);
+    single_node_iterate(&single_node);
+    single_node_iterate(&single_node);
+    struct replog_status status = replog_status(single_node.member->replog);
     assert_int_equal(status.proposals_pending, 0);
-    assert_rests(&alone);
-    requests_end(alone.harness);
+    assert_rests(&single_node);
+    requests_end(single_node.harness);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_many_expire),
-        cmocka_unit_test(test_under_way_is_bounded),
+        cmocka_unit_test(test_work_in_flight_is_bounded),
         cmocka_unit_test(test_many_checkpoints),
         cmocka_unit_test(test_many_keys),
     };

@@ -33,8 +33,8 @@ static uint64_t digest_of(const struct store *store)
     struct buffer next_key = {.data = NULL};
     uint64_t digest = store_digest(store, &next_key, UINT32_MAX, UINT64_MAX);
     buffer_free(&next_key);
-    for (size_t place = 0; place < store_lease_count(store); place++) {
-        const struct lease *lease = store_lease_at(store, place);
+    for (size_t slot = 0; slot < store_lease_count(store); slot++) {
+        const struct lease *lease = store_lease_at(store, slot);
         uint64_t one = random_mix(lease->id) ^ (uint64_t)lease->ttl_s << 20 ^ (uint64_t)lease->remaining_s;
         digest += random_mix(one); /* the order doesn't matter */
     }
@@ -271,7 +271,7 @@ static void test_applied_after_its_timeout(void **state)
 }
 
 /* The member crashes between the answer and the end of the turn. The outcome that nobody took is freed. */
-static void test_answer_that_nobody_took(void **state)
+static void test_uncollected_outcome_is_freed(void **state)
 {
     (void)state;
     struct harness *harness = new_harness(8);
@@ -362,7 +362,7 @@ static void test_leases_that_end_with_their_keys(void **state)
         command(harness, leader, command_put(TEXT("a"), TEXT("v"), 1), ERR_OK);
         if (round == 10) {
             assert_int_equal(harness_snapshot_begin(harness, follower), ERR_OK);
-            while (!harness_snapshot_slice(harness, follower)) continue;
+            while (!harness_snapshot_step(harness, follower)) continue;
             harness_crash(harness, follower, true);
             harness_start(harness, follower);
             harness_run(harness, 2000 * MS);
@@ -404,7 +404,7 @@ static void test_snapshot_among_changes(void **state)
         command(harness, leader, command_lease_revoke(LEASES - id), ERR_OK);
         command(harness, leader, command_lease_grant(LEASES + id, 600), ERR_OK);
         slices++;
-    } while (!harness_snapshot_slice(harness, leader));
+    } while (!harness_snapshot_step(harness, leader));
     assert_true(slices >= 3);
     harness_start(harness, away);
     harness_run(harness, 2000 * MS);
@@ -444,23 +444,23 @@ static void test_the_hash_sees_errors(void **state)
 
 /* ---- random runs ---- */
 
-struct mixed_life {
+struct mixed_run {
     struct harness *harness;
     struct random random;
     struct arena arena;
     unsigned outcomes, errors;
 };
 
-static struct entry *random_command(struct mixed_life *life)
+static struct entry *random_command(struct mixed_run *run)
 {
     static const struct bytes keys[] = {{(const uint8_t *)"\0", 1}, {(const uint8_t *)"a", 1},
                                         {(const uint8_t *)"ab", 2}, {(const uint8_t *)"b", 1},
                                         {(const uint8_t *)"c", 1},  {(const uint8_t *)"ca", 2},
                                         {(const uint8_t *)"d", 1},  {(const uint8_t *)"\xff", 1}};
-    struct random *random = &life->random;
+    struct random *random = &run->random;
     uint64_t lease = random_between(random, 1, 5);
     struct txn_maker maker = {.random = random,
-                              .arena = &life->arena,
+                              .arena = &run->arena,
                               .keys = keys,
                               .key_count = ARRAY_COUNT(keys),
                               .revision_max = 200,
@@ -484,57 +484,57 @@ static struct entry *random_command(struct mixed_life *life)
     return command_txn(&txn);
 }
 
-static void maybe_restart(struct mixed_life *life)
+static void maybe_restart(struct mixed_run *run)
 {
-    struct harness *harness = life->harness;
-    member_id id = 1 + random_below(&life->random, 3);
+    struct harness *harness = run->harness;
+    member_id id = 1 + random_below(&run->random, 3);
     if (harness->members[id].replog == NULL) {
         harness_start(harness, id);
-    } else if (random_chance(&life->random, 300)) {
+    } else if (random_chance(&run->random, 300)) {
         for (member_id other = 1; other <= 3; other++) {
             if (harness->members[other].replog == NULL) return; /* only one member is down at a time */
         }
-        harness_crash(harness, id, random_chance(&life->random, 500));
+        harness_crash(harness, id, random_chance(&run->random, 500));
     }
 }
 
-static void count_outcomes(struct mixed_life *life)
+static void count_outcomes(struct mixed_run *run)
 {
-    for (uint64_t number = 1; number <= life->harness->request_count; number++) {
-        const struct harness_request *request = harness_request(life->harness, number);
-        life->outcomes += request->outcome != NULL;
-        life->errors += request->done && request->error == ERR_KEY_MISSING;
-        life->errors += request->done && request->error == ERR_LEASE_NOT_FOUND;
+    for (uint64_t number = 1; number <= run->harness->request_count; number++) {
+        const struct harness_request *request = harness_request(run->harness, number);
+        run->outcomes += request->outcome != NULL;
+        run->errors += request->done && request->error == ERR_KEY_MISSING;
+        run->errors += request->done && request->error == ERR_LEASE_NOT_FOUND;
         if (request->outcome != NULL) assert_int_equal(request->error, ERR_OK);
     }
 }
 
-static void test_random_lives(void **state)
+static void test_random_runs(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 6; seed++) {
         struct harness_options options = {
             .count = 3, .seed = seed, .any_commands = true, .snapshot_log_bytes_min = 20000, .make_snapshots = true};
-        struct mixed_life life = {.harness = harness_new(&options)};
-        struct harness *harness = life.harness;
-        random_seed(&life.random, seed);
+        struct mixed_run run = {.harness = harness_new(&options)};
+        struct harness *harness = run.harness;
+        random_seed(&run.random, seed);
         harness_elect(harness);
         for (unsigned step = 0; step < 600; step++) {
-            member_id id = 1 + random_below(&life.random, 3);
-            arena_reset(&life.arena);
-            if (harness->members[id].replog != NULL) harness_command(harness, id, random_command(&life));
-            if (random_chance(&life.random, 300)) harness_flush_all(harness);
-            if (random_chance(&life.random, 300)) harness_run(harness, 20 * MS);
-            if (random_chance(&life.random, 30)) maybe_restart(&life);
+            member_id id = 1 + random_below(&run.random, 3);
+            arena_reset(&run.arena);
+            if (harness->members[id].replog != NULL) harness_command(harness, id, random_command(&run));
+            if (random_chance(&run.random, 300)) harness_flush_all(harness);
+            if (random_chance(&run.random, 300)) harness_run(harness, 20 * MS);
+            if (random_chance(&run.random, 30)) maybe_restart(&run);
             assert_string_equal(harness->violation, "");
         }
         harness_start_all(harness);
         harness_run(harness, 4000 * MS);
-        count_outcomes(&life);
+        count_outcomes(&run);
         uint64_t made = 0;
         for (member_id id = 1; id <= 3; id++) made += harness->members[id].snapshots_made;
-        assert_true(life.outcomes > 50 && life.errors > 20 && made > 0);
-        arena_free(&life.arena);
+        assert_true(run.outcomes > 50 && run.errors > 20 && made > 0);
+        arena_free(&run.arena);
         end(harness);
     }
 }
@@ -548,12 +548,12 @@ int main(void)
         cmocka_unit_test(test_transaction),
         cmocka_unit_test(test_rejected_transaction),
         cmocka_unit_test(test_applied_after_its_timeout),
-        cmocka_unit_test(test_answer_that_nobody_took),
+        cmocka_unit_test(test_uncollected_outcome_is_freed),
         cmocka_unit_test(test_leases),
         cmocka_unit_test(test_leases_that_end_with_their_keys),
         cmocka_unit_test(test_snapshot_among_changes),
         cmocka_unit_test(test_the_hash_sees_errors),
-        cmocka_unit_test(test_random_lives),
+        cmocka_unit_test(test_random_runs),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

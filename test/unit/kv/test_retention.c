@@ -165,7 +165,7 @@ static void assert_budget(struct harness *harness, uint64_t bytes)
     }
 }
 
-static void test_the_smallest_offer_is_the_budget(void **state)
+static void test_the_smallest_member_budget_applies(void **state)
 {
     (void)state;
     struct harness_options options = {.count = 3, .seed = 45};
@@ -218,7 +218,7 @@ static void test_the_budget_cuts_in(void **state)
 }
 
 /* The quota limits live data. History is compacted to make space, and doesn't stop writes. */
-static void test_history_makes_room_for_keys(void **state)
+static void test_history_is_compacted_to_make_space(void **state)
 {
     (void)state;
     enum { VALUE_BYTES = 1000, QUOTA = 100000 };
@@ -243,9 +243,9 @@ int main(void)
         cmocka_unit_test(test_by_number),
         cmocka_unit_test(test_a_rejected_compaction_is_repeated),
         cmocka_unit_test(test_by_itself),
-        cmocka_unit_test(test_the_smallest_offer_is_the_budget),
+        cmocka_unit_test(test_the_smallest_member_budget_applies),
         cmocka_unit_test(test_the_budget_cuts_in),
-        cmocka_unit_test(test_history_makes_room_for_keys),
+        cmocka_unit_test(test_history_is_compacted_to_make_space),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -40,7 +40,7 @@ static store_revision revision_at(const struct revision_times *times, int64_t se
     return range.first == range.last ? range.first : AMBIGUOUS;
 }
 
-static void marks_agree_with_a_time_for_each_revision(void **state)
+static void markers_agree_with_a_time_for_each_revision(void **state)
 {
     (void)state;
     static int64_t made[3000];
@@ -70,7 +70,7 @@ static void marks_agree_with_a_time_for_each_revision(void **state)
     buffer_free(&times.markers);
 }
 
-static void marks_are_limited_and_checked_when_loaded(void **state)
+static void markers_are_limited_and_checked_when_loaded(void **state)
 {
     (void)state;
     struct revision_times times = {.markers = {0}}, loaded = {.markers = {0}};
@@ -89,7 +89,7 @@ static void marks_are_limited_and_checked_when_loaded(void **state)
     buffer_free(&loaded.markers);
 }
 
-static void times_begin_anew_once_those_of_a_wrong_clock_are_compacted(void **state)
+static void times_reset_once_those_of_a_wrong_clock_are_compacted(void **state)
 {
     (void)state;
     struct revision_times times = {.markers = {0}};
@@ -232,13 +232,13 @@ static time_ns wall_clock_of(struct harness *harness, member_id id, int64_t erro
 static raft_index put(struct harness *harness, int64_t error_s, uint32_t count)
 {
     member_id leader = harness_leader(harness);
-    const struct replog_current *moment = replog_current(harness->members[leader].replog);
-    raft_index before = moment->applied;
-    kv_set_clock(harness->members[leader].kv, wall_clock_of(harness, leader, error_s), moment->now);
+    const struct replog_current *current = replog_current(harness->members[leader].replog);
+    raft_index before = current->applied;
+    kv_set_clock(harness->members[leader].kv, wall_clock_of(harness, leader, error_s), current->now);
     harness_run(harness, 2 * TIME_NS_PER_S);
     for (uint32_t i = 0; i < count; i++) harness_put(harness, leader, i);
     harness_run(harness, 2 * HARNESS_ELECTION_TIMEOUT);
-    return moment->applied - before;
+    return current->applied - before;
 }
 
 /* `expected` has a '+' for each revision from 2 on that has a time, and a '-' for the others. */
@@ -280,9 +280,9 @@ static void leaders_log_their_clock_once_a_second_and_when_it_changes(void **sta
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(marks_agree_with_a_time_for_each_revision),
-        cmocka_unit_test(marks_are_limited_and_checked_when_loaded),
-        cmocka_unit_test(times_begin_anew_once_those_of_a_wrong_clock_are_compacted),
+        cmocka_unit_test(markers_agree_with_a_time_for_each_revision),
+        cmocka_unit_test(markers_are_limited_and_checked_when_loaded),
+        cmocka_unit_test(times_reset_once_those_of_a_wrong_clock_are_compacted),
         cmocka_unit_test(a_clock_that_was_wrong_spoils_only_its_own_period),
         cmocka_unit_test(a_restart_hides_no_wrong_clock_that_was_seen),
         cmocka_unit_test(a_small_correction_leaves_old_times_alone),

@@ -72,7 +72,7 @@ static void test_lost_with_the_state(void **state)
     for (uint32_t key = 0; key < KEYS; key++) harness_put(harness, leader, key);
     harness_stabilize(harness);
     assert_int_equal(harness_snapshot_begin(harness, leader), ERR_OK);
-    while (!harness_snapshot_slice(harness, leader)) continue;
+    while (!harness_snapshot_step(harness, leader)) continue;
     assert_non_null(kv_view_store(kv, &view));
     harness_heal(harness);
     harness_run(harness, 3 * HARNESS_ELECTION_TIMEOUT);

@@ -234,7 +234,7 @@ static void every_truncation_is_rejected_and_every_byte_more(void **state)
 }
 
 /* Changed bytes are refused, or encode to the same bytes again. The decoder neither ignores nor invents anything. */
-static void flipped_bytes_are_rejected_or_mean_what_they_say(void **state)
+static void flipped_bytes_are_rejected_or_round_trip(void **state)
 {
     (void)state;
     struct random random;
@@ -412,7 +412,7 @@ int main(void)
         cmocka_unit_test(random_transactions_come_back),
         cmocka_unit_test(the_layout_is_the_one_of_the_header),
         cmocka_unit_test(every_truncation_is_rejected_and_every_byte_more),
-        cmocka_unit_test(flipped_bytes_are_rejected_or_mean_what_they_say),
+        cmocka_unit_test(flipped_bytes_are_rejected_or_round_trip),
         cmocka_unit_test(numbers_out_of_range_are_rejected),
         cmocka_unit_test(keys_have_a_length),
         cmocka_unit_test(nesting_has_a_depth),

@@ -78,7 +78,7 @@ static void test_enabling_needs_root(void **state)
     users_free(users);
 }
 
-static void test_changes_say_what_is_wrong(void **state)
+static void test_invalid_changes_return_specific_errors(void **state)
 {
     (void)state;
     struct users *users = with_ann();
@@ -331,7 +331,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_enabling_needs_root),
-        cmocka_unit_test(test_changes_say_what_is_wrong),
+        cmocka_unit_test(test_invalid_changes_return_specific_errors),
         cmocka_unit_test(test_a_new_password_makes_another_user_of_it),
         cmocka_unit_test(test_permissions_unite),
         cmocka_unit_test(test_ranges_by_chance),

@@ -11,7 +11,7 @@
 
 static struct watch_owner owner;
 static struct watcher *watcher;
-static store_revision told; /* the watcher has all events up to this revision */
+static store_revision delivered; /* the watcher has all events up to this revision */
 static store_revision compacted;
 
 /* Watches all changes on the member from now on. */
@@ -21,7 +21,7 @@ static void watch(struct harness *harness, member_id id)
     struct watch_options options = {.range_end = bytes_of("\0", 1), .owner = &owner};
     watch_owner_init(&owner);
     assert_int_equal(watch_add(kv_watch_registry(kv), &options, &watcher), ERR_OK);
-    told = store_current_revision(kv_store(kv));
+    delivered = store_current_revision(kv_store(kv));
     compacted = 0;
 }
 
@@ -35,7 +35,7 @@ static void pump(struct harness *harness, member_id id)
         while (watch_next(registry, &delivery)) {
             if (delivery.compact_revision > 0) compacted = delivery.compact_revision;
             for (uint32_t i = 0; i < delivery.event_count; i++) {
-                assert_int_equal(watch_event(registry, delivery.events[i])->record->mod_revision, ++told);
+                assert_int_equal(watch_event(registry, delivery.events[i])->record->mod_revision, ++delivered);
             }
         }
     } while (watch_has_work(registry));
@@ -60,7 +60,7 @@ static member_id live_through_a_snapshot(struct harness *harness)
     harness_put(harness, leader, 1);
     harness_run(harness, 2 * HARNESS_HEARTBEAT);
     pump(harness, away);
-    assert_int_equal(told, store_current_revision(kv_store(harness->members[away].kv)));
+    assert_int_equal(delivered, store_current_revision(kv_store(harness->members[away].kv)));
     harness_isolate(harness, away);
     for (uint32_t i = 0; i < 200; i++) {
         harness_put(harness, leader, i % HARNESS_KEYS);
@@ -85,8 +85,8 @@ static void test_over_a_snapshot(void **state)
     struct harness *harness = harness_new(&options);
     member_id away = live_through_a_snapshot(harness);
     assert_int_equal(compacted, 0);
-    assert_int_equal(told, store_current_revision(kv_store(harness->members[away].kv)));
-    assert_true(told > 200);
+    assert_int_equal(delivered, store_current_revision(kv_store(harness->members[away].kv)));
+    assert_true(delivered > 200);
     end(harness, away);
 }
 
@@ -98,12 +98,12 @@ static void test_a_snapshot_too_late(void **state)
         .count = 3, .seed = 5, .snapshot_log_bytes_min = 2000, .make_snapshots = true, .history_bytes_budget = 2000};
     struct harness *harness = harness_new(&options);
     member_id away = live_through_a_snapshot(harness);
-    assert_true(compacted > told + 1);
+    assert_true(compacted > delivered + 1);
     end(harness, away);
 }
 
 /* Compacted revisions are kept until the watchers were told of them, and then freed automatically. */
-static void test_compacted_before_they_are_told(void **state)
+static void test_compacted_before_delivery(void **state)
 {
     (void)state;
     struct harness_options options = {.count = 1, .any_commands = true};
@@ -120,7 +120,7 @@ static void test_compacted_before_they_are_told(void **state)
     harness_run(harness, 2 * HARNESS_HEARTBEAT);
     assert_true(store_memory_bytes(store) > 99 * sizeof value);
     pump(harness, leader);
-    assert_int_equal(told, store_current_revision(store));
+    assert_int_equal(delivered, store_current_revision(store));
     harness_run(harness, 2 * HARNESS_HEARTBEAT);
     assert_true(store_memory_bytes(store) < 10 * sizeof value);
     end(harness, leader);
@@ -131,7 +131,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_over_a_snapshot),
         cmocka_unit_test(test_a_snapshot_too_late),
-        cmocka_unit_test(test_compacted_before_they_are_told),
+        cmocka_unit_test(test_compacted_before_delivery),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

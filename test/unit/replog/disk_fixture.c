@@ -11,8 +11,8 @@
 
 static void submit(struct disk_queue *queue, struct disk_job *job)
 {
-    struct rig *rig = CONTAINER_OF(queue, struct rig, queue);
-    struct disk_jobs *jobs = job->urgent ? &rig->urgent : &rig->normal;
+    struct disk_fixture *fixture = CONTAINER_OF(queue, struct disk_fixture, queue);
+    struct disk_jobs *jobs = job->urgent ? &fixture->urgent : &fixture->normal;
     const struct disk_job *waiting;
     STAILQ_FOREACH (waiting, jobs, in_queue) assert_ptr_not_equal(waiting, job); /* the same job submitted twice */
     STAILQ_INSERT_TAIL(jobs, job, in_queue);
@@ -22,81 +22,82 @@ static const struct disk_queue_operations operations = {.submit = submit};
 
 static void keep_line(struct logger *logger, enum logger_level level, const char *event, const char *fields)
 {
-    struct rig *rig = CONTAINER_OF(logger, struct rig, logger);
-    buffer_append_format(&rig->said, "%s: %s: %s\n", logger_level_name(level), event, fields);
+    struct disk_fixture *fixture = CONTAINER_OF(logger, struct disk_fixture, logger);
+    buffer_append_format(&fixture->logged, "%s: %s: %s\n", logger_level_name(level), event, fields);
 }
 
-void rig_init(struct rig *rig, uint64_t seed)
+void disk_fixture_init(struct disk_fixture *fixture, uint64_t seed)
 {
-    *rig = (struct rig){.queue.operations = &operations, .logger = {.level = LOGGER_LEVEL_WARN, .write = keep_line}};
-    STAILQ_INIT(&rig->urgent);
-    STAILQ_INIT(&rig->normal);
-    sim_world_init(&rig->world, seed);
-    sim_disk_init(&rig->disk, &rig->world, 0);
+    *fixture = (struct disk_fixture){.queue.operations = &operations,
+                                     .logger = {.level = LOGGER_LEVEL_WARN, .write = keep_line}};
+    STAILQ_INIT(&fixture->urgent);
+    STAILQ_INIT(&fixture->normal);
+    sim_world_init(&fixture->world, seed);
+    sim_disk_init(&fixture->disk, &fixture->world, 0);
 }
 
-void rig_free(struct rig *rig)
+void disk_fixture_free(struct disk_fixture *fixture)
 {
-    sim_disk_free(&rig->disk);
-    sim_world_free(&rig->world);
-    buffer_free(&rig->said);
-    mem_free(rig->bad_path);
+    sim_disk_free(&fixture->disk);
+    sim_world_free(&fixture->world);
+    buffer_free(&fixture->logged);
+    mem_free(fixture->bad_path);
 }
 
-bool rig_run_one(struct rig *rig)
+bool disk_fixture_run_one(struct disk_fixture *fixture)
 {
-    struct disk_jobs *from = !STAILQ_EMPTY(&rig->urgent) ? &rig->urgent : &rig->normal;
+    struct disk_jobs *from = !STAILQ_EMPTY(&fixture->urgent) ? &fixture->urgent : &fixture->normal;
     struct disk_job *job = STAILQ_FIRST(from);
-    if (job == NULL || rig->disk.dead) return false;
+    if (job == NULL || fixture->disk.dead) return false;
     STAILQ_REMOVE_HEAD(from, in_queue);
-    rig->jobs_run++;
-    job->run(job, &rig->disk.disk);
-    if (rig->disk.dead) return false;
+    fixture->jobs_run++;
+    job->run(job, &fixture->disk.disk);
+    if (fixture->disk.dead) return false;
     job->done(job);
     return true;
 }
 
-void rig_run(struct rig *rig)
+void disk_fixture_run(struct disk_fixture *fixture)
 {
-    for (unsigned i = 0; rig_run_one(rig); i++) assert_true(i < 1000000);
+    for (unsigned i = 0; disk_fixture_run_one(fixture); i++) assert_true(i < 1000000);
 }
 
-unsigned rig_waiting(const struct rig *rig)
+unsigned disk_fixture_waiting(const struct disk_fixture *fixture)
 {
     unsigned count = 0;
     const struct disk_job *job;
-    STAILQ_FOREACH (job, &rig->urgent, in_queue) count++;
-    STAILQ_FOREACH (job, &rig->normal, in_queue) count++;
+    STAILQ_FOREACH (job, &fixture->urgent, in_queue) count++;
+    STAILQ_FOREACH (job, &fixture->normal, in_queue) count++;
     return count;
 }
 
-void rig_drop(struct rig *rig)
+void disk_fixture_drop(struct disk_fixture *fixture)
 {
-    STAILQ_INIT(&rig->urgent);
-    STAILQ_INIT(&rig->normal);
+    STAILQ_INIT(&fixture->urgent);
+    STAILQ_INIT(&fixture->normal);
 }
 
-void rig_restart(struct rig *rig, bool power_loss)
+void disk_fixture_restart(struct disk_fixture *fixture, bool power_loss)
 {
-    rig_drop(rig);
-    sim_disk_restart(&rig->disk, power_loss);
+    disk_fixture_drop(fixture);
+    sim_disk_restart(&fixture->disk, power_loss);
 }
 
-bool rig_said(const struct rig *rig, const char *text)
+bool disk_fixture_logged(const struct disk_fixture *fixture, const char *text)
 {
     struct buffer copy = {0};
-    buffer_append(&copy, rig->said.data, rig->said.size);
+    buffer_append(&copy, fixture->logged.data, fixture->logged.size);
     buffer_append_byte(&copy, 0);
     bool found = strstr((const char *)copy.data, text) != NULL;
     buffer_free(&copy);
     return found;
 }
 
-bool rig_exists(struct rig *rig, const char *path)
+bool disk_fixture_exists(struct disk_fixture *fixture, const char *path)
 {
     struct disk_file *file;
-    if (disk_open(&rig->disk.disk, path, DISK_READ, &file) != ERR_OK) return false;
-    disk_close(&rig->disk.disk, file);
+    if (disk_open(&fixture->disk.disk, path, DISK_READ, &file) != ERR_OK) return false;
+    disk_close(&fixture->disk.disk, file);
     return true;
 }
 
@@ -111,74 +112,74 @@ static void count_name(void *user, const char *name)
     if (strstr(name, counting->part) != NULL) counting->count++;
 }
 
-unsigned rig_count(struct rig *rig, const char *directory, const char *part)
+unsigned disk_fixture_count(struct disk_fixture *fixture, const char *directory, const char *part)
 {
     struct counting counting = {.part = part};
-    assert_int_equal(disk_list(&rig->disk.disk, directory, count_name, &counting), ERR_OK);
+    assert_int_equal(disk_list(&fixture->disk.disk, directory, count_name, &counting), ERR_OK);
     return counting.count;
 }
 
-static struct disk_file *open_file(struct rig *rig, const char *path)
+static struct disk_file *open_file(struct disk_fixture *fixture, const char *path)
 {
     struct disk_file *file;
-    assert_int_equal(disk_open(&rig->disk.disk, path, DISK_READ | DISK_WRITE, &file), ERR_OK);
+    assert_int_equal(disk_open(&fixture->disk.disk, path, DISK_READ | DISK_WRITE, &file), ERR_OK);
     return file;
 }
 
-uint64_t rig_size(struct rig *rig, const char *path)
+uint64_t disk_fixture_size(struct disk_fixture *fixture, const char *path)
 {
-    struct disk_file *file = open_file(rig, path);
+    struct disk_file *file = open_file(fixture, path);
     uint64_t size;
-    assert_int_equal(disk_size(&rig->disk.disk, file, &size), ERR_OK);
-    disk_close(&rig->disk.disk, file);
+    assert_int_equal(disk_size(&fixture->disk.disk, file, &size), ERR_OK);
+    disk_close(&fixture->disk.disk, file);
     return size;
 }
 
-void rig_read(struct rig *rig, const char *path, uint64_t offset, void *data, size_t size)
+void disk_fixture_read(struct disk_fixture *fixture, const char *path, uint64_t offset, void *data, size_t size)
 {
-    struct disk_file *file = open_file(rig, path);
+    struct disk_file *file = open_file(fixture, path);
     size_t got;
-    assert_int_equal(disk_read(&rig->disk.disk, file, offset, data, size, &got), ERR_OK);
+    assert_int_equal(disk_read(&fixture->disk.disk, file, offset, data, size, &got), ERR_OK);
     assert_int_equal(got, size);
-    disk_close(&rig->disk.disk, file);
+    disk_close(&fixture->disk.disk, file);
 }
 
-void rig_write(struct rig *rig, const char *path, uint64_t offset, const void *data, size_t size)
+void disk_fixture_write(struct disk_fixture *fixture, const char *path, uint64_t offset, const void *data, size_t size)
 {
-    struct disk_file *file = open_file(rig, path);
-    assert_int_equal(disk_write(&rig->disk.disk, file, offset, data, size), ERR_OK);
-    assert_int_equal(disk_sync(&rig->disk.disk, file), ERR_OK);
-    disk_close(&rig->disk.disk, file);
+    struct disk_file *file = open_file(fixture, path);
+    assert_int_equal(disk_write(&fixture->disk.disk, file, offset, data, size), ERR_OK);
+    assert_int_equal(disk_sync(&fixture->disk.disk, file), ERR_OK);
+    disk_close(&fixture->disk.disk, file);
 }
 
-void rig_flip(struct rig *rig, const char *path, uint64_t offset, uint8_t mask)
+void disk_fixture_flip(struct disk_fixture *fixture, const char *path, uint64_t offset, uint8_t mask)
 {
     uint8_t byte;
-    rig_read(rig, path, offset, &byte, 1);
+    disk_fixture_read(fixture, path, offset, &byte, 1);
     byte ^= mask;
-    rig_write(rig, path, offset, &byte, 1);
+    disk_fixture_write(fixture, path, offset, &byte, 1);
 }
 
-void rig_remove(struct rig *rig, const char *path)
+void disk_fixture_remove(struct disk_fixture *fixture, const char *path)
 {
-    assert_int_equal(disk_remove(&rig->disk.disk, path), ERR_OK);
-    sim_disk_sync_all(&rig->disk);
+    assert_int_equal(disk_remove(&fixture->disk.disk, path), ERR_OK);
+    sim_disk_sync_all(&fixture->disk);
 }
 
 /* ---- bytes that the device can't read ---- */
 
-static struct rig *rig_of(struct disk *disk)
+static struct disk_fixture *disk_fixture_of(struct disk *disk)
 {
-    return CONTAINER_OF(disk, struct rig, disk.disk);
+    return CONTAINER_OF(disk, struct disk_fixture, disk.disk);
 }
 
 static enum error open_noting(struct disk *disk, const char *path, unsigned flags, struct disk_file **out)
 {
-    struct rig *rig = rig_of(disk);
-    enum error error = rig->real_operations->open(disk, path, flags, out);
-    for (size_t i = 0; error == ERR_OK && i < RIG_BAD_FILES && strcmp(path, rig->bad_path) == 0; i++) {
-        if (rig->bad_files[i] != NULL) continue;
-        rig->bad_files[i] = *out;
+    struct disk_fixture *fixture = disk_fixture_of(disk);
+    enum error error = fixture->real_operations->open(disk, path, flags, out);
+    for (size_t i = 0; error == ERR_OK && i < DISK_FIXTURE_BAD_FILES && strcmp(path, fixture->bad_path) == 0; i++) {
+        if (fixture->bad_files[i] != NULL) continue;
+        fixture->bad_files[i] = *out;
         break;
     }
     return error;
@@ -186,45 +187,45 @@ static enum error open_noting(struct disk *disk, const char *path, unsigned flag
 
 static void close_noting(struct disk *disk, struct disk_file *file)
 {
-    struct rig *rig = rig_of(disk);
-    for (size_t i = 0; i < RIG_BAD_FILES; i++) {
-        if (rig->bad_files[i] == file) rig->bad_files[i] = NULL;
+    struct disk_fixture *fixture = disk_fixture_of(disk);
+    for (size_t i = 0; i < DISK_FIXTURE_BAD_FILES; i++) {
+        if (fixture->bad_files[i] == file) fixture->bad_files[i] = NULL;
     }
-    rig->real_operations->close(disk, file);
+    fixture->real_operations->close(disk, file);
 }
 
 static enum error read_failing(struct disk *disk, struct disk_file *file, uint64_t offset, void *data, size_t size,
                                size_t *got)
 {
-    struct rig *rig = rig_of(disk);
-    bool touches = offset < rig->bad_offset + rig->bad_bytes && offset + size > rig->bad_offset;
-    for (size_t i = 0; i < RIG_BAD_FILES && touches; i++) {
-        if (rig->bad_files[i] != file) continue;
-        snprintf(disk->error_text, sizeof disk->error_text, "read %s: Input/output error", rig->bad_path);
+    struct disk_fixture *fixture = disk_fixture_of(disk);
+    bool touches = offset < fixture->bad_offset + fixture->bad_bytes && offset + size > fixture->bad_offset;
+    for (size_t i = 0; i < DISK_FIXTURE_BAD_FILES && touches; i++) {
+        if (fixture->bad_files[i] != file) continue;
+        snprintf(disk->error_text, sizeof disk->error_text, "read %s: Input/output error", fixture->bad_path);
         memset(data, 0, size); /* callers must ignore these bytes */
         return ERR_IO;
     }
-    return rig->real_operations->read(disk, file, offset, data, size, got);
+    return fixture->real_operations->read(disk, file, offset, data, size, got);
 }
 
-void rig_readable(struct rig *rig)
+void disk_fixture_readable(struct disk_fixture *fixture)
 {
-    if (rig->real_operations != NULL) rig->disk.disk.operations = rig->real_operations;
-    mem_free(rig->bad_path);
-    rig->bad_path = NULL;
-    memset(rig->bad_files, 0, sizeof rig->bad_files);
+    if (fixture->real_operations != NULL) fixture->disk.disk.operations = fixture->real_operations;
+    mem_free(fixture->bad_path);
+    fixture->bad_path = NULL;
+    memset(fixture->bad_files, 0, sizeof fixture->bad_files);
 }
 
-void rig_unreadable(struct rig *rig, const char *path, uint64_t offset, uint64_t size)
+void disk_fixture_unreadable(struct disk_fixture *fixture, const char *path, uint64_t offset, uint64_t size)
 {
-    rig_readable(rig);
-    rig->real_operations = rig->disk.disk.operations;
-    rig->operations = *rig->real_operations;
-    rig->operations.open = open_noting;
-    rig->operations.close = close_noting;
-    rig->operations.read = read_failing;
-    rig->bad_path = mem_copy_string(path);
-    rig->bad_offset = offset;
-    rig->bad_bytes = size;
-    rig->disk.disk.operations = &rig->operations;
+    disk_fixture_readable(fixture);
+    fixture->real_operations = fixture->disk.disk.operations;
+    fixture->operations = *fixture->real_operations;
+    fixture->operations.open = open_noting;
+    fixture->operations.close = close_noting;
+    fixture->operations.read = read_failing;
+    fixture->bad_path = mem_copy_string(path);
+    fixture->bad_offset = offset;
+    fixture->bad_bytes = size;
+    fixture->disk.disk.operations = &fixture->operations;
 }

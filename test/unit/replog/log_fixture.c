@@ -61,20 +61,20 @@ static void fill_with_old_use(struct fixture_segment *segment)
     struct wal_segment_header header = {
         .log_id = FIXTURE_LOG_ID, .file = old, .size_bytes = segment->size, .first_index = 1, .first_batch_number = 1};
     wal_segment_header_encode(&header, segment->data);
-    struct wal_batch_location place = {FIXTURE_LOG_ID, old, WAL_SEGMENT_HEADER_BYTES, 1};
+    struct wal_batch_location location = {FIXTURE_LOG_ID, old, WAL_SEGMENT_HEADER_BYTES, 1};
     for (;;) {
         struct entry *entry = entry_new(ENTRY_COMMAND, (size_t)random_below(&random, 9000));
         memset(entry_payload(entry), (int)random_below(&random, 256), entry->record_bytes - ENTRY_HEADER_BYTES);
         entry_seal(entry, random_between(&random, 1, 50), random_between(&random, 1, 9), 0);
         size_t bytes = wal_batch_file_bytes(entry->record_bytes);
-        bool fits = place.offset + bytes <= segment->size;
+        bool fits = location.offset + bytes <= segment->size;
         if (fits && !random_chance(&random, 100)) {
-            wal_batch_encode(&place, 0, &entry, 1, segment->data + place.offset);
+            wal_batch_encode(&location, 0, &entry, 1, segment->data + location.offset);
         }
         entry_unref(entry);
         if (!fits) return;
-        place.offset += bytes;
-        place.batch_number++;
+        location.offset += bytes;
+        location.batch_number++;
     }
 }
 
@@ -139,8 +139,8 @@ struct fixture_batch *fixture_write_entries(struct fixture *fixture, struct entr
     };
     assert_true(batch->offset + batch->file_bytes <= segment->size);
     if (batch->begins_segment) write_header(fixture, first);
-    struct wal_batch_location place = {FIXTURE_LOG_ID, segment->file, batch->offset, batch->number};
-    wal_batch_encode(&place, fixture->commit, entries, count, segment->data + batch->offset);
+    struct wal_batch_location location = {FIXTURE_LOG_ID, segment->file, batch->offset, batch->number};
+    wal_batch_encode(&location, fixture->commit, entries, count, segment->data + batch->offset);
     fixture->next_number++;
     fixture->end_offset += batch->file_bytes;
 
@@ -269,12 +269,12 @@ static struct fixture_found scan_from(struct fixture *fixture, uint32_t first, s
                 assert_true(batch.segment_number == segment->file.number);
                 take_batch(&found, &batch);
                 /* The batch can be read again at the place that the scan reported. */
-                struct wal_batch_location place = {FIXTURE_LOG_ID, segment->file, batch.offset,
-                                                   get_u32(segment->data + batch.offset + 8)};
+                struct wal_batch_location location = {FIXTURE_LOG_ID, segment->file, batch.offset,
+                                                      get_u32(segment->data + batch.offset + 8)};
                 struct entry **again;
                 uint32_t again_count;
                 uint64_t bad_offset;
-                assert_int_equal(wal_batch_decode(&place, segment->data + batch.offset, batch.file_bytes, &again,
+                assert_int_equal(wal_batch_decode(&location, segment->data + batch.offset, batch.file_bytes, &again,
                                                   &again_count, &bad_offset),
                                  ERR_OK);
                 assert_true(again_count >= batch.entry_count);

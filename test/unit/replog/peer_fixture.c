@@ -5,14 +5,14 @@
 
 #include <stdio.h>
 
-const struct private_key peer_rig_own_key = {"the real node"}, peer_rig_other_key = {"the other member"},
-                         peer_rig_unknown_key = {"an unknown node"}, peer_rig_secret = {"the cluster secret"};
+const struct private_key peer_fixture_own_key = {"the real node"}, peer_fixture_other_key = {"the other member"},
+                         peer_fixture_unknown_key = {"an unknown node"}, peer_fixture_secret = {"the cluster secret"};
 
 /* ---- the real node ---- */
 
 static time_ns on_now(struct loop *loop)
 {
-    return ((struct peer_rig *)loop)->world.now;
+    return ((struct peer_fixture *)loop)->world.now;
 }
 
 static void on_entropy(struct loop *loop, void *data, size_t size)
@@ -26,26 +26,26 @@ static const struct loop_operations loop_operations = {.now = on_now, .entropy =
 static void on_log(struct logger *logger, enum logger_level level, const char *event, const char *fields)
 {
     (void)level;
-    struct peer_rig *rig = CONTAINER_OF(logger, struct peer_rig, logger);
+    struct peer_fixture *fixture = CONTAINER_OF(logger, struct peer_fixture, logger);
     if (strncmp(event, "rejected ", strlen("rejected ")) != 0) return;
-    snprintf(rig->logged, sizeof rig->logged, "%s: %s", event, fields);
-    rig->logged_count++;
+    snprintf(fixture->logged, sizeof fixture->logged, "%s: %s", event, fields);
+    fixture->logged_count++;
 }
 
 static struct admission_decision on_admit(void *user, const struct admission_evidence *evidence,
                                           const struct admission_claim *claim)
 {
-    return admission_decide(&((struct peer_rig *)user)->rules, evidence, claim);
+    return admission_decide(&((struct peer_fixture *)user)->rules, evidence, claim);
 }
 
 static void on_hello(void *user, struct peer_hello *out)
 {
-    *out = ((struct peer_rig *)user)->hello;
+    *out = ((struct peer_fixture *)user)->hello;
 }
 
 static const struct configuration *on_members(void *user)
 {
-    return &((struct peer_rig *)user)->members;
+    return &((struct peer_fixture *)user)->members;
 }
 
 static void on_history(void *user, member_id receiver, struct peer_history *out)
@@ -60,13 +60,14 @@ static void on_status(void *user, struct peer_status *out)
     *out = (struct peer_status){.report = "report", .report_bytes = 6};
 }
 
-static enum handshake_state on_judge(void *user, const struct peer_identity *peer, struct peer_reject *rejection)
+static enum handshake_state on_validate_peer(void *user, const struct peer_identity *peer,
+                                             struct peer_reject *rejection)
 {
-    struct peer_rig *rig = user;
+    struct peer_fixture *fixture = user;
     CHECK(peer->admitted.credential != NOT_ADMITTED);
-    rig->judged_count++;
-    bool is_foreign = peer->hello.cluster_state == PEER_IN_CLUSTER && peer->hello.cluster.id != PEER_RIG_CLUSTER;
-    if (!is_foreign && rig->verdict != HANDSHAKE_CLOSED) return rig->verdict;
+    fixture->verdict_count++;
+    bool is_foreign = peer->hello.cluster_state == PEER_IN_CLUSTER && peer->hello.cluster.id != PEER_FIXTURE_CLUSTER;
+    if (!is_foreign && fixture->verdict != HANDSHAKE_CLOSED) return fixture->verdict;
     rejection->reason = ERR_WRONG_CLUSTER;
     return HANDSHAKE_CLOSED;
 }
@@ -74,29 +75,29 @@ static enum handshake_state on_judge(void *user, const struct peer_identity *pee
 static void on_rejected(void *user, const struct peer_identity *peer, const struct peer_reject *rejection)
 {
     CHECK(peer->admitted.credential != NOT_ADMITTED && rejection->reason != ERR_OK);
-    ((struct peer_rig *)user)->rejected_count++;
+    ((struct peer_fixture *)user)->rejected_count++;
 }
 
 static void on_connected(void *user, const struct peer_identity *peer, enum handshake_state state)
 {
-    struct peer_rig *rig = user;
+    struct peer_fixture *fixture = user;
     CHECK(state == HANDSHAKE_BOOTSTRAPPING || state == HANDSHAKE_ESTABLISHED);
-    rig->connected = *peer;
-    rig->connected_count++;
+    fixture->connected = *peer;
+    fixture->connected_count++;
 }
 
 static void on_lost(void *user, member_id member, bool crashed)
 {
     (void)member, (void)crashed;
-    struct peer_rig *rig = user;
-    CHECK(++rig->lost_count <= rig->connected_count);
+    struct peer_fixture *fixture = user;
+    CHECK(++fixture->lost_count <= fixture->connected_count);
 }
 
 static void on_message(void *user, const struct peer_message *message)
 {
-    struct peer_rig *rig = user;
-    CHECK(rig->connected_count > rig->lost_count && message->to == rig->hello.member);
-    rig->message_count++;
+    struct peer_fixture *fixture = user;
+    CHECK(fixture->connected_count > fixture->lost_count && message->to == fixture->hello.member);
+    fixture->message_count++;
 }
 
 static const struct peers_handler handler = {.admit = on_admit,
@@ -104,96 +105,97 @@ static const struct peers_handler handler = {.admit = on_admit,
                                              .members = on_members,
                                              .history = on_history,
                                              .status = on_status,
-                                             .evaluate = on_judge,
+                                             .evaluate = on_validate_peer,
                                              .rejected = on_rejected,
                                              .connected = on_connected,
                                              .lost = on_lost,
                                              .message = on_message};
 
-static void configure(struct peer_rig *rig)
+static void configure(struct peer_fixture *fixture)
 {
-    struct member_config *config = &rig->config;
+    struct member_config *config = &fixture->config;
     member_config_defaults(config);
-    snprintf(config->node_id, sizeof config->node_id, "%s", rig->self);
-    config->listen = member_urls_of(rig->self, PEER_RIG_PORT);
-    config->secret = &peer_rig_secret;
+    snprintf(config->node_id, sizeof config->node_id, "%s", fixture->self);
+    config->listen = member_urls_of(fixture->self, PEER_FIXTURE_PORT);
+    config->secret = &peer_fixture_secret;
     config->members.count = 2;
     for (unsigned host = HOST_SELF; host <= HOST_OTHER; host++) {
-        const char *name = host == HOST_SELF ? rig->self : rig->other;
+        const char *name = host == HOST_SELF ? fixture->self : fixture->other;
         configured_member_set_name(&config->members.items[host], name);
-        config->members.items[host].peer_urls = member_urls_of(name, PEER_RIG_PORT);
+        config->members.items[host].peer_urls = member_urls_of(name, PEER_FIXTURE_PORT);
     }
 
-    const struct keys *keys = rig->ports.keys;
-    rig->members = config->members;
-    rig->members.items[HOST_SELF].key = keys->public_of(&peer_rig_own_key);
-    rig->members.items[HOST_OTHER].key = keys->public_of(&peer_rig_other_key);
-    rig->members.policy = ADMISSION_CREDENTIALS;
-    rig->members.secret_key = keys->public_of(&peer_rig_secret);
-    rig->rules = (struct admission_rules){
-        .latest = &rig->members, .committed = &rig->members, .settings = &config->members, .has_log = true};
-    rig->hello = fake_script_of(rig->self, NULL).hello;
+    const struct keys *keys = fixture->ports.keys;
+    fixture->members = config->members;
+    fixture->members.items[HOST_SELF].key = keys->public_of(&peer_fixture_own_key);
+    fixture->members.items[HOST_OTHER].key = keys->public_of(&peer_fixture_other_key);
+    fixture->members.policy = ADMISSION_CREDENTIALS;
+    fixture->members.secret_key = keys->public_of(&peer_fixture_secret);
+    fixture->rules = (struct admission_rules){
+        .latest = &fixture->members, .committed = &fixture->members, .settings = &config->members, .has_log = true};
+    fixture->hello = fake_script_of(fixture->self, NULL).hello;
 }
 
-void peer_rig_init(struct peer_rig *rig, const struct keys *keys, bool dials)
+void peer_fixture_init(struct peer_fixture *fixture, const struct keys *keys, bool dials)
 {
     bool is_first = (name_hash("node-1") < name_hash("node-2")) == dials;
-    memset(rig, 0, sizeof *rig);
-    rig->self = is_first ? "node-1" : "node-2";
-    rig->other = is_first ? "node-2" : "node-1";
-    rig->loop.operations = &loop_operations;
-    rig->logger = (struct logger){.level = LOGGER_LEVEL_INFO, .write = on_log};
-    rig->verdict = HANDSHAKE_ESTABLISHED;
+    memset(fixture, 0, sizeof *fixture);
+    fixture->self = is_first ? "node-1" : "node-2";
+    fixture->other = is_first ? "node-2" : "node-1";
+    fixture->loop.operations = &loop_operations;
+    fixture->logger = (struct logger){.level = LOGGER_LEVEL_INFO, .write = on_log};
+    fixture->verdict = HANDSHAKE_ESTABLISHED;
 
-    sim_world_init(&rig->world, 1);
-    sim_net_init(&rig->network, &rig->world);
-    struct net *net = sim_net_host(&rig->network, HOST_SELF, rig->self);
-    sim_net_host(&rig->network, HOST_OTHER, rig->other);
-    sim_net_host(&rig->network, HOST_THIRD, "third");
-    rig->net_operations = *net->operations;
-    net->operations = &rig->net_operations;
-    rig->ports = (struct member_ports){.net = net, .loop = &rig->loop, .keys = keys, .logger = &rig->logger};
-    configure(rig);
+    sim_world_init(&fixture->world, 1);
+    sim_net_init(&fixture->network, &fixture->world);
+    struct net *net = sim_net_host(&fixture->network, HOST_SELF, fixture->self);
+    sim_net_host(&fixture->network, HOST_OTHER, fixture->other);
+    sim_net_host(&fixture->network, HOST_THIRD, "third");
+    fixture->net_operations = *net->operations;
+    net->operations = &fixture->net_operations;
+    fixture->ports =
+        (struct member_ports){.net = net, .loop = &fixture->loop, .keys = keys, .logger = &fixture->logger};
+    configure(fixture);
 }
 
-void peer_rig_start(struct peer_rig *rig)
+void peer_fixture_start(struct peer_fixture *fixture)
 {
-    rig->peers = peers_new(&rig->config, &rig->ports, &handler, rig, &peer_rig_own_key);
-    peers_set_members(rig->peers, rig->hello.member, &rig->members, false);
-    CHECK(peers_start(rig->peers) == ERR_OK);
+    fixture->peers = peers_new(&fixture->config, &fixture->ports, &handler, fixture, &peer_fixture_own_key);
+    peers_set_members(fixture->peers, fixture->hello.member, &fixture->members, false);
+    CHECK(peers_start(fixture->peers) == ERR_OK);
 }
 
-void peer_rig_free(struct peer_rig *rig)
+void peer_fixture_free(struct peer_fixture *fixture)
 {
-    peers_free(rig->peers);
-    sim_net_free(&rig->network);
-    sim_world_free(&rig->world);
-    for (unsigned i = 0; i < rig->fake_count; i++) {
-        buffer_free(&rig->fakes[i]->received);
-        mem_free(rig->fakes[i]);
+    peers_free(fixture->peers);
+    sim_net_free(&fixture->network);
+    sim_world_free(&fixture->world);
+    for (unsigned i = 0; i < fixture->fake_count; i++) {
+        buffer_free(&fixture->fakes[i]->received);
+        mem_free(fixture->fakes[i]);
     }
 }
 
-void peer_rig_refresh(struct peer_rig *rig)
+void peer_fixture_refresh(struct peer_fixture *fixture)
 {
-    peers_set_members(rig->peers, rig->hello.member, &rig->members, false);
-    peers_refresh(rig->peers);
-    peer_rig_settle(rig);
+    peers_set_members(fixture->peers, fixture->hello.member, &fixture->members, false);
+    peers_refresh(fixture->peers);
+    peer_fixture_settle(fixture);
 }
 
-void peer_rig_run(struct peer_rig *rig, time_ns duration)
+void peer_fixture_run(struct peer_fixture *fixture, time_ns duration)
 {
-    for (time_ns until = rig->world.now + duration; rig->world.now < until;) {
-        time_ns next = rig->world.now + PEER_RIG_STEP;
-        while (sim_world_step(&rig->world, next)) {}
-        if (rig->world.now >= peers_deadline(rig->peers)) peers_tick(rig->peers, rig->world.now);
-        peers_flush(rig->peers);
+    for (time_ns until = fixture->world.now + duration; fixture->world.now < until;) {
+        time_ns next = fixture->world.now + PEER_FIXTURE_STEP;
+        while (sim_world_step(&fixture->world, next)) {}
+        if (fixture->world.now >= peers_deadline(fixture->peers)) peers_tick(fixture->peers, fixture->world.now);
+        peers_flush(fixture->peers);
     }
 }
 
-void peer_rig_settle(struct peer_rig *rig)
+void peer_fixture_settle(struct peer_fixture *fixture)
 {
-    peer_rig_run(rig, 8 * PEER_RIG_STEP);
+    peer_fixture_run(fixture, 8 * PEER_FIXTURE_STEP);
 }
 
 /* ---- fake peers ---- */
@@ -204,16 +206,16 @@ struct fake_script fake_script_of(const char *node_id, const struct private_key 
                                  .hello = {.member = name_hash(node_id),
                                            .incarnation = 1,
                                            .version = "1.2.3",
-                                           .peer_url = member_urls_of(node_id, PEER_RIG_PORT).items[0],
+                                           .peer_url = member_urls_of(node_id, PEER_FIXTURE_PORT).items[0],
                                            .cluster_state = PEER_IN_CLUSTER,
-                                           .cluster = {.nonce = 1, .id = PEER_RIG_CLUSTER}}};
+                                           .cluster = {.nonce = 1, .id = PEER_FIXTURE_CLUSTER}}};
     snprintf(script.hello.node_id, sizeof script.hello.node_id, "%s", node_id);
     return script;
 }
 
 struct handshake_message fake_authenticate(const struct fake_peer *fake, const struct fake_script *script)
 {
-    const struct keys *keys = fake->rig->ports.keys;
+    const struct keys *keys = fake->fixture->ports.keys;
     struct proof_binding binding = {.signer_is_client = fake->is_client};
     memcpy(binding.exporter, fake->exporter, sizeof binding.exporter);
     struct handshake_message message = {
@@ -271,42 +273,42 @@ static void fake_on_closed(void *user, enum net_close_reason reason)
 static const struct net_stream_handler fake_handler = {
     .connected = fake_on_connected, .received = fake_on_received, .drained = fake_on_drained, .closed = fake_on_closed};
 
-static struct fake_peer *add_fake(struct peer_rig *rig, unsigned host, const struct fake_script *script)
+static struct fake_peer *add_fake(struct peer_fixture *fixture, unsigned host, const struct fake_script *script)
 {
-    CHECK(rig->fake_count < PEER_RIG_FAKES_MAX);
-    struct fake_peer *fake = rig->fakes[rig->fake_count++] = mem_alloc_zero(sizeof *fake);
-    fake->rig = rig;
-    fake->net = &rig->network.hosts[host].net;
+    CHECK(fixture->fake_count < PEER_FIXTURE_FAKES_MAX);
+    struct fake_peer *fake = fixture->fakes[fixture->fake_count++] = mem_alloc_zero(sizeof *fake);
+    fake->fixture = fixture;
+    fake->net = &fixture->network.hosts[host].net;
     if (script != NULL) fake->script = *script;
     return fake;
 }
 
-struct fake_peer *fake_connect(struct peer_rig *rig, unsigned host, const struct fake_script *script)
+struct fake_peer *fake_connect(struct peer_fixture *fixture, unsigned host, const struct fake_script *script)
 {
-    struct fake_peer *fake = add_fake(rig, host, script);
+    struct fake_peer *fake = add_fake(fixture, host, script);
     fake->is_client = true;
-    fake->stream = net_connect(fake->net, rig->self, PEER_RIG_PORT, &fake_handler, fake);
+    fake->stream = net_connect(fake->net, fixture->self, PEER_FIXTURE_PORT, &fake_handler, fake);
     return fake;
 }
 
 static void fake_on_accepted(void *user, struct net_stream *stream, const char *address)
 {
     (void)address;
-    struct peer_rig *rig = user;
-    struct fake_peer *fake = add_fake(rig, HOST_OTHER, &rig->listener_script);
-    rig->accepted_count++;
+    struct peer_fixture *fixture = user;
+    struct fake_peer *fake = add_fake(fixture, HOST_OTHER, &fixture->listener_script);
+    fixture->accepted_count++;
     fake->stream = stream;
     net_attach(fake->net, stream, &fake_handler, fake);
     fake_on_connected(fake);
 }
 
-void fake_listen(struct peer_rig *rig, const struct fake_script *script)
+void fake_listen(struct peer_fixture *fixture, const struct fake_script *script)
 {
     static const struct net_listener_handler accepting = {.accepted = fake_on_accepted};
     struct net_listener *listener;
-    if (script != NULL) rig->listener_script = *script;
-    struct net *net = &rig->network.hosts[HOST_OTHER].net;
-    CHECK(net_listen(net, rig->other, PEER_RIG_PORT, &accepting, rig, &listener) == ERR_OK);
+    if (script != NULL) fixture->listener_script = *script;
+    struct net *net = &fixture->network.hosts[HOST_OTHER].net;
+    CHECK(net_listen(net, fixture->other, PEER_FIXTURE_PORT, &accepting, fixture, &listener) == ERR_OK);
 }
 
 void fake_abort(struct fake_peer *fake)

@@ -4,21 +4,22 @@
  * The cluster has two members, and each one's host has its name. Admission is decided by the real admission_decide, from
  * rules that a test may change. At first, both keys are pinned, and the cluster has a secret.
  */
-#ifndef CORACLE_TEST_REPLOG_PEER_RIG_H
-#define CORACLE_TEST_REPLOG_PEER_RIG_H
+#ifndef CORACLE_TEST_REPLOG_PEER_FIXTURE_H
+#define CORACLE_TEST_REPLOG_PEER_FIXTURE_H
 
 #include "replog/peers/peer_connections.h"
 #include "test/sim/ports/sim_net.h"
 
-#define PEER_RIG_STEP (5 * TIME_NS_PER_MS)
-#define PEER_RIG_CLUSTER 77
-#define PEER_RIG_PORT 6666
-#define PEER_RIG_FAKES_MAX 2048u
+#define PEER_FIXTURE_STEP (5 * TIME_NS_PER_MS)
+#define PEER_FIXTURE_CLUSTER 77
+#define PEER_FIXTURE_PORT 6666
+#define PEER_FIXTURE_FAKES_MAX 2048u
 
 /* Numbers of hosts. The first two are also the members' positions in the configuration. */
 enum { HOST_SELF, HOST_OTHER, HOST_THIRD };
 
-extern const struct private_key peer_rig_own_key, peer_rig_other_key, peer_rig_unknown_key, peer_rig_secret;
+extern const struct private_key peer_fixture_own_key, peer_fixture_other_key, peer_fixture_unknown_key,
+    peer_fixture_secret;
 
 /* What a fake peer sends as soon as it is connected. */
 struct fake_script {
@@ -27,7 +28,7 @@ struct fake_script {
 };
 
 struct fake_peer {
-    struct peer_rig *rig;
+    struct peer_fixture *fixture;
     struct net *net;
     struct net_stream *stream; /* NULL once it is closed */
     bool is_client;
@@ -36,7 +37,7 @@ struct fake_peer {
     struct buffer received;
 };
 
-struct peer_rig {
+struct peer_fixture {
     struct loop loop; /* first: it is cast to the rig */
     struct logger logger;
     struct sim_world world;
@@ -47,38 +48,38 @@ struct peer_rig {
     struct peers *peers;
     const char *self, *other; /* the members' names */
 
-    /* What the handler works with. Call peer_rig_refresh after a change. */
+    /* What the handler works with. Call peer_fixture_refresh after a change. */
     struct configuration members;
     struct admission_rules rules;
     struct peer_hello hello;
     enum handshake_state verdict; /* for any peer that isn't in another cluster */
 
     /* What the handler and the logger have seen. */
-    unsigned judged_count, connected_count, lost_count, rejected_count, message_count;
+    unsigned verdict_count, connected_count, lost_count, rejected_count, message_count;
     struct peer_identity connected; /* the last one */
     unsigned logged_count;          /* of lines about rejections */
     char logged[2048];              /* the last of them */
 
     struct fake_script listener_script;
-    struct fake_peer *fakes[PEER_RIG_FAKES_MAX];
+    struct fake_peer *fakes[PEER_FIXTURE_FAKES_MAX];
     unsigned fake_count, accepted_count;
 };
 
-/* `dials` gives the real node the smaller id. The node does nothing before peer_rig_start. */
-void peer_rig_init(struct peer_rig *rig, const struct keys *keys, bool dials);
-void peer_rig_free(struct peer_rig *rig);
-void peer_rig_start(struct peer_rig *rig);
-void peer_rig_refresh(struct peer_rig *rig);
-void peer_rig_run(struct peer_rig *rig, time_ns duration);
+/* `dials` gives the real node the smaller id. The node does nothing before peer_fixture_start. */
+void peer_fixture_init(struct peer_fixture *fixture, const struct keys *keys, bool dials);
+void peer_fixture_free(struct peer_fixture *fixture);
+void peer_fixture_start(struct peer_fixture *fixture);
+void peer_fixture_refresh(struct peer_fixture *fixture);
+void peer_fixture_run(struct peer_fixture *fixture, time_ns duration);
 /* Runs for a few round trips, which is far less than any timeout. */
-void peer_rig_settle(struct peer_rig *rig);
+void peer_fixture_settle(struct peer_fixture *fixture);
 
 /* Returns the script of a member of the rig's cluster that proves only this key. */
 struct fake_script fake_script_of(const char *node_id, const struct private_key *key);
 /* The rig owns all fake peers. `script` may be NULL for one that sends nothing by itself. */
-struct fake_peer *fake_connect(struct peer_rig *rig, unsigned host, const struct fake_script *script);
+struct fake_peer *fake_connect(struct peer_fixture *fixture, unsigned host, const struct fake_script *script);
 /* Accepts connections at the other member's address. Each is added to rig->fakes. */
-void fake_listen(struct peer_rig *rig, const struct fake_script *script);
+void fake_listen(struct peer_fixture *fixture, const struct fake_script *script);
 void fake_abort(struct fake_peer *fake);
 
 /* Returns a correct Authenticate for this connection. */

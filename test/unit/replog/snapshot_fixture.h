@@ -2,8 +2,8 @@
  * snapshot_fixture.h - for tests of the snapshot handler: a node with a handler on a rig, and a log whose state machine
  * holds a string of bytes. The bytes identify the state, so that a test notices a mix of two states.
  */
-#ifndef CORACLE_TEST_SERVER_SNAPSHOT_BENCH_H
-#define CORACLE_TEST_SERVER_SNAPSHOT_BENCH_H
+#ifndef CORACLE_TEST_REPLOG_SNAPSHOT_FIXTURE_H
+#define CORACLE_TEST_REPLOG_SNAPSHOT_FIXTURE_H
 
 #include "replog/snapshot/snapshot_store.h"
 
@@ -129,7 +129,7 @@ struct mail {
 };
 
 struct node {
-    struct rig rig;
+    struct disk_fixture disk_fixture;
     member_id self;
     struct snapshot_store *handler;
     struct replog *replog;
@@ -244,9 +244,9 @@ static inline void open_node(struct node *node)
     node->machine.chunk_bytes = 200 * KIB;
     node->replog = replog_new(&log_config, &machine_functions, &node->machine, &logger_none);
     struct snapshot_store_config config = {.directory = DIRECTORY,
-                                           .disk = &node->rig.disk.disk,
-                                           .queue = &node->rig.queue,
-                                           .logger = &node->rig.logger,
+                                           .disk = &node->disk_fixture.disk.disk,
+                                           .queue = &node->disk_fixture.queue,
+                                           .logger = &node->disk_fixture.logger,
                                            .self = &node->self};
     node->handler = snapshot_store_new(&config, &handler, node);
     node->failed_count = 0;
@@ -275,7 +275,7 @@ static inline void drop_mail(struct node *node)
 static inline void node_init(struct node *node, member_id self, uint64_t seed)
 {
     memset(node, 0, sizeof *node);
-    rig_init(&node->rig, seed);
+    disk_fixture_init(&node->disk_fixture, seed);
     random_seed(&node->random, seed);
     node->self = self;
     open_node(node);
@@ -285,14 +285,14 @@ static inline void node_free(struct node *node)
 {
     close_node(node);
     drop_mail(node);
-    rig_free(&node->rig);
+    disk_fixture_free(&node->disk_fixture);
 }
 
 static inline void node_restart(struct node *node, bool power_loss)
 {
     close_node(node);
     drop_mail(node);
-    rig_restart(&node->rig, power_loss);
+    disk_fixture_restart(&node->disk_fixture, power_loss);
     open_node(node);
 }
 
@@ -367,7 +367,7 @@ static inline void make(struct node *node, raft_index index, size_t size)
     unsigned before = node->made_count;
     begin_make(node, index, size);
     assert_true(snapshot_store_is_creating(node->handler));
-    rig_run(&node->rig);
+    disk_fixture_run(&node->disk_fixture);
     assert_int_equal(node->made_count, before + 1);
     assert_int_equal(node->made_index, index);
     assert_false(snapshot_store_is_creating(node->handler));

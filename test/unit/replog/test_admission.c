@@ -307,12 +307,12 @@ static void test_the_clusters_secret_overrides_the_settings(void **unused)
 
 /* ---- a node without a log ---- */
 
-enum { HAS_NOTHING, HAS_SECRET, HAS_TOKEN, HAS_HEARD_WITH_SECRET };
+enum { HAS_NOTHING, HAS_SECRET, HAS_TOKEN, HAS_MEMBERS_WITH_SECRET };
 
 static void enter_without_log(size_t situation)
 {
     static const struct key_id in_token[] = {{{KEY_B}}, {{0}}};
-    bool has_heard = situation == HAS_HEARD_WITH_SECRET;
+    bool has_heard = situation == HAS_MEMBERS_WITH_SECRET;
     begin(ADMISSION_ADDRESSES, has_heard ? SECRET_2 : 0);
     members.count = 3;
     for (uint32_t i = 0; i < members.count && !has_heard; i++) members.items[i].key = key_of(0);

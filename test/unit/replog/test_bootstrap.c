@@ -66,7 +66,7 @@ static void assert_missing(const char *expected)
 
 /* The absent member may have founded the cluster with node-3's old disk. With the new disk, it would be another
    cluster. */
-static void test_who_is_away_founds_nothing(void **unused)
+static void test_no_bootstrap_while_a_member_is_absent(void **unused)
 {
     (void)unused;
     begin();
@@ -114,7 +114,7 @@ static void test_the_oldest_release_counts(void **unused)
 }
 
 /* Some members got further before they crashed. All compute the same cluster ID. */
-static void test_who_was_quicker(void **unused)
+static void test_members_that_bootstrapped_earlier(void **unused)
 {
     (void)unused;
     begin();
@@ -185,8 +185,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_all_must_meet),
         cmocka_unit_test(test_the_oldest_release_counts),
-        cmocka_unit_test(test_who_is_away_founds_nothing),
-        cmocka_unit_test(test_who_was_quicker),
+        cmocka_unit_test(test_no_bootstrap_while_a_member_is_absent),
+        cmocka_unit_test(test_members_that_bootstrapped_earlier),
         cmocka_unit_test(test_a_wiped_disk),
         cmocka_unit_test(test_nothing_is_known),
         cmocka_unit_test(test_two_clusters),

@@ -187,7 +187,7 @@ static void test_members_max(void **state)
     sessions_free(&sessions);
 }
 
-static void test_who_left_is_forgotten(void **state)
+static void test_removed_members_are_forgotten(void **state)
 {
     (void)state;
     static const struct configuration members = {.count = 3, .items = {{.id = 3}, {.id = 100}, {.id = 5}}};
@@ -370,7 +370,7 @@ int main(void)
         cmocka_unit_test(test_leaps),
         cmocka_unit_test(test_random),
         cmocka_unit_test(test_members_max),
-        cmocka_unit_test(test_who_left_is_forgotten),
+        cmocka_unit_test(test_removed_members_are_forgotten),
         cmocka_unit_test(test_encode_empty),
         cmocka_unit_test(test_encode_decode),
         cmocka_unit_test(test_corruption),

@@ -136,9 +136,9 @@ static void test_a_member_takes_over_the_vote_of_another(void **state)
     (void)state;
     for (unsigned voters = 1; voters <= 7; voters++) {
         struct configuration before = members_of(voters, 1), change = before, after = before, all = before;
-        struct configured_member *newcomer = &change.items[voters];
-        newcomer->role = MEMBER_VOTER;
-        newcomer->replaces = change.items[0].id;
+        struct configured_member *joiner = &change.items[voters];
+        joiner->role = MEMBER_VOTER;
+        joiner->replaces = change.items[0].id;
         after.items[0].role = MEMBER_LEARNER;
         after.items[voters].role = MEMBER_VOTER;
         all.items[voters].role = MEMBER_VOTER; /* as members of release 0.3 count */
@@ -334,7 +334,7 @@ static void test_bytes_that_are_cut_short_are_rejected(void **state)
     buffer_free(&bytes);
 }
 
-static void test_members_that_make_no_sense_are_rejected(void **state)
+static void test_invalid_members_are_rejected(void **state)
 {
     (void)state;
     for (unsigned i = 0; i <= 9; i++) {
@@ -403,7 +403,7 @@ int main(void)
         cmocka_unit_test(test_the_bytes_are_as_documented),
         cmocka_unit_test(test_the_bytes_with_and_without_a_policy),
         cmocka_unit_test(test_bytes_that_are_cut_short_are_rejected),
-        cmocka_unit_test(test_members_that_make_no_sense_are_rejected),
+        cmocka_unit_test(test_invalid_members_are_rejected),
         cmocka_unit_test(test_any_bytes_are_rejected_or_mean_something),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -69,7 +69,7 @@ static member_id after(const struct harness *harness, member_id id, uint32_t n)
     return (id - 1 + n) % harness->options.count + 1;
 }
 
-static void test_equal_members_go_on(void **state)
+static void test_equal_members_keep_serving(void **state)
 {
     (void)state;
     for (uint32_t count = 1; count <= 5; count += 2) {
@@ -111,7 +111,7 @@ static void test_a_follower_that_differs_stops_serving(void **state)
 }
 
 /* Requests that wait on the member are answered when it stops, and not at their deadlines. */
-static void test_requests_under_way_end_at_once(void **state)
+static void test_requests_in_flight_fail_at_once(void **state)
 {
     (void)state;
     member_id leader;
@@ -123,11 +123,11 @@ static void test_requests_under_way_end_at_once(void **state)
     harness_drop_all(harness, PEER_FORWARD, odd, 0);
     harness_drop_all(harness, PEER_READ, odd, 0);
     assert_false(harness_request(harness, write)->done || harness_request(harness, read)->done);
-    time_ns asked = harness->now;
+    time_ns sent_at = harness->now;
     harness_tamper(harness, odd, 1);
     put(harness, leader);
     while (!diverged(harness, odd)) harness_run(harness, HARNESS_HEARTBEAT / 2);
-    assert_true(harness->now < asked + HARNESS_ELECTION_TIMEOUT);
+    assert_true(harness->now < sent_at + HARNESS_ELECTION_TIMEOUT);
     assert_result(harness, write, ERR_DIVERGED);
     assert_result(harness, read, ERR_DIVERGED);
     end(harness);
@@ -267,7 +267,7 @@ static void test_a_third_decides_in_time(void **state)
 }
 
 /* A stopped member that restarts with correct data serves again. If its data are wrong, it is stopped again. */
-static void test_after_a_restart_it_is_judged_anew(void **state)
+static void test_a_restarted_member_is_checked_again(void **state)
 {
     (void)state;
     for (int wrong = 0; wrong <= 1; wrong++) {
@@ -310,16 +310,16 @@ static void test_a_follower_cant_stop_another(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_equal_members_go_on),
+        cmocka_unit_test(test_equal_members_keep_serving),
         cmocka_unit_test(test_a_follower_that_differs_stops_serving),
-        cmocka_unit_test(test_requests_under_way_end_at_once),
+        cmocka_unit_test(test_requests_in_flight_fail_at_once),
         cmocka_unit_test(test_a_leader_that_differs_steps_down),
         cmocka_unit_test(test_a_minority_of_two),
         cmocka_unit_test(test_an_old_agreement_is_no_witness),
         cmocka_unit_test(test_without_a_majority_all_stop),
         cmocka_unit_test(test_two_that_differ_while_one_is_down),
         cmocka_unit_test(test_a_third_decides_in_time),
-        cmocka_unit_test(test_after_a_restart_it_is_judged_anew),
+        cmocka_unit_test(test_a_restarted_member_is_checked_again),
         cmocka_unit_test(test_a_follower_cant_stop_another),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -85,13 +85,13 @@ static void bad_snapshot(void *user, uint64_t epoch, const char *text)
 static const struct scrub_handler scrub_handler = {
     .bad_slot = bad_slot, .bad_segment = bad_segment, .bad_snapshot = bad_snapshot};
 
-static void take_entry(void *user, struct entry *entry)
+static void on_entry(void *user, struct entry *entry)
 {
     (void)user;
     entry_unref(entry);
 }
 
-static void take_commit(void *user, raft_index commit, uint64_t file_bytes)
+static void on_commit(void *user, raft_index commit, uint64_t file_bytes)
 {
     (void)user;
     (void)commit;
@@ -110,14 +110,14 @@ static void append(size_t payload_bytes)
     wal_append(manager, &write);
     last_index++;
     last_chain = chain;
-    rig_run(&n.rig);
+    disk_fixture_run(&n.disk_fixture);
 }
 
 static void save(uint64_t term)
 {
     state.term = term;
     state_file_save(state_file, &state, term);
-    rig_run(&n.rig);
+    disk_fixture_run(&n.disk_fixture);
 }
 
 static unsigned found_count(void)
@@ -144,11 +144,11 @@ static void start_log(bool fresh, raft_index index, raft_term term, uint32_t cha
                              .metadata_file = LOG_METADATA,
                              .identity = &state,
                              .segment_bytes = 512 * KIB,
-                             .disk = &n.rig.disk.disk,
-                             .queue = &n.rig.queue,
-                             .logger = &n.rig.logger};
+                             .disk = &n.disk_fixture.disk.disk,
+                             .queue = &n.disk_fixture.queue,
+                             .logger = &n.disk_fixture.logger};
     manager = wal_new(&log, &log_handler, NULL);
-    struct wal_replay_sink sink = {.entry = take_entry, .commit = take_commit};
+    struct wal_replay_sink sink = {.entry = on_entry, .commit = on_commit};
     struct wal_scan_result result;
     char text[ERROR_TEXT_BYTES];
     assert_int_equal(wal_recover(manager, 3, fresh, index, term, chain, &sink, NULL, &result, text), ERR_OK);
@@ -159,8 +159,8 @@ static void begin_scrub(time_ns interval)
 {
     struct scrub_config config = {.interval = interval,
                                   .bytes_per_second = RATE,
-                                  .queue = &n.rig.queue,
-                                  .logger = &n.rig.logger,
+                                  .queue = &n.disk_fixture.queue,
+                                  .logger = &n.disk_fixture.logger,
                                   .state_file = state_file,
                                   .wal = manager,
                                   .snapshots = n.handler};
@@ -176,8 +176,8 @@ static void set_up(time_ns interval)
     static const struct state_file_handler state_handler = {.saved = saved, .failed = failed, .repaired = nothing};
     char text[ERROR_TEXT_BYTES];
     start(&n, LEADER, 1);
-    struct disk *disk = &n.rig.disk.disk;
-    state_file = state_file_new(STATE, disk, &n.rig.queue, &n.rig.logger, &state_handler, NULL);
+    struct disk *disk = &n.disk_fixture.disk.disk;
+    state_file = state_file_new(STATE, disk, &n.disk_fixture.queue, &n.disk_fixture.logger, &state_handler, NULL);
     state = (struct raft_state){.cluster_id = 1, .member = 2, .log_id = 3, .node_id = "n"};
     assert_int_equal(state_file_save_now(state_file, &state, text), ERR_OK);
     save(1);
@@ -219,7 +219,7 @@ static void one_pass(void)
     for (unsigned i = 0; status().passes == passes; i++) {
         assert_true(i < 1000);
         next_tick();
-        rig_run(&n.rig);
+        disk_fixture_run(&n.disk_fixture);
     }
 }
 
@@ -248,19 +248,19 @@ static void test_passes_and_pauses(void **unused)
     time_ns start_time = now;
     assert_int_equal(scrub_deadline(scrub), now + INTERVAL / SCRUB_FIRST_PASS_DIVISOR);
     scrub_tick(scrub, scrub_deadline(scrub) - 1); /* too early */
-    assert_int_equal(rig_waiting(&n.rig), 0);
+    assert_int_equal(disk_fixture_waiting(&n.disk_fixture), 0);
     next_tick();
     time_ns began = now;
-    uint64_t reads_before = n.rig.disk.counters.writes + n.rig.disk.counters.syncs;
+    uint64_t reads_before = n.disk_fixture.disk.counters.writes + n.disk_fixture.disk.counters.syncs;
     while (status().passes == 0) {
         assert_true(status().running);
-        if (rig_waiting(&n.rig) > 0) {
-            assert_int_equal(rig_waiting(&n.rig), 1);
-            assert_true(STAILQ_EMPTY(&n.rig.urgent));
+        if (disk_fixture_waiting(&n.disk_fixture) > 0) {
+            assert_int_equal(disk_fixture_waiting(&n.disk_fixture), 1);
+            assert_true(STAILQ_EMPTY(&n.disk_fixture.urgent));
             assert_false(scrub_idle(scrub));
             assert_int_equal(scrub_deadline(scrub), TIME_NS_NEVER); /* it needs no wake-up during this time */
             uint64_t bytes = status().bytes;
-            assert_true(rig_run_one(&n.rig));
+            assert_true(disk_fixture_run_one(&n.disk_fixture));
             bytes = status().bytes - bytes;
             assert_in_range(bytes, 1, SCRUB_READ_BYTES);
             assert_int_equal(scrub_deadline(scrub), now + (time_ns)(bytes * TIME_NS_PER_S / RATE));
@@ -270,7 +270,7 @@ static void test_passes_and_pauses(void **unused)
     /* Everything was read once, and nothing was written. */
     uint64_t all = 3 * SLOT_COUNT * SLOT_BYTES + log_bytes() + snapshot_store_current(n.handler)->size_bytes;
     assert_int_equal(status().bytes, all);
-    assert_int_equal(n.rig.disk.counters.writes + n.rig.disk.counters.syncs, reads_before);
+    assert_int_equal(n.disk_fixture.disk.counters.writes + n.disk_fixture.disk.counters.syncs, reads_before);
     assert_int_equal(found_count(), 0);
     assert_int_equal(status().last_pass, now);
     assert_false(status().running);
@@ -284,7 +284,7 @@ static void test_passes_and_pauses(void **unused)
     scrub_stop(scrub);
     assert_int_equal(scrub_deadline(scrub), TIME_NS_NEVER);
     scrub_tick(scrub, now + 10 * INTERVAL);
-    assert_int_equal(rig_waiting(&n.rig), 0);
+    assert_int_equal(disk_fixture_waiting(&n.disk_fixture), 0);
     tear_down();
 }
 
@@ -294,7 +294,7 @@ static void test_off(void **unused)
     set_up(0);
     assert_int_equal(scrub_deadline(scrub), TIME_NS_NEVER);
     scrub_tick(scrub, now + 1000 * INTERVAL);
-    assert_int_equal(rig_waiting(&n.rig), 0);
+    assert_int_equal(disk_fixture_waiting(&n.disk_fixture), 0);
     tear_down();
 }
 
@@ -308,23 +308,23 @@ static void test_every_slot(void **unused)
     for (unsigned file = 0; file < 3; file++) {
         for (unsigned slot = 0; slot < SLOT_COUNT; slot++) {
             for (unsigned at = 0; at < SLOT_BYTES; at += 511) {
-                rig_flip(&n.rig, paths[file], slot * SLOT_BYTES + at, 4);
+                disk_fixture_flip(&n.disk_fixture, paths[file], slot * SLOT_BYTES + at, 4);
                 forget_found();
                 one_pass();
                 assert_int_equal(found_count(), 1);
                 assert_int_equal(slots_found[file][slot], 1);
                 assert_non_null(strstr(found_text, paths[file]));
-                rig_flip(&n.rig, paths[file], slot * SLOT_BYTES + at, 4);
+                disk_fixture_flip(&n.disk_fixture, paths[file], slot * SLOT_BYTES + at, 4);
             }
         }
         /* If both slots are damaged, one is reported, and a save repairs both. */
-        rig_flip(&n.rig, paths[file], 50, 4);
-        rig_flip(&n.rig, paths[file], SLOT_BYTES + 50, 4);
+        disk_fixture_flip(&n.disk_fixture, paths[file], 50, 4);
+        disk_fixture_flip(&n.disk_fixture, paths[file], SLOT_BYTES + 50, 4);
         forget_found();
         one_pass();
         assert_int_equal(found_count(), 1);
-        rig_flip(&n.rig, paths[file], 50, 4);
-        rig_flip(&n.rig, paths[file], SLOT_BYTES + 50, 4);
+        disk_fixture_flip(&n.disk_fixture, paths[file], 50, 4);
+        disk_fixture_flip(&n.disk_fixture, paths[file], SLOT_BYTES + 50, 4);
     }
     tear_down();
 }
@@ -336,10 +336,10 @@ static void test_lost_writes(void **unused)
     uint8_t older[SLOT_COUNT * SLOT_BYTES];
     for (unsigned lost = 1; lost <= 3; lost++) {
         set_up(INTERVAL);
-        rig_read(&n.rig, STATE, 0, older, sizeof older);
+        disk_fixture_read(&n.disk_fixture, STATE, 0, older, sizeof older);
         save(9);
-        if (lost & 1) rig_write(&n.rig, STATE, 0, older, SLOT_BYTES);
-        if (lost & 2) rig_write(&n.rig, STATE, SLOT_BYTES, older + SLOT_BYTES, SLOT_BYTES);
+        if (lost & 1) disk_fixture_write(&n.disk_fixture, STATE, 0, older, SLOT_BYTES);
+        if (lost & 2) disk_fixture_write(&n.disk_fixture, STATE, SLOT_BYTES, older + SLOT_BYTES, SLOT_BYTES);
         one_pass();
         assert_int_equal(found_count(), 1);
         assert_int_equal(slots_found[CORRUPT_RAFT_STATE][lost == 2], 1);
@@ -347,7 +347,7 @@ static void test_lost_writes(void **unused)
     }
 }
 
-static void test_every_place_of_the_log(void **unused)
+static void test_every_offset_of_the_log(void **unused)
 {
     (void)unused;
     set_up(INTERVAL);
@@ -355,11 +355,11 @@ static void test_every_place_of_the_log(void **unused)
     unsigned segments = 0;
     while (wal_next_segment(manager, view.file.number, &view)) {
         char *path = wal_segment_path(manager, view.file);
-        uint64_t size = rig_size(&n.rig, path);
+        uint64_t size = disk_fixture_size(&n.disk_fixture, path);
         assert_true(view.used_bytes > 0 && view.used_bytes < size);
         segments++;
         for (uint64_t at = 3; at < size; at += 13 * 1024 + 5) {
-            rig_flip(&n.rig, path, at, 1);
+            disk_fixture_flip(&n.disk_fixture, path, at, 1);
             forget_found();
             one_pass();
             bool in_use = at < view.used_bytes;
@@ -369,25 +369,25 @@ static void test_every_place_of_the_log(void **unused)
                 assert_int_equal(found_number, view.file.number);
                 assert_int_equal(found_offset, at / WAL_BLOCK_BYTES * WAL_BLOCK_BYTES);
             }
-            rig_flip(&n.rig, path, at, 1);
+            disk_fixture_flip(&n.disk_fixture, path, at, 1);
         }
         /* A batch that never reached the device. */
         uint8_t zeros[WAL_BATCH_ALIGNMENT] = {0}, kept[WAL_BATCH_ALIGNMENT];
         uint64_t last = view.used_bytes - WAL_BATCH_ALIGNMENT;
-        rig_read(&n.rig, path, last, kept, sizeof kept);
-        rig_write(&n.rig, path, last, zeros, sizeof zeros);
+        disk_fixture_read(&n.disk_fixture, path, last, kept, sizeof kept);
+        disk_fixture_write(&n.disk_fixture, path, last, zeros, sizeof zeros);
         forget_found();
         one_pass();
         assert_int_equal(segments_found, 1);
-        rig_write(&n.rig, path, last, kept, sizeof kept);
+        disk_fixture_write(&n.disk_fixture, path, last, kept, sizeof kept);
         mem_free(path);
     }
     assert_true(segments >= 3);
     /* Known damage isn't reported again. */
     wal_mark_corrupt(manager, 1, 0, "known");
-    rig_run(&n.rig);
+    disk_fixture_run(&n.disk_fixture);
     char *path = wal_segment_path(manager, (struct wal_file){1, 1});
-    rig_flip(&n.rig, path, 5000, 1);
+    disk_fixture_flip(&n.disk_fixture, path, 5000, 1);
     forget_found();
     one_pass();
     assert_int_equal(found_count(), 0);
@@ -410,20 +410,20 @@ static void test_a_segment_that_the_start_left_out(void **unused)
     struct wal_segment_view view;
     assert_true(wal_next_segment(manager, 0, &view) && view.unread);
     char *path = wal_segment_path(manager, view.file);
-    assert_int_equal(view.used_bytes, rig_size(&n.rig, path));
+    assert_int_equal(view.used_bytes, disk_fixture_size(&n.disk_fixture, path));
     for (uint64_t at = 3; at < 390 * KIB; at += 13 * 1024 + 5) {
-        rig_flip(&n.rig, path, at, 1);
+        disk_fixture_flip(&n.disk_fixture, path, at, 1);
         forget_found();
         one_pass();
         assert_int_equal(segments_found, 1);
         assert_int_equal(found_offset, at / WAL_BLOCK_BYTES * WAL_BLOCK_BYTES);
-        rig_flip(&n.rig, path, at, 1);
+        disk_fixture_flip(&n.disk_fixture, path, at, 1);
     }
     mem_free(path);
     tear_down();
 }
 
-static void test_every_place_of_the_snapshot(void **unused)
+static void test_every_offset_of_the_snapshot(void **unused)
 {
     (void)unused;
     set_up(INTERVAL);
@@ -431,27 +431,27 @@ static void test_every_place_of_the_snapshot(void **unused)
     snprintf(path, sizeof path, "%s", current_path(&n));
     uint64_t size = snapshot_store_current(n.handler)->size_bytes;
     for (uint64_t at = 0; at < size; at += at + 5003 < size ? 5003 : size - at - (at + 1 < size)) {
-        rig_flip(&n.rig, path, at, 0x40);
+        disk_fixture_flip(&n.disk_fixture, path, at, 0x40);
         forget_found();
         one_pass();
         assert_int_equal(found_count(), 1);
         assert_int_equal(snapshots_found, 1);
         assert_int_equal(found_epoch, snapshot_store_current(n.handler)->epoch);
         assert_non_null(strstr(found_text, path));
-        rig_flip(&n.rig, path, at, 0x40);
+        disk_fixture_flip(&n.disk_fixture, path, at, 0x40);
         if (at + 1 >= size) break;
     }
     /* A file that is one byte too short, and a missing one. */
-    struct disk *disk = &n.rig.disk.disk;
+    struct disk *disk = &n.disk_fixture.disk.disk;
     struct disk_file *file;
     assert_int_equal(disk_open(disk, path, DISK_WRITE, &file), ERR_OK);
     assert_int_equal(disk_truncate(disk, file, size - 1), ERR_OK);
     disk_close(disk, file);
-    sim_disk_sync_all(&n.rig.disk);
+    sim_disk_sync_all(&n.disk_fixture.disk);
     forget_found();
     one_pass();
     assert_int_equal(snapshots_found, 1);
-    rig_remove(&n.rig, path);
+    disk_fixture_remove(&n.disk_fixture, path);
     forget_found();
     one_pass();
     assert_int_equal(snapshots_found, 1);
@@ -463,21 +463,21 @@ static void test_what_cannot_be_read(void **unused)
     (void)unused;
     set_up(INTERVAL);
     char *segment = wal_segment_path(manager, (struct wal_file){1, 1});
-    rig_unreadable(&n.rig, segment, 70000, 1);
+    disk_fixture_unreadable(&n.disk_fixture, segment, 70000, 1);
     one_pass();
     assert_int_equal(found_count(), 1);
     assert_int_equal(found_number, 1);
     assert_int_equal(found_offset, 70000 / 4096 * 4096);
     assert_non_null(strstr(found_text, "Input/output error"));
-    rig_unreadable(&n.rig, STATE, SLOT_BYTES + 9, 1);
+    disk_fixture_unreadable(&n.disk_fixture, STATE, SLOT_BYTES + 9, 1);
     forget_found();
     one_pass();
     assert_int_equal(slots_found[CORRUPT_RAFT_STATE][1], 1);
-    rig_unreadable(&n.rig, current_path(&n), 300 * KIB, 1);
+    disk_fixture_unreadable(&n.disk_fixture, current_path(&n), 300 * KIB, 1);
     forget_found();
     one_pass();
     assert_int_equal(snapshots_found, 1);
-    rig_readable(&n.rig);
+    disk_fixture_readable(&n.disk_fixture);
     forget_found();
     one_pass();
     assert_int_equal(found_count(), 0);
@@ -496,7 +496,8 @@ static void test_files_that_change(void **unused)
             set_up(INTERVAL);
             for (unsigned i = 0; i < at && status().passes == 0; i++) {
                 next_tick();
-                if (i + 1 < at) rig_run(&n.rig); /* the last slice isn't read yet when the files change */
+                if (i + 1 < at)
+                    disk_fixture_run(&n.disk_fixture); /* the last slice isn't read yet when the files change */
             }
             switch (change) {
             case 0:
@@ -512,7 +513,7 @@ static void test_files_that_change(void **unused)
                 save(5);
                 break;
             }
-            rig_run(&n.rig);
+            disk_fixture_run(&n.disk_fixture);
             one_pass();
             one_pass();
             assert_int_equal(found_count(), 0);
@@ -529,39 +530,39 @@ static void test_a_suspected_snapshot(void **unused)
             set_up(off ? 0 : INTERVAL);
             for (unsigned i = 0; i < at && status().passes == 0; i++) {
                 next_tick();
-                rig_run(&n.rig);
+                disk_fixture_run(&n.disk_fixture);
             }
             uint64_t passes = status().passes;
-            rig_flip(&n.rig, current_path(&n), 900 * KIB, 1);
+            disk_fixture_flip(&n.disk_fixture, current_path(&n), 900 * KIB, 1);
             forget_found();
-            time_ns asked = now;
+            time_ns requested_at = now;
             scrub_suspect_snapshot(scrub, now);
             while (snapshots_found == 0) {
                 next_tick();
-                rig_run(&n.rig);
+                disk_fixture_run(&n.disk_fixture);
             }
-            assert_int_equal(now, asked); /* without pauses */
+            assert_int_equal(now, requested_at); /* without pauses */
             assert_int_equal(found_count(), 1);
-            rig_flip(&n.rig, current_path(&n), 900 * KIB, 1);
+            disk_fixture_flip(&n.disk_fixture, current_path(&n), 900 * KIB, 1);
             /* A second suspicion soon afterwards has no effect. */
             uint64_t bytes = status().bytes;
             scrub_suspect_snapshot(scrub, now);
             scrub_tick(scrub, now);
             if (off) {
-                rig_run(&n.rig);
+                disk_fixture_run(&n.disk_fixture);
                 assert_int_equal(status().bytes, bytes);
                 assert_int_equal(scrub_deadline(scrub), TIME_NS_NEVER);
                 now += SCRUB_ON_DEMAND_INTERVAL;
                 scrub_suspect_snapshot(scrub, now);
                 next_tick();
-                rig_run(&n.rig);
+                disk_fixture_run(&n.disk_fixture);
                 assert_true(status().bytes > bytes);
             } else {
                 /* The pass continues to its end. */
-                rig_run(&n.rig);
+                disk_fixture_run(&n.disk_fixture);
                 while (status().passes == passes) {
                     next_tick();
-                    rig_run(&n.rig);
+                    disk_fixture_run(&n.disk_fixture);
                 }
                 assert_int_equal(found_count(), 1);
             }
@@ -578,9 +579,9 @@ int main(void)
         cmocka_unit_test(test_off),
         cmocka_unit_test(test_every_slot),
         cmocka_unit_test(test_lost_writes),
-        cmocka_unit_test(test_every_place_of_the_log),
+        cmocka_unit_test(test_every_offset_of_the_log),
         cmocka_unit_test(test_a_segment_that_the_start_left_out),
-        cmocka_unit_test(test_every_place_of_the_snapshot),
+        cmocka_unit_test(test_every_offset_of_the_snapshot),
         cmocka_unit_test(test_what_cannot_be_read),
         cmocka_unit_test(test_files_that_change),
         cmocka_unit_test(test_a_suspected_snapshot),

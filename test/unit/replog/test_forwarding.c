@@ -389,7 +389,7 @@ static void test_what_waits_is_bounded(void **state)
 
 /* ---- invalid messages of a peer ---- */
 
-static void test_forwards_that_make_no_sense(void **state)
+static void test_invalid_forwards(void **state)
 {
     (void)state;
     struct harness *harness = new_harness(3);
@@ -494,7 +494,7 @@ int main(void)
         cmocka_unit_test(test_no_leader_comes),
         cmocka_unit_test(test_deadlines_of_clients),
         cmocka_unit_test(test_what_waits_is_bounded),
-        cmocka_unit_test(test_forwards_that_make_no_sense),
+        cmocka_unit_test(test_invalid_forwards),
         cmocka_unit_test(test_strange_rejections),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -15,63 +15,63 @@
 
 static const struct private_key token = {"a join token"};
 
-static struct peer_rig rig;
+static struct peer_fixture fixture;
 static struct fake_script member, unknown; /* both claim to be the other member */
 
 static void begin_with(const struct keys *keys, bool dials)
 {
-    peer_rig_init(&rig, keys, dials);
-    member = fake_script_of(rig.other, &peer_rig_other_key);
-    unknown = fake_script_of(rig.other, &peer_rig_unknown_key);
+    peer_fixture_init(&fixture, keys, dials);
+    member = fake_script_of(fixture.other, &peer_fixture_other_key);
+    unknown = fake_script_of(fixture.other, &peer_fixture_unknown_key);
 }
 
 static void begin(const struct keys *keys)
 {
     begin_with(keys, false);
-    peer_rig_start(&rig);
+    peer_fixture_start(&fixture);
 }
 
 /* Begins with a cluster that has no secret, and trusts addresses. */
 static void begin_open(void)
 {
     begin_with(&sim_keys, false);
-    rig.config.secret = NULL;
-    rig.members.policy = ADMISSION_ADDRESSES;
-    rig.members.secret_key = (struct public_key){{0}};
-    peer_rig_start(&rig);
+    fixture.config.secret = NULL;
+    fixture.members.policy = ADMISSION_ADDRESSES;
+    fixture.members.secret_key = (struct public_key){{0}};
+    peer_fixture_start(&fixture);
 }
 
 static struct fake_peer *connect_and_settle(const struct fake_script *script)
 {
-    struct fake_peer *fake = fake_connect(&rig, HOST_OTHER, script);
-    peer_rig_settle(&rig);
+    struct fake_peer *fake = fake_connect(&fixture, HOST_OTHER, script);
+    peer_fixture_settle(&fixture);
     return fake;
 }
 
-static void say(struct fake_peer *fake, struct handshake_message message)
+static void send_handshake(struct fake_peer *fake, struct handshake_message message)
 {
     fake_send(fake, &message);
-    peer_rig_settle(&rig);
+    peer_fixture_settle(&fixture);
 }
 
-static void say_hello(struct fake_peer *fake, const struct peer_hello *hello)
+static void send_hello(struct fake_peer *fake, const struct peer_hello *hello)
 {
-    say(fake, (struct handshake_message){.kind = HANDSHAKE_HELLO, .hello = *hello});
+    send_handshake(fake, (struct handshake_message){.kind = HANDSHAKE_HELLO, .hello = *hello});
 }
 
-static void say_raft(struct fake_peer *fake, member_id from, member_id to)
+static void send_raft(struct fake_peer *fake, member_id from, member_id to)
 {
     struct buffer frame = {0};
     peer_message_encode(&(struct peer_message){.type = PEER_VOTE, .from = from, .to = to, .term = 9}, &frame);
     fake_send_bytes(fake, buffer_bytes(&frame));
     buffer_free(&frame);
-    peer_rig_settle(&rig);
+    peer_fixture_settle(&fixture);
 }
 
 static void assert_nothing_reached_the_member(void)
 {
-    assert_int_equal(rig.judged_count + rig.connected_count + rig.rejected_count, 0);
-    assert_int_equal(rig.message_count, 0);
+    assert_int_equal(fixture.verdict_count + fixture.connected_count + fixture.rejected_count, 0);
+    assert_int_equal(fixture.message_count, 0);
 }
 
 static void assert_dropped_silently(const struct fake_peer *fake)
@@ -88,14 +88,14 @@ static void test_both_ends_prove_their_keys(void **unused)
     (void)unused;
     for (unsigned dials = 0; dials < 2; dials++) {
         begin_with(&os_keys, dials);
-        fake_listen(&rig, &member);
-        peer_rig_start(&rig);
-        if (!dials) fake_connect(&rig, HOST_OTHER, &member);
-        peer_rig_settle(&rig);
-        assert_int_equal(rig.connected_count, 1);
-        assert_int_equal(rig.connected.admitted.credential, ADMITTED_BY_KEY);
+        fake_listen(&fixture, &member);
+        peer_fixture_start(&fixture);
+        if (!dials) fake_connect(&fixture, HOST_OTHER, &member);
+        peer_fixture_settle(&fixture);
+        assert_int_equal(fixture.connected_count, 1);
+        assert_int_equal(fixture.connected.admitted.credential, ADMITTED_BY_KEY);
 
-        const struct fake_peer *fake = rig.fakes[0];
+        const struct fake_peer *fake = fixture.fakes[0];
         for (enum handshake_kind kind = 0; kind < HANDSHAKE_UNKNOWN; kind++)
             assert_int_equal(fake_received(fake, kind, NULL) > 0, kind != HANDSHAKE_REJECT);
         struct handshake_message message;
@@ -106,7 +106,7 @@ static void test_both_ends_prove_their_keys(void **unused)
             assert_int_equal(proof_verify(&os_keys, &message.authenticate.proofs[purpose], purpose, &binding),
                              purpose != PROOF_OF_JOIN_TOKEN);
         }
-        peer_rig_free(&rig);
+        peer_fixture_free(&fixture);
     }
 }
 
@@ -116,41 +116,41 @@ static void test_news_is_sent_once(void **unused)
     begin(&sim_keys);
     const struct fake_peer *fake = connect_and_settle(&member);
     unsigned frame_count = fake_frame_count(fake);
-    peer_rig_refresh(&rig);
+    peer_fixture_refresh(&fixture);
     assert_int_equal(fake_frame_count(fake), frame_count);
 
-    rig.members.index++;
-    peer_rig_refresh(&rig);
+    fixture.members.index++;
+    peer_fixture_refresh(&fixture);
     assert_int_equal(fake_received(fake, HANDSHAKE_MEMBERS, NULL), 2);
-    rig.hello.incarnation++;
-    peer_rig_refresh(&rig);
+    fixture.hello.incarnation++;
+    peer_fixture_refresh(&fixture);
     assert_int_equal(fake_received(fake, HANDSHAKE_HELLO, NULL), 2);
     assert_int_equal(fake_received(fake, HANDSHAKE_HISTORY, NULL), 2);
     assert_int_equal(fake_frame_count(fake), frame_count + 3);
-    peer_rig_free(&rig);
+    peer_fixture_free(&fixture);
 }
 
 /* ---- every message in every state ---- */
 
 enum { RAFT_MESSAGE = HANDSHAKE_UNKNOWN + 1, KIND_COUNT };
 
-static void say_kind(struct fake_peer *fake, unsigned kind)
+static void send_kind(struct fake_peer *fake, unsigned kind)
 {
     struct handshake_message message = {.kind = (enum handshake_kind)kind, .members = {.count = 0}};
     if (kind == HANDSHAKE_AUTHENTICATE) message = fake_authenticate(fake, &member);
     if (kind == HANDSHAKE_HELLO) message.hello = member.hello;
-    if (kind == HANDSHAKE_MEMBERS) message.members = rig.members;
+    if (kind == HANDSHAKE_MEMBERS) message.members = fixture.members;
     if (kind == HANDSHAKE_REJECT) message.reject = (struct peer_reject){.reason = ERR_REMOVED};
     if (kind == RAFT_MESSAGE) {
-        say_raft(fake, member.hello.member, rig.hello.member);
+        send_raft(fake, member.hello.member, fixture.hello.member);
     } else if (kind == HANDSHAKE_UNKNOWN) {
         struct buffer frame = {0};
         peer_handshake_frame_append(bytes_of_string("\x7a\x02hi"), &frame); /* field 15 */
         fake_send_bytes(fake, buffer_bytes(&frame));
         buffer_free(&frame);
-        peer_rig_settle(&rig);
+        peer_fixture_settle(&fixture);
     } else {
-        say(fake, message);
+        send_handshake(fake, message);
     }
 }
 
@@ -180,22 +180,22 @@ static void test_every_message_in_every_state(void **unused)
         for (unsigned kind = 0; kind < KIND_COUNT; kind++) {
             bool dials = i % 2 == 1;
             begin_with(&sim_keys, dials);
-            if (state >= HANDSHAKE_WAITING) rig.verdict = state;
+            if (state >= HANDSHAKE_WAITING) fixture.verdict = state;
             member.hello.cluster_state = rows[i / 2].cluster_state;
-            fake_listen(&rig, NULL);
-            peer_rig_start(&rig);
-            if (!dials) fake_connect(&rig, HOST_OTHER, NULL);
-            peer_rig_settle(&rig);
-            struct fake_peer *fake = rig.fakes[0];
-            if (state >= HANDSHAKE_AWAITING_HELLO) say_kind(fake, HANDSHAKE_AUTHENTICATE);
-            if (state >= HANDSHAKE_WAITING) say_kind(fake, HANDSHAKE_HELLO);
+            fake_listen(&fixture, NULL);
+            peer_fixture_start(&fixture);
+            if (!dials) fake_connect(&fixture, HOST_OTHER, NULL);
+            peer_fixture_settle(&fixture);
+            struct fake_peer *fake = fixture.fakes[0];
+            if (state >= HANDSHAKE_AWAITING_HELLO) send_kind(fake, HANDSHAKE_AUTHENTICATE);
+            if (state >= HANDSHAKE_WAITING) send_kind(fake, HANDSHAKE_HELLO);
             assert_non_null(fake->stream);
 
-            rig.judged_count = 0;
-            say_kind(fake, kind);
-            bool has_reached = rig.judged_count + rig.rejected_count + rig.message_count > 0;
+            fixture.verdict_count = 0;
+            send_kind(fake, kind);
+            bool has_reached = fixture.verdict_count + fixture.rejected_count + fixture.message_count > 0;
             outcomes[kind] = (fake->stream != NULL ? "oO" : "xX")[has_reached];
-            peer_rig_free(&rig);
+            peer_fixture_free(&fixture);
         }
         if (strcmp(outcomes, rows[i / 2].expected) != 0) fail_msg("row %zu, dialed %zu: %s", i / 2, i % 2, outcomes);
     }
@@ -206,13 +206,13 @@ static void test_raft_messages_are_sent_only_when_established(void **unused)
     (void)unused;
     for (enum handshake_state state = HANDSHAKE_WAITING; state <= HANDSHAKE_ESTABLISHED; state++) {
         begin(&sim_keys);
-        rig.verdict = state;
+        fixture.verdict = state;
         const struct fake_peer *fake = connect_and_settle(&member);
         unsigned frame_count = fake_frame_count(fake);
-        peers_send(rig.peers, &(struct peer_message){.type = PEER_VOTE, .to = member.hello.member});
-        peer_rig_settle(&rig);
+        peers_send(fixture.peers, &(struct peer_message){.type = PEER_VOTE, .to = member.hello.member});
+        peer_fixture_settle(&fixture);
         assert_int_equal(fake_frame_count(fake) - frame_count, state == HANDSHAKE_ESTABLISHED);
-        peer_rig_free(&rig);
+        peer_fixture_free(&fixture);
     }
 }
 
@@ -221,27 +221,27 @@ static void test_a_peer_speaks_only_for_itself(void **unused)
     (void)unused;
     begin(&sim_keys);
     struct fake_peer *fake = connect_and_settle(&member);
-    say_raft(fake, member.hello.member + 1, rig.hello.member);
+    send_raft(fake, member.hello.member + 1, fixture.hello.member);
     assert_null(fake->stream);
     fake = connect_and_settle(&member);
-    say_raft(fake, member.hello.member, rig.hello.member + 1);
+    send_raft(fake, member.hello.member, fixture.hello.member + 1);
     assert_null(fake->stream);
-    assert_int_equal(rig.message_count, 0);
+    assert_int_equal(fixture.message_count, 0);
 
     /* The secret would support any of these claims. */
-    unknown.keys[PROOF_OF_CLUSTER_SECRET] = &peer_rig_secret;
+    unknown.keys[PROOF_OF_CLUSTER_SECRET] = &peer_fixture_secret;
     struct peer_hello renamed = unknown.hello, renumbered = unknown.hello;
     strcpy(renamed.node_id, "renamed");
     renumbered.member++;
-    say_hello(fake = connect_and_settle(&unknown), &renamed);
+    send_hello(fake = connect_and_settle(&unknown), &renamed);
     assert_null(fake->stream);
-    say_hello(fake = connect_and_settle(&unknown), &renumbered);
+    send_hello(fake = connect_and_settle(&unknown), &renumbered);
     assert_null(fake->stream);
     unknown.hello = renamed;
     assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_UNKNOWN_MEMBER);
-    unknown.hello = rig.hello;
+    unknown.hello = fixture.hello;
     assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_UNKNOWN_MEMBER);
-    peer_rig_free(&rig);
+    peer_fixture_free(&fixture);
 }
 
 /* ---- unauthenticated peers ---- */
@@ -251,21 +251,21 @@ static void test_an_unauthenticated_client_learns_only_a_public_key(void **unuse
     (void)unused;
     static const struct join_token credential = {.key = {"this node's join token"}};
     begin_with(&os_keys, false);
-    rig.config.token = &credential;
-    peer_rig_start(&rig);
+    fixture.config.token = &credential;
+    peer_fixture_start(&fixture);
     assert_int_equal(connect_and_settle(NULL)->received.size, 0);
 
     unknown.keys[PROOF_OF_CLUSTER_SECRET] = &(const struct private_key){"a guess"};
     unknown.keys[PROOF_OF_JOIN_TOKEN] = &token;
     const struct fake_peer *fake = connect_and_settle(&unknown);
-    peer_rig_run(&rig, rig.config.rpc_timeout); /* a rejected peer has this long to hang up */
+    peer_fixture_run(&fixture, fixture.config.rpc_timeout); /* a rejected peer has this long to hang up */
     assert_null(fake->stream);
     assert_nothing_reached_the_member();
 
     struct fake_peer server = *fake;
     server.is_client = false;
     struct handshake_message authenticate =
-        fake_authenticate(&server, &(struct fake_script){.keys = {&peer_rig_own_key}});
+        fake_authenticate(&server, &(struct fake_script){.keys = {&peer_fixture_own_key}});
     struct buffer expected = {0};
     handshake_encode(&authenticate, &expected);
     handshake_encode(
@@ -273,36 +273,36 @@ static void test_an_unauthenticated_client_learns_only_a_public_key(void **unuse
         &expected);
     assert_true(bytes_equal(buffer_bytes(&fake->received), buffer_bytes(&expected)));
     buffer_free(&expected);
-    peer_rig_free(&rig);
+    peer_fixture_free(&fixture);
 }
 
 static void test_an_unauthenticated_server_gets_no_hello(void **unused)
 {
     (void)unused;
     begin_with(&sim_keys, true);
-    fake_listen(&rig, &unknown);
-    peer_rig_start(&rig);
-    peer_rig_settle(&rig);
-    assert_int_equal(fake_frame_count(rig.fakes[0]), 2);
-    assert_int_equal(fake_received(rig.fakes[0], HANDSHAKE_AUTHENTICATE, NULL), 1);
-    assert_int_equal(fake_rejection(rig.fakes[0]), ERR_PEER_UNAUTHENTICATED);
+    fake_listen(&fixture, &unknown);
+    peer_fixture_start(&fixture);
+    peer_fixture_settle(&fixture);
+    assert_int_equal(fake_frame_count(fixture.fakes[0]), 2);
+    assert_int_equal(fake_received(fixture.fakes[0], HANDSHAKE_AUTHENTICATE, NULL), 1);
+    assert_int_equal(fake_rejection(fixture.fakes[0]), ERR_PEER_UNAUTHENTICATED);
     assert_nothing_reached_the_member();
-    peer_rig_free(&rig);
+    peer_fixture_free(&fixture);
 }
 
 static void test_a_credential_for_another_member_gets_no_configuration(void **unused)
 {
     (void)unused;
     begin_with(&sim_keys, false);
-    rig.members.items[rig.members.count++] = (struct configured_member){
+    fixture.members.items[fixture.members.count++] = (struct configured_member){
         .id = 3, .key = sim_keys.public_of(&token), .join_token_expiry_s = 1, .peer_urls = member_urls_of("third", 1)};
-    peer_rig_start(&rig);
+    peer_fixture_start(&fixture);
     unknown.keys[PROOF_OF_JOIN_TOKEN] = &token;
     const struct fake_peer *fake = connect_and_settle(&unknown);
     assert_int_equal(fake_rejection(fake), ERR_PEER_UNAUTHENTICATED);
     assert_int_equal(fake_received(fake, HANDSHAKE_MEMBERS, NULL), 0);
     assert_nothing_reached_the_member();
-    peer_rig_free(&rig);
+    peer_fixture_free(&fixture);
 }
 
 static void test_a_proof_cannot_be_replayed(void **unused)
@@ -310,21 +310,21 @@ static void test_a_proof_cannot_be_replayed(void **unused)
     (void)unused;
     begin(&os_keys);
     struct fake_peer *overheard = connect_and_settle(NULL), *fake = connect_and_settle(NULL);
-    say(fake, fake_authenticate(overheard, &member));
+    send_handshake(fake, fake_authenticate(overheard, &member));
     assert_dropped_silently(fake);
 
     /* Nor can the proof of a credential be put beside a fresh proof of an own key. */
-    unknown.keys[PROOF_OF_CLUSTER_SECRET] = &peer_rig_secret;
+    unknown.keys[PROOF_OF_CLUSTER_SECRET] = &peer_fixture_secret;
     fake = connect_and_settle(NULL);
     struct handshake_message message = fake_authenticate(fake, &unknown);
     message.authenticate.proofs[PROOF_OF_CLUSTER_SECRET] =
         fake_authenticate(overheard, &unknown).authenticate.proofs[PROOF_OF_CLUSTER_SECRET];
-    say(fake, message);
+    send_handshake(fake, message);
     assert_dropped_silently(fake);
 
-    say(overheard, fake_authenticate(overheard, &member));
+    send_handshake(overheard, fake_authenticate(overheard, &member));
     assert_non_null(overheard->stream);
-    peer_rig_free(&rig);
+    peer_fixture_free(&fixture);
 }
 
 /* The attacker is at a member's address, so the node sends it a proof of the secret. */
@@ -333,21 +333,21 @@ static void test_a_proof_cannot_be_reflected_or_relayed(void **unused)
     (void)unused;
     for (unsigned relays = 0; relays < 2; relays++) {
         begin_with(&os_keys, true);
-        fake_listen(&rig, NULL);
-        peer_rig_start(&rig);
-        peer_rig_settle(&rig);
+        fake_listen(&fixture, NULL);
+        peer_fixture_start(&fixture);
+        peer_fixture_settle(&fixture);
         struct handshake_message stolen;
-        assert_int_equal(fake_received(rig.fakes[0], HANDSHAKE_AUTHENTICATE, &stolen), 1);
+        assert_int_equal(fake_received(fixture.fakes[0], HANDSHAKE_AUTHENTICATE, &stolen), 1);
 
-        struct fake_peer *fake = relays ? connect_and_settle(NULL) : rig.fakes[0];
+        struct fake_peer *fake = relays ? connect_and_settle(NULL) : fixture.fakes[0];
         struct handshake_message message = fake_authenticate(fake, &unknown);
         message.authenticate.proofs[PROOF_OF_CLUSTER_SECRET] = stolen.authenticate.proofs[PROOF_OF_CLUSTER_SECRET];
-        say(fake, message);
+        send_handshake(fake, message);
         assert_null(fake->stream);
         assert_int_equal(fake_frame_count(fake), !relays);
-        assert_non_null(strstr(rig.logged, "a wrong signature"));
+        assert_non_null(strstr(fixture.logged, "a wrong signature"));
         assert_nothing_reached_the_member();
-        peer_rig_free(&rig);
+        peer_fixture_free(&fixture);
     }
 }
 
@@ -356,37 +356,37 @@ static void test_an_authenticate_must_be_complete_and_correct(void **unused)
     (void)unused;
     enum { NO_MEMBER_KEY, OTHER_PURPOSE, STOLEN_KEY, SMALL_ORDER, OWN_KEY, TOO_OLD, TOO_NEW, FAULT_COUNT };
     begin(&os_keys);
-    unknown.keys[PROOF_OF_CLUSTER_SECRET] = &peer_rig_secret;
+    unknown.keys[PROOF_OF_CLUSTER_SECRET] = &peer_fixture_secret;
     for (unsigned fault = 0; fault < FAULT_COUNT; fault++) {
         struct fake_peer *fake = connect_and_settle(NULL);
-        unknown.keys[PROOF_OF_MEMBER_KEY] = fault == OWN_KEY ? &peer_rig_own_key : &peer_rig_unknown_key;
+        unknown.keys[PROOF_OF_MEMBER_KEY] = fault == OWN_KEY ? &peer_fixture_own_key : &peer_fixture_unknown_key;
         struct handshake_message message = fake_authenticate(fake, &unknown);
         struct peer_authenticate *authenticate = &message.authenticate;
         struct proof *proof = &authenticate->proofs[PROOF_OF_MEMBER_KEY];
         if (fault == NO_MEMBER_KEY) *proof = (struct proof){0};
         if (fault == OTHER_PURPOSE) *proof = authenticate->proofs[PROOF_OF_CLUSTER_SECRET];
-        if (fault == STOLEN_KEY) proof->key = rig.members.items[HOST_OTHER].key;
+        if (fault == STOLEN_KEY) proof->key = fixture.members.items[HOST_OTHER].key;
         if (fault == SMALL_ORDER) *proof = (struct proof){.key = {{1}}, .signature = {1}};
         if (fault == TOO_OLD) authenticate->version_min = authenticate->version_max = PEER_PROTOCOL_VERSION - 1;
         if (fault == TOO_NEW) authenticate->version_min = authenticate->version_max = PEER_PROTOCOL_VERSION + 1;
-        say(fake, message);
+        send_handshake(fake, message);
         assert_dropped_silently(fake);
     }
-    peer_rig_free(&rig);
+    peer_fixture_free(&fixture);
 }
 
 static void test_no_connection_without_an_exporter(void **unused)
 {
     (void)unused;
     begin_with(&sim_keys, true);
-    rig.net_operations.exporter = NULL;
-    fake_listen(&rig, &member);
-    peer_rig_start(&rig);
-    peer_rig_settle(&rig);
-    assert_dropped_silently(rig.fakes[0]);
+    fixture.net_operations.exporter = NULL;
+    fake_listen(&fixture, &member);
+    peer_fixture_start(&fixture);
+    peer_fixture_settle(&fixture);
+    assert_dropped_silently(fixture.fakes[0]);
     assert_dropped_silently(connect_and_settle(&member));
-    assert_non_null(strstr(rig.logged, "the connection isn't TLS 1.3"));
-    peer_rig_free(&rig);
+    assert_non_null(strstr(fixture.logged, "the connection isn't TLS 1.3"));
+    peer_fixture_free(&fixture);
 }
 
 /* The header is enough for the decision, so nothing more is buffered. */
@@ -403,15 +403,15 @@ static void test_the_size_limit_of_a_frame_grows_with_trust(void **unused)
     for (size_t i = 0; i < 2 * ARRAY_COUNT(limits); i++) {
         enum handshake_state state = limits[i / 2].state;
         begin(&sim_keys);
-        rig.verdict = state;
+        fixture.verdict = state;
         if (state == HANDSHAKE_AWAITING_HELLO) member.hello.member = 0;
         struct fake_peer *fake = connect_and_settle(state == HANDSHAKE_AUTHENTICATING ? NULL : &member);
         uint8_t header[PEER_FRAME_HEADER_BYTES] = {[12] = PEER_FRAME_MESSAGE};
         put_u32(header, limits[i / 2].content_bytes_max + (uint32_t)(i % 2));
         fake_send_bytes(fake, bytes_of(header, sizeof header));
-        peer_rig_settle(&rig);
+        peer_fixture_settle(&fixture);
         assert_int_equal(fake->stream == NULL, i % 2);
-        peer_rig_free(&rig);
+        peer_fixture_free(&fixture);
     }
 }
 
@@ -421,14 +421,14 @@ static void test_a_new_key_is_admitted_once_it_is_found_at_the_address(void **un
 {
     (void)unused;
     begin_open();
-    fake_listen(&rig, &unknown);
+    fake_listen(&fixture, &unknown);
     assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_PEER_UNAUTHENTICATED);
-    peer_rig_run(&rig, PEERS_DIAL_BACK_INTERVAL);
-    assert_int_equal(rig.connected_count, 1);
-    assert_int_equal(rig.connected.admitted.credential, ADMITTED_BY_ADDRESS);
-    peer_rig_run(&rig, 3 * rig.config.rpc_timeout);
-    assert_int_equal(rig.logged_count, 0);
-    peer_rig_free(&rig);
+    peer_fixture_run(&fixture, PEERS_DIAL_BACK_INTERVAL);
+    assert_int_equal(fixture.connected_count, 1);
+    assert_int_equal(fixture.connected.admitted.credential, ADMITTED_BY_ADDRESS);
+    peer_fixture_run(&fixture, 3 * fixture.config.rpc_timeout);
+    assert_int_equal(fixture.logged_count, 0);
+    peer_fixture_free(&fixture);
 }
 
 /* Neither the address that a connection comes from counts, nor the one in its Hello. */
@@ -437,26 +437,26 @@ static void test_another_key_at_the_address_admits_nobody_else(void **unused)
     (void)unused;
     begin_open();
     member.hello.member = 0; /* the member doesn't finish its handshake, so it isn't in the way */
-    fake_listen(&rig, &member);
+    fake_listen(&fixture, &member);
     for (unsigned i = 0; i < 10; i++)
         assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_PEER_UNAUTHENTICATED);
-    assert_true(rig.accepted_count > 0);
+    assert_true(fixture.accepted_count > 0);
     assert_nothing_reached_the_member();
-    peer_rig_free(&rig);
+    peer_fixture_free(&fixture);
 }
 
 static void test_a_found_key_is_forgotten(void **unused)
 {
     (void)unused;
     begin_open();
-    fake_listen(&rig, &unknown);
-    while (rig.connected_count == 0) peer_rig_run(&rig, PEER_RIG_STEP);
-    rig.listener_script = (struct fake_script){0};
-    fake_abort(rig.fakes[0]);
+    fake_listen(&fixture, &unknown);
+    while (fixture.connected_count == 0) peer_fixture_run(&fixture, PEER_FIXTURE_STEP);
+    fixture.listener_script = (struct fake_script){0};
+    fake_abort(fixture.fakes[0]);
     assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_OK);
-    peer_rig_run(&rig, 11 * rig.config.rpc_timeout);
+    peer_fixture_run(&fixture, 11 * fixture.config.rpc_timeout);
     assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_PEER_UNAUTHENTICATED);
-    peer_rig_free(&rig);
+    peer_fixture_free(&fixture);
 }
 
 /* ---- changes of the rules ---- */
@@ -465,13 +465,13 @@ static void test_a_stricter_policy_closes_connections(void **unused)
 {
     (void)unused;
     begin_open();
-    fake_listen(&rig, &unknown);
-    while (rig.connected_count == 0) peer_rig_run(&rig, PEER_RIG_STEP);
-    rig.rules.has_users = true;
-    peer_rig_refresh(&rig);
-    assert_int_equal(fake_rejection(rig.fakes[0]), ERR_PEER_UNAUTHENTICATED);
-    assert_int_equal(rig.lost_count, 1);
-    peer_rig_free(&rig);
+    fake_listen(&fixture, &unknown);
+    while (fixture.connected_count == 0) peer_fixture_run(&fixture, PEER_FIXTURE_STEP);
+    fixture.rules.has_users = true;
+    peer_fixture_refresh(&fixture);
+    assert_int_equal(fake_rejection(fixture.fakes[0]), ERR_PEER_UNAUTHENTICATED);
+    assert_int_equal(fixture.lost_count, 1);
+    peer_fixture_free(&fixture);
 }
 
 /* A peer doesn't get around that by holding back its Hello. */
@@ -479,51 +479,51 @@ static void test_a_new_secret_closes_connections(void **unused)
 {
     (void)unused;
     begin(&sim_keys);
-    struct fake_script guest = fake_script_of("guest", &peer_rig_unknown_key);
-    guest.keys[PROOF_OF_CLUSTER_SECRET] = member.keys[PROOF_OF_CLUSTER_SECRET] = &peer_rig_secret;
+    struct fake_script guest = fake_script_of("guest", &peer_fixture_unknown_key);
+    guest.keys[PROOF_OF_CLUSTER_SECRET] = member.keys[PROOF_OF_CLUSTER_SECRET] = &peer_fixture_secret;
     const struct fake_peer *pinned = connect_and_settle(&member), *identified = connect_and_settle(&guest);
     guest.hello.member = 0;
     const struct fake_peer *waiting = connect_and_settle(&guest);
     assert_true(identified->stream != NULL && waiting->stream != NULL);
 
-    rig.members.secret_key.bytes[0]++;
-    rig.members.index++;
-    peer_rig_refresh(&rig);
+    fixture.members.secret_key.bytes[0]++;
+    fixture.members.index++;
+    peer_fixture_refresh(&fixture);
     assert_int_equal(fake_rejection(identified), ERR_PEER_UNAUTHENTICATED);
     assert_int_equal(fake_received(identified, HANDSHAKE_MEMBERS, NULL), 1);
     assert_int_equal(fake_rejection(waiting), ERR_PEER_UNAUTHENTICATED);
     assert_non_null(pinned->stream);
-    peer_rig_free(&rig);
+    peer_fixture_free(&fixture);
 }
 
 static void test_a_token_expires_on_an_open_connection(void **unused)
 {
     (void)unused;
     begin_with(&sim_keys, false);
-    struct configured_member *entry = &rig.members.items[HOST_OTHER];
+    struct configured_member *entry = &fixture.members.items[HOST_OTHER];
     entry->node_id[0] = '\0';
     entry->key = sim_keys.public_of(&token);
     entry->join_token_expiry_s = 100;
-    peer_rig_start(&rig);
+    peer_fixture_start(&fixture);
     unknown.keys[PROOF_OF_JOIN_TOKEN] = &token;
     const struct fake_peer *fake = connect_and_settle(&unknown);
-    assert_int_equal(rig.connected.admitted.credential, ADMITTED_BY_JOIN_TOKEN);
-    rig.rules.now_s = entry->join_token_expiry_s;
-    peer_rig_run(&rig, rig.config.rpc_timeout / 2);
+    assert_int_equal(fixture.connected.admitted.credential, ADMITTED_BY_JOIN_TOKEN);
+    fixture.rules.now_s = entry->join_token_expiry_s;
+    peer_fixture_run(&fixture, fixture.config.rpc_timeout / 2);
     assert_int_equal(fake_rejection(fake), ERR_JOIN_TOKEN_EXPIRED);
-    peer_rig_free(&rig);
+    peer_fixture_free(&fixture);
 }
 
-static void test_a_removed_member_is_told(void **unused)
+static void test_a_removed_member_is_notified(void **unused)
 {
     (void)unused;
     begin(&sim_keys);
     const struct fake_peer *connected = connect_and_settle(&member);
-    configuration_remove(&rig.members, member.hello.member);
-    rig.members.index = 12;
-    peer_rig_refresh(&rig);
+    configuration_remove(&fixture.members, member.hello.member);
+    fixture.members.index = 12;
+    peer_fixture_refresh(&fixture);
     const struct fake_peer *both[] = {connected, connect_and_settle(&member)};
-    peer_rig_run(&rig, rig.config.rpc_timeout); /* a rejected peer has this long to hang up */
+    peer_fixture_run(&fixture, fixture.config.rpc_timeout); /* a rejected peer has this long to hang up */
     for (size_t i = 0; i < ARRAY_COUNT(both); i++) {
         struct handshake_message message;
         assert_null(both[i]->stream);
@@ -533,32 +533,32 @@ static void test_a_removed_member_is_told(void **unused)
         assert_int_equal(message.reject.members_index, 12);
     }
     assert_int_equal(fake_frame_count(both[1]), 2);
-    peer_rig_free(&rig);
+    peer_fixture_free(&fixture);
 }
 
-static void test_a_later_hello_is_judged_again(void **unused)
+static void test_a_later_hello_is_validated_again(void **unused)
 {
     (void)unused;
     begin(&sim_keys);
     struct fake_peer *fake = connect_and_settle(&member);
-    say(fake, (struct handshake_message){.kind = HANDSHAKE_HISTORY});
-    assert_true(rig.connected.has_history);
+    send_handshake(fake, (struct handshake_message){.kind = HANDSHAKE_HISTORY});
+    assert_true(fixture.connected.has_history);
     member.hello.incarnation++;
-    say_hello(fake, &member.hello);
-    assert_int_equal(rig.connected.hello.incarnation, member.hello.incarnation);
-    assert_false(rig.connected.has_history);
+    send_hello(fake, &member.hello);
+    assert_int_equal(fixture.connected.hello.incarnation, member.hello.incarnation);
+    assert_false(fixture.connected.has_history);
 
     /* A peer never leaves its cluster. What it has said as a member would count without being vetted. */
     struct peer_hello others[] = {member.hello, member.hello};
     others[0].cluster.id++;
     others[1].cluster_state = PEER_BOOTSTRAPPING;
     for (unsigned i = 0; i < ARRAY_COUNT(others); i++) {
-        say_hello(fake, &others[i]);
+        send_hello(fake, &others[i]);
         assert_null(fake->stream);
-        assert_int_equal(rig.lost_count, i + 1);
+        assert_int_equal(fixture.lost_count, i + 1);
         fake = connect_and_settle(&member);
     }
-    peer_rig_free(&rig);
+    peer_fixture_free(&fixture);
 }
 
 int main(void)
@@ -583,8 +583,8 @@ int main(void)
         cmocka_unit_test(test_a_stricter_policy_closes_connections),
         cmocka_unit_test(test_a_new_secret_closes_connections),
         cmocka_unit_test(test_a_token_expires_on_an_open_connection),
-        cmocka_unit_test(test_a_removed_member_is_told),
-        cmocka_unit_test(test_a_later_hello_is_judged_again),
+        cmocka_unit_test(test_a_removed_member_is_notified),
+        cmocka_unit_test(test_a_later_hello_is_validated_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

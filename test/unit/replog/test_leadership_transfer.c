@@ -30,7 +30,7 @@ static void test_moves(void **state)
 }
 
 /* The target can't be reached. The leader stays, and reports a timeout. */
-static void test_nobody_there(void **state)
+static void test_unreachable_target(void **state)
 {
     (void)state;
     struct harness_options options = {.count = 3, .seed = 22};
@@ -366,7 +366,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_moves),
-        cmocka_unit_test(test_nobody_there),
+        cmocka_unit_test(test_unreachable_target),
         cmocka_unit_test(test_away_from_a_full_disk),
         cmocka_unit_test(test_a_full_follower_forwards_while_it_can),
         cmocka_unit_test(test_the_highest_priority_leads_and_no_write_is_rejected),

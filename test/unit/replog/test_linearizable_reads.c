@@ -196,13 +196,13 @@ static void test_no_leader_comes(void **state)
     uint64_t read = harness_read(harness, 1, 0);
     harness_run(harness, 2100 * MS);
     requests_assert_done(harness, read, ERR_NO_LEADER);
-    assert_true(harness_request(harness, read)->answered <= harness_request(harness, read)->asked + 2000 * MS);
+    assert_true(harness_request(harness, read)->responded_at <= harness_request(harness, read)->sent_at + 2000 * MS);
     requests_end(harness);
 }
 
 /* The leader is cut off and doesn't know it, while the others continue. The old leader must not answer with old
    data. */
-static void test_deposed_leader_answers_nothing(void **state)
+static void test_deposed_leader_serves_no_read(void **state)
 {
     (void)state;
     for (int early = 0; early < 2; early++) {
@@ -262,7 +262,7 @@ static void test_deposed_leader_for_good(void **state)
 }
 
 /* The connection to the leader breaks, so the barrier is requested again over the next connection. */
-static void test_failed_barrier_is_asked_again(void **state)
+static void test_failed_barrier_is_retried(void **state)
 {
     (void)state;
     struct harness *harness = new_harness(3);
@@ -350,7 +350,7 @@ static void test_expiry(void **state)
     assert_false(requests_done(harness, first));
     harness_run(harness, 20 * MS);
     requests_assert_done(harness, first, ERR_TIMEOUT);
-    assert_true(harness_request(harness, first)->answered <= harness_request(harness, first)->asked + 2000 * MS);
+    assert_true(harness_request(harness, first)->responded_at <= harness_request(harness, first)->sent_at + 2000 * MS);
     /* A barrier that no read waits for doesn't delay later reads. */
     harness_run(harness, 200 * MS);
     assert_saw(harness, second, 0);
@@ -361,7 +361,7 @@ static void test_expiry(void **state)
 }
 
 /* The answer to an abandoned barrier arrives late. The late answer must not count for the reads of the next barrier. */
-static void test_late_answer(void **state)
+static void test_late_response(void **state)
 {
     (void)state;
     struct harness *harness = new_harness(3);
@@ -505,13 +505,13 @@ int main(void)
         cmocka_unit_test(test_later_reads_get_a_barrier_of_their_own),
         cmocka_unit_test(test_waits_for_the_first_leader),
         cmocka_unit_test(test_no_leader_comes),
-        cmocka_unit_test(test_deposed_leader_answers_nothing),
+        cmocka_unit_test(test_deposed_leader_serves_no_read),
         cmocka_unit_test(test_deposed_leader_for_good),
-        cmocka_unit_test(test_failed_barrier_is_asked_again),
+        cmocka_unit_test(test_failed_barrier_is_retried),
         cmocka_unit_test(test_leader_changes_under_a_barrier),
         cmocka_unit_test(test_new_leader_waits_for_its_first_entry),
         cmocka_unit_test(test_expiry),
-        cmocka_unit_test(test_late_answer),
+        cmocka_unit_test(test_late_response),
         cmocka_unit_test(test_expiry_while_waiting_for_apply),
         cmocka_unit_test(test_too_many),
         cmocka_unit_test(test_random_interleaving),

@@ -28,10 +28,10 @@ static void commit_on_leader(struct harness *harness, member_id leader, member_i
 }
 
 /* A put counts as 16 looks, so a turn has room for two of them. */
-static void test_many_entries_take_turns(void **state)
+static void test_many_entries_span_iterations(void **state)
 {
     (void)state;
-    struct harness_options options = {.count = 3, .seed = 31, .apply_looks_max = 40};
+    struct harness_options options = {.count = 3, .seed = 31, .apply_cost_max = 40};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     harness_stabilize(harness);
@@ -59,7 +59,7 @@ static void test_many_entries_take_turns(void **state)
 static void test_a_heavy_entry_is_announced(void **state)
 {
     (void)state;
-    struct harness_options options = {.count = 3, .seed = 32, .apply_looks_max = 1};
+    struct harness_options options = {.count = 3, .seed = 32, .apply_cost_max = 1};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     harness_stabilize(harness);
@@ -81,7 +81,7 @@ static void test_a_heavy_entry_is_announced(void **state)
 }
 
 /* All members were busy, or their machine slept. The first one that wakes up must not treat the others as dead. */
-static void test_standing_still_together(void **state)
+static void test_all_members_pause_together(void **state)
 {
     (void)state;
     for (int first = 0; first < 2; first++) {
@@ -106,9 +106,9 @@ static void test_standing_still_together(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_many_entries_take_turns),
+        cmocka_unit_test(test_many_entries_span_iterations),
         cmocka_unit_test(test_a_heavy_entry_is_announced),
-        cmocka_unit_test(test_standing_still_together),
+        cmocka_unit_test(test_all_members_pause_together),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

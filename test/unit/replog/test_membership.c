@@ -28,8 +28,8 @@ static time_ns on_wall_clock(struct loop *loop)
 static const struct loop_operations loop_operations = {.now = on_wall_clock, .wall_clock = on_wall_clock};
 static struct loop loop = {.operations = &loop_operations};
 
-static struct rig rig;
-static const struct member_ports ports = {.loop = &loop, .keys = &sim_keys, .logger = &rig.logger};
+static struct disk_fixture fixture;
+static const struct member_ports ports = {.loop = &loop, .keys = &sim_keys, .logger = &fixture.logger};
 static struct member_config config;
 static struct raft_state state;
 static struct membership membership;
@@ -55,13 +55,14 @@ static void configure(struct member_config *out, unsigned self)
 
 static void begin(void)
 {
-    rig_init(&rig, 1);
+    disk_fixture_init(&fixture, 1);
     configure(&config, 1);
     state = (struct raft_state){.member = name_hash("node-1"), .incarnation = 1, .bootstrap_nonce = 1, .log_id = 1};
     snprintf(state.node_id, sizeof state.node_id, "node-1");
     membership = (struct membership){.config = &config, .ports = &ports, .state = &state};
-    assert_int_equal(disk_make_directories(&rig.disk.disk, "/data"), ERR_OK);
-    membership.state_file = state_file_new(STATE, &rig.disk.disk, &rig.queue, &rig.logger, &state_handler, NULL);
+    assert_int_equal(disk_make_directories(&fixture.disk.disk, "/data"), ERR_OK);
+    membership.state_file =
+        state_file_new(STATE, &fixture.disk.disk, &fixture.queue, &fixture.logger, &state_handler, NULL);
     membership_init(&membership);
 }
 
@@ -70,7 +71,7 @@ static struct peer_identity peer_with(const struct member_config *from, const st
 {
     char text[ERROR_TEXT_BYTES] = "";
     struct state_file *file =
-        state_file_new("/data/other", &rig.disk.disk, &rig.queue, &rig.logger, &state_handler, NULL);
+        state_file_new("/data/other", &fixture.disk.disk, &fixture.queue, &fixture.logger, &state_handler, NULL);
     assert_int_equal(state_file_save_now(file, saved, text), ERR_OK);
     struct raft_state copy = *saved;
     struct membership other = {.config = from, .ports = &ports, .state = &copy, .state_file = file};
@@ -86,7 +87,7 @@ static struct peer_identity peer_with(const struct member_config *from, const st
 static void end(void)
 {
     state_file_free(membership.state_file);
-    rig_free(&rig);
+    disk_fixture_free(&fixture);
 }
 
 /* Returns another member with the same settings. */
@@ -101,7 +102,7 @@ static struct peer_identity peer_of(unsigned number, uint64_t cluster_id)
     return peer_with(&other_config, &other_state);
 }
 
-static void assert_judges(const struct peer_identity *peer, enum handshake_state expected)
+static void assert_verdict(const struct peer_identity *peer, enum handshake_state expected)
 {
     struct peer_reject rejection = {0};
     assert_int_equal(membership_evaluate_peer(&membership, peer, NULL, &rejection), expected);
@@ -113,18 +114,18 @@ static void test_initial_members_must_agree(void **unused)
     (void)unused;
     begin();
     struct peer_identity empty = peer_of(2, 0);
-    assert_judges(&empty, HANDSHAKE_BOOTSTRAPPING);
-    assert_false(rig_said(&rig, "a member was configured with other members, or another cluster token"));
+    assert_verdict(&empty, HANDSHAKE_BOOTSTRAPPING);
+    assert_false(disk_fixture_logged(&fixture, "a member was configured with other members, or another cluster token"));
     config.members.items[2].witness = true;
-    assert_judges(&empty, HANDSHAKE_CLOSED);
+    assert_verdict(&empty, HANDSHAKE_CLOSED);
     set_member(&config.members.items[2], 4, 3);
-    assert_judges(&empty, HANDSHAKE_CLOSED);
-    assert_true(rig_said(&rig, "a member was configured with other members, or another cluster token"));
+    assert_verdict(&empty, HANDSHAKE_CLOSED);
+    assert_true(disk_fixture_logged(&fixture, "a member was configured with other members, or another cluster token"));
 
     configure(&config, 1);
     config.secret = &(const struct private_key){"only this node has a secret"};
     membership_init(&membership);
-    assert_judges(&empty, HANDSHAKE_CLOSED);
+    assert_verdict(&empty, HANDSHAKE_CLOSED);
     assert_int_equal(membership.members.policy, ADMISSION_CREDENTIALS);
     end();
 }
@@ -138,15 +139,15 @@ static void test_a_node_without_a_log_waits_for_members_and_history(void **unuse
     struct configuration members = config.members;
     set_member(&config.members.items[2], 4, 3);
     member.hello.cluster.members_index = 9;
-    assert_judges(&member, HANDSHAKE_WAITING);
+    assert_verdict(&member, HANDSHAKE_WAITING);
     assert_true(membership_receive_configuration(&membership, &members, NULL));
-    assert_judges(&member, HANDSHAKE_WAITING);
+    assert_verdict(&member, HANDSHAKE_WAITING);
     members.index = 9;
     assert_true(membership_receive_configuration(&membership, &members, NULL));
     assert_false(membership_receive_configuration(&membership, &members, NULL));
-    assert_judges(&member, HANDSHAKE_BOOTSTRAPPING);
+    assert_verdict(&member, HANDSHAKE_BOOTSTRAPPING);
     member.has_history = false;
-    assert_judges(&member, HANDSHAKE_WAITING);
+    assert_verdict(&member, HANDSHAKE_WAITING);
     end();
 }
 
@@ -169,8 +170,8 @@ static void test_a_token_tells_clusters_apart(void **unused)
     static const char *const tokens[] = {"the old one", "a new one", NULL};
     for (size_t i = 0; i < ARRAY_COUNT(tokens); i++) {
         config.cluster_token = tokens[i];
-        assert_judges(&empty, i == 0 ? HANDSHAKE_BOOTSTRAPPING : HANDSHAKE_CLOSED);
-        assert_judges(&member, i == 0 ? HANDSHAKE_BOOTSTRAPPING : HANDSHAKE_CLOSED);
+        assert_verdict(&empty, i == 0 ? HANDSHAKE_BOOTSTRAPPING : HANDSHAKE_CLOSED);
+        assert_verdict(&member, i == 0 ? HANDSHAKE_BOOTSTRAPPING : HANDSHAKE_CLOSED);
     }
     end();
 }
@@ -197,8 +198,8 @@ static void test_noted_members_rule(void **unused)
     membership_init(&membership);
     assert_int_equal(members->count, 3);
     assert_string_equal(members->items[0].peer_urls.items[0].host, "10.0.0.1");
-    assert_true(rig_said(&rig, "node=node-4"));
-    assert_true(rig_said(&rig, "node=node-3"));
+    assert_true(disk_fixture_logged(&fixture, "node=node-4"));
+    assert_true(disk_fixture_logged(&fixture, "node=node-3"));
     end();
 }
 
@@ -244,7 +245,7 @@ static void meet(unsigned number, uint64_t cluster_id)
 }
 
 /* Founds a cluster if possible, and returns the state that a restart would load. */
-static struct raft_state found(void)
+static struct raft_state try_bootstrap(void)
 {
     char text[ERROR_TEXT_BYTES] = "";
     assert_int_equal(membership_bootstrap_or_join(&membership, text), ERR_OK);
@@ -260,12 +261,12 @@ static void test_the_bootstrap_is_durable(void **unused)
     begin();
     meet(4, 0); /* node-4 isn't a founder */
     meet(2, 0);
-    assert_int_equal(found().cluster_id, 0);
+    assert_int_equal(try_bootstrap().cluster_id, 0);
     meet(3, 0);
     membership_lost(&membership, name_hash("node-2"));
-    assert_int_equal(found().cluster_id, 0);
+    assert_int_equal(try_bootstrap().cluster_id, 0);
     meet(2, 0);
-    struct raft_state saved = found();
+    struct raft_state saved = try_bootstrap();
     assert_true(saved.cluster_id != 0 && saved.cluster_id == state.cluster_id);
     assert_false(saved.recovering);
     assert_int_equal(saved.members.count, 3);
@@ -284,7 +285,7 @@ static void test_a_wiped_member_joins(void **unused)
     begin();
     meet(2, CLUSTER);
     meet(3, CLUSTER);
-    struct raft_state saved = found();
+    struct raft_state saved = try_bootstrap();
     assert_int_equal(saved.cluster_id, CLUSTER);
     assert_true(saved.recovering);
     assert_int_equal(saved.no_vote_before_term, 1);
@@ -304,7 +305,7 @@ static void begin_joining(struct configuration *members)
     set_member(&members->items[0], 5, 5);
 }
 
-static void hear(const struct configuration *members)
+static void receive_members(const struct configuration *members)
 {
     struct peer_identity peer = peer_of(2, CLUSTER);
     assert_true(membership_receive_configuration(&membership, members, NULL));
@@ -317,13 +318,13 @@ static void test_a_new_node_asks_and_waits(void **unused)
     struct configuration members;
     begin_joining(&members);
     assert_int_equal(peer_with(&config, &state).hello.cluster_state, PEER_JOINING);
-    hear(&members);
-    assert_int_equal(found().cluster_id, 0);
+    receive_members(&members);
+    assert_int_equal(try_bootstrap().cluster_id, 0);
     members.items[members.count] = members.items[0];
     members.items[members.count++].id = 4444;
     members.index++;
-    hear(&members);
-    struct raft_state saved = found();
+    receive_members(&members);
+    struct raft_state saved = try_bootstrap();
     assert_int_equal(saved.cluster_id, CLUSTER);
     assert_int_equal(saved.member, 4444);
     assert_int_equal(saved.members.count, 4);
@@ -342,8 +343,8 @@ static void test_a_new_node_finds_itself_by_its_address(void **unused)
         set_member(&members.items[0], 1, 1);
         members.items[0].id = 5555;
         if (!started) members.items[0].node_id[0] = 0;
-        hear(&members);
-        assert_int_equal(found().member, started ? 0 : 5555);
+        receive_members(&members);
+        assert_int_equal(try_bootstrap().member, started ? 0 : 5555);
         end();
     }
 }
@@ -384,20 +385,20 @@ static void test_no_id_is_used_again(void **unused)
         members = config.members;
         set_member(&members.items[0], 5, 5);
         members.index = 9;
-        hear(&members);
+        receive_members(&members);
         char text[ERROR_TEXT_BYTES] = "";
         assert_int_equal(membership_bootstrap_or_join(&membership, text), ERR_OK);
         assert_int_equal(state.cluster_id, 0);
         assert_int_equal(state.member == name_hash("node-1"), may_join == 0);
         assert_int_equal(membership.joins, may_join == 1);
         membership_log_bootstrap_status(&membership, MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL);
-        assert_int_equal(rig_said(&rig, "`coracle member add` prints"), may_join == 0);
+        assert_int_equal(disk_fixture_logged(&fixture, "`coracle member add` prints"), may_join == 0);
         end();
     }
 }
 
 /* The report is a warning, because the member has lost its raft state, and can't found a cluster. */
-static void test_whom_it_waits_for(void **unused)
+static void test_reports_the_members_it_waits_for(void **unused)
 {
     (void)unused;
     begin();
@@ -405,9 +406,9 @@ static void test_whom_it_waits_for(void **unused)
     meet(2, CLUSTER);
     membership.report_at = MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL;
     membership_log_bootstrap_status(&membership, MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL - 1);
-    assert_false(rig_said(&rig, "missing="));
+    assert_false(disk_fixture_logged(&fixture, "missing="));
     membership_log_bootstrap_status(&membership, MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL);
-    assert_true(rig_said(&rig, "missing=\"node-3\""));
+    assert_true(disk_fixture_logged(&fixture, "missing=\"node-3\""));
     assert_int_equal(membership.report_at, 2 * MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL);
     end();
 }
@@ -440,34 +441,34 @@ static void end_with_log(void)
     end();
 }
 
-static void assert_judges_with(const struct replog *log, const struct peer_identity *peer,
-                               enum handshake_state expected, enum error reason)
+static void assert_verdict_with(const struct replog *log, const struct peer_identity *peer,
+                                enum handshake_state expected, enum error reason)
 {
     struct peer_reject rejection = {0};
     assert_int_equal(membership_evaluate_peer(&membership, peer, log, &rejection), expected);
     assert_int_equal(rejection.reason, reason);
 }
 
-static void test_a_member_judges_its_peers(void **unused)
+static void test_a_member_validates_its_peers(void **unused)
 {
     (void)unused;
     const struct replog *log = begin_with_log();
     struct peer_identity member = peer_of(2, CLUSTER), foreign = peer_of(2, CLUSTER + 1), wiped = peer_of(2, 0);
     member.hello.member = foreign.hello.member = wiped.hello.member = 2;
-    assert_judges_with(log, &member, HANDSHAKE_COMPARING, ERR_OK);
-    assert_judges_with(log, &foreign, HANDSHAKE_CLOSED, ERR_WRONG_CLUSTER);
+    assert_verdict_with(log, &member, HANDSHAKE_COMPARING, ERR_OK);
+    assert_verdict_with(log, &foreign, HANDSHAKE_CLOSED, ERR_WRONG_CLUSTER);
 
     /* Only the cluster token of the bootstrap counts. */
     config.cluster_token = "a later setting";
-    assert_judges_with(log, &wiped, HANDSHAKE_BOOTSTRAPPING, ERR_OK);
+    assert_verdict_with(log, &wiped, HANDSHAKE_BOOTSTRAPPING, ERR_OK);
     wiped.hello.bootstrap.cluster_token = membership_cluster_token_hash(&config);
-    assert_judges_with(log, &wiped, HANDSHAKE_CLOSED, ERR_WRONG_CLUSTER);
+    assert_verdict_with(log, &wiped, HANDSHAKE_CLOSED, ERR_WRONG_CLUSTER);
 
     /* An unknown member was removed, unless it has newer members. */
     member.hello.member = 4;
-    assert_judges_with(log, &member, HANDSHAKE_CLOSED, ERR_REMOVED);
+    assert_verdict_with(log, &member, HANDSHAKE_CLOSED, ERR_REMOVED);
     member.hello.cluster.members_index = 100;
-    assert_judges_with(log, &member, HANDSHAKE_COMPARING, ERR_OK);
+    assert_verdict_with(log, &member, HANDSHAKE_COMPARING, ERR_OK);
     end_with_log();
 }
 
@@ -480,11 +481,11 @@ static void test_a_joiner_is_proposed_according_to_its_credential(void **unused)
                                              .node_id = "node-1",
                                              .peer_url = {.host = "10.0.0.2", .port = 6666},
                                              .cluster_state = PEER_JOINING}};
-    assert_judges_with(log, &joiner, HANDSHAKE_CLOSED, ERR_NAME_IN_USE);
+    assert_verdict_with(log, &joiner, HANDSHAKE_CLOSED, ERR_NAME_IN_USE);
     strcpy(joiner.hello.node_id, "node-4");
-    assert_judges_with(log, &joiner, HANDSHAKE_CLOSED, ERR_URL_IN_USE);
+    assert_verdict_with(log, &joiner, HANDSHAKE_CLOSED, ERR_URL_IN_USE);
     joiner.hello.peer_url.port++;
-    assert_judges_with(log, &joiner, HANDSHAKE_WAITING, ERR_OK);
+    assert_verdict_with(log, &joiner, HANDSHAKE_WAITING, ERR_OK);
 
     /* A key or a token belongs to an entry, so it adds no further member. */
     for (enum admission_credential credential = ADMITTED_BY_KEY; credential <= ADMITTED_BY_ADDRESS; credential++) {
@@ -535,8 +536,8 @@ int main(void)
         cmocka_unit_test(test_a_new_node_finds_itself_by_its_address),
         cmocka_unit_test(test_a_rejected_joiner_retries_and_then_says_why),
         cmocka_unit_test(test_no_id_is_used_again),
-        cmocka_unit_test(test_whom_it_waits_for),
-        cmocka_unit_test(test_a_member_judges_its_peers),
+        cmocka_unit_test(test_reports_the_members_it_waits_for),
+        cmocka_unit_test(test_a_member_validates_its_peers),
         cmocka_unit_test(test_a_joiner_is_proposed_according_to_its_credential),
         cmocka_unit_test(test_who_may_announce_a_removal),
     };

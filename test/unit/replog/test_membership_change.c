@@ -44,10 +44,10 @@ static enum error apply(enum member_change_kind kind, const struct configured_me
 
 static enum error add(member_id id, enum member_role role, member_id replaces, unsigned host)
 {
-    struct configured_member newcomer = member_at(id, host);
-    newcomer.role = role;
-    newcomer.replaces = replaces;
-    return apply(MEMBER_ADD, &newcomer);
+    struct configured_member joiner = member_at(id, host);
+    joiner.role = role;
+    joiner.replaces = replaces;
+    return apply(MEMBER_ADD, &joiner);
 }
 
 static enum error change(enum member_change_kind kind, member_id id)
@@ -78,9 +78,9 @@ static void test_a_member_without_a_name_cannot_vote(void **state)
 {
     (void)state;
     begin(3);
-    struct configured_member newcomer = member_at(4, 4);
-    newcomer.node_id[0] = '\0';
-    assert_int_equal(apply(MEMBER_ADD, &newcomer), ERR_OK);
+    struct configured_member joiner = member_at(4, 4);
+    joiner.node_id[0] = '\0';
+    assert_int_equal(apply(MEMBER_ADD, &joiner), ERR_OK);
     assert_int_equal(change(MEMBER_PROMOTE, 4), ERR_LEARNER_BEHIND);
     struct configured_member named = member_at(4, 4);
     assert_int_equal(apply(MEMBER_UPDATE, &named), ERR_OK);

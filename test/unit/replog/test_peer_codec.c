@@ -378,7 +378,7 @@ static struct bytes message_frame(struct buffer *frame, uint64_t type, uint64_t 
 }
 
 /* Complete frames with invalid contents. */
-static void test_senseless_messages(void **state)
+static void test_invalid_messages(void **state)
 {
     (void)state;
     struct buffer records = {0};
@@ -513,7 +513,7 @@ int main(void)
         cmocka_unit_test(test_messages),         cmocka_unit_test(test_bytes),
         cmocka_unit_test(test_frames_in_a_row),  cmocka_unit_test(test_truncated),
         cmocka_unit_test(test_garbled),          cmocka_unit_test(test_other_protocols),
-        cmocka_unit_test(test_headers_rejected), cmocka_unit_test(test_senseless_messages),
+        cmocka_unit_test(test_headers_rejected), cmocka_unit_test(test_invalid_messages),
         cmocka_unit_test(test_random_contents),  cmocka_unit_test(test_schema),
     };
     return cmocka_run_group_tests_name("peer_codec", tests, NULL, NULL);

@@ -101,12 +101,12 @@ static void state_comes_back(void **state)
     struct raft_state longest = example;
     longest.recovering = false;
     memset(longest.node_id, 'n', NODE_ID_BYTES_MAX);
-    struct raft_state founded = example;
-    founded.members = (struct configuration){
+    struct raft_state bootstrapped = example;
+    bootstrapped.members = (struct configuration){
         .count = 2,
         .items = {{.peer_urls = member_urls_of("localhost", 6666)}, {.peer_urls = member_urls_of("::1", 65535)}}};
-    configured_member_set_name(&founded.members.items[0], "node-1");
-    configured_member_set_name(&founded.members.items[1], "b");
+    configured_member_set_name(&bootstrapped.members.items[0], "node-1");
+    configured_member_set_name(&bootstrapped.members.items[1], "b");
     struct raft_state largest = longest;
     largest.stopped = true;
     largest.cluster_token = 6;
@@ -116,11 +116,11 @@ static void state_comes_back(void **state)
     for (uint32_t i = 0; i < RAFT_STATE_INCARNATIONS_MAX; i++) largest.past_incarnations[i] = 1000 - i;
     largest.members = most_members();
     for (uint32_t i = 0; i < RAFT_STATE_OTHERS_MAX; i++) {
-        struct incarnation_record *life = raft_state_peer_record(&largest, 1000 + i);
-        *life = (struct incarnation_record){.incarnation = i, .term = 2, .last_term = 1, .last_index = 9};
+        struct incarnation_record *incarnation = raft_state_peer_record(&largest, 1000 + i);
+        *incarnation = (struct incarnation_record){.incarnation = i, .term = 2, .last_term = 1, .last_index = 9};
     }
     largest.removed = true;
-    const struct raft_state *examples[] = {&example, &longest, &founded, &largest};
+    const struct raft_state *examples[] = {&example, &longest, &bootstrapped, &largest};
     for (size_t i = 0; i < ARRAY_COUNT(examples); i++) {
         memset(file, 0, sizeof file);
         raft_state_encode(examples[i], 40 + i, file);
@@ -155,7 +155,7 @@ static void a_corrupt_slot_never_takes_back_a_vote(void **state)
     }
 }
 
-static void senseless_payloads_are_corruption(void **state)
+static void invalid_payloads_are_corruption(void **state)
 {
     (void)state;
     uint8_t payload[200] = {0};
@@ -194,7 +194,7 @@ static void senseless_payloads_are_corruption(void **state)
 }
 
 /* If a new record needs space, the record of a node that isn't a member is dropped. Members' records stay. */
-static void lives_of_strangers_go_first(void **state)
+static void records_of_non_members_are_evicted_first(void **state)
 {
     (void)state;
     struct raft_state known = {.members = {.count = 2, .items = {{.id = 1}, {.id = 2}}}};
@@ -279,8 +279,8 @@ int main(void)
         cmocka_unit_test(a_state_from_before_0_4_is_rejected_by_its_release),
         cmocka_unit_test(state_comes_back),
         cmocka_unit_test(a_corrupt_slot_never_takes_back_a_vote),
-        cmocka_unit_test(senseless_payloads_are_corruption),
-        cmocka_unit_test(lives_of_strangers_go_first),
+        cmocka_unit_test(invalid_payloads_are_corruption),
+        cmocka_unit_test(records_of_non_members_are_evicted_first),
         cmocka_unit_test(log_metadata_come_back),
         cmocka_unit_test(an_identity_is_what_lasts),
     };

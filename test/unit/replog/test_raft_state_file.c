@@ -14,7 +14,7 @@
 
 #define PATH "/data/state/raft"
 
-static struct rig rig;
+static struct disk_fixture fixture;
 static struct state_file *file;
 static uint64_t saved_number; /* the last save that was reported */
 static unsigned saved_count, failed_count, repaired_count;
@@ -22,7 +22,7 @@ static char failed_text[ERROR_TEXT_BYTES];
 
 static void on_saved(void *user, uint64_t number)
 {
-    assert_ptr_equal(user, &rig);
+    assert_ptr_equal(user, &fixture);
     assert_int_equal(failed_count, 0);
     saved_number = number;
     saved_count++;
@@ -30,14 +30,14 @@ static void on_saved(void *user, uint64_t number)
 
 static void on_failed(void *user, const char *text)
 {
-    assert_ptr_equal(user, &rig);
+    assert_ptr_equal(user, &fixture);
     failed_count++;
     snprintf(failed_text, sizeof failed_text, "%s", text);
 }
 
 static void on_repaired(void *user)
 {
-    assert_ptr_equal(user, &rig);
+    assert_ptr_equal(user, &fixture);
     repaired_count++;
 }
 
@@ -45,7 +45,7 @@ static const struct state_file_handler handler = {.saved = on_saved, .failed = o
 
 static void open_state(void)
 {
-    file = state_file_new(PATH, &rig.disk.disk, &rig.queue, &rig.logger, &handler, &rig);
+    file = state_file_new(PATH, &fixture.disk.disk, &fixture.queue, &fixture.logger, &handler, &fixture);
     saved_number = 0;
     saved_count = 0;
     failed_count = 0;
@@ -55,20 +55,20 @@ static void open_state(void)
 static void restart(bool power_loss)
 {
     state_file_free(file);
-    rig_restart(&rig, power_loss);
+    disk_fixture_restart(&fixture, power_loss);
     open_state();
 }
 
 static void set_up(uint64_t seed)
 {
-    rig_init(&rig, seed);
+    disk_fixture_init(&fixture, seed);
     open_state();
 }
 
 static void tear_down(void)
 {
     state_file_free(file);
-    rig_free(&rig);
+    disk_fixture_free(&fixture);
 }
 
 /* Every field identifies its save, so that a mix of two is noticed. */
@@ -149,16 +149,16 @@ static void test_saves_and_loads(void **unused)
     save(2);
     assert_false(state_file_idle(file));
     assert_int_equal(saved_count, 0); /* not before the job ran */
-    rig_run(&rig);
+    disk_fixture_run(&fixture);
     assert_true(state_file_idle(file));
     assert_int_equal(saved_number, 2);
     save(3);
-    rig_run(&rig);
+    disk_fixture_run(&fixture);
     assert_int_equal(saved_count, 2);
     restart(true);
     assert_int_equal(load(), 3);
-    assert_false(rig_exists(&rig, PATH ".tmp"));
-    assert_int_equal(rig_size(&rig, PATH), SLOT_BYTES * SLOT_COUNT);
+    assert_false(disk_fixture_exists(&fixture, PATH ".tmp"));
+    assert_int_equal(disk_fixture_size(&fixture, PATH), SLOT_BYTES * SLOT_COUNT);
     tear_down();
 }
 
@@ -182,7 +182,7 @@ static uint64_t live(uint64_t *begun)
             continue;
         }
         save(number);
-        rig_run(&rig);
+        disk_fixture_run(&fixture);
         if (saved_number != number) return promised;
         promised = number;
     }
@@ -196,17 +196,17 @@ static void test_a_crash_at_every_operation(void **unused)
         bool crashed = true;
         for (uint64_t at = 1; crashed; at++) {
             set_up(seed * 1000 + at);
-            rig.disk.crash_at = at;
+            fixture.disk.crash_at = at;
             uint64_t begun;
             uint64_t promised = live(&begun);
-            crashed = rig.disk.dead;
+            crashed = fixture.disk.dead;
             restart(true);
             uint64_t first = load();
             assert_in_range(first, promised, begun);
 
             /* Runs again with a file whose slots may differ. The loaded state must now survive. */
             for (uint64_t again = 1; again <= 8; again += 3) {
-                rig.disk.crash_at = rig.disk.counters.operations + again;
+                fixture.disk.crash_at = fixture.disk.counters.operations + again;
                 uint64_t second_promised = live(&begun);
                 assert_true(second_promised >= first);
                 restart(true);
@@ -224,18 +224,18 @@ static void test_a_failure_at_every_operation(void **unused)
     bool failed = true;
     for (uint64_t at = 1; failed; at++) {
         set_up(at);
-        rig.disk.fail_at = at;
+        fixture.disk.fail_at = at;
         uint64_t begun;
         uint64_t promised = live(&begun);
-        failed = rig.disk.counters.failures > 0;
+        failed = fixture.disk.counters.failures > 0;
         if (failed && promised > 0) {
             assert_int_equal(failed_count, 1);
             assert_non_null(strstr(failed_text, "/data/state/raft"));
             /* The failure is final. */
-            uint64_t operations = rig.disk.counters.operations;
+            uint64_t operations = fixture.disk.counters.operations;
             save(begun + 1);
-            rig_run(&rig);
-            assert_int_equal(rig.disk.counters.operations, operations);
+            disk_fixture_run(&fixture);
+            assert_int_equal(fixture.disk.counters.operations, operations);
             assert_int_equal(failed_count, 1);
             assert_true(state_file_idle(file));
         }
@@ -246,20 +246,20 @@ static void test_a_failure_at_every_operation(void **unused)
 }
 
 /* The last write of the first process isn't durable when the second one saves, and then the power fails. */
-static void test_a_process_ends_and_then_the_power(void **unused)
+static void test_a_process_exit_followed_by_a_power_loss(void **unused)
 {
     (void)unused;
     for (uint64_t seed = 0; seed < 800; seed += quick_step(4)) {
         set_up(seed);
         assert_int_equal(save_now(1), ERR_OK);
-        rig.disk.fail_at = rig.disk.counters.operations + 1 + seed % 4;
+        fixture.disk.fail_at = fixture.disk.counters.operations + 1 + seed % 4;
         save(2);
-        rig_run(&rig);
+        disk_fixture_run(&fixture);
         restart(false);
         uint64_t loaded = load();
-        rig.disk.crash_at = rig.disk.counters.operations + 1 + seed / 4 % 4;
+        fixture.disk.crash_at = fixture.disk.counters.operations + 1 + seed / 4 % 4;
         save(loaded + 1);
-        rig_run(&rig);
+        disk_fixture_run(&fixture);
         restart(true);
         assert_in_range(load(), 1, loaded + 1);
         tear_down();
@@ -276,21 +276,21 @@ static void test_a_corrupt_slot(void **unused)
             set_up(seed);
             assert_int_equal(save_now(1), ERR_OK);
             save(2);
-            rig_run(&rig);
-            rig_flip(&rig, PATH, slot * SLOT_BYTES + 50, 0x10);
+            disk_fixture_run(&fixture);
+            disk_fixture_flip(&fixture, PATH, slot * SLOT_BYTES + 50, 0x10);
             restart(false);
             assert_int_equal(load(), 2);
-            assert_true(rig_said(&rig, PATH));
-            rig.disk.crash_at = rig.disk.counters.operations + 1 + seed % 2;
+            assert_true(disk_fixture_logged(&fixture, PATH));
+            fixture.disk.crash_at = fixture.disk.counters.operations + 1 + seed % 2;
             save(3);
-            rig_run(&rig);
-            assert_true(rig.disk.dead);
+            disk_fixture_run(&fixture);
+            assert_true(fixture.disk.dead);
             restart(true);
             assert_in_range(load(), 2, 3);
             save(4);
-            rig_run(&rig);
+            disk_fixture_run(&fixture);
             assert_int_equal(saved_number, 4);
-            rig_flip(&rig, PATH, (1 - slot) * SLOT_BYTES + 50, 0x10);
+            disk_fixture_flip(&fixture, PATH, (1 - slot) * SLOT_BYTES + 50, 0x10);
             restart(false);
             assert_int_equal(load(), 4);
             tear_down();
@@ -305,28 +305,28 @@ static void test_what_cannot_be_loaded(void **unused)
     char text[ERROR_TEXT_BYTES];
     set_up(1);
     assert_int_equal(save_now(1), ERR_OK);
-    rig_flip(&rig, PATH, 30, 1);
-    rig_flip(&rig, PATH, SLOT_BYTES + 30, 1);
+    disk_fixture_flip(&fixture, PATH, 30, 1);
+    disk_fixture_flip(&fixture, PATH, SLOT_BYTES + 30, 1);
     restart(false);
     assert_int_equal(state_file_load(file, &state, text), ERR_CORRUPT_FILE);
     assert_non_null(strstr(text, PATH));
 
     /* Zeros are damage as well, because the file never existed without a record. */
     uint8_t zeros[SLOT_BYTES * SLOT_COUNT] = {0};
-    rig_write(&rig, PATH, 0, zeros, sizeof zeros);
+    disk_fixture_write(&fixture, PATH, 0, zeros, sizeof zeros);
     assert_int_equal(state_file_load(file, &state, text), ERR_CORRUPT_FILE);
     assert_non_null(strstr(text, PATH));
 
     uint8_t slot[SLOT_BYTES];
     slot_encode(RAFT_STATE_MAGIC, RAFT_STATE_VERSION + 1, 5, bytes_of("later", 5), slot);
-    rig_write(&rig, PATH, 0, slot, sizeof slot);
-    rig_write(&rig, PATH, SLOT_BYTES, slot, sizeof slot);
+    disk_fixture_write(&fixture, PATH, 0, slot, sizeof slot);
+    disk_fixture_write(&fixture, PATH, SLOT_BYTES, slot, sizeof slot);
     assert_int_equal(state_file_load(file, &state, text), ERR_BAD_VERSION);
     assert_non_null(strstr(text, PATH));
 
     slot_encode(LOGGER_LEVEL_INFO, RAFT_STATE_VERSION, 5, bytes_of("other", 5), slot);
-    rig_write(&rig, PATH, 0, slot, sizeof slot);
-    rig_write(&rig, PATH, SLOT_BYTES, slot, sizeof slot);
+    disk_fixture_write(&fixture, PATH, 0, slot, sizeof slot);
+    disk_fixture_write(&fixture, PATH, SLOT_BYTES, slot, sizeof slot);
     assert_int_equal(state_file_load(file, &state, text), ERR_CORRUPT_FILE);
     tear_down();
 }
@@ -339,20 +339,20 @@ static void test_what_cannot_be_read(void **unused)
     set_up(1);
     assert_int_equal(save_now(1), ERR_OK);
     for (uint64_t number = 2; number <= 5; number++) {
-        rig_unreadable(&rig, PATH, number % 2 * SLOT_BYTES + 77, 1);
+        disk_fixture_unreadable(&fixture, PATH, number % 2 * SLOT_BYTES + 77, 1);
         restart(true);
         assert_int_equal(load(), number - 1);
-        assert_true(rig_said(&rig, PATH));
+        assert_true(disk_fixture_logged(&fixture, PATH));
         save(number);
-        rig_run(&rig);
+        disk_fixture_run(&fixture);
         assert_int_equal(saved_number, number);
     }
-    rig_unreadable(&rig, PATH, SLOT_BYTES - 1, 2);
+    disk_fixture_unreadable(&fixture, PATH, SLOT_BYTES - 1, 2);
     restart(true);
     assert_int_equal(state_file_load(file, &state, text), ERR_CORRUPT_FILE);
     assert_non_null(strstr(text, PATH));
     assert_non_null(strstr(text, "Input/output error"));
-    rig_readable(&rig);
+    disk_fixture_readable(&fixture);
     restart(true);
     assert_int_equal(load(), 5);
     tear_down();
@@ -368,18 +368,18 @@ static void test_a_slot_is_repaired(void **unused)
             set_up(at);
             assert_int_equal(save_now(1), ERR_OK);
             save(2);
-            rig_run(&rig);
-            rig_flip(&rig, PATH, slot * SLOT_BYTES + 50, 0x10);
-            if (at > 0) rig.disk.crash_at = rig.disk.counters.operations + at;
+            disk_fixture_run(&fixture);
+            disk_fixture_flip(&fixture, PATH, slot * SLOT_BYTES + 50, 0x10);
+            if (at > 0) fixture.disk.crash_at = fixture.disk.counters.operations + at;
             state_file_repair(file, slot);
             state_file_repair(file, slot); /* has no effect */
             assert_false(state_file_idle(file));
-            rig_run(&rig);
+            disk_fixture_run(&fixture);
             if (at == 0) {
                 assert_int_equal(repaired_count, 1);
                 assert_int_equal(saved_count, 1); /* nobody requested this save */
                 uint8_t slots[SLOT_BYTES * SLOT_COUNT];
-                rig_read(&rig, PATH, 0, slots, sizeof slots);
+                disk_fixture_read(&fixture, PATH, 0, slots, sizeof slots);
                 assert_memory_equal(slots, slots + SLOT_BYTES, SLOT_BYTES);
             }
             restart(true);
@@ -398,32 +398,32 @@ static void test_a_save_during_a_repair(void **unused)
     state_file_repair(file, 1);
     save(2);
     assert_int_equal(saved_count, 0);
-    assert_true(rig_run_one(&rig));
+    assert_true(disk_fixture_run_one(&fixture));
     assert_int_equal(repaired_count, 1);
     assert_int_equal(saved_count, 0); /* the repair wrote the previous state */
-    rig_run(&rig);
+    disk_fixture_run(&fixture);
     assert_int_equal(saved_number, 2);
     save(3);
     state_file_repair(file, 0);
-    rig_run(&rig);
+    disk_fixture_run(&fixture);
     assert_int_equal(saved_number, 3);
     assert_int_equal(repaired_count, 2);
     assert_true(state_file_idle(file));
     save(4);
-    rig_run(&rig);
+    disk_fixture_run(&fixture);
     assert_int_equal(repaired_count, 2);
     restart(true);
     assert_int_equal(load(), 4);
     /* A failure is final. */
     save(5);
-    rig_run(&rig);
-    rig.disk.fail_at = rig.disk.counters.operations + 1;
+    disk_fixture_run(&fixture);
+    fixture.disk.fail_at = fixture.disk.counters.operations + 1;
     state_file_repair(file, 0);
     save(6);
-    rig_run(&rig);
+    disk_fixture_run(&fixture);
     assert_int_equal(failed_count, 1);
     state_file_repair(file, 0);
-    assert_int_equal(rig_waiting(&rig), 0);
+    assert_int_equal(disk_fixture_waiting(&fixture), 0);
     assert_int_equal(saved_number, 5);
     tear_down();
 }
@@ -434,7 +434,7 @@ int main(void)
         cmocka_unit_test(test_saves_and_loads),
         cmocka_unit_test(test_a_crash_at_every_operation),
         cmocka_unit_test(test_a_failure_at_every_operation),
-        cmocka_unit_test(test_a_process_ends_and_then_the_power),
+        cmocka_unit_test(test_a_process_exit_followed_by_a_power_loss),
         cmocka_unit_test(test_a_corrupt_slot),
         cmocka_unit_test(test_what_cannot_be_loaded),
         cmocka_unit_test(test_what_cannot_be_read),

@@ -25,7 +25,7 @@ struct run {
     struct harness *harness;
     struct random random;
     uint32_t faults;     /* per mille of operations that are faults */
-    bool calm_elections; /* time passes in small steps, so leaders stay longer */
+    bool stable_leaders; /* time passes in small steps, so leaders stay longer */
 };
 
 struct totals {
@@ -63,7 +63,7 @@ static void request_something(struct run *run)
 static void pass_time(struct run *run)
 {
     struct harness *harness = run->harness;
-    time_ns duration = (time_ns)random_below(&run->random, run->calm_elections ? 150 : 800) * TIME_NS_PER_MS;
+    time_ns duration = (time_ns)random_below(&run->random, run->stable_leaders ? 150 : 800) * TIME_NS_PER_MS;
     if (random_chance(&run->random, 700)) {
         harness_pass(harness, duration);
     } else {
@@ -179,9 +179,9 @@ static void complete_something(struct run *run)
         member_id id = (first + i) % harness->options.count + 1;
         if (save_first && harness_complete_save(harness, id, true)) return;
         if (harness_complete_write(harness, id, true) || harness_complete_save(harness, id, true)) return;
-        if (harness_complete_install(harness, id) || harness_answer_log_read(harness, id, log_is_gone)) return;
+        if (harness_complete_install(harness, id) || harness_complete_log_read(harness, id, log_is_gone)) return;
         if (!harness->members[id].making.active) continue;
-        harness_snapshot_slice(harness, id);
+        harness_snapshot_step(harness, id);
         return;
     }
 }
@@ -270,7 +270,7 @@ static void run_seed(uint64_t seed, struct buffer *trace, struct totals *totals,
     struct harness *harness = run.harness = harness_new(&options);
     harness->trace = trace;
     run.faults = (uint32_t)random_below(&run.random, 4) * 60;
-    run.calm_elections = random_chance(&run.random, 600);
+    run.stable_leaders = random_chance(&run.random, 600);
     harness_start_all(harness);
     if (random_chance(&run.random, 800)) harness_run(harness, 2 * HARNESS_ELECTION_TIMEOUT);
     for (int i = 0; i < OPERATIONS && harness->violation[0] == 0; i++) operate(&run);
@@ -302,7 +302,7 @@ static void fail_seed(uint64_t seed)
     if (problem[0] != 0) fail_msg("CORACLE_LOG_SEED=%llu: %s", (ull)seed, problem);
 }
 
-static void test_random_lives(void **state)
+static void test_random_runs(void **state)
 {
     (void)state;
     const char *one = getenv("CORACLE_LOG_SEED");
@@ -328,6 +328,6 @@ static void test_random_lives(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_random_lives)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_random_runs)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

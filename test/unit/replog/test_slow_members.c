@@ -95,11 +95,11 @@ static void test_what_waits_to_be_applied_is_limited(void **state)
     struct harness_options options = {.count = 3,
                                       .seed = 75,
                                       .value_bytes = 1000,
-                                      .apply_looks_max = 40,
+                                      .apply_cost_max = 40,
                                       .append_bytes_max = 5000,
                                       .inflight_bytes_max = 10000,
                                       .unapplied_bytes_max = 20000,
-                                      .ticks_by_hand = true};
+                                      .manual_ticks = true};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     harness_isolate(harness, follower);
@@ -128,7 +128,7 @@ static void test_the_log_is_read_again(void **state)
     harness_isolate(harness, follower);
     for (int i = 0; i < 50; i++) put_and_run(harness, leader, HARNESS_HEARTBEAT, ERR_OK);
     harness_heal(harness);
-    while (!harness_answer_log_read(harness, leader, true)) {
+    while (!harness_complete_log_read(harness, leader, true)) {
         harness_flush_all(harness);
         while (harness->network_count > 0) harness_deliver(harness, 0);
     }

@@ -70,15 +70,15 @@ struct reading {
     char corruption[256];
 };
 
-/* Reads the file in slices of random sizes up to slice_max. */
-static struct reading read_all(struct bytes file, struct random *random, size_t slice_max)
+/* Reads the file in slices of random sizes up to chunk_max. */
+static struct reading read_all(struct bytes file, struct random *random, size_t chunk_max)
 {
     struct reading reading = {.error = ERR_NOT_READY};
     struct snapshot_reader *reader = snapshot_reader_new();
     assert_null(snapshot_reader_header(reader));
     size_t at = 0;
     while (at < file.size && reading.error == ERR_NOT_READY) {
-        size_t size = 1 + (size_t)random_below(random, slice_max);
+        size_t size = 1 + (size_t)random_below(random, chunk_max);
         if (size > file.size - at) size = file.size - at;
         uint8_t *slice = mem_alloc(size);
         memcpy(slice, file.data + at, size);
@@ -177,7 +177,7 @@ static void snapshot_is_laid_out_as_documented(void **state)
     buffer_free(&file);
 }
 
-static void a_good_snapshot_is_read_in_any_slices(void **state)
+static void a_valid_snapshot_is_read_in_pieces_of_any_size(void **state)
 {
     (void)state;
     struct buffer file = example();
@@ -245,7 +245,7 @@ static void a_flip_anywhere_is_found(void **state)
     buffer_free(&file);
 }
 
-static void a_file_cut_anywhere_is_not_complete(void **state)
+static void a_truncated_file_is_incomplete(void **state)
 {
     (void)state;
     struct buffer file = example();
@@ -349,7 +349,7 @@ static void newer_versions_and_changed_types_are_rejected(void **state)
     }
 }
 
-static void senseless_headers_are_corruption(void **state)
+static void invalid_headers_are_corruption(void **state)
 {
     (void)state;
     static const struct {
@@ -475,13 +475,13 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(snapshot_is_laid_out_as_documented),
-        cmocka_unit_test(a_good_snapshot_is_read_in_any_slices),
+        cmocka_unit_test(a_valid_snapshot_is_read_in_pieces_of_any_size),
         cmocka_unit_test(a_flip_anywhere_is_found),
-        cmocka_unit_test(a_file_cut_anywhere_is_not_complete),
+        cmocka_unit_test(a_truncated_file_is_incomplete),
         cmocka_unit_test(chunks_that_are_swapped_lost_or_repeated_are_found),
         cmocka_unit_test(chunks_of_another_snapshot_are_rejected),
         cmocka_unit_test(newer_versions_and_changed_types_are_rejected),
-        cmocka_unit_test(senseless_headers_are_corruption),
+        cmocka_unit_test(invalid_headers_are_corruption),
         cmocka_unit_test(a_length_beyond_the_limit_is_rejected_at_once),
         cmocka_unit_test(the_longest_chunk_is_read),
         cmocka_unit_test(names_are_parsed_exactly),

@@ -17,8 +17,9 @@ static void test_makes_and_loads(void **state)
     for (raft_index i = 0; i < ARRAY_COUNT(sizes); i++) {
         make(&a, 10 + i, sizes[i]);
         /* The older snapshot is deleted, and no other files are left. */
-        assert_int_equal(rig_count(&a.rig, DIRECTORY, ""), 2);
-        assert_int_equal(rig_size(&a.rig, current_path(&a)), snapshot_store_current(a.handler)->size_bytes);
+        assert_int_equal(disk_fixture_count(&a.disk_fixture, DIRECTORY, ""), 2);
+        assert_int_equal(disk_fixture_size(&a.disk_fixture, current_path(&a)),
+                         snapshot_store_current(a.handler)->size_bytes);
         node_restart(&a, true);
         assert_int_equal(recover(&a), ERR_OK);
         assert_int_equal(applied(&a), 10 + i);
@@ -28,7 +29,7 @@ static void test_makes_and_loads(void **state)
 }
 
 /* A file whose size is a multiple of the read size must end correctly. */
-static void test_every_size_around_a_slice(void **state)
+static void test_every_size_around_the_read_size(void **state)
 {
     (void)state;
     start(&a, LEADER, 1);
@@ -48,7 +49,7 @@ static void test_every_size_around_a_slice(void **state)
     node_free(&a);
 }
 
-static void test_one_at_a_time_in_slices(void **state)
+static void test_one_at_a_time_in_steps(void **state)
 {
     (void)state;
     start(&a, LEADER, 1);
@@ -56,15 +57,15 @@ static void test_one_at_a_time_in_slices(void **state)
     unsigned slices = 0;
     uint64_t unsynced = 0; /* writes since the last sync; syncing many at once would delay the log */
     while (a.machine.pinned) {
-        assert_int_equal(rig_waiting(&a.rig), 1);
-        assert_true(STAILQ_EMPTY(&a.rig.urgent)); /* log writes have priority */
-        uint64_t writes = a.rig.disk.counters.writes, syncs = a.rig.disk.counters.syncs;
+        assert_int_equal(disk_fixture_waiting(&a.disk_fixture), 1);
+        assert_true(STAILQ_EMPTY(&a.disk_fixture.urgent)); /* log writes have priority */
+        uint64_t writes = a.disk_fixture.disk.counters.writes, syncs = a.disk_fixture.disk.counters.syncs;
         snapshot_store_create(a.handler, a.replog); /* has no effect */
-        assert_int_equal(rig_waiting(&a.rig), 1);
-        assert_true(rig_run_one(&a.rig));
-        writes = a.rig.disk.counters.writes - writes;
+        assert_int_equal(disk_fixture_waiting(&a.disk_fixture), 1);
+        assert_true(disk_fixture_run_one(&a.disk_fixture));
+        writes = a.disk_fixture.disk.counters.writes - writes;
         assert_in_range(writes, 0, 1);
-        unsynced = a.rig.disk.counters.syncs > syncs ? 0 : unsynced + writes;
+        unsynced = a.disk_fixture.disk.counters.syncs > syncs ? 0 : unsynced + writes;
         assert_true(unsynced < 8);
         slices++;
     }
@@ -72,7 +73,7 @@ static void test_one_at_a_time_in_slices(void **state)
     assert_int_equal(a.made_count, 0);
     /* The state changes meanwhile. The file contains the pinned state. */
     set_state(&a, 9, 100);
-    rig_run(&a.rig);
+    disk_fixture_run(&a.disk_fixture);
     assert_int_equal(a.made_count, 1);
     assert_int_equal(a.made_index, 5);
     node_restart(&a, true);
@@ -91,13 +92,13 @@ static void test_giving_up(void **state)
         start(&a, LEADER, jobs);
         make(&a, 5, 1000);
         begin_make(&a, 6, MIB);
-        for (unsigned i = 0; i < jobs; i++) rig_run_one(&a.rig);
+        for (unsigned i = 0; i < jobs; i++) disk_fixture_run_one(&a.disk_fixture);
         snapshot_store_abort_create(a.handler);
         assert_false(a.machine.pinned);
-        rig_run(&a.rig);
+        disk_fixture_run(&a.disk_fixture);
         assert_int_equal(a.made_count + a.not_made_count, 2);
         assert_false(snapshot_store_is_creating(a.handler));
-        assert_int_equal(rig_count(&a.rig, DIRECTORY, ""), 2);
+        assert_int_equal(disk_fixture_count(&a.disk_fixture, DIRECTORY, ""), 2);
         make(&a, 7, 1000);
         node_restart(&a, true);
         assert_int_equal(recover(&a), ERR_OK);
@@ -106,20 +107,20 @@ static void test_giving_up(void **state)
     }
 }
 
-static void test_no_room(void **state)
+static void test_disk_full(void **state)
 {
     (void)state;
     start(&a, LEADER, 1);
-    a.rig.disk.capacity_bytes = 700 * KIB;
+    a.disk_fixture.disk.capacity_bytes = 700 * KIB;
     make(&a, 5, 100 * KIB);
     begin_make(&a, 6, MIB);
-    rig_run(&a.rig);
+    disk_fixture_run(&a.disk_fixture);
     assert_int_equal(a.not_made_count, 1);
     assert_int_equal(a.failed_count, 0);
     assert_non_null(strstr(a.text, ".snap"));
-    assert_int_equal(rig_count(&a.rig, DIRECTORY, ""), 2);
+    assert_int_equal(disk_fixture_count(&a.disk_fixture, DIRECTORY, ""), 2);
     assert_false(a.machine.pinned);
-    a.rig.disk.capacity_bytes = 0;
+    a.disk_fixture.disk.capacity_bytes = 0;
     make(&a, 7, MIB);
     node_restart(&a, true);
     assert_int_equal(recover(&a), ERR_OK);
@@ -133,7 +134,7 @@ static void live(struct node *node)
     for (raft_index index = applied(node) + 1, end = index + 3; index < end; index++) {
         begin_make(node, index, 300 * KIB);
         if (node->failed_count > 0) return;
-        rig_run(&node->rig);
+        disk_fixture_run(&node->disk_fixture);
         if (node->made_index != index) return;
     }
 }
@@ -146,15 +147,16 @@ static void test_a_crash_at_every_operation(void **state)
         bool crashed = true;
         for (uint64_t at = 1; crashed; at += quick_step(3)) {
             node_init(&a, LEADER, seed * 1000 + at);
-            a.rig.disk.crash_at = at;
+            a.disk_fixture.disk.crash_at = at;
             if (recover(&a) == ERR_OK) live(&a);
-            crashed = a.rig.disk.dead;
+            crashed = a.disk_fixture.disk.dead;
             crash_count += crashed;
             for (unsigned again = 0; again < 3; again++) {
                 raft_index made = a.made_index;
                 node_restart(&a, true);
                 if (again > 0) {
-                    a.rig.disk.crash_at = a.rig.disk.counters.operations + 1 + random_below(&a.random, 25);
+                    a.disk_fixture.disk.crash_at =
+                        a.disk_fixture.disk.counters.operations + 1 + random_below(&a.random, 25);
                     if (recover(&a) == ERR_OK) {
                         made = applied(&a) > made ? applied(&a) : made;
                         live(&a);
@@ -167,8 +169,8 @@ static void test_a_crash_at_every_operation(void **state)
                 newer_count += applied(&a) > made;
                 a.made_index = applied(&a);
                 /* The first snapshot may be there without having counted. */
-                assert_in_range(rig_count(&a.rig, DIRECTORY, ".snap"), applied(&a) > 0, 1);
-                assert_int_equal(rig_count(&a.rig, DIRECTORY, "damaged"), 0);
+                assert_in_range(disk_fixture_count(&a.disk_fixture, DIRECTORY, ".snap"), applied(&a) > 0, 1);
+                assert_int_equal(disk_fixture_count(&a.disk_fixture, DIRECTORY, "damaged"), 0);
             }
             node_free(&a);
         }
@@ -184,21 +186,21 @@ static void test_a_failure_at_every_operation(void **state)
     bool failed = true;
     for (uint64_t at = 1; failed; at++) {
         node_init(&a, LEADER, at);
-        a.rig.disk.fail_at = at;
+        a.disk_fixture.disk.fail_at = at;
         enum error error = recover(&a);
         if (error == ERR_OK) live(&a);
-        failed = a.rig.disk.counters.failures > 0;
+        failed = a.disk_fixture.disk.counters.failures > 0;
         if (error != ERR_OK) {
             assert_int_equal(error, ERR_IO);
             rejected_count++;
         } else if (failed) {
             assert_int_equal(a.failed_count, 1);
             assert_non_null(strstr(a.text, DIRECTORY));
-            uint64_t operations = a.rig.disk.counters.operations;
+            uint64_t operations = a.disk_fixture.disk.counters.operations;
             unsigned made = a.made_count;
             snapshot_store_create(a.handler, a.replog);
-            rig_run(&a.rig);
-            assert_int_equal(a.rig.disk.counters.operations, operations);
+            disk_fixture_run(&a.disk_fixture);
+            assert_int_equal(a.disk_fixture.disk.counters.operations, operations);
             assert_int_equal(a.made_count, made);
             assert_int_equal(a.failed_count, 1);
             failed_count++;
@@ -218,14 +220,14 @@ static void test_a_failure_at_every_operation(void **state)
 static void test_a_corrupt_snapshot(void **state)
 {
     (void)state;
-    static const uint64_t places[] = {0, 5, 20, 60, 400, 150 * KIB, 300 * KIB};
-    for (size_t i = 0; i < ARRAY_COUNT(places) + 1; i++) {
+    static const uint64_t offsets[] = {0, 5, 20, 60, 400, 150 * KIB, 300 * KIB};
+    for (size_t i = 0; i < ARRAY_COUNT(offsets) + 1; i++) {
         start(&a, LEADER, i);
         make(&a, 5, 400 * KIB);
         uint64_t size = snapshot_store_current(a.handler)->size_bytes;
         char path[64];
         snprintf(path, sizeof path, "%s", current_path(&a));
-        rig_flip(&a.rig, path, i < ARRAY_COUNT(places) ? places[i] : size - 1, 0x20);
+        disk_fixture_flip(&a.disk_fixture, path, i < ARRAY_COUNT(offsets) ? offsets[i] : size - 1, 0x20);
         node_restart(&a, true);
         assert_int_equal(recover(&a), ERR_CORRUPT_FILE);
         assert_non_null(strstr(a.text, path));
@@ -233,9 +235,9 @@ static void test_a_corrupt_snapshot(void **state)
         assert_false(a.machine.loading);
         assert_int_equal(applied(&a), 0);
         /* The snapshot is set aside, and still reported as missing. */
-        assert_false(rig_exists(&a.rig, path));
-        assert_int_equal(rig_count(&a.rig, DIRECTORY, ".damaged-1"), 1);
-        assert_true(rig_said(&a.rig, path));
+        assert_false(disk_fixture_exists(&a.disk_fixture, path));
+        assert_int_equal(disk_fixture_count(&a.disk_fixture, DIRECTORY, ".damaged-1"), 1);
+        assert_true(disk_fixture_logged(&a.disk_fixture, path));
         node_restart(&a, true);
         assert_int_equal(recover(&a), ERR_CORRUPT_FILE);
         /* The owner continues without it. The next snapshot gets its own number. */
@@ -243,7 +245,7 @@ static void test_a_corrupt_snapshot(void **state)
         node_restart(&a, true);
         assert_int_equal(recover(&a), ERR_OK);
         assert_int_equal(applied(&a), 9);
-        assert_int_equal(rig_count(&a.rig, DIRECTORY, ".damaged-1"), 1);
+        assert_int_equal(disk_fixture_count(&a.disk_fixture, DIRECTORY, ".damaged-1"), 1);
         node_free(&a);
     }
 }
@@ -265,12 +267,12 @@ static void test_a_snapshot_that_is_read_wrongly_once(void **state)
     start(&a, LEADER, 1);
     make(&a, 5, 400 * KIB);
     node_restart(&a, true);
-    a.rig.disk.hooks = &hooks;
-    a.rig.disk.hooks_user = &done;
+    a.disk_fixture.disk.hooks = &hooks;
+    a.disk_fixture.disk.hooks_user = &done;
     assert_int_equal(recover(&a), ERR_OK);
     assert_true(done);
     assert_int_equal(applied(&a), 5);
-    assert_int_equal(rig_count(&a.rig, DIRECTORY, ".damaged-1"), 0);
+    assert_int_equal(disk_fixture_count(&a.disk_fixture, DIRECTORY, ".damaged-1"), 0);
     node_free(&a);
 }
 
@@ -282,7 +284,7 @@ static void test_a_snapshot_that_cannot_be_read(void **state)
         make(&a, 5, 400 * KIB);
         char path[64];
         snprintf(path, sizeof path, "%s", current_path(&a));
-        rig_unreadable(&a.rig, path, offset, 1);
+        disk_fixture_unreadable(&a.disk_fixture, path, offset, 1);
         node_restart(&a, true);
         assert_int_equal(recover(&a), ERR_CORRUPT_FILE);
         assert_non_null(strstr(a.text, path));
@@ -291,7 +293,7 @@ static void test_a_snapshot_that_cannot_be_read(void **state)
         snprintf(where, sizeof where, "offset %llu ", (unsigned long long)offset / 4096 * 4096);
         assert_non_null(strstr(a.text, where));
         assert_int_equal(applied(&a), 0);
-        assert_int_equal(rig_count(&a.rig, DIRECTORY, ".damaged-1"), 1);
+        assert_int_equal(disk_fixture_count(&a.disk_fixture, DIRECTORY, ".damaged-1"), 1);
         make(&a, 9, 1000);
         node_free(&a);
     }
@@ -303,10 +305,10 @@ static void test_a_short_snapshot(void **state)
     start(&a, LEADER, 1);
     make(&a, 5, 400 * KIB);
     struct disk_file *file;
-    assert_int_equal(disk_open(&a.rig.disk.disk, current_path(&a), DISK_WRITE, &file), ERR_OK);
-    assert_int_equal(disk_truncate(&a.rig.disk.disk, file, 300 * KIB), ERR_OK);
-    disk_close(&a.rig.disk.disk, file);
-    sim_disk_sync_all(&a.rig.disk);
+    assert_int_equal(disk_open(&a.disk_fixture.disk.disk, current_path(&a), DISK_WRITE, &file), ERR_OK);
+    assert_int_equal(disk_truncate(&a.disk_fixture.disk.disk, file, 300 * KIB), ERR_OK);
+    disk_close(&a.disk_fixture.disk.disk, file);
+    sim_disk_sync_all(&a.disk_fixture.disk);
     node_restart(&a, true);
     assert_int_equal(recover(&a), ERR_CORRUPT_FILE);
     node_free(&a);
@@ -318,37 +320,38 @@ static void test_corrupt_metadata(void **state)
     start(&a, LEADER, 1);
     make(&a, 5, 1000);
     /* One slot is damaged. */
-    rig_flip(&a.rig, DIRECTORY "/metadata", 30, 1);
+    disk_fixture_flip(&a.disk_fixture, DIRECTORY "/metadata", 30, 1);
     node_restart(&a, true);
     assert_int_equal(recover(&a), ERR_OK);
     assert_int_equal(applied(&a), 5);
-    assert_true(rig_said(&a.rig, "snapshot metadata slot is damaged or older: file=" DIRECTORY "/metadata offset=0 "));
+    assert_true(disk_fixture_logged(&a.disk_fixture, "snapshot metadata slot is damaged or older: file=" DIRECTORY
+                                                     "/metadata offset=0 "));
     /* The slot is repaired at once, so the other one may then be lost. */
-    rig_flip(&a.rig, DIRECTORY "/metadata", SLOT_BYTES + 30, 1);
+    disk_fixture_flip(&a.disk_fixture, DIRECTORY "/metadata", SLOT_BYTES + 30, 1);
     node_restart(&a, true);
     assert_int_equal(recover(&a), ERR_OK);
     assert_int_equal(applied(&a), 5);
-    assert_false(rig_said(&a.rig, "snapshot metadata are damaged"));
+    assert_false(disk_fixture_logged(&a.disk_fixture, "snapshot metadata are damaged"));
     make(&a, 6, 1000);
     /* If both slots are damaged, a valid snapshot is still used. */
-    rig_flip(&a.rig, DIRECTORY "/metadata", 30, 1);
-    rig_flip(&a.rig, DIRECTORY "/metadata", SLOT_BYTES + 30, 1);
+    disk_fixture_flip(&a.disk_fixture, DIRECTORY "/metadata", 30, 1);
+    disk_fixture_flip(&a.disk_fixture, DIRECTORY "/metadata", SLOT_BYTES + 30, 1);
     node_restart(&a, true);
     assert_int_equal(recover(&a), ERR_OK);
     assert_int_equal(applied(&a), 6);
-    assert_true(rig_said(&a.rig, DIRECTORY "/metadata"));
+    assert_true(disk_fixture_logged(&a.disk_fixture, DIRECTORY "/metadata"));
     node_restart(&a, true);
     assert_int_equal(recover(&a), ERR_OK);
     assert_int_equal(applied(&a), 6);
-    rig_remove(&a.rig, DIRECTORY "/metadata");
+    disk_fixture_remove(&a.disk_fixture, DIRECTORY "/metadata");
     node_restart(&a, true);
     assert_int_equal(recover(&a), ERR_OK);
     assert_int_equal(applied(&a), 6);
-    assert_true(rig_said(&a.rig, "snapshot metadata are missing"));
+    assert_true(disk_fixture_logged(&a.disk_fixture, "snapshot metadata are missing"));
     /* Both slots are damaged, and there is no valid snapshot. The metadata prove that there was one. */
-    rig_flip(&a.rig, DIRECTORY "/metadata", 30, 1);
-    rig_flip(&a.rig, DIRECTORY "/metadata", SLOT_BYTES + 30, 1);
-    rig_remove(&a.rig, current_path(&a));
+    disk_fixture_flip(&a.disk_fixture, DIRECTORY "/metadata", 30, 1);
+    disk_fixture_flip(&a.disk_fixture, DIRECTORY "/metadata", SLOT_BYTES + 30, 1);
+    disk_fixture_remove(&a.disk_fixture, current_path(&a));
     node_restart(&a, true);
     assert_int_equal(recover(&a), ERR_CORRUPT_FILE);
     assert_non_null(strstr(a.text, DIRECTORY "/metadata"));
@@ -363,14 +366,15 @@ static void test_corruption_found_by_reading_back(void **state)
     make(&a, 5, 1000);
     begin_make(&a, 6, 400 * KIB);
     const char *path = DIRECTORY "/snapshot-0000000000000002.snap";
-    while (!rig_exists(&a.rig, path) || rig_size(&a.rig, path) < 400 * KIB) assert_true(rig_run_one(&a.rig));
-    rig_flip(&a.rig, path, 200 * KIB, 1);
-    rig_run(&a.rig);
+    while (!disk_fixture_exists(&a.disk_fixture, path) || disk_fixture_size(&a.disk_fixture, path) < 400 * KIB)
+        assert_true(disk_fixture_run_one(&a.disk_fixture));
+    disk_fixture_flip(&a.disk_fixture, path, 200 * KIB, 1);
+    disk_fixture_run(&a.disk_fixture);
     assert_int_equal(a.made_count, 1);
     assert_int_equal(a.not_made_count, 1);
     assert_int_equal(a.failed_count, 0);
-    assert_true(rig_said(&a.rig, path));
-    assert_int_equal(rig_count(&a.rig, DIRECTORY, "0002.snap.damaged-1"), 1);
+    assert_true(disk_fixture_logged(&a.disk_fixture, path));
+    assert_int_equal(disk_fixture_count(&a.disk_fixture, DIRECTORY, "0002.snap.damaged-1"), 1);
     make(&a, 7, 1000);
     node_restart(&a, true);
     assert_int_equal(recover(&a), ERR_OK);
@@ -391,25 +395,25 @@ static void test_a_corrupt_snapshot_is_renewed(void **state)
         start(&a, LEADER, at + 1);
         make(&a, 5, 400 * KIB);
         uint64_t epoch = snapshot_store_current(a.handler)->epoch;
-        rig_flip(&a.rig, current_path(&a), 150 * KIB, 1);
+        disk_fixture_flip(&a.disk_fixture, current_path(&a), 150 * KIB, 1);
         snapshot_store_mark_bad(a.handler, epoch + 1, true); /* not the current snapshot */
         assert_false(snapshot_store_needs_replacement(a.handler));
         snapshot_store_mark_bad(a.handler, epoch, true);
         assert_true(snapshot_store_needs_replacement(a.handler));
         snapshot_store_send(a.handler, 2, 3);
-        assert_int_equal(rig_waiting(&a.rig), 0); /* nobody gets the damaged one */
-        if (at > 0) a.rig.disk.crash_at = a.rig.disk.counters.operations + at;
+        assert_int_equal(disk_fixture_waiting(&a.disk_fixture), 0); /* nobody gets the damaged one */
+        if (at > 0) a.disk_fixture.disk.crash_at = a.disk_fixture.disk.counters.operations + at;
         begin_make(&a, 5, 400 * KIB);
-        rig_run(&a.rig);
-        crashed = a.rig.disk.dead;
+        disk_fixture_run(&a.disk_fixture);
+        crashed = a.disk_fixture.disk.dead;
         if (!crashed) {
             assert_int_equal(a.made_count, 2);
             assert_false(snapshot_store_needs_replacement(a.handler));
             assert_true(snapshot_store_current(a.handler)->epoch > epoch);
-            assert_int_equal(rig_count(&a.rig, DIRECTORY, ".snap.damaged-1"), 1);
-            assert_int_equal(rig_count(&a.rig, DIRECTORY, ".snap"), 2);
+            assert_int_equal(disk_fixture_count(&a.disk_fixture, DIRECTORY, ".snap.damaged-1"), 1);
+            assert_int_equal(disk_fixture_count(&a.disk_fixture, DIRECTORY, ".snap"), 2);
             snapshot_store_send(a.handler, 2, 3);
-            assert_int_equal(rig_waiting(&a.rig), 1);
+            assert_int_equal(disk_fixture_waiting(&a.disk_fixture), 1);
         }
         node_restart(&a, true);
         enum error error = recover(&a);
@@ -430,14 +434,14 @@ static void test_a_renewal_ends_transfers(void **state)
         start(&a, LEADER, 1);
         make(&a, 5, MIB);
         snapshot_store_send(a.handler, 2, 3);
-        assert_true(rig_run_one(&a.rig));
+        assert_true(disk_fixture_run_one(&a.disk_fixture));
         snapshot_store_mark_bad(a.handler, snapshot_store_current(a.handler)->epoch, corrupt == 1);
         assert_int_equal(a.rejected_count, corrupt);
         begin_make(&a, 6, MIB);
-        rig_run(&a.rig);
+        disk_fixture_run(&a.disk_fixture);
         assert_int_equal(a.made_count, 2);
         assert_false(snapshot_store_needs_replacement(a.handler));
-        assert_int_equal(rig_count(&a.rig, DIRECTORY, ".damaged-1"), corrupt);
+        assert_int_equal(disk_fixture_count(&a.disk_fixture, DIRECTORY, ".damaged-1"), corrupt);
         node_free(&a);
     }
 }
@@ -446,10 +450,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_makes_and_loads),
-        cmocka_unit_test(test_every_size_around_a_slice),
-        cmocka_unit_test(test_one_at_a_time_in_slices),
+        cmocka_unit_test(test_every_size_around_the_read_size),
+        cmocka_unit_test(test_one_at_a_time_in_steps),
         cmocka_unit_test(test_giving_up),
-        cmocka_unit_test(test_no_room),
+        cmocka_unit_test(test_disk_full),
         cmocka_unit_test(test_a_crash_at_every_operation),
         cmocka_unit_test(test_a_failure_at_every_operation),
         cmocka_unit_test(test_a_corrupt_snapshot),

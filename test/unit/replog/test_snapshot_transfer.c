@@ -69,10 +69,10 @@ static void run_both(void)
         bool happened = false;
         switch (random_below(&a.random, 4)) {
         case 0:
-            happened = rig_run_one(&a.rig);
+            happened = disk_fixture_run_one(&a.disk_fixture);
             break;
         case 1:
-            happened = rig_run_one(&b.rig);
+            happened = disk_fixture_run_one(&b.disk_fixture);
             break;
         case 2:
             happened = deliver_one(&a, &b);
@@ -82,7 +82,7 @@ static void run_both(void)
             break;
         }
         if (b.received_count > b.installed_count) install(&b);
-        if (b.rig.disk.dead) return;
+        if (b.disk_fixture.disk.dead) return;
         idle = happened ? 0 : idle + 1;
     }
 }
@@ -117,7 +117,7 @@ static void test_sends_and_installs(void **state)
             assert_int_equal(a.data_bytes_sent - before, snapshot_store_current(a.handler)->size_bytes);
             assert_state(&b, 50 + i);
             assert_int_equal(snapshot_store_current(b.handler)->index, 50 + i);
-            assert_int_equal(rig_count(&b.rig, DIRECTORY, ""), 2);
+            assert_int_equal(disk_fixture_count(&b.disk_fixture, DIRECTORY, ""), 2);
             assert_true(snapshot_store_idle(a.handler) && snapshot_store_idle(b.handler));
         }
         node_restart(&b, true);
@@ -143,10 +143,10 @@ static void test_what_got_lost_is_sent_again(void **state)
         make(&a, 50, losing % 2 == 0 ? 100 : 2 * MIB);
         snapshot_store_send(a.handler, FOLLOWER, TERM);
         for (unsigned i = 0; a.sent_count == 0 && i < 200; i++) {
-            rig_run(&a.rig);
+            disk_fixture_run(&a.disk_fixture);
             if (i == losing / 4 && losing / 2 % 2 == 0) lose_one(&a);
             deliver_one(&a, &b);
-            rig_run(&b.rig);
+            disk_fixture_run(&b.disk_fixture);
             if (b.received_count > b.installed_count) install(&b);
             if (i == losing / 4 && losing / 2 % 2 == 1) lose_one(&b);
             deliver_one(&b, &a);
@@ -171,19 +171,19 @@ static void test_the_window(void **state)
     start_both(1);
     make(&a, 50, 5 * MIB);
     snapshot_store_send(a.handler, FOLLOWER, TERM);
-    rig_run(&a.rig);
+    disk_fixture_run(&a.disk_fixture);
     assert_int_equal(mail_count(&a), 1); /* first it asks for the peer's progress */
     while (b.received_count == 0) {
-        rig_run(&a.rig);
-        uint64_t under_way = 0;
-        for (const struct mail *mail = a.outbox; mail != NULL; mail = mail->next) under_way += mail->message.data.size;
-        assert_true(under_way <= SNAPSHOT_SEND_WINDOW);
+        disk_fixture_run(&a.disk_fixture);
+        uint64_t in_flight = 0;
+        for (const struct mail *mail = a.outbox; mail != NULL; mail = mail->next) in_flight += mail->message.data.size;
+        assert_true(in_flight <= SNAPSHOT_SEND_WINDOW);
         if (a.data_bytes_sent > 2 * MIB && a.data_bytes_sent < 4 * MIB) {
             assert_int_equal(mail_count(&a), SNAPSHOT_SEND_WINDOW / SNAPSHOT_SEND_BYTES);
         }
         /* The last answer is only sent after the snapshot was installed. */
         while (deliver_one(&a, &b)) continue;
-        rig_run(&b.rig);
+        disk_fixture_run(&b.disk_fixture);
         while (deliver_one(&b, &a)) continue;
         assert_int_equal(a.sent_count, 0);
     }
@@ -204,12 +204,13 @@ static void test_six_peers_at_once(void **state)
         for (unsigned i = 0; i < ARRAY_COUNT(peers); i++) snapshot_store_send(a.handler, peers[i].self, TERM);
         unsigned done = 0;
         while (done < ARRAY_COUNT(peers)) {
-            rig_run_one(&a.rig);
+            disk_fixture_run_one(&a.disk_fixture);
             struct mail *mail = take_mail(&a);
             for (unsigned i = 0; i < ARRAY_COUNT(peers); i++) {
                 struct node *peer = &peers[i];
                 if (mail != NULL && mail->message.to == peer->self) give(peer, &mail->message);
-                if (random_chance(&a.random, 200 + 100 * i)) rig_run_one(&peer->rig); /* some peers are slow */
+                if (random_chance(&a.random, 200 + 100 * i))
+                    disk_fixture_run_one(&peer->disk_fixture); /* some peers are slow */
                 if (peer->received_count > peer->installed_count) {
                     install(peer);
                     done++;
@@ -220,9 +221,9 @@ static void test_six_peers_at_once(void **state)
         }
         for (unsigned i = 0; i < ARRAY_COUNT(peers); i++) {
             while (deliver_one(&peers[i], &a)) continue;
-            rig_run(&peers[i].rig);
+            disk_fixture_run(&peers[i].disk_fixture);
         }
-        rig_run(&a.rig);
+        disk_fixture_run(&a.disk_fixture);
         assert_int_equal(a.sent_count, (round + 1) * ARRAY_COUNT(peers));
         if (round == 0) make(&a, 60, MIB);
     }
@@ -246,8 +247,8 @@ static void test_resumes(void **state)
         snapshot_store_send(a.handler, FOLLOWER, TERM);
         while (a.sent_count == 0) {
             for (uint64_t i = random_below(&a.random, 60); i > 0; i--) {
-                rig_run_one(&a.rig);
-                rig_run_one(&b.rig);
+                disk_fixture_run_one(&a.disk_fixture);
+                disk_fixture_run_one(&b.disk_fixture);
                 deliver_one(&a, &b);
                 deliver_one(&b, &a);
                 if (b.received_count > b.installed_count) install(&b);
@@ -265,8 +266,8 @@ static void test_resumes(void **state)
                 assert_int_equal(recover(&b), ERR_OK);
                 lost_all = true;
             }
-            if (random_chance(&a.random, 500)) rig_run(&a.rig);
-            if (random_chance(&a.random, 500)) rig_run(&b.rig);
+            if (random_chance(&a.random, 500)) disk_fixture_run(&a.disk_fixture);
+            if (random_chance(&a.random, 500)) disk_fixture_run(&b.disk_fixture);
             if (b.received_count > b.installed_count) install(&b);
             snapshot_store_send(a.handler, FOLLOWER, TERM);
         }
@@ -315,11 +316,11 @@ static uint8_t *snapshot_bytes(raft_index index, size_t state_bytes, size_t *siz
     make(&a, index, state_bytes);
     *size = (size_t)snapshot_store_current(a.handler)->size_bytes;
     uint8_t *bytes = mem_alloc(*size);
-    rig_read(&a.rig, current_path(&a), 0, bytes, *size);
+    disk_fixture_read(&a.disk_fixture, current_path(&a), 0, bytes, *size);
     return bytes;
 }
 
-static void test_what_the_receiver_answers(void **state)
+static void test_responses_of_the_receiver(void **state)
 {
     (void)state;
     start_both(1);
@@ -338,35 +339,35 @@ static void test_what_the_receiver_answers(void **state)
     expect_reply(&b, 50, 0, true, ERR_OK);
     chunk(&b, 50, 0, size, data, 1000);
     assert_null(b.outbox); /* no answer before the chunk is written */
-    rig_run(&b.rig);
+    disk_fixture_run(&b.disk_fixture);
     expect_reply(&b, 50, 1000, false, ERR_OK);
     chunk(&b, 50, 0, size, data, 1000); /* a repeat */
     expect_reply(&b, 50, 1000, false, ERR_OK);
     chunk(&b, 50, 2000, size, data + 2000, 10);
     expect_reply(&b, 50, 1000, true, ERR_OK);
     chunk(&b, 50, 500, size, data + 500, 1000); /* half of it is new */
-    rig_run(&b.rig);
+    disk_fixture_run(&b.disk_fixture);
     expect_reply(&b, 50, 1500, false, ERR_OK);
     assert_null(b.outbox);
 
     /* Another snapshot replaces this one. */
     chunk(&b, 60, 0, other_size, other, 100);
     assert_null(b.outbox);
-    rig_run(&b.rig);
+    disk_fixture_run(&b.disk_fixture);
     expect_reply(&b, 60, 0, true, ERR_OK);
-    assert_int_equal(rig_count(&b.rig, DIRECTORY, ".snap"), 0);
+    assert_int_equal(disk_fixture_count(&b.disk_fixture, DIRECTORY, ".snap"), 0);
     chunk(&b, 60, 0, other_size, other, 100);
-    rig_run(&b.rig);
+    disk_fixture_run(&b.disk_fixture);
     expect_reply(&b, 60, 100, false, ERR_OK);
 
     /* The same during a write. Two snapshots with the same length can be different. */
     chunk(&b, 60, 100, other_size, other + 100, 100);
     chunk(&b, 50, 0, size, data, size);
     chunk(&b, 50, 0, size, data, size);
-    rig_run(&b.rig);
+    disk_fixture_run(&b.disk_fixture);
     expect_reply(&b, 50, 0, true, ERR_OK);
     chunk(&b, 50, 0, size, data, size);
-    while (b.received_count == 0) assert_true(rig_run_one(&b.rig));
+    while (b.received_count == 0) assert_true(disk_fixture_run_one(&b.disk_fixture));
     /* Before the snapshot is installed, neither the last chunk nor repeats are answered. */
     chunk(&b, 50, 0, size, data, size);
     assert_null(b.outbox);
@@ -382,7 +383,7 @@ static void test_what_the_receiver_answers(void **state)
     expect_reply(&b, 50, size, false, ERR_OK);
     chunk(&b, 40, 0, 777, data, 100);
     expect_reply(&b, 40, 777, false, ERR_OK);
-    rig_run(&b.rig);
+    disk_fixture_run(&b.disk_fixture);
     assert_int_equal(b.received_count, 1);
     assert_state(&b, 50);
     mem_free(data);
@@ -391,44 +392,44 @@ static void test_what_the_receiver_answers(void **state)
 }
 
 /* Damage at any position is noticed when it arrives, and none of the data is kept. */
-static void test_corruption_on_the_way(void **state)
+static void test_corruption_in_transit(void **state)
 {
     (void)state;
     start_both(1);
     size_t size;
     uint8_t *data = snapshot_bytes(50, 500 * KIB, &size);
-    static const size_t places[] = {0, 4, 17, 40, 300, 1000, 250 * KIB};
-    for (size_t i = 0; i < ARRAY_COUNT(places) + 1; i++) {
-        size_t place = i < ARRAY_COUNT(places) ? places[i] : size - 1;
-        data[place] ^= 4;
+    static const size_t offsets[] = {0, 4, 17, 40, 300, 1000, 250 * KIB};
+    for (size_t i = 0; i < ARRAY_COUNT(offsets) + 1; i++) {
+        size_t flip_offset = i < ARRAY_COUNT(offsets) ? offsets[i] : size - 1;
+        data[flip_offset] ^= 4;
         for (size_t at = 0; at < size && b.outbox == NULL; at += 100 * KIB) {
             chunk(&b, 50, at, size, data + at, size - at < 100 * KIB ? size - at : 100 * KIB);
-            rig_run(&b.rig);
+            disk_fixture_run(&b.disk_fixture);
             struct mail *mail = b.outbox;
             if (mail != NULL && !mail->message.rejected) free_mail(take_mail(&b));
         }
         expect_reply(&b, 50, 0, true, ERR_CORRUPT_FILE);
         assert_null(b.outbox);
-        assert_int_equal(rig_count(&b.rig, DIRECTORY, ""), 0);
-        data[place] ^= 4;
+        assert_int_equal(disk_fixture_count(&b.disk_fixture, DIRECTORY, ""), 0);
+        data[flip_offset] ^= 4;
     }
     /* A file that ends too early, one that continues after its end, and one that isn't the announced snapshot. */
     chunk(&b, 50, 0, size - 10, data, size - 10);
-    rig_run(&b.rig);
+    disk_fixture_run(&b.disk_fixture);
     expect_reply(&b, 50, 0, true, ERR_CORRUPT_FILE);
     data = mem_realloc(data, size + 10);
     memset(data + size, 0, 10);
     chunk(&b, 50, 0, size + 10, data, size + 10);
-    rig_run(&b.rig);
+    disk_fixture_run(&b.disk_fixture);
     expect_reply(&b, 50, 0, true, ERR_CORRUPT_FILE);
     chunk(&b, 51, 0, size, data, size);
-    rig_run(&b.rig);
+    disk_fixture_run(&b.disk_fixture);
     expect_reply(&b, 51, 0, true, ERR_CORRUPT_FILE);
     assert_int_equal(b.received_count, 0);
     assert_int_equal(b.failed_count, 0);
     /* Then the correct file. */
     chunk(&b, 50, 0, size, data, size);
-    rig_run(&b.rig);
+    disk_fixture_run(&b.disk_fixture);
     assert_int_equal(b.received_count, 1);
     install(&b);
     assert_state(&b, 50);
@@ -444,20 +445,20 @@ static void test_corruption_found_by_reading_back(void **state)
     make(&a, 50, 600 * KIB);
     snapshot_store_send(a.handler, FOLLOWER, TERM);
     const char *path = DIRECTORY "/snapshot-0000000000000001.snap";
-    while (!rig_exists(&b.rig, path) || rig_size(&b.rig, path) < 600 * KIB) {
-        rig_run_one(&a.rig);
-        rig_run_one(&b.rig);
+    while (!disk_fixture_exists(&b.disk_fixture, path) || disk_fixture_size(&b.disk_fixture, path) < 600 * KIB) {
+        disk_fixture_run_one(&a.disk_fixture);
+        disk_fixture_run_one(&b.disk_fixture);
         deliver_one(&a, &b);
         deliver_one(&b, &a);
     }
-    rig_flip(&b.rig, path, 400 * KIB, 1);
+    disk_fixture_flip(&b.disk_fixture, path, 400 * KIB, 1);
     run_both();
     assert_int_equal(b.received_count, 0);
     assert_false(b.machine.loading);
     assert_int_equal(b.failed_count, 0);
     assert_int_equal(a.rejected_count, 1);
-    assert_int_equal(rig_count(&b.rig, DIRECTORY, "0001"), 0); /* the leader has the file */
-    assert_true(rig_said(&b.rig, path));
+    assert_int_equal(disk_fixture_count(&b.disk_fixture, DIRECTORY, "0001"), 0); /* the leader has the file */
+    assert_true(disk_fixture_logged(&b.disk_fixture, path));
     snapshot_store_send(a.handler, FOLLOWER, TERM);
     run_both();
     assert_int_equal(b.received_count, 1);
@@ -471,22 +472,22 @@ static void test_the_leaders_file_is_corrupt(void **state)
     (void)state;
     start_both(1);
     make(&a, 50, 600 * KIB);
-    rig_flip(&a.rig, current_path(&a), 300 * KIB, 1);
+    disk_fixture_flip(&a.disk_fixture, current_path(&a), 300 * KIB, 1);
     snapshot_store_send(a.handler, FOLLOWER, TERM);
     run_both();
     assert_int_equal(a.rejected_count, 1);
     assert_int_equal(a.sent_count, 0);
     assert_int_equal(b.received_count, 0);
-    assert_true(rig_said(&a.rig, "refuses the snapshot"));
+    assert_true(disk_fixture_logged(&a.disk_fixture, "refuses the snapshot"));
     /* The file is too short, or missing. */
     struct disk_file *file;
-    assert_int_equal(disk_open(&a.rig.disk.disk, current_path(&a), DISK_WRITE, &file), ERR_OK);
-    assert_int_equal(disk_truncate(&a.rig.disk.disk, file, 1000), ERR_OK);
-    disk_close(&a.rig.disk.disk, file);
+    assert_int_equal(disk_open(&a.disk_fixture.disk.disk, current_path(&a), DISK_WRITE, &file), ERR_OK);
+    assert_int_equal(disk_truncate(&a.disk_fixture.disk.disk, file, 1000), ERR_OK);
+    disk_close(&a.disk_fixture.disk.disk, file);
     snapshot_store_send(a.handler, FOLLOWER, TERM);
     run_both();
     assert_int_equal(a.rejected_count, 2);
-    rig_remove(&a.rig, current_path(&a));
+    disk_fixture_remove(&a.disk_fixture, current_path(&a));
     snapshot_store_send(a.handler, FOLLOWER, TERM);
     run_both();
     assert_int_equal(a.rejected_count, 3);
@@ -495,7 +496,7 @@ static void test_the_leaders_file_is_corrupt(void **state)
 }
 
 /* Sends the snapshot again, as raft does with each heartbeat, until a peer that refused is tried again. */
-static void ask_again(void)
+static void resend_snapshot(void)
 {
     uint64_t before = a.data_bytes_sent;
     for (unsigned i = 1; i < SNAPSHOT_SEND_RETRY_HEARTBEATS; i++) {
@@ -517,7 +518,7 @@ static void test_the_replog_rejects(void **state)
     for (size_t i = 0; i < ARRAY_COUNT(errors); i++) {
         b.machine.load_error = errors[i];
         if (i == 1 || i == 2) {
-            ask_again();
+            resend_snapshot();
         } else {
             snapshot_store_send(a.handler, FOLLOWER, TERM);
             run_both();
@@ -525,10 +526,10 @@ static void test_the_replog_rejects(void **state)
         assert_int_equal(a.rejected_count, i + 1);
         assert_int_equal(b.received_count, 0);
         assert_false(b.machine.loading);
-        assert_int_equal(rig_count(&b.rig, DIRECTORY, ".snap"), 0);
-        assert_int_equal(rig_count(&b.rig, DIRECTORY, "metadata"), 0);
+        assert_int_equal(disk_fixture_count(&b.disk_fixture, DIRECTORY, ".snap"), 0);
+        assert_int_equal(disk_fixture_count(&b.disk_fixture, DIRECTORY, "metadata"), 0);
     }
-    assert_int_equal(rig_count(&b.rig, DIRECTORY, "damaged"), 0);
+    assert_int_equal(disk_fixture_count(&b.disk_fixture, DIRECTORY, "damaged"), 0);
     b.machine.load_error = ERR_OK;
     /* The same snapshot isn't sent a third time, unless the peer was away. */
     uint64_t before = a.data_bytes_sent;
@@ -544,23 +545,23 @@ static void test_the_replog_rejects(void **state)
     free_both();
 }
 
-static void test_no_room_at_the_receiver(void **state)
+static void test_disk_full_at_the_receiver(void **state)
 {
     (void)state;
     start_both(1);
     make(&a, 50, 2 * MIB);
     make(&b, 5, 10 * KIB);
-    b.rig.disk.capacity_bytes = MIB;
+    b.disk_fixture.disk.capacity_bytes = MIB;
     snapshot_store_send(a.handler, FOLLOWER, TERM);
     run_both();
     assert_int_equal(a.rejected_count, 1);
     assert_int_equal(b.failed_count, 0);
-    assert_int_equal(rig_count(&b.rig, DIRECTORY, ".snap"), 1);
+    assert_int_equal(disk_fixture_count(&b.disk_fixture, DIRECTORY, ".snap"), 1);
     /* The first chunk contains the total size, which is too large. So nothing is written, little is sent, and the
        leader waits before it tries again. */
     assert_true(a.data_bytes_sent <= SNAPSHOT_SEND_BYTES);
-    b.rig.disk.capacity_bytes = 0;
-    ask_again();
+    b.disk_fixture.disk.capacity_bytes = 0;
+    resend_snapshot();
     assert_int_equal(a.sent_count, 1);
     assert_state(&b, 50);
     free_both();
@@ -575,20 +576,21 @@ static void test_a_newer_snapshot_while_sending(void **state)
         make(&a, 50, 5 * MIB);
         snapshot_store_send(a.handler, FOLLOWER, TERM);
         for (unsigned i = 0; i < 3; i++) {
-            rig_run(&a.rig);
+            disk_fixture_run(&a.disk_fixture);
             while (deliver_one(&a, &b)) continue;
-            rig_run(&b.rig);
+            disk_fixture_run(&b.disk_fixture);
             while (deliver_one(&b, &a)) continue;
         }
         make(&a, 60, 100 * KIB);
         make(&a, 70, 100 * KIB);
-        assert_int_equal(rig_count(&a.rig, DIRECTORY, ".snap"), 2); /* the one in between isn't needed */
+        assert_int_equal(disk_fixture_count(&a.disk_fixture, DIRECTORY, ".snap"),
+                         2); /* the one in between isn't needed */
         if (lost) {
             snapshot_store_peer_lost(a.handler, FOLLOWER);
             drop_mail(&a);
             drop_mail(&b);
-            rig_run(&a.rig);
-            assert_int_equal(rig_count(&a.rig, DIRECTORY, ".snap"), 1);
+            disk_fixture_run(&a.disk_fixture);
+            assert_int_equal(disk_fixture_count(&a.disk_fixture, DIRECTORY, ".snap"), 1);
             snapshot_store_send(a.handler, FOLLOWER, TERM);
             run_both();
             assert_state(&b, 70); /* not the snapshot that was sent first */
@@ -596,7 +598,7 @@ static void test_a_newer_snapshot_while_sending(void **state)
             run_both();
             assert_state(&b, 50);
             assert_int_equal(a.sent_index, 50);
-            assert_int_equal(rig_count(&a.rig, DIRECTORY, ".snap"), 1);
+            assert_int_equal(disk_fixture_count(&a.disk_fixture, DIRECTORY, ".snap"), 1);
         }
         assert_int_equal(a.sent_count, 1);
         assert_int_equal(b.received_count, 1);
@@ -611,7 +613,7 @@ static void test_terms(void **state)
     start_both(1);
     make(&a, 50, 2 * MIB);
     snapshot_store_send(a.handler, FOLLOWER, TERM - 1);
-    rig_run(&a.rig);
+    disk_fixture_run(&a.disk_fixture);
     drop_mail(&a); /* the follower ignored it */
     snapshot_store_send(a.handler, FOLLOWER, TERM);
     run_both();
@@ -619,12 +621,12 @@ static void test_terms(void **state)
     assert_state(&b, 50);
     make(&a, 60, 2 * MIB);
     snapshot_store_send(a.handler, FOLLOWER, TERM);
-    rig_run_one(&a.rig);
+    disk_fixture_run_one(&a.disk_fixture);
     snapshot_store_stop_sending(a.handler);
-    rig_run(&a.rig);
+    disk_fixture_run(&a.disk_fixture);
     drop_mail(&a);
     make(&a, 70, 100);
-    assert_int_equal(rig_count(&a.rig, DIRECTORY, ".snap"), 1);
+    assert_int_equal(disk_fixture_count(&a.disk_fixture, DIRECTORY, ".snap"), 1);
     assert_int_equal(a.sent_count, 1);
     assert_int_equal(a.rejected_count, 0);
     /* Unexpected answers have no effect. */
@@ -632,7 +634,7 @@ static void test_terms(void **state)
     snapshot_store_handle_reply(a.handler, &late);
     late.from = 99;
     snapshot_store_handle_reply(a.handler, &late);
-    assert_int_equal(rig_waiting(&a.rig), 0);
+    assert_int_equal(disk_fixture_waiting(&a.disk_fixture), 0);
     free_both();
 }
 
@@ -645,25 +647,25 @@ static void test_making_and_receiving(void **state)
         start_both(jobs);
         make(&a, 50, MIB);
         begin_make(&b, 20, 2 * MIB);
-        for (unsigned i = 0; i < jobs; i++) rig_run_one(&b.rig);
+        for (unsigned i = 0; i < jobs; i++) disk_fixture_run_one(&b.disk_fixture);
         snapshot_store_send(a.handler, FOLLOWER, TERM);
         run_both();
         assert_int_equal(a.sent_count, 1);
         assert_state(&b, 50);
         assert_int_equal(b.made_count + b.not_made_count, 1);
-        assert_int_equal(rig_count(&b.rig, DIRECTORY, ""), 2);
+        assert_int_equal(disk_fixture_count(&b.disk_fixture, DIRECTORY, ""), 2);
         free_both();
     }
     start_both(1);
     size_t size;
     uint8_t *data = snapshot_bytes(50, 300 * KIB, &size);
     chunk(&b, 50, 0, size, data, 100 * KIB);
-    rig_run(&b.rig);
+    disk_fixture_run(&b.disk_fixture);
     expect_reply(&b, 50, 100 * KIB, false, ERR_OK);
     make(&b, 49, 1000); /* not new enough */
-    assert_int_equal(rig_count(&b.rig, DIRECTORY, ".snap"), 2);
+    assert_int_equal(disk_fixture_count(&b.disk_fixture, DIRECTORY, ".snap"), 2);
     make(&b, 55, 1000);
-    assert_int_equal(rig_count(&b.rig, DIRECTORY, ".snap"), 1);
+    assert_int_equal(disk_fixture_count(&b.disk_fixture, DIRECTORY, ".snap"), 1);
     chunk(&b, 50, 100 * KIB, size, data + 100 * KIB, 100);
     expect_reply(&b, 50, size, false, ERR_OK);
     mem_free(data);
@@ -682,14 +684,14 @@ static void test_a_crash_at_every_operation(void **state)
             node_init(&b, FOLLOWER, seed * 1000 + at);
             assert_int_equal(recover(&b), ERR_OK);
             make(&b, 5, 1000);
-            b.rig.disk.crash_at = b.rig.disk.counters.operations + at;
+            b.disk_fixture.disk.crash_at = b.disk_fixture.disk.counters.operations + at;
             snapshot_store_send(a.handler, FOLLOWER, TERM);
             run_both();
-            crashed = b.rig.disk.dead;
+            crashed = b.disk_fixture.disk.dead;
             crash_count += crashed;
             bool received = b.received_count > 0;
             snapshot_store_peer_lost(a.handler, FOLLOWER);
-            rig_run(&a.rig);
+            disk_fixture_run(&a.disk_fixture);
             drop_mail(&a);
             node_restart(&b, true);
             assert_int_equal(recover(&b), ERR_OK);
@@ -697,7 +699,7 @@ static void test_a_crash_at_every_operation(void **state)
             if (received) assert_int_equal(applied(&b), 50);
             older_count += applied(&b) == 5;
             newer_count += applied(&b) == 50;
-            assert_int_equal(rig_count(&b.rig, DIRECTORY, ""), 2);
+            assert_int_equal(disk_fixture_count(&b.disk_fixture, DIRECTORY, ""), 2);
             b.received_count = 0;
             b.installed_count = 0;
             /* The transfer is repeated to its end. */
@@ -723,23 +725,23 @@ static void test_a_failure_at_every_operation(void **state)
         node_init(&b, FOLLOWER, at);
         assert_int_equal(recover(&b), ERR_OK);
         make(&b, 5, 1000);
-        b.rig.disk.fail_at = b.rig.disk.counters.operations + at;
+        b.disk_fixture.disk.fail_at = b.disk_fixture.disk.counters.operations + at;
         snapshot_store_send(a.handler, FOLLOWER, TERM);
         run_both();
-        failed = b.rig.disk.counters.failures > 0;
+        failed = b.disk_fixture.disk.counters.failures > 0;
         bool received = b.received_count > 0;
         assert_int_equal(b.failed_count, failed);
         if (failed) {
             failed_count++;
             assert_non_null(strstr(b.text, DIRECTORY));
-            uint64_t operations = b.rig.disk.counters.operations;
+            uint64_t operations = b.disk_fixture.disk.counters.operations;
             chunk(&b, 60, 0, 100, (const uint8_t *)"x", 1);
-            rig_run(&b.rig);
-            assert_int_equal(b.rig.disk.counters.operations, operations);
+            disk_fixture_run(&b.disk_fixture);
+            assert_int_equal(b.disk_fixture.disk.counters.operations, operations);
             assert_null(b.outbox);
         }
         snapshot_store_peer_lost(a.handler, FOLLOWER);
-        rig_run(&a.rig);
+        disk_fixture_run(&a.disk_fixture);
         drop_mail(&a);
         node_restart(&b, at % 2 == 0);
         assert_int_equal(recover(&b), ERR_OK);
@@ -759,12 +761,12 @@ int main(void)
         cmocka_unit_test(test_the_window),
         cmocka_unit_test(test_six_peers_at_once),
         cmocka_unit_test(test_resumes),
-        cmocka_unit_test(test_what_the_receiver_answers),
-        cmocka_unit_test(test_corruption_on_the_way),
+        cmocka_unit_test(test_responses_of_the_receiver),
+        cmocka_unit_test(test_corruption_in_transit),
         cmocka_unit_test(test_corruption_found_by_reading_back),
         cmocka_unit_test(test_the_leaders_file_is_corrupt),
         cmocka_unit_test(test_the_replog_rejects),
-        cmocka_unit_test(test_no_room_at_the_receiver),
+        cmocka_unit_test(test_disk_full_at_the_receiver),
         cmocka_unit_test(test_a_newer_snapshot_while_sending),
         cmocka_unit_test(test_terms),
         cmocka_unit_test(test_making_and_receiving),

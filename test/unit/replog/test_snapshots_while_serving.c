@@ -35,7 +35,7 @@ static void test_the_state_at_its_index(void **state)
     assert_int_equal(harness_snapshot_begin(harness, leader), ERR_OK);
     assert_int_equal(harness_snapshot_begin(harness, leader), ERR_NOT_READY);
     uint32_t slices = 1;
-    for (uint32_t key = 0; !harness_snapshot_slice(harness, leader); key++, slices++) {
+    for (uint32_t key = 0; !harness_snapshot_step(harness, leader); key++, slices++) {
         if (key % 3 == 0) harness_delete(harness, leader, (key * 7 + 1) % HARNESS_KEYS);
         harness_put(harness, leader, (key * 7) % HARNESS_KEYS);
         harness_stabilize(harness);
@@ -81,7 +81,7 @@ static void test_a_bad_file_is_rejected(void **state)
     for (uint32_t key = 0; key < 4; key++) harness_put(harness, 1, key);
     harness_stabilize(harness);
     assert_int_equal(harness_snapshot_begin(harness, 1), ERR_OK);
-    while (!harness_snapshot_slice(harness, 1)) {}
+    while (!harness_snapshot_step(harness, 1)) {}
     const struct buffer *file = &harness->members[1].disk.snapshot;
     for (size_t at = 0; at < file->size; at += quick_step(5)) {
         for (int change = 0; change < 2; change++) {
@@ -183,7 +183,7 @@ static void test_wanted_in_vain(void **state)
     harness_flush(harness, leader);
     assert_int_equal(harness_request(harness, want)->error, ERR_OVERLOADED);
     assert_int_equal(harness_snapshot_begin(harness, leader), ERR_OK);
-    while (!harness_snapshot_slice(harness, leader)) {}
+    while (!harness_snapshot_step(harness, leader)) {}
     harness_stabilize(harness);
     /* The snapshot must include all acknowledged writes, and no quorum can confirm this. */
     harness_put(harness, leader, 2);
@@ -234,14 +234,14 @@ static void test_wanted_of_a_recovering_member(void **state)
     harness_stabilize(harness);
     assert_int_equal(harness_request(harness, read)->error, ERR_OK);
     assert_int_equal(harness_snapshot_begin(harness, wiped), ERR_OK);
-    while (!harness_snapshot_slice(harness, wiped)) {}
+    while (!harness_snapshot_step(harness, wiped)) {}
     harness_stabilize(harness);
     for (int i = 0; i < 3; i++) assert_int_equal(harness_request(harness, wants[i])->error, ERR_OK);
     end(harness);
 }
 
 /* After a restore by an older version, the window of repeats is full of members of other clusters. */
-static void test_sessions_of_strangers_make_room(void **state)
+static void test_sessions_of_foreign_members_are_evicted(void **state)
 {
     (void)state;
     struct harness_options options = {.count = 3, .seed = 12};
@@ -249,8 +249,8 @@ static void test_sessions_of_strangers_make_room(void **state)
     harness_elect(harness);
     struct sessions sessions;
     sessions_init(&sessions, harness->options.history_bytes_budget);
-    for (member_id stranger = 101; sessions.count < SESSIONS_MAX; stranger++) {
-        assert_true(sessions_admit(&sessions, stranger, 1, 1));
+    for (member_id foreign_member = 101; sessions.count < SESSIONS_MAX; foreign_member++) {
+        assert_true(sessions_admit(&sessions, foreign_member, 1, 1));
     }
     struct buffer payload = {0};
     sessions_encode(&sessions, &payload);
@@ -258,7 +258,7 @@ static void test_sessions_of_strangers_make_room(void **state)
     harness_run(harness, HARNESS_HEARTBEAT);
     for (member_id id = 1; id <= 3; id++) {
         assert_int_equal(harness_snapshot_begin(harness, id), ERR_OK);
-        while (!harness_snapshot_slice(harness, id)) continue;
+        while (!harness_snapshot_step(harness, id)) continue;
         harness_crash(harness, id, true);
         struct buffer *file = &harness->members[id].disk.snapshot, copy = {0};
         struct bytes window = buffer_bytes(&payload);
@@ -285,7 +285,7 @@ int main(void)
         cmocka_unit_test(test_wanted),
         cmocka_unit_test(test_wanted_in_vain),
         cmocka_unit_test(test_wanted_of_a_recovering_member),
-        cmocka_unit_test(test_sessions_of_strangers_make_room),
+        cmocka_unit_test(test_sessions_of_foreign_members_are_evicted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,7 +10,7 @@
 
 static const struct incarnation_record nothing = {.incarnation = UINT64_MAX};
 
-static void lives_differ_that_go_on_from_the_same_files(void **unused)
+static void starts_from_the_same_files_get_different_incarnations(void **unused)
 {
     (void)unused;
     struct raft_state original = {.incarnation = incarnation_next(0, 1000, 7)}, copy = original;
@@ -24,7 +24,7 @@ static void lives_differ_that_go_on_from_the_same_files(void **unused)
     assert_true(copy.incarnation > before);
 }
 
-static void an_old_disk_has_forgotten_a_life(void **unused)
+static void a_stale_disk_lacks_an_incarnation(void **unused)
 {
     (void)unused;
     struct raft_state disk = {.incarnation = incarnation_next(0, 1000, 7)}, old = disk;
@@ -43,7 +43,7 @@ static void an_old_disk_has_forgotten_a_life(void **unused)
     assert_null(stale_disk_detect(&old, &nothing, &known));
 }
 
-static void the_newest_lives_are_remembered(void **unused)
+static void the_newest_incarnations_are_remembered(void **unused)
 {
     (void)unused;
     struct raft_state state = {.incarnation = 0};
@@ -61,7 +61,7 @@ static void the_newest_lives_are_remembered(void **unused)
 }
 
 /* The files know the last life, but they are from the middle of it. */
-static void an_old_disk_lacks_terms_and_entries(void **unused)
+static void a_stale_disk_lacks_terms_and_entries(void **unused)
 {
     (void)unused;
     struct raft_state state = {.incarnation = 5};
@@ -107,10 +107,10 @@ static void an_acknowledged_entry_belongs_to_its_term(void **unused)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(lives_differ_that_go_on_from_the_same_files),
-        cmocka_unit_test(an_old_disk_has_forgotten_a_life),
-        cmocka_unit_test(the_newest_lives_are_remembered),
-        cmocka_unit_test(an_old_disk_lacks_terms_and_entries),
+        cmocka_unit_test(starts_from_the_same_files_get_different_incarnations),
+        cmocka_unit_test(a_stale_disk_lacks_an_incarnation),
+        cmocka_unit_test(the_newest_incarnations_are_remembered),
+        cmocka_unit_test(a_stale_disk_lacks_terms_and_entries),
         cmocka_unit_test(an_acknowledged_entry_belongs_to_its_term),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

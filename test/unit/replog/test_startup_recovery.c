@@ -25,7 +25,7 @@
 /* ---- one member's files, on a rig ---- */
 
 struct member {
-    struct rig rig;
+    struct disk_fixture disk_fixture;
     struct loop loop;
     struct random random;
     time_ns wall_clock;
@@ -95,20 +95,21 @@ static const struct snapshot_store_callbacks snapshot_store_callbacks = {.failed
 static void open_files(void)
 {
     m.state = (struct raft_state){0};
-    m.startup.state_file = state_file_new(STATE, &m.rig.disk.disk, &m.rig.queue, &m.rig.logger, &state_handler, NULL);
+    m.startup.state_file = state_file_new(STATE, &m.disk_fixture.disk.disk, &m.disk_fixture.queue,
+                                          &m.disk_fixture.logger, &state_handler, NULL);
     struct wal_config log = {.directory = LOG,
                              .fill_bytes = 1024 * 1024,
                              .metadata_file = LOG_METADATA,
                              .identity = &m.state,
                              .segment_bytes = 64 * 1024,
-                             .disk = &m.rig.disk.disk,
-                             .queue = &m.rig.queue,
-                             .logger = &m.rig.logger};
+                             .disk = &m.disk_fixture.disk.disk,
+                             .queue = &m.disk_fixture.queue,
+                             .logger = &m.disk_fixture.logger};
     m.startup.wal = wal_new(&log, &log_handler, NULL);
     struct snapshot_store_config snapshots = {.directory = SNAPSHOTS,
-                                              .disk = &m.rig.disk.disk,
-                                              .queue = &m.rig.queue,
-                                              .logger = &m.rig.logger,
+                                              .disk = &m.disk_fixture.disk.disk,
+                                              .queue = &m.disk_fixture.queue,
+                                              .logger = &m.disk_fixture.logger,
                                               .self = &m.state.member};
     m.startup.snapshots = snapshot_store_new(&snapshots, &snapshot_store_callbacks, NULL);
 }
@@ -127,14 +128,14 @@ static void close_files(void)
 static void restart(void)
 {
     close_files();
-    rig_restart(&m.rig, true);
+    disk_fixture_restart(&m.disk_fixture, true);
     open_files();
 }
 
 static void set_up(uint64_t seed, uint32_t member_count)
 {
     memset(&m, 0, sizeof m);
-    rig_init(&m.rig, seed);
+    disk_fixture_init(&m.disk_fixture, seed);
     random_seed(&m.random, seed);
     m.loop.operations = &loop_operations;
     m.wall_clock = 1000000 * TIME_NS_PER_S;
@@ -155,10 +156,10 @@ static void set_up(uint64_t seed, uint32_t member_count)
     m.config.raft_state_file = STATE;
     m.config.snapshot_directory = SNAPSHOTS;
     m.ports = (struct member_ports){.keys = &sim_keys,
-                                    .disk = &m.rig.disk.disk,
-                                    .disk_queue = &m.rig.queue,
+                                    .disk = &m.disk_fixture.disk.disk,
+                                    .disk_queue = &m.disk_fixture.queue,
                                     .loop = &m.loop,
-                                    .logger = &m.rig.logger};
+                                    .logger = &m.disk_fixture.logger};
     m.startup.config = &m.config;
     m.startup.members = &m.config.members;
     m.startup.ports = &m.ports;
@@ -171,7 +172,7 @@ static void set_up(uint64_t seed, uint32_t member_count)
 static void tear_down(void)
 {
     close_files();
-    rig_free(&m.rig);
+    disk_fixture_free(&m.disk_fixture);
 }
 
 static void write_entries(void)
@@ -186,7 +187,7 @@ static void write_entries(void)
     }
     wal_append(m.startup.wal, &write);
     mem_free(write.entries);
-    rig_run(&m.rig);
+    disk_fixture_run(&m.disk_fixture);
     assert_int_equal(m.written, 1);
 }
 
@@ -224,7 +225,7 @@ static struct raft_state begin(uint64_t seed, uint32_t member_count)
     assert_int_equal(state_file_save_now(m.startup.state_file, &m.state, m.text), ERR_OK);
     write_entries();
     struct raft_state kept = m.state;
-    sim_disk_sync_all(&m.rig.disk);
+    sim_disk_sync_all(&m.disk_fixture.disk);
     restart();
     return kept;
 }
@@ -237,23 +238,23 @@ static void lose(const char *path, enum loss loss)
     struct disk_file *file;
     switch (loss) {
     case LOSS_FLIPPED:
-        rig_flip(&m.rig, path, 60, 1);
-        rig_flip(&m.rig, path, SLOT_BYTES + 4000, 1);
+        disk_fixture_flip(&m.disk_fixture, path, 60, 1);
+        disk_fixture_flip(&m.disk_fixture, path, SLOT_BYTES + 4000, 1);
         break;
     case LOSS_ZEROED:
-        rig_write(&m.rig, path, 0, zeros, sizeof zeros);
+        disk_fixture_write(&m.disk_fixture, path, 0, zeros, sizeof zeros);
         break;
     case LOSS_UNREADABLE:
-        rig_unreadable(&m.rig, path, SLOT_BYTES - 1, 2);
+        disk_fixture_unreadable(&m.disk_fixture, path, SLOT_BYTES - 1, 2);
         break;
     case LOSS_SHORT:
         assert_int_equal(disk_open(m.ports.disk, path, DISK_WRITE, &file), ERR_OK);
         assert_int_equal(disk_truncate(m.ports.disk, file, 100), ERR_OK);
         disk_close(m.ports.disk, file);
-        sim_disk_sync_all(&m.rig.disk);
+        sim_disk_sync_all(&m.disk_fixture.disk);
         break;
     default:
-        rig_remove(&m.rig, path);
+        disk_fixture_remove(&m.disk_fixture, path);
         break;
     }
 }
@@ -318,11 +319,11 @@ static void test_a_lost_state_leaves_the_log(void **unused)
         lose(STATE, loss);
         assert_int_equal(load_state(), ERR_OK);
         assert_kept(&before);
-        assert_true(rig_said(&m.rig, "the raft state is lost"));
-        assert_true(rig_said(&m.rig, STATE));
+        assert_true(disk_fixture_logged(&m.disk_fixture, "the raft state is lost"));
+        assert_true(disk_fixture_logged(&m.disk_fixture, STATE));
         /* The damaged file is kept, so that an operator can examine it. */
-        assert_int_equal(rig_count(&m.rig, "/data", "state.damaged-1"), loss != LOSS_REMOVED);
-        rig_readable(&m.rig);
+        assert_int_equal(disk_fixture_count(&m.disk_fixture, "/data", "state.damaged-1"), loss != LOSS_REMOVED);
+        disk_fixture_readable(&m.disk_fixture);
         load_replog();
         struct replog_status now = status();
         assert_int_equal(now.raft.last_index, ENTRIES);
@@ -357,8 +358,8 @@ static void test_a_lost_snapshot_reached_beyond_the_log(void **unused)
         struct disk_file *file;
         assert_int_equal(disk_open(m.ports.disk, SNAPSHOTS "/metadata", DISK_WRITE | DISK_CREATE, &file), ERR_OK);
         disk_close(m.ports.disk, file);
-        rig_write(&m.rig, SNAPSHOTS "/metadata", 0, slots, sizeof slots);
-        sim_disk_sync_all(&m.rig.disk);
+        disk_fixture_write(&m.disk_fixture, SNAPSHOTS "/metadata", 0, slots, sizeof slots);
+        sim_disk_sync_all(&m.disk_fixture.disk);
         for (int start = 0; start < 2; start++) {
             assert_int_equal(load_state(), ERR_OK);
             load_replog();
@@ -371,24 +372,24 @@ static void test_a_lost_snapshot_reached_beyond_the_log(void **unused)
     }
 }
 
-static void test_no_two_lives_share_their_number(void **unused)
+static void test_incarnations_are_unique(void **unused)
 {
     (void)unused;
     begin(5, 3);
-    uint64_t lives[6];
-    for (unsigned i = 0; i < ARRAY_COUNT(lives); i++) {
+    uint64_t incarnations[6];
+    for (unsigned i = 0; i < ARRAY_COUNT(incarnations); i++) {
         if (i % 3 == 0) lose(STATE, LOSS_FLIPPED);
         assert_int_equal(load_state(), ERR_OK);
         load_replog();
-        lives[i] = m.state.incarnation;
-        for (unsigned j = 0; j < i; j++) assert_true(lives[j] != lives[i]);
-        sim_disk_sync_all(&m.rig.disk);
+        incarnations[i] = m.state.incarnation;
+        for (unsigned j = 0; j < i; j++) assert_true(incarnations[j] != incarnations[i]);
+        sim_disk_sync_all(&m.disk_fixture.disk);
         restart();
     }
     tear_down();
 }
 
-static void test_a_crash_on_the_way(void **unused)
+static void test_a_crash_during_recovery(void **unused)
 {
     (void)unused;
     for (enum loss loss = 0; loss < LOSS_COUNT; loss++) {
@@ -397,9 +398,9 @@ static void test_a_crash_on_the_way(void **unused)
         for (uint64_t at = 1; crashed; at++) {
             struct raft_state before = begin(at, 3);
             lose(STATE, loss);
-            m.rig.disk.crash_at = m.rig.disk.counters.operations + at;
+            m.disk_fixture.disk.crash_at = m.disk_fixture.disk.counters.operations + at;
             enum error error = load_state();
-            crashed = m.rig.disk.dead;
+            crashed = m.disk_fixture.disk.dead;
             if (!crashed) assert_int_equal(error, ERR_OK);
             restart();
             assert_int_equal(load_state(), ERR_OK);
@@ -422,13 +423,13 @@ static void test_a_copy_of_running_files_catches_up(void **unused)
         m.state.stopped = stopped == 1;
         assert_int_equal(state_file_save_now(m.startup.state_file, &m.state, m.text), ERR_OK);
         uint8_t content[SLOT_COUNT * SLOT_BYTES];
-        rig_read(&m.rig, STATE, 0, content, sizeof content);
+        disk_fixture_read(&m.disk_fixture, STATE, 0, content, sizeof content);
         restart();
-        rig_remove(&m.rig, STATE);
+        disk_fixture_remove(&m.disk_fixture, STATE);
         struct disk_file *file;
-        assert_int_equal(disk_open(&m.rig.disk.disk, STATE, DISK_WRITE | DISK_CREATE, &file), ERR_OK);
-        assert_int_equal(disk_write(&m.rig.disk.disk, file, 0, content, sizeof content), ERR_OK);
-        disk_close(&m.rig.disk.disk, file);
+        assert_int_equal(disk_open(&m.disk_fixture.disk.disk, STATE, DISK_WRITE | DISK_CREATE, &file), ERR_OK);
+        assert_int_equal(disk_write(&m.disk_fixture.disk.disk, file, 0, content, sizeof content), ERR_OK);
+        disk_close(&m.disk_fixture.disk.disk, file);
         for (unsigned start = 0; start < 2; start++) {
             assert_int_equal(load_state(), ERR_OK);
             assert_int_equal(m.state.recovering, stopped == 0);
@@ -460,7 +461,7 @@ static void test_alone(void **unused)
 }
 
 /* The log's metadata know of the members that have joined since. */
-static void test_alone_no_more(void **unused)
+static void test_a_single_node_cluster_that_has_grown(void **unused)
 {
     (void)unused;
     begin(1, 1);
@@ -472,7 +473,7 @@ static void test_alone_no_more(void **unused)
         added->id += i;
     }
     wal_save_identity(m.startup.wal);
-    rig_run(&m.rig);
+    disk_fixture_run(&m.disk_fixture);
     restart();
     lose(STATE, LOSS_FLIPPED);
     assert_int_equal(load_state(), ERR_OK);
@@ -501,9 +502,9 @@ static void test_both_are_lost(void **unused)
             struct raft_state before = begin(at, 3);
             lose(STATE, loss == LOSS_UNREADABLE ? LOSS_ZEROED : loss);
             lose(LOG_METADATA, loss);
-            m.rig.disk.crash_at = m.rig.disk.counters.operations + at;
+            m.disk_fixture.disk.crash_at = m.disk_fixture.disk.counters.operations + at;
             enum error error = load_state();
-            crashed = m.rig.disk.dead;
+            crashed = m.disk_fixture.disk.dead;
             if (!crashed) assert_int_equal(error, ERR_OK);
             restart();
             assert_int_equal(load_state(), ERR_OK);
@@ -513,13 +514,13 @@ static void test_both_are_lost(void **unused)
             assert_int_equal(load_state(), ERR_OK);
             assert_no_initial_member();
             /* The member has found its cluster. The old log is of no use to the member, but isn't deleted. */
-            rig_readable(&m.rig);
+            disk_fixture_readable(&m.disk_fixture);
             m.state.cluster_id = CLUSTER;
             membership_record_initial_members(&m.config.members, &m.state);
             load_replog();
             assert_int_equal(status().raft.last_index, 0);
             assert_true(status().raft.recovering);
-            assert_true(rig_exists(&m.rig, "/data/log/log-0000000000000001.seg"));
+            assert_true(disk_fixture_exists(&m.disk_fixture, "/data/log/log-0000000000000001.seg"));
             tear_down();
         }
     }
@@ -532,9 +533,9 @@ static void test_both_are_lost_and_there_is_nobody_else(void **unused)
         begin(loss, 1);
         lose(STATE, loss == LOSS_UNREADABLE ? LOSS_ZEROED : loss);
         lose(LOG_METADATA, loss);
-        uint64_t operations = m.rig.disk.counters.operations;
+        uint64_t operations = m.disk_fixture.disk.counters.operations;
         assert_int_equal(load_state(), ERR_CORRUPT_FILE);
-        assert_int_equal(m.rig.disk.counters.operations, operations); /* no file was touched */
+        assert_int_equal(m.disk_fixture.disk.counters.operations, operations); /* no file was touched */
         assert_non_null(strstr(m.text, STATE));
         assert_non_null(strstr(m.text, LOG_METADATA));
         tear_down();
@@ -547,15 +548,15 @@ static void test_files_of_another_node(void **unused)
     begin(1, 3);
     lose(STATE, LOSS_FLIPPED);
     snprintf(m.config.node_id, sizeof m.config.node_id, "node-2");
-    uint64_t operations = m.rig.disk.counters.operations;
+    uint64_t operations = m.disk_fixture.disk.counters.operations;
     assert_int_equal(load_state(), ERR_CONFIG);
-    assert_int_equal(m.rig.disk.counters.operations, operations);
+    assert_int_equal(m.disk_fixture.disk.counters.operations, operations);
     assert_non_null(strstr(m.text, "node-1"));
     tear_down();
 }
 
 /* Otherwise each of the three nodes would continue as a separate cluster. */
-static void test_who_was_alone_is_to_be_one_of_three(void **unused)
+static void test_single_node_data_with_three_configured_members(void **unused)
 {
     (void)unused;
     begin(1, 1);
@@ -630,7 +631,7 @@ static void test_the_operator_forces_it(void **unused)
             restart();
         }
         force_start();
-        assert_true(rig_said(&m.rig, "as the operator forced"));
+        assert_true(disk_fixture_logged(&m.disk_fixture, "as the operator forced"));
         assert_int_equal(status().raft.last_index, ENTRIES);
         tear_down();
     }
@@ -641,7 +642,7 @@ static void test_the_operator_forces_a_corrupt_log(void **unused)
 {
     (void)unused;
     begin(2, 3);
-    rig_flip(&m.rig, LOG "/log-0000000000000001.seg", WAL_SEGMENT_HEADER_BYTES + 100, 1);
+    disk_fixture_flip(&m.disk_fixture, LOG "/log-0000000000000001.seg", WAL_SEGMENT_HEADER_BYTES + 100, 1);
     assert_int_equal(load_state(), ERR_OK);
     load_replog();
     assert_true(status().raft.recovering);
@@ -666,15 +667,15 @@ int main(void)
         cmocka_unit_test(test_a_promise_ends_with_its_term),
         cmocka_unit_test(test_a_lost_state_leaves_the_log),
         cmocka_unit_test(test_a_lost_snapshot_reached_beyond_the_log),
-        cmocka_unit_test(test_no_two_lives_share_their_number),
-        cmocka_unit_test(test_a_crash_on_the_way),
+        cmocka_unit_test(test_incarnations_are_unique),
+        cmocka_unit_test(test_a_crash_during_recovery),
         cmocka_unit_test(test_a_copy_of_running_files_catches_up),
         cmocka_unit_test(test_alone),
-        cmocka_unit_test(test_alone_no_more),
+        cmocka_unit_test(test_a_single_node_cluster_that_has_grown),
         cmocka_unit_test(test_both_are_lost),
         cmocka_unit_test(test_both_are_lost_and_there_is_nobody_else),
         cmocka_unit_test(test_files_of_another_node),
-        cmocka_unit_test(test_who_was_alone_is_to_be_one_of_three),
+        cmocka_unit_test(test_single_node_data_with_three_configured_members),
         cmocka_unit_test(test_a_new_name),
         cmocka_unit_test(test_the_name_of_another_node),
         cmocka_unit_test(test_the_operator_forces_it),

@@ -306,7 +306,7 @@ static void test_any_log(void **state)
         assert_all_agree(harness, "after");
         assert_true(status_of(harness, 1).entries_skipped > 10);
         assert_int_equal(harness_snapshot_begin(harness, 1), ERR_OK);
-        while (!harness_snapshot_slice(harness, 1)) continue; /* the file is also read back */
+        while (!harness_snapshot_step(harness, 1)) continue; /* the file is also read back */
         arena_free(&arena);
         requests_end(harness);
     }

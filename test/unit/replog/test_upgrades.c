@@ -80,7 +80,7 @@ static void test_it_waits_for_a_member_of_the_old_release(void **state)
 }
 
 /* The host passes the time that has been waited on to the next start. A member that goes back makes it void. */
-static void test_it_goes_on_after_restarts(void **state)
+static void test_it_resumes_after_restarts(void **state)
 {
     (void)state;
     for (int goes_back = 0; goes_back <= 1; goes_back++) {
@@ -120,7 +120,7 @@ int main(void)
         cmocka_unit_test(test_it_finishes_by_itself),
         cmocka_unit_test(test_it_waits_for_a_member_that_is_away),
         cmocka_unit_test(test_it_waits_for_a_member_of_the_old_release),
-        cmocka_unit_test(test_it_goes_on_after_restarts),
+        cmocka_unit_test(test_it_resumes_after_restarts),
         cmocka_unit_test(test_it_waits_for_an_operator),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

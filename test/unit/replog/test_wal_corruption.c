@@ -239,7 +239,7 @@ static void a_spare_after_a_missing_last_segment_does_not_hide_it(void **state)
     fixture_free(&fixture);
 }
 
-static void a_cut_file_is_noticed(void **state)
+static void a_truncated_file_is_detected(void **state)
 {
     (void)state;
     struct fixture fixture;
@@ -280,7 +280,7 @@ static void what_cannot_be_read_is_corruption(void **state)
     fixture_free(&fixture);
 }
 
-static void a_segment_of_another_place_or_log_is_corruption(void **state)
+static void a_misplaced_or_foreign_segment_is_corruption(void **state)
 {
     (void)state;
     struct fixture fixture;
@@ -397,7 +397,7 @@ static void a_batch_that_changes_committed_entries_is_corruption(void **state)
 }
 
 /* Blocks with valid checksums, but with fields that no writer produces. */
-static void senseless_fields_are_corruption(void **state)
+static void invalid_fields_are_corruption(void **state)
 {
     (void)state;
     static const struct {
@@ -460,14 +460,14 @@ int main(void)
         cmocka_unit_test(corruption_that_a_conflict_replaced_is_harmless),
         cmocka_unit_test(missing_files_are_noticed),
         cmocka_unit_test(a_spare_after_a_missing_last_segment_does_not_hide_it),
-        cmocka_unit_test(a_cut_file_is_noticed),
+        cmocka_unit_test(a_truncated_file_is_detected),
         cmocka_unit_test(what_cannot_be_read_is_corruption),
-        cmocka_unit_test(a_segment_of_another_place_or_log_is_corruption),
+        cmocka_unit_test(a_misplaced_or_foreign_segment_is_corruption),
         cmocka_unit_test(another_version_is_told_apart),
         cmocka_unit_test(a_batch_number_that_comes_again_or_is_skipped_is_corruption),
         cmocka_unit_test(a_batch_that_breaks_the_chain_is_corruption),
         cmocka_unit_test(a_batch_that_changes_committed_entries_is_corruption),
-        cmocka_unit_test(senseless_fields_are_corruption),
+        cmocka_unit_test(invalid_fields_are_corruption),
     };
     int failed = cmocka_run_group_tests(tests, NULL, NULL);
     fixture_reuses = true;

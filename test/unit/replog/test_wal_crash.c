@@ -102,7 +102,7 @@ static void begin_segment(struct member *member, const struct wal_scan_result *a
     fixture->uncertainty = header;
 }
 
-static void make_room(struct member *member, size_t record_bytes)
+static void ensure_capacity(struct member *member, size_t record_bytes)
 {
     struct fixture *fixture = fixture_of(member);
     if (fixture->segment_count == 0 || fixture->end_offset + wal_batch_file_bytes(record_bytes) > SEGMENT_BYTES) {
@@ -123,7 +123,7 @@ static struct fixture_batch *write_batch(struct member *member)
     struct fixture *fixture = fixture_of(member);
     struct random *random = &fixture->random;
     uint32_t count = (uint32_t)random_between(random, 1, 5);
-    make_room(member, count * (ENTRY_HEADER_BYTES + PAYLOAD_MAX));
+    ensure_capacity(member, count * (ENTRY_HEADER_BYTES + PAYLOAD_MAX));
     raft_index good = common(member);
     if (member->uncertain && good < member->truth.count) {
         if (count > member->truth.count - good) count = (uint32_t)(member->truth.count - good);

@@ -14,69 +14,71 @@
 
 #define KIB 1024u
 
-static struct bench bench;
+static struct wal_fixture fixture;
 static unsigned crash_count, torn_count, lost_write_count,
     kept_write_count; /* these counts show that the tests reach their cases */
 
 static bool alive(void)
 {
-    return !bench.rig.disk.dead && bench.failed_count == 0;
+    return !fixture.disk_fixture.disk.dead && fixture.failed_count == 0;
 }
 
 /* Runs jobs until the write is complete, and then perhaps a few more. */
 static void run_write(unsigned before)
 {
-    while (alive() && bench.written_count == before && rig_run_one(&bench.rig)) continue;
+    while (alive() && fixture.written_count == before && disk_fixture_run_one(&fixture.disk_fixture)) continue;
     /* Only a full disk can delay a write. */
-    if (alive() && bench.written_count == before) {
-        assert_true(bench.full_count > bench.not_full_count);
-        wal_tick(bench.manager);
-        while (alive() && bench.written_count == before && rig_run_one(&bench.rig)) continue;
-        if (alive()) assert_int_equal(bench.written_count, before + 1);
+    if (alive() && fixture.written_count == before) {
+        assert_true(fixture.full_count > fixture.not_full_count);
+        wal_tick(fixture.manager);
+        while (alive() && fixture.written_count == before && disk_fixture_run_one(&fixture.disk_fixture)) continue;
+        if (alive()) assert_int_equal(fixture.written_count, before + 1);
     }
-    uint64_t more = random_below(&bench.random, 4);
-    for (uint64_t i = 0; alive() && i < more; i++) rig_run_one(&bench.rig);
+    uint64_t more = random_below(&fixture.random, 4);
+    for (uint64_t i = 0; alive() && i < more; i++) disk_fixture_run_one(&fixture.disk_fixture);
 }
 
 static void step(void)
 {
-    struct random *random = &bench.random;
-    raft_index last = bench.log.last_index;
-    unsigned before = bench.written_count;
+    struct random *random = &fixture.random;
+    raft_index last = fixture.log.last_index;
+    unsigned before = fixture.written_count;
     uint64_t choice = random_below(random, 100);
     if (choice < 60) {
-        bench_begin_write(&bench, last, 1 + (unsigned)random_below(random, 4), (size_t)random_below(random, 5000));
+        wal_fixture_begin_write(&fixture, last, 1 + (unsigned)random_below(random, 4),
+                                (size_t)random_below(random, 5000));
         run_write(before);
     } else if (choice < 64) {
-        bench_begin_write(&bench, last, 1, 40 * KIB + (size_t)random_below(random, 60 * KIB));
+        wal_fixture_begin_write(&fixture, last, 1, 40 * KIB + (size_t)random_below(random, 60 * KIB));
         run_write(before);
     } else if (choice < 74) {
-        bench.term++;
-        raft_index previous = random_between(random, bench.commit, last);
-        bench_begin_write(&bench, previous, 1 + (unsigned)random_below(random, 3), (size_t)random_below(random, 3000));
+        fixture.term++;
+        raft_index previous = random_between(random, fixture.commit, last);
+        wal_fixture_begin_write(&fixture, previous, 1 + (unsigned)random_below(random, 3),
+                                (size_t)random_below(random, 3000));
         run_write(before);
     } else if (choice < 84) {
-        bench.commit = random_between(random, bench.commit, last);
-        bench_snapshot(&bench, random_between(random, bench.log.base_index, bench.commit));
-        wal_remove_before(bench.manager, bench.log.base_index, random_chance(random, 300) ? 100 * KIB : 0);
+        fixture.commit = random_between(random, fixture.commit, last);
+        wal_fixture_snapshot(&fixture, random_between(random, fixture.log.base_index, fixture.commit));
+        wal_remove_before(fixture.manager, fixture.log.base_index, random_chance(random, 300) ? 100 * KIB : 0);
     } else if (choice < 87) {
-        unsigned resets = bench.reset_count;
-        bench_begin_reset(&bench, bench.commit + 1 + random_below(random, 20));
-        while (alive() && bench.reset_count == resets && rig_run_one(&bench.rig)) continue;
-        if (alive() && bench.reset_count == resets) {
-            assert_true(bench.full_count > bench.not_full_count);
-            wal_tick(bench.manager);
+        unsigned resets = fixture.reset_count;
+        wal_fixture_begin_reset(&fixture, fixture.commit + 1 + random_below(random, 20));
+        while (alive() && fixture.reset_count == resets && disk_fixture_run_one(&fixture.disk_fixture)) continue;
+        if (alive() && fixture.reset_count == resets) {
+            assert_true(fixture.full_count > fixture.not_full_count);
+            wal_tick(fixture.manager);
         }
-        while (alive() && bench.reset_count == resets && rig_run_one(&bench.rig)) continue;
-        if (alive()) assert_int_equal(bench.reset_count, resets + 1);
+        while (alive() && fixture.reset_count == resets && disk_fixture_run_one(&fixture.disk_fixture)) continue;
+        if (alive()) assert_int_equal(fixture.reset_count, resets + 1);
     } else if (choice < 92) {
-        wal_tick(bench.manager);
+        wal_tick(fixture.manager);
     } else if (choice < 96) {
-        rig_run(&bench.rig);
-    } else if (last > bench.log.base_index) {
-        bench.commit = random_between(random, bench.commit, last);
-        raft_index first = random_between(random, bench.log.base_index + 1, last);
-        uint32_t count = bench_read(&bench, first, last, UINT64_MAX);
+        disk_fixture_run(&fixture.disk_fixture);
+    } else if (last > fixture.log.base_index) {
+        fixture.commit = random_between(random, fixture.commit, last);
+        raft_index first = random_between(random, fixture.log.base_index + 1, last);
+        uint32_t count = wal_fixture_read(&fixture, first, last, UINT64_MAX);
         if (alive()) assert_int_equal(count, last - first + 1);
     }
 }
@@ -89,28 +91,29 @@ static void live(unsigned steps)
 /* Starts with the configured fault, and again without it if the fault occurred. */
 static void start_again(bool power_loss)
 {
-    bench_restart(&bench, power_loss);
-    bench.term++; /* an election has increased the term */
-    raft_index acknowledged = bench.log.last_index;
-    bool begun = bench.log.entries[acknowledged].chain != bench.next.entries[bench.next.last_index].chain;
-    bench_recover_ok(&bench, WAL_TORN);
-    if (bench.result.outcome == WAL_TORN) torn_count++;
-    if (begun && bench.log.last_index == acknowledged) lost_write_count++;
-    if (begun && bench.log.last_index != acknowledged) kept_write_count++;
+    wal_fixture_restart(&fixture, power_loss);
+    fixture.term++; /* an election has increased the term */
+    raft_index acknowledged = fixture.log.last_index;
+    bool begun = fixture.log.entries[acknowledged].chain != fixture.next.entries[fixture.next.last_index].chain;
+    wal_fixture_recover_ok(&fixture, WAL_TORN);
+    if (fixture.result.outcome == WAL_TORN) torn_count++;
+    if (begun && fixture.log.last_index == acknowledged) lost_write_count++;
+    if (begun && fixture.log.last_index != acknowledged) kept_write_count++;
 }
 
 /* Recovers the log, while the power may fail any number of times. */
 static void start_through_crashes(void)
 {
-    bench_restart(&bench, true);
-    while (random_chance(&bench.random, 600)) {
-        bench.rig.disk.crash_at = bench.rig.disk.counters.operations + 1 + random_below(&bench.random, 6);
-        enum error error = bench_recover(&bench);
+    wal_fixture_restart(&fixture, true);
+    while (random_chance(&fixture.random, 600)) {
+        fixture.disk_fixture.disk.crash_at =
+            fixture.disk_fixture.disk.counters.operations + 1 + random_below(&fixture.random, 6);
+        enum error error = wal_fixture_recover(&fixture);
         if (error != ERR_OK) {
-            assert_true(bench.rig.disk.dead);
+            assert_true(fixture.disk_fixture.disk.dead);
             crash_count++;
         }
-        bench_restart(&bench, true);
+        wal_fixture_restart(&fixture, true);
     }
     start_again(true);
 }
@@ -121,16 +124,16 @@ static void test_a_crash_at_every_operation(void **state)
     for (uint64_t seed = 1; seed <= 2; seed++) {
         bool crashed = true;
         for (uint64_t at = 1; crashed; at += quick_step(5)) {
-            bench_init(&bench, seed, 64 * KIB);
-            bench.rig.disk.crash_at = at;
-            if (bench_recover(&bench) == ERR_OK) live(70);
-            crashed = bench.rig.disk.dead;
+            wal_fixture_init(&fixture, seed, 64 * KIB);
+            fixture.disk_fixture.disk.crash_at = at;
+            if (wal_fixture_recover(&fixture) == ERR_OK) live(70);
+            crashed = fixture.disk_fixture.disk.dead;
             crash_count += crashed;
             start_again(true);
             live(8);
-            rig_run(&bench.rig);
+            disk_fixture_run(&fixture.disk_fixture);
             start_again(true);
-            bench_free(&bench);
+            wal_fixture_free(&fixture);
         }
     }
     unsigned step = (unsigned)quick_step(5);
@@ -146,15 +149,16 @@ static void test_many_crashes(void **state)
     (void)state;
     for (uint64_t seed = 1; seed <= 200; seed += quick_step(3)) {
         /* The larger segments need several slices to fill. */
-        bench_init(&bench, seed, seed % 10 == 0 ? 2500 * KIB : 64 * KIB);
-        bench_recover_ok(&bench, WAL_CLEAN);
+        wal_fixture_init(&fixture, seed, seed % 10 == 0 ? 2500 * KIB : 64 * KIB);
+        wal_fixture_recover_ok(&fixture, WAL_CLEAN);
         for (unsigned round = 0; round < 8; round++) {
-            bench.rig.disk.crash_at = bench.rig.disk.counters.operations + 1 + random_below(&bench.random, 80);
+            fixture.disk_fixture.disk.crash_at =
+                fixture.disk_fixture.disk.counters.operations + 1 + random_below(&fixture.random, 80);
             live(50);
-            crash_count += bench.rig.disk.dead;
+            crash_count += fixture.disk_fixture.disk.dead;
             start_through_crashes();
         }
-        bench_free(&bench);
+        wal_fixture_free(&fixture);
     }
 }
 
@@ -163,14 +167,15 @@ static void test_killed_processes(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 60; seed += quick_step(3)) {
-        bench_init(&bench, seed, 64 * KIB);
-        bench_recover_ok(&bench, WAL_CLEAN);
+        wal_fixture_init(&fixture, seed, 64 * KIB);
+        wal_fixture_recover_ok(&fixture, WAL_CLEAN);
         for (unsigned round = 0; round < 6; round++) {
-            bench.rig.disk.crash_at = bench.rig.disk.counters.operations + 1 + random_below(&bench.random, 80);
+            fixture.disk_fixture.disk.crash_at =
+                fixture.disk_fixture.disk.counters.operations + 1 + random_below(&fixture.random, 80);
             live(50);
-            start_again(random_chance(&bench.random, 300));
+            start_again(random_chance(&fixture.random, 300));
         }
-        bench_free(&bench);
+        wal_fixture_free(&fixture);
     }
 }
 
@@ -180,41 +185,41 @@ static void fail_everywhere(enum error error)
     for (uint64_t seed = 1; seed <= 2; seed++) {
         bool failed = true;
         for (uint64_t at = 1; failed; at += quick_step(5)) {
-            bench_init(&bench, seed, 64 * KIB);
-            bench.rig.disk.fail_at = at;
-            bench.rig.disk.fail_with = error;
-            enum error start = bench_recover(&bench);
+            wal_fixture_init(&fixture, seed, 64 * KIB);
+            fixture.disk_fixture.disk.fail_at = at;
+            fixture.disk_fixture.disk.fail_with = error;
+            enum error start = wal_fixture_recover(&fixture);
             if (start == ERR_OK) live(70);
-            failed = bench.rig.disk.counters.failures > 0;
+            failed = fixture.disk_fixture.disk.counters.failures > 0;
             if (start != ERR_OK) {
                 assert_int_equal(start, error);
                 rejected_count++;
-            } else if (failed && error == ERR_NO_SPACE && bench.failed_count == 0) {
-                full_count += bench.full_count >= 1; /* or files for later use were deleted, which made space */
+            } else if (failed && error == ERR_NO_SPACE && fixture.failed_count == 0) {
+                full_count += fixture.full_count >= 1; /* or files for later use were deleted, which made space */
             } else if (failed) {
                 /* A failure is final, is reported once, and names the file. Waiting writes are never done. */
-                assert_int_equal(bench.failed_count, 1);
-                assert_non_null(strstr(bench.failed_text, LOG_DIRECTORY));
-                rig_run(&bench.rig);
-                uint64_t operations = bench.rig.disk.counters.operations;
-                unsigned written = bench.written_count;
-                struct model_log next = bench.next;
-                bench_begin_write(&bench, bench.log.last_index, 1, 10);
-                bench.next = next;
-                wal_remove_before(bench.manager, bench.log.base_index, 0);
-                wal_tick(bench.manager);
-                rig_run(&bench.rig);
-                assert_int_equal(bench.rig.disk.counters.operations, operations);
-                assert_int_equal(bench.written_count, written);
-                assert_int_equal(bench.failed_count, 1);
-                assert_true(wal_idle(bench.manager));
+                assert_int_equal(fixture.failed_count, 1);
+                assert_non_null(strstr(fixture.failed_text, LOG_DIRECTORY));
+                disk_fixture_run(&fixture.disk_fixture);
+                uint64_t operations = fixture.disk_fixture.disk.counters.operations;
+                unsigned written = fixture.written_count;
+                struct model_log next = fixture.next;
+                wal_fixture_begin_write(&fixture, fixture.log.last_index, 1, 10);
+                fixture.next = next;
+                wal_remove_before(fixture.manager, fixture.log.base_index, 0);
+                wal_tick(fixture.manager);
+                disk_fixture_run(&fixture.disk_fixture);
+                assert_int_equal(fixture.disk_fixture.disk.counters.operations, operations);
+                assert_int_equal(fixture.written_count, written);
+                assert_int_equal(fixture.failed_count, 1);
+                assert_true(wal_idle(fixture.manager));
                 failed_count++;
             }
             start_again(at % 2 == 0);
             live(8);
-            rig_run(&bench.rig);
+            disk_fixture_run(&fixture.disk_fixture);
             start_again(true);
-            bench_free(&bench);
+            wal_fixture_free(&fixture);
         }
     }
     unsigned step = (unsigned)quick_step(5);
@@ -229,7 +234,7 @@ static void test_a_failure_at_every_operation(void **state)
     fail_everywhere(ERR_IO);
 }
 
-static void test_no_room_at_every_operation(void **state)
+static void test_disk_full_at_every_operation(void **state)
 {
     (void)state;
     fail_everywhere(ERR_NO_SPACE);
@@ -238,9 +243,11 @@ static void test_no_room_at_every_operation(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_crash_at_every_operation), cmocka_unit_test(test_many_crashes),
-        cmocka_unit_test(test_killed_processes),           cmocka_unit_test(test_a_failure_at_every_operation),
-        cmocka_unit_test(test_no_room_at_every_operation),
+        cmocka_unit_test(test_a_crash_at_every_operation),
+        cmocka_unit_test(test_many_crashes),
+        cmocka_unit_test(test_killed_processes),
+        cmocka_unit_test(test_a_failure_at_every_operation),
+        cmocka_unit_test(test_disk_full_at_every_operation),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

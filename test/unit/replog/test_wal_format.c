@@ -100,7 +100,7 @@ static void a_flip_anywhere_corruptions_a_segment_header(void **state)
 }
 
 struct batch {
-    struct wal_batch_location place;
+    struct wal_batch_location location;
     struct entry *entries[8];
     uint32_t count;
     uint8_t *data;
@@ -110,7 +110,7 @@ struct batch {
 
 static void make_batch(struct batch *batch, uint32_t count, const size_t *payloads)
 {
-    *batch = (struct batch){.place = {0xabcdef, {3, 2}, 8192, 0x100000007u}, .count = count};
+    *batch = (struct batch){.location = {0xabcdef, {3, 2}, 8192, 0x100000007u}, .count = count};
     size_t record_bytes = 0;
     uint32_t chain = 0x1234;
     for (uint32_t i = 0; i < count; i++) {
@@ -125,7 +125,7 @@ static void make_batch(struct batch *batch, uint32_t count, const size_t *payloa
     batch->blocks = (uint32_t)((record_bytes + 24 + 477) / 478);
     batch->data = mem_alloc(batch->size);
     memset(batch->data, 0xee, batch->size);
-    wal_batch_encode(&batch->place, 40, batch->entries, count, batch->data);
+    wal_batch_encode(&batch->location, 40, batch->entries, count, batch->data);
 }
 
 static void free_batch(struct batch *batch)
@@ -181,7 +181,7 @@ static enum error decode(const struct batch *batch, uint64_t *bad_offset)
 {
     struct entry **entries;
     uint32_t count;
-    enum error error = wal_batch_decode(&batch->place, batch->data, batch->size, &entries, &count, bad_offset);
+    enum error error = wal_batch_decode(&batch->location, batch->data, batch->size, &entries, &count, bad_offset);
     if (error != ERR_OK) return error;
     assert_int_equal(count, batch->count);
     for (uint32_t i = 0; i < count; i++) {
@@ -230,26 +230,26 @@ static void a_flip_anywhere_in_a_batch_is_found(void **state)
         assert_true(bad_offset == 8192 + bit / 8 / 512 * 512);
         struct wal_block_header header;
         uint32_t block = (uint32_t)(bit / 8 / 512);
-        assert_int_equal(wal_block_verify(0xabcdef, batch.place.file, 16 + block, batch.data + block * 512, &header),
+        assert_int_equal(wal_block_verify(0xabcdef, batch.location.file, 16 + block, batch.data + block * 512, &header),
                          WAL_BLOCK_CORRUPT);
         batch.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
     }
     /* The same bytes at another place are refused: in another log or segment, at another offset, with another number,
        or incomplete. */
     struct batch moved = batch;
-    moved.place.log_id++;
+    moved.location.log_id++;
     assert_int_equal(decode(&moved, &bad_offset), ERR_CORRUPT_FILE);
     moved = batch;
-    moved.place.file.number++;
+    moved.location.file.number++;
     assert_int_equal(decode(&moved, &bad_offset), ERR_CORRUPT_FILE);
     moved = batch;
-    moved.place.file.created_as++;
+    moved.location.file.created_as++;
     assert_int_equal(decode(&moved, &bad_offset), ERR_CORRUPT_FILE);
     moved = batch;
-    moved.place.offset += WAL_BATCH_ALIGNMENT;
+    moved.location.offset += WAL_BATCH_ALIGNMENT;
     assert_int_equal(decode(&moved, &bad_offset), ERR_CORRUPT_FILE);
     moved = batch;
-    moved.place.batch_number++;
+    moved.location.batch_number++;
     assert_int_equal(decode(&moved, &bad_offset), ERR_CORRUPT_FILE);
     for (size_t size = 0; size < (size_t)batch.blocks * 512; size += 100) {
         moved = batch;
@@ -260,7 +260,7 @@ static void a_flip_anywhere_in_a_batch_is_found(void **state)
     free_batch(&batch);
 }
 
-static void a_block_cut_at_any_byte_is_cut(void **state)
+static void a_block_torn_at_any_byte_is_partial(void **state)
 {
     (void)state;
     static const size_t payloads[] = {5, 600, 0, 900};
@@ -269,13 +269,13 @@ static void a_block_cut_at_any_byte_is_cut(void **state)
     for (uint32_t b = 0; b < batch.blocks; b++) {
         struct wal_block_header header;
         uint8_t *block = batch.data + b * 512;
-        assert_int_equal(wal_block_verify(0xabcdef, batch.place.file, 16 + b, block, &header), WAL_BLOCK_GOOD);
+        assert_int_equal(wal_block_verify(0xabcdef, batch.location.file, 16 + b, block, &header), WAL_BLOCK_GOOD);
         for (size_t cut = 512; cut-- > 0;) {
             block[cut] = 0;
             bool zero = true;
             for (size_t i = 0; i < 512; i++) zero = zero && block[i] == 0;
             assert_int_equal(wal_block_is_zero(block), zero);
-            assert_int_equal(wal_block_verify(0xabcdef, batch.place.file, 16 + b, block, &header),
+            assert_int_equal(wal_block_verify(0xabcdef, batch.location.file, 16 + b, block, &header),
                              zero ? WAL_BLOCK_UNWRITTEN : WAL_BLOCK_PARTIAL);
         }
     }
@@ -287,7 +287,7 @@ static void a_block_cut_at_any_byte_is_cut(void **state)
 }
 
 /* This must hold for any earlier use of the file, and for a batch's blocks as well as its padding. */
-static void a_block_cut_over_an_old_one_is_cut(void **state)
+static void a_block_torn_over_an_old_one_is_partial(void **state)
 {
     (void)state;
     static const size_t payloads[] = {900};
@@ -296,12 +296,12 @@ static void a_block_cut_over_an_old_one_is_cut(void **state)
     uint8_t block[WAL_BLOCK_BYTES];
     for (uint64_t before = 101; before <= 123; before++) {
         make_batch(&old, 1, payloads);
-        old.place.file = (struct wal_file){before, 100};
-        wal_batch_encode(&old.place, 40, old.entries, 1, old.data);
+        old.location.file = (struct wal_file){before, 100};
+        wal_batch_encode(&old.location, 40, old.entries, 1, old.data);
         for (uint64_t number = before + 1; number < before + WAL_TAGS; number++) {
             make_batch(&new, 1, payloads);
-            new.place.file = (struct wal_file){number, 100};
-            wal_batch_encode(&new.place, 40, new.entries, 1, new.data);
+            new.location.file = (struct wal_file){number, 100};
+            wal_batch_encode(&new.location, 40, new.entries, 1, new.data);
             for (uint32_t padding = 0; padding <= 1; padding++) {
                 const uint8_t *written = new.data + (padding ? 7 : 0) * 512;
                 for (size_t cut = 0; cut <= 512; cut++) {
@@ -312,7 +312,7 @@ static void a_block_cut_over_an_old_one_is_cut(void **state)
                                                     : !whole  ? WAL_BLOCK_PARTIAL
                                                     : padding ? WAL_BLOCK_UNWRITTEN
                                                               : WAL_BLOCK_GOOD;
-                    assert_int_equal(wal_block_verify(0xabcdef, new.place.file, 16, block, &header), expected);
+                    assert_int_equal(wal_block_verify(0xabcdef, new.location.file, 16, block, &header), expected);
                 }
             }
             free_batch(&new);
@@ -374,8 +374,8 @@ int main(void)
         cmocka_unit_test(batch_is_laid_out_as_documented),
         cmocka_unit_test(batches_of_all_sizes_come_back),
         cmocka_unit_test(a_flip_anywhere_in_a_batch_is_found),
-        cmocka_unit_test(a_block_cut_at_any_byte_is_cut),
-        cmocka_unit_test(a_block_cut_over_an_old_one_is_cut),
+        cmocka_unit_test(a_block_torn_at_any_byte_is_partial),
+        cmocka_unit_test(a_block_torn_over_an_old_one_is_partial),
         cmocka_unit_test(names_are_parsed_exactly),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -17,7 +17,7 @@
 #define FIRST_BATCH WAL_SEGMENT_HEADER_BYTES
 #define BATCH WAL_BATCH_ALIGNMENT /* the bytes of a small one */
 
-static struct bench bench;
+static struct wal_fixture fixture;
 static struct sim_disk copy;
 static char *paths[FILES_MAX]; /* the files that existed when the copy began */
 static unsigned path_count;
@@ -32,23 +32,23 @@ static void note_path(void *user, const char *path)
 
 static void begin_copy(void)
 {
-    sim_disk_init(&copy, &bench.rig.world, 1);
-    bench.rig.disk.copied = true;
-    sim_disk_each_file(&bench.rig.disk, "/data/", note_path, NULL);
-    acknowledged = bench.log.last_index;
+    sim_disk_init(&copy, &fixture.disk_fixture.world, 1);
+    fixture.disk_fixture.disk.copied = true;
+    sim_disk_each_file(&fixture.disk_fixture.disk, "/data/", note_path, NULL);
+    acknowledged = fixture.log.last_index;
 }
 
 static void begin(uint64_t seed, unsigned batches)
 {
-    bench_init(&bench, seed, 128 * KIB);
-    bench_recover_ok(&bench, WAL_CLEAN);
-    for (unsigned i = 0; i < batches; i++) bench_append(&bench, 1, 100);
+    wal_fixture_init(&fixture, seed, 128 * KIB);
+    wal_fixture_recover_ok(&fixture, WAL_CLEAN);
+    for (unsigned i = 0; i < batches; i++) wal_fixture_append(&fixture, 1, 100);
     begin_copy();
 }
 
 static void copy_file(const char *path)
 {
-    sim_disk_copy_part(&copy, &bench.rig.disk, path, 0, UINT64_MAX);
+    sim_disk_copy_part(&copy, &fixture.disk_fixture.disk, path, 0, UINT64_MAX);
 }
 
 static void copy_the_rest(void)
@@ -61,26 +61,26 @@ static void copy_the_rest(void)
 /* Starts a member from the copy, without the original. */
 static enum error start_copy(bool alone)
 {
-    bench_restart(&bench, false);
-    bench.rig.disk.copied = false;
-    sim_disk_copy(&bench.rig.disk, &copy, false);
-    if (alone) wal_expect_gap(bench.manager);
-    return bench_recover(&bench);
+    wal_fixture_restart(&fixture, false);
+    fixture.disk_fixture.disk.copied = false;
+    sim_disk_copy(&fixture.disk_fixture.disk, &copy, false);
+    if (alone) wal_expect_gap(fixture.manager);
+    return wal_fixture_recover(&fixture);
 }
 
 /* The copy has what it must have. Its log continues, also after a crash. */
 static void check_copy(void)
 {
-    assert_int_not_equal(bench.result.outcome, WAL_UNCERTAIN);
-    assert_true(bench.found.last_index >= acknowledged);
-    for (raft_index i = bench.found.base_index; i <= bench.found.last_index; i++) {
-        assert_int_equal(bench.found.entries[i].chain, bench.log.entries[i].chain);
+    assert_int_not_equal(fixture.result.outcome, WAL_UNCERTAIN);
+    assert_true(fixture.found.last_index >= acknowledged);
+    for (raft_index i = fixture.found.base_index; i <= fixture.found.last_index; i++) {
+        assert_int_equal(fixture.found.entries[i].chain, fixture.log.entries[i].chain);
     }
-    bench.log = bench.next = bench.found;
+    fixture.log = fixture.next = fixture.found;
     for (unsigned i = 0; i < 3; i++) {
-        bench_restart(&bench, true);
-        bench_recover_ok(&bench, WAL_TORN);
-        bench_append(&bench, 1 + i, 3000);
+        wal_fixture_restart(&fixture, true);
+        wal_fixture_recover_ok(&fixture, WAL_TORN);
+        wal_fixture_append(&fixture, 1 + i, 3000);
     }
 }
 
@@ -88,12 +88,12 @@ static void end(void)
 {
     while (path_count > 0) mem_free(paths[--path_count]);
     sim_disk_free(&copy);
-    bench_free(&bench);
+    wal_fixture_free(&fixture);
 }
 
 static unsigned files_aside(void)
 {
-    return rig_count(&bench.rig, LOG_DIRECTORY, ".incomplete-");
+    return disk_fixture_count(&fixture.disk_fixture, LOG_DIRECTORY, ".incomplete-");
 }
 
 /* The next batch's place is read before the batch is written, and the places after it are read later. */
@@ -103,21 +103,21 @@ static void test_a_batch_is_missing(void **state)
     for (unsigned alone = 0; alone < 2; alone++) {
         begin(1, 3);
         char segment[64];
-        snprintf(segment, sizeof segment, "%s", bench_segment(1));
-        sim_disk_copy_part(&copy, &bench.rig.disk, segment, 0, FIRST_BATCH + 4 * BATCH);
-        for (unsigned i = 0; i < 4; i++) bench_append(&bench, 1, 100);
-        sim_disk_copy_part(&copy, &bench.rig.disk, segment, FIRST_BATCH + 4 * BATCH, UINT64_MAX);
+        snprintf(segment, sizeof segment, "%s", wal_fixture_segment(1));
+        sim_disk_copy_part(&copy, &fixture.disk_fixture.disk, segment, 0, FIRST_BATCH + 4 * BATCH);
+        for (unsigned i = 0; i < 4; i++) wal_fixture_append(&fixture, 1, 100);
+        sim_disk_copy_part(&copy, &fixture.disk_fixture.disk, segment, FIRST_BATCH + 4 * BATCH, UINT64_MAX);
         copy_the_rest();
         assert_int_equal(start_copy(alone), ERR_OK);
-        assert_int_equal(bench.result.last_index, 3);
+        assert_int_equal(fixture.result.last_index, 3);
         if (alone) {
-            assert_int_equal(bench.result.gap.segment_number, 1);
-            assert_int_equal(bench.result.gap.offset, FIRST_BATCH + 3 * BATCH);
+            assert_int_equal(fixture.result.gap.segment_number, 1);
+            assert_int_equal(fixture.result.gap.offset, FIRST_BATCH + 3 * BATCH);
             assert_int_equal(files_aside(), 2); /* the spare, too */
             check_copy();
         } else { /* the other members have what is missing */
-            assert_int_equal(bench.result.outcome, WAL_UNCERTAIN);
-            assert_int_equal(bench.result.known_last_index, 7);
+            assert_int_equal(fixture.result.outcome, WAL_UNCERTAIN);
+            assert_int_equal(fixture.result.known_last_index, 7);
             assert_int_equal(files_aside(), 0);
         }
         end();
@@ -127,22 +127,23 @@ static void test_a_batch_is_missing(void **state)
 /* Fills the segment in use, so that the spare becomes the next one. */
 static void fill_segment(void)
 {
-    unsigned before = rig_count(&bench.rig, LOG_DIRECTORY, ".seg");
-    while (rig_count(&bench.rig, LOG_DIRECTORY, ".seg") == before) bench_append(&bench, 1, 10 * KIB);
+    unsigned before = disk_fixture_count(&fixture.disk_fixture, LOG_DIRECTORY, ".seg");
+    while (disk_fixture_count(&fixture.disk_fixture, LOG_DIRECTORY, ".seg") == before)
+        wal_fixture_append(&fixture, 1, 10 * KIB);
 }
 
 static void test_the_next_segment_is_copied_later(void **state)
 {
     (void)state;
     begin(2, 3);
-    copy_file(bench_segment(1));
+    copy_file(wal_fixture_segment(1));
     fill_segment();
-    bench_append(&bench, 1, 100);
+    wal_fixture_append(&fixture, 1, 100);
     copy_the_rest();
     assert_int_equal(start_copy(true), ERR_OK);
-    assert_int_equal(bench.result.last_index, 3);
-    assert_int_equal(bench.result.gap.segment_number, 2);
-    assert_int_equal(bench.result.gap.offset, 0);
+    assert_int_equal(fixture.result.last_index, 3);
+    assert_int_equal(fixture.result.gap.segment_number, 2);
+    assert_int_equal(fixture.result.gap.offset, 0);
     assert_int_equal(files_aside(), 1);
     check_copy();
     end();
@@ -154,16 +155,16 @@ static void test_a_segment_without_its_header(void **state)
     (void)state;
     begin(3, 3);
     char segment[64];
-    snprintf(segment, sizeof segment, "%s", bench_segment(2));
-    sim_disk_copy_part(&copy, &bench.rig.disk, segment, 0, WAL_SEGMENT_HEADER_BYTES);
+    snprintf(segment, sizeof segment, "%s", wal_fixture_segment(2));
+    sim_disk_copy_part(&copy, &fixture.disk_fixture.disk, segment, 0, WAL_SEGMENT_HEADER_BYTES);
     fill_segment();
-    raft_index first_of_next = bench.log.last_index;
-    bench_append(&bench, 1, 100);
-    bench_append(&bench, 1, 100);
-    sim_disk_copy_part(&copy, &bench.rig.disk, segment, WAL_SEGMENT_HEADER_BYTES, UINT64_MAX);
+    raft_index first_of_next = fixture.log.last_index;
+    wal_fixture_append(&fixture, 1, 100);
+    wal_fixture_append(&fixture, 1, 100);
+    sim_disk_copy_part(&copy, &fixture.disk_fixture.disk, segment, WAL_SEGMENT_HEADER_BYTES, UINT64_MAX);
     copy_the_rest();
     assert_int_equal(start_copy(true), ERR_OK);
-    assert_int_equal(bench.result.last_index, first_of_next); /* one batch without a header is good */
+    assert_int_equal(fixture.result.last_index, first_of_next); /* one batch without a header is good */
     check_copy();
     end();
 }
@@ -173,19 +174,19 @@ static void test_new_segments_are_missing(void **state)
 {
     (void)state;
     begin(4, 3);
-    copy_file(bench_segment(1));
-    copy_file(bench_segment(2));
+    copy_file(wal_fixture_segment(1));
+    copy_file(wal_fixture_segment(2));
     for (unsigned i = 0; i < 3; i++) fill_segment();
     copy_the_rest();
     assert_int_equal(start_copy(true), ERR_OK);
-    assert_int_equal(bench.result.last_index, 3);
+    assert_int_equal(fixture.result.last_index, 3);
     assert_int_equal(files_aside(), 0);
     check_copy();
     end();
 }
 
 /* A copy doesn't explain any of these. The member refuses to start, and no file changes. */
-static void test_what_is_not_the_work_of_a_copy(void **state)
+static void test_corruption_that_a_copy_cannot_explain(void **state)
 {
     (void)state;
     enum { CORRUPT, TWO_SEGMENTS_LATER, USED_AGAIN, CASES };
@@ -193,11 +194,11 @@ static void test_what_is_not_the_work_of_a_copy(void **state)
         begin(5, 3);
         uint8_t later[BATCH];
         char segment[64];
-        snprintf(segment, sizeof segment, "%s", bench_segment(1));
+        snprintf(segment, sizeof segment, "%s", wal_fixture_segment(1));
         if (wrong == TWO_SEGMENTS_LATER) copy_file(segment);
         for (unsigned i = 0; i < 2; i++) fill_segment();
-        copy_file(bench_segment(2));
-        copy_file(bench_segment(3));
+        copy_file(wal_fixture_segment(2));
+        copy_file(wal_fixture_segment(3));
         copy_the_rest();
         if (wrong == CORRUPT) {
             struct disk_file *file;
@@ -209,20 +210,20 @@ static void test_what_is_not_the_work_of_a_copy(void **state)
             /* A batch of a later segment replaces the second batch. Its tag isn't the one of the first segment. */
             struct entry *entry = entry_new(ENTRY_EMPTY, 0);
             entry_seal(entry, 1000, 1, 0);
-            struct wal_batch_location place = {
+            struct wal_batch_location location = {
                 .log_id = LOG_ID, .file = {4, 1}, .offset = FIRST_BATCH + BATCH, .batch_number = 1000};
-            wal_batch_encode(&place, 0, &entry, 1, later);
+            wal_batch_encode(&location, 0, &entry, 1, later);
             entry_unref(entry);
             struct disk_file *file;
             assert_int_equal(disk_open(&copy.disk, segment, DISK_WRITE, &file), ERR_OK);
-            assert_int_equal(disk_write(&copy.disk, file, place.offset, later, sizeof later), ERR_OK);
+            assert_int_equal(disk_write(&copy.disk, file, location.offset, later, sizeof later), ERR_OK);
             disk_close(&copy.disk, file);
         }
         sim_disk_sync_all(&copy);
         assert_int_equal(start_copy(true), ERR_OK);
-        assert_int_equal(bench.result.outcome, WAL_UNCERTAIN);
+        assert_int_equal(fixture.result.outcome, WAL_UNCERTAIN);
         static const char *const causes[] = {"the block is damaged", "entries before it are missing", "used again"};
-        assert_non_null(strstr(bench.result.corruption, causes[wrong]));
+        assert_non_null(strstr(fixture.result.corruption, causes[wrong]));
         assert_int_equal(files_aside(), 0);
         end();
     }
@@ -231,13 +232,13 @@ static void test_what_is_not_the_work_of_a_copy(void **state)
 /* Makes a snapshot that the copy doesn't get, and removes all segments but the last, as on a nearly full disk. */
 static void free_space(void)
 {
-    raft_index base = bench.log.base_index;
-    bench.rig.disk.copied = false;
-    bench_snapshot(&bench, bench.log.last_index);
-    wal_remove_before(bench.manager, bench.log.last_index, 0);
-    wal_release_space(bench.manager);
-    rig_run(&bench.rig);
-    bench.log.base_index = base;
+    raft_index base = fixture.log.base_index;
+    fixture.disk_fixture.disk.copied = false;
+    wal_fixture_snapshot(&fixture, fixture.log.last_index);
+    wal_remove_before(fixture.manager, fixture.log.last_index, 0);
+    wal_release_space(fixture.manager);
+    disk_fixture_run(&fixture.disk_fixture);
+    fixture.log.base_index = base;
 }
 
 /* `cp` succeeds: it has read the segment before its removal, and reads the metadata after it. */
@@ -246,11 +247,11 @@ static void test_a_segment_is_removed_after_it_was_copied(void **state)
     (void)state;
     for (unsigned spare_is_late = 0; spare_is_late < 2; spare_is_late++) {
         begin(7, 3);
-        copy_file(bench_segment(1));
-        if (!spare_is_late) copy_file(bench_segment(2));
+        copy_file(wal_fixture_segment(1));
+        if (!spare_is_late) copy_file(wal_fixture_segment(2));
         fill_segment();
         free_space();
-        assert_false(rig_exists(&bench.rig, bench_segment(1)));
+        assert_false(disk_fixture_exists(&fixture.disk_fixture, wal_fixture_segment(1)));
         copy_the_rest();
         assert_int_equal(start_copy(true), ERR_OK);
         check_copy();
@@ -264,23 +265,23 @@ static void test_a_segment_is_removed_before_it_was_copied(void **state)
     (void)state;
     enum { EARLY_METADATA = 1, EARLY_SPARE = 2, HAS_OLDER_SEGMENT = 4, CASES = 8 };
     for (unsigned order = 0; order < CASES; order++) {
-        bench_init(&bench, 8, 128 * KIB);
-        bench_recover_ok(&bench, WAL_CLEAN);
-        bench_append(&bench, 1, 100);
+        wal_fixture_init(&fixture, 8, 128 * KIB);
+        wal_fixture_recover_ok(&fixture, WAL_CLEAN);
+        wal_fixture_append(&fixture, 1, 100);
         fill_segment();
-        bench_snapshot(&bench, bench.log.last_index);
-        bench_append(&bench, 1, 100);
+        wal_fixture_snapshot(&fixture, fixture.log.last_index);
+        wal_fixture_append(&fixture, 1, 100);
         begin_copy(); /* segment 2 is in use, and 3 is the spare */
         if (order & EARLY_METADATA) copy_file(LOG_METADATA);
-        if (order & EARLY_SPARE) copy_file(bench_segment(3));
-        if (order & HAS_OLDER_SEGMENT) copy_file(bench_segment(1));
+        if (order & EARLY_SPARE) copy_file(wal_fixture_segment(3));
+        if (order & HAS_OLDER_SEGMENT) copy_file(wal_fixture_segment(1));
         fill_segment();
         free_space();
-        assert_false(rig_exists(&bench.rig, bench_segment(2)));
+        assert_false(disk_fixture_exists(&fixture.disk_fixture, wal_fixture_segment(2)));
         copy_the_rest();
         assert_int_equal(start_copy(true), ERR_OK);
-        assert_int_equal(bench.result.outcome, WAL_UNCERTAIN);
-        assert_non_null(strstr(bench.result.corruption, "missing"));
+        assert_int_equal(fixture.result.outcome, WAL_UNCERTAIN);
+        assert_non_null(strstr(fixture.result.corruption, "missing"));
         assert_int_equal(files_aside(), 0);
         end();
     }
@@ -293,40 +294,40 @@ static void test_files_stay(void **state)
     begin(6, 3);
     for (unsigned i = 0; i < 4; i++) {
         fill_segment();
-        bench_snapshot(&bench, bench.log.last_index);
-        wal_remove_before(bench.manager, bench.log.last_index, 0);
-        rig_run(&bench.rig);
+        wal_fixture_snapshot(&fixture, fixture.log.last_index);
+        wal_remove_before(fixture.manager, fixture.log.last_index, 0);
+        disk_fixture_run(&fixture.disk_fixture);
     }
-    for (unsigned i = 0; i < path_count; i++) assert_true(rig_exists(&bench.rig, paths[i]));
-    assert_int_equal(rig_count(&bench.rig, LOG_DIRECTORY, ".seg"), 6);
-    bench.rig.disk.copied = false;
-    wal_tick(bench.manager);
-    rig_run(&bench.rig);
-    assert_false(rig_exists(&bench.rig, paths[0]));
-    bench_restart(&bench, true);
-    bench_recover_ok(&bench, WAL_CLEAN);
+    for (unsigned i = 0; i < path_count; i++) assert_true(disk_fixture_exists(&fixture.disk_fixture, paths[i]));
+    assert_int_equal(disk_fixture_count(&fixture.disk_fixture, LOG_DIRECTORY, ".seg"), 6);
+    fixture.disk_fixture.disk.copied = false;
+    wal_tick(fixture.manager);
+    disk_fixture_run(&fixture.disk_fixture);
+    assert_false(disk_fixture_exists(&fixture.disk_fixture, paths[0]));
+    wal_fixture_restart(&fixture, true);
+    wal_fixture_recover_ok(&fixture, WAL_CLEAN);
     end();
 }
 
 /* Copies all files in a random order, in parts of random sizes, while the log is written and snapshots are made. */
 static void copy_while_writing(void)
 {
-    struct random *random = &bench.random;
+    struct random *random = &fixture.random;
     while (path_count > 0) {
         char **path = &paths[random_below(random, path_count)];
         uint64_t offset = 0, size;
         do {
             size = (1 + random_below(random, random_chance(random, 500) ? 8 : 256)) * SIM_SECTOR_BYTES;
             unsigned writes = (unsigned)random_below(random, 3);
-            for (unsigned i = 0; i < writes && bench.log.last_index < MODEL_ENTRIES_MAX / 2; i++)
-                bench_append(&bench, 1, random_below(random, 8000));
+            for (unsigned i = 0; i < writes && fixture.log.last_index < MODEL_ENTRIES_MAX / 2; i++)
+                wal_fixture_append(&fixture, 1, random_below(random, 8000));
             if (random_chance(random, 20)) {
-                bench_snapshot(&bench, bench.log.last_index - random_below(random, 3));
-                wal_remove_before(bench.manager, bench.log.base_index, 0);
-                rig_run(&bench.rig);
+                wal_fixture_snapshot(&fixture, fixture.log.last_index - random_below(random, 3));
+                wal_remove_before(fixture.manager, fixture.log.base_index, 0);
+                disk_fixture_run(&fixture.disk_fixture);
             }
             offset += size;
-        } while (sim_disk_copy_part(&copy, &bench.rig.disk, *path, offset - size, size));
+        } while (sim_disk_copy_part(&copy, &fixture.disk_fixture.disk, *path, offset - size, size));
         mem_free(*path);
         *path = paths[--path_count];
     }
@@ -339,23 +340,23 @@ static void test_random_copies(void **state)
     unsigned rounds = 0, gaps = 0;
     for (uint64_t seed = 1; seed <= 2000; seed += quick_step(9), rounds++) {
         begin(seed, 1 + (unsigned)seed % 40);
-        raft_index base = bench.log.base_index;
+        raft_index base = fixture.log.base_index;
         copy_while_writing();
         /* The copy has this snapshot, or the one that was there when it began. */
-        if (seed % 2 == 0) bench.log.base_index = base;
-        bench.commit = 0;
-        unsigned crash_at = (unsigned)random_below(&bench.random, 60);
-        bench_restart(&bench, false);
-        bench.rig.disk.copied = false;
-        sim_disk_copy(&bench.rig.disk, &copy, false);
-        wal_expect_gap(bench.manager);
-        bench.rig.disk.crash_at = bench.rig.disk.counters.operations + crash_at;
-        if (bench_recover(&bench) != ERR_OK) { /* the power fails during the first start */
-            bench_restart(&bench, true);
-            wal_expect_gap(bench.manager);
-            assert_int_equal(bench_recover(&bench), ERR_OK);
+        if (seed % 2 == 0) fixture.log.base_index = base;
+        fixture.commit = 0;
+        unsigned crash_at = (unsigned)random_below(&fixture.random, 60);
+        wal_fixture_restart(&fixture, false);
+        fixture.disk_fixture.disk.copied = false;
+        sim_disk_copy(&fixture.disk_fixture.disk, &copy, false);
+        wal_expect_gap(fixture.manager);
+        fixture.disk_fixture.disk.crash_at = fixture.disk_fixture.disk.counters.operations + crash_at;
+        if (wal_fixture_recover(&fixture) != ERR_OK) { /* the power fails during the first start */
+            wal_fixture_restart(&fixture, true);
+            wal_expect_gap(fixture.manager);
+            assert_int_equal(wal_fixture_recover(&fixture), ERR_OK);
         }
-        bench.rig.disk.crash_at = 0;
+        fixture.disk_fixture.disk.crash_at = 0;
         gaps += files_aside() > 0;
         check_copy();
         end();
@@ -370,7 +371,7 @@ int main(void)
         cmocka_unit_test(test_the_next_segment_is_copied_later),
         cmocka_unit_test(test_a_segment_without_its_header),
         cmocka_unit_test(test_new_segments_are_missing),
-        cmocka_unit_test(test_what_is_not_the_work_of_a_copy),
+        cmocka_unit_test(test_corruption_that_a_copy_cannot_explain),
         cmocka_unit_test(test_a_segment_is_removed_after_it_was_copied),
         cmocka_unit_test(test_a_segment_is_removed_before_it_was_copied),
         cmocka_unit_test(test_files_stay),

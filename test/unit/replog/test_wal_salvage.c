@@ -25,7 +25,7 @@ static bool is_same(const struct entry *a, const struct entry *b)
 }
 
 /* Checks that the complete entries equal the log's, and returns their number. */
-static uint32_t count_whole(const struct fixture *fixture, const struct wal_salvage *salvage)
+static uint32_t count_intact(const struct fixture *fixture, const struct wal_salvage *salvage)
 {
     uint32_t count = 0;
     for (raft_index i = wal_salvage_first_index(salvage); i <= wal_salvage_last_index(salvage); i++) {
@@ -38,7 +38,7 @@ static uint32_t count_whole(const struct fixture *fixture, const struct wal_salv
     return count;
 }
 
-static void test_an_undamaged_log(void **state)
+static void test_an_intact_log(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
@@ -49,7 +49,7 @@ static void test_an_undamaged_log(void **state)
         struct wal_salvage *salvaged = salvage(&fixture, base);
         assert_int_equal(wal_salvage_first_index(salvaged), base + 1);
         assert_int_equal(wal_salvage_last_index(salvaged), fixture.log.count);
-        assert_int_equal(count_whole(&fixture, salvaged), fixture.log.count - base);
+        assert_int_equal(count_intact(&fixture, salvaged), fixture.log.count - base);
         assert_int_equal(wal_salvage_lost_tail_blocks(salvaged), 0);
         wal_salvage_free(salvaged);
         fixture_free(&fixture);
@@ -58,11 +58,11 @@ static void test_an_undamaged_log(void **state)
 
 static void corruption(struct fixture *fixture, uint8_t *block)
 {
-    unsigned way = (unsigned)random_below(&fixture->random, 3);
-    if (way == 0)
+    unsigned variant = (unsigned)random_below(&fixture->random, 3);
+    if (variant == 0)
         block[random_below(&fixture->random, WAL_BLOCK_BYTES)] ^= (uint8_t)(1 + random_below(&fixture->random, 255));
-    if (way == 1) memset(block, 0, WAL_BLOCK_BYTES);
-    for (size_t i = 0; way == 2 && i < WAL_BLOCK_BYTES; i++) block[i] = (uint8_t)random_u64(&fixture->random);
+    if (variant == 1) memset(block, 0, WAL_BLOCK_BYTES);
+    for (size_t i = 0; variant == 2 && i < WAL_BLOCK_BYTES; i++) block[i] = (uint8_t)random_u64(&fixture->random);
 }
 
 /* Returns how many entries of the batch are completely or partly in the block. */
@@ -79,7 +79,7 @@ static uint32_t count_in_block(const struct fixture *fixture, const struct fixtu
 }
 
 /* Damages each block in turn. All entries outside of it are found. */
-static void test_one_corrupt_block_costs_what_lies_in_it(void **state)
+static void test_a_corrupt_block_loses_only_its_own_entries(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 10; seed++) {
@@ -97,7 +97,7 @@ static void test_one_corrupt_block_costs_what_lies_in_it(void **state)
                 memcpy(before, data, WAL_BLOCK_BYTES);
                 corruption(&fixture, data);
                 struct wal_salvage *salvaged = salvage(&fixture, 0);
-                uint32_t lost = fixture.log.count - count_whole(&fixture, salvaged);
+                uint32_t lost = fixture.log.count - count_intact(&fixture, salvaged);
                 assert_true(lost <= count_in_block(&fixture, batch, block));
                 wal_salvage_free(salvaged);
                 memcpy(data, before, WAL_BLOCK_BYTES);
@@ -131,7 +131,7 @@ static void test_remains(void **state)
     block[WAL_BLOCK_CONTENT_OFFSET + WAL_BATCH_HEADER_BYTES + second->record_bytes - 1] ^= 1;
     block[4] ^= 1;
     salvaged = salvage(&fixture, 0);
-    assert_int_equal(count_whole(&fixture, salvaged), 3);
+    assert_int_equal(count_intact(&fixture, salvaged), 3);
     wal_salvage_free(salvaged);
     fixture_free(&fixture);
 }
@@ -154,7 +154,7 @@ static void test_nothing_is_made_up(void **state)
                                      random_below(&fixture.random, segment->size / WAL_BLOCK_BYTES) * WAL_BLOCK_BYTES);
         }
         struct wal_salvage *salvaged = salvage(&fixture, random_below(&fixture.random, 2) * 7);
-        count_whole(&fixture, salvaged);
+        count_intact(&fixture, salvaged);
         wal_salvage_free(salvaged);
         fixture_free(&fixture);
     }
@@ -163,8 +163,8 @@ static void test_nothing_is_made_up(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_an_undamaged_log),
-        cmocka_unit_test(test_one_corrupt_block_costs_what_lies_in_it),
+        cmocka_unit_test(test_an_intact_log),
+        cmocka_unit_test(test_a_corrupt_block_loses_only_its_own_entries),
         cmocka_unit_test(test_remains),
         cmocka_unit_test(test_nothing_is_made_up),
     };

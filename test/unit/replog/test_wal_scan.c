@@ -40,7 +40,7 @@ static void no_segment_is_an_empty_log(void **state)
     fixture_free(&fixture);
 }
 
-static void a_whole_log_is_clean(void **state)
+static void an_intact_log_is_clean(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 40; seed++) {
@@ -208,7 +208,7 @@ static void a_complete_first_batch_without_its_header_is_kept(void **state)
     fixture_free(&fixture);
 }
 
-static void a_segment_begun_for_a_conflict_does_not_cut_without_its_batch(void **state)
+static void a_segment_begun_for_a_conflict_does_not_truncate_without_its_batch(void **state)
 {
     (void)state;
     struct fixture fixture;
@@ -227,7 +227,7 @@ static void a_segment_begun_for_a_conflict_does_not_cut_without_its_batch(void *
     fixture_free(&fixture);
 }
 
-static void after_a_torn_end_only_a_new_segment_goes_on(void **state)
+static void only_a_new_segment_may_follow_a_torn_end(void **state)
 {
     (void)state;
     struct fixture fixture;
@@ -465,8 +465,8 @@ static void an_install_resets_the_log(void **state)
         entry_seal(entries[0], base.index + 1, 9, base.chain);
         entry_seal(entries[1], base.index + 2, 10, entry_chain(entries[0]));
         struct fixture_segment *segment = &fixture.segments[fixture.segment_count - 1];
-        struct wal_batch_location place = {FIXTURE_LOG_ID, segment->file, 4096, fixture.next_number};
-        wal_batch_encode(&place, base.index, entries, 2, segment->data + 4096);
+        struct wal_batch_location location = {FIXTURE_LOG_ID, segment->file, 4096, fixture.next_number};
+        wal_batch_encode(&location, base.index, entries, 2, segment->data + 4096);
         found = fixture_scan(&fixture, base, 0);
         assert_int_equal(found.result.outcome, WAL_CLEAN);
         assert_true(found.log.count == 2);
@@ -513,7 +513,7 @@ static void fetch(struct fixture *fixture, const struct fixture_log *from, uint3
     fixture_write_entries(fixture, entries, count);
 }
 
-static void half_a_repair_does_not_look_certain(void **state)
+static void a_partial_repair_stays_uncertain(void **state)
 {
     (void)state;
     for (int endless = 0; endless < 2; endless++) {
@@ -629,20 +629,20 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_segment_is_an_empty_log),
-        cmocka_unit_test(a_whole_log_is_clean),
+        cmocka_unit_test(an_intact_log_is_clean),
         cmocka_unit_test(the_largest_batch_is_read_back),
         cmocka_unit_test(the_last_batch_cut_at_every_byte_is_torn),
         cmocka_unit_test(a_last_batch_with_sectors_missing_is_torn),
         cmocka_unit_test(a_complete_first_batch_without_its_header_is_kept),
-        cmocka_unit_test(a_segment_begun_for_a_conflict_does_not_cut_without_its_batch),
-        cmocka_unit_test(after_a_torn_end_only_a_new_segment_goes_on),
+        cmocka_unit_test(a_segment_begun_for_a_conflict_does_not_truncate_without_its_batch),
+        cmocka_unit_test(only_a_new_segment_may_follow_a_torn_end),
         cmocka_unit_test(a_snapshot_may_lie_anywhere_in_the_log),
         cmocka_unit_test(segments_that_a_snapshot_covers_need_not_be_read),
         cmocka_unit_test(a_header_without_its_batch_covers_nothing),
         cmocka_unit_test(corruption_below_the_snapshot_is_harmless),
         cmocka_unit_test(a_snapshot_that_the_log_contradicts),
         cmocka_unit_test(an_install_resets_the_log),
-        cmocka_unit_test(half_a_repair_does_not_look_certain),
+        cmocka_unit_test(a_partial_repair_stays_uncertain),
         cmocka_unit_test(the_repair_may_lose_its_header),
         cmocka_unit_test(a_snapshot_inside_what_was_repaired),
     };

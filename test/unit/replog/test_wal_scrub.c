@@ -22,11 +22,11 @@ static void add_batch(uint64_t number, size_t payload_bytes)
     struct entry *entry = entry_new(ENTRY_COMMAND, payload_bytes);
     memset(entry_payload(entry), 'x', payload_bytes);
     entry_seal(entry, number, 3, 5);
-    struct wal_batch_location place = {
+    struct wal_batch_location location = {
         .log_id = LOG_ID, .file = {NUMBER, NUMBER}, .offset = used, .batch_number = number};
     size_t bytes = wal_batch_file_bytes(entry->record_bytes);
     assert_true(used + bytes <= sizeof segment);
-    wal_batch_encode(&place, 0, &entry, 1, segment + used);
+    wal_batch_encode(&location, 0, &entry, 1, segment + used);
     used += bytes;
     entry_unref(entry);
 }
@@ -60,7 +60,7 @@ static enum error verify(size_t slice, bool headless, uint64_t *bad_offset)
     return wal_scrub_end(&verify, bad_offset);
 }
 
-static void good_is_good_in_any_slices(void **state)
+static void an_intact_segment_passes_with_any_read_size(void **state)
 {
     (void)state;
     make_segment();
@@ -89,7 +89,7 @@ static void every_flipped_bit_is_found(void **state)
 }
 
 /* Sectors that were zeroed, never written, or belong elsewhere. Each block is valid by itself. */
-static void blocks_out_of_place_are_found(void **state)
+static void misplaced_blocks_are_found(void **state)
 {
     (void)state;
     make_segment();
@@ -157,8 +157,10 @@ static void another_log_or_segment_is_found(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(good_is_good_in_any_slices),      cmocka_unit_test(every_flipped_bit_is_found),
-        cmocka_unit_test(blocks_out_of_place_are_found),   cmocka_unit_test(a_segment_without_its_header),
+        cmocka_unit_test(an_intact_segment_passes_with_any_read_size),
+        cmocka_unit_test(every_flipped_bit_is_found),
+        cmocka_unit_test(misplaced_blocks_are_found),
+        cmocka_unit_test(a_segment_without_its_header),
         cmocka_unit_test(another_log_or_segment_is_found),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -33,7 +33,7 @@ static void test_alone(void **state)
     requests_end(harness);
 }
 
-static void test_leader_answers_when_committed_and_applied(void **state)
+static void test_leader_responds_when_committed_and_applied(void **state)
 {
     (void)state;
     struct harness *harness = new_harness(3);
@@ -87,7 +87,7 @@ static void test_leader_counts_itself_last(void **state)
     requests_end(harness);
 }
 
-static void test_follower_answers_when_applied_here(void **state)
+static void test_follower_responds_when_applied_locally(void **state)
 {
     (void)state;
     struct harness *harness = new_harness(3);
@@ -178,7 +178,7 @@ static void test_forward_times_out_and_happens_later(void **state)
     assert_false(requests_done(harness, put));
     harness_run(harness, 200 * MS);
     requests_assert_done(harness, put, ERR_TIMEOUT);
-    assert_true(harness_request(harness, put)->answered <= harness_request(harness, put)->asked + 1500 * MS);
+    assert_true(harness_request(harness, put)->responded_at <= harness_request(harness, put)->sent_at + 1500 * MS);
     harness_add(harness, &held);
     harness_stabilize(harness);
     harness_run(harness, 300 * MS);
@@ -214,7 +214,7 @@ static void test_rejection_after_timeout(void **state)
     requests_end(harness);
 }
 
-static void test_cut_off_leader(void **state)
+static void test_partitioned_leader(void **state)
 {
     (void)state;
     struct harness *harness = new_harness(3);
@@ -225,7 +225,7 @@ static void test_cut_off_leader(void **state)
     assert_false(requests_done(harness, put));
     harness_run(harness, 100 * MS);
     requests_assert_done(harness, put, ERR_TIMEOUT);
-    assert_true(harness_request(harness, put)->answered <= harness_request(harness, put)->asked + 2000 * MS);
+    assert_true(harness_request(harness, put)->responded_at <= harness_request(harness, put)->sent_at + 2000 * MS);
     /* The other members have continued, so the entry is lost. */
     member_id next = harness_leader(harness);
     assert_true(next != 0 && next != leader);
@@ -262,7 +262,7 @@ static void test_committed_by_the_next_leader(void **state)
 
 /* The same, but the old leader returns while the request waits. The request is answered when its own member applies the
    entry. */
-static void test_answered_by_a_deposed_leader(void **state)
+static void test_response_from_a_deposed_leader(void **state)
 {
     (void)state;
     struct harness_options options = {.count = 3, .seed = 7, .request_timeout = 60 * TIME_NS_PER_S};
@@ -307,8 +307,8 @@ static void test_deadlines_of_both_kinds(void **state)
     for (int i = 0; i < 10; i++) {
         const struct harness_request *request = harness_request(harness, numbers[i]);
         requests_assert_done(harness, numbers[i], ERR_TIMEOUT);
-        assert_true(request->answered <= request->asked + 4000 * MS);
-        assert_true(request->answered >= request->asked + (i < 5 ? 4000 : 500) * MS);
+        assert_true(request->responded_at <= request->sent_at + 4000 * MS);
+        assert_true(request->responded_at >= request->sent_at + (i < 5 ? 4000 : 500) * MS);
     }
     harness_heal(harness);
     harness_run(harness, 2000 * MS);
@@ -504,7 +504,7 @@ static void settle_without_disk(struct harness *harness, member_id stuck)
 }
 
 /* A member whose log has stopped has old data. So the member refuses reads at once, and clients ask another one. */
-static void test_reads_of_a_member_that_stands_still(void **state)
+static void test_reads_of_a_stalled_member(void **state)
 {
     (void)state;
     struct harness_options options = {.count = 3, .seed = 1, .append_bytes_max = 500, .inflight_bytes_max = 1000};
@@ -634,7 +634,7 @@ static void test_restart_begins_a_new_incarnation(void **state)
 /* A member whose disk was wiped, and whose clock was slow, starts with an incarnation that it had long ago. Its
    commands count as repeats until it sees a later incarnation of itself in applied entries. The member then continues
    with a higher one, also after restarts. */
-static void test_a_namesake_of_the_past_is_outgrown(void **state)
+static void test_a_reused_incarnation_is_superseded(void **state)
 {
     (void)state;
     struct harness *harness = new_harness(3);
@@ -664,11 +664,11 @@ static void test_a_namesake_of_the_past_is_outgrown(void **state)
 
 /* Two processes that continue from the same incarnation must not reach the same new one. Otherwise the second would
    answer its clients with the results of the first. */
-static void test_two_lives_outgrow_the_same_namesake_apart(void **state)
+static void test_two_processes_supersede_an_incarnation_differently(void **state)
 {
     (void)state;
     uint64_t reached[2];
-    for (unsigned life = 0; life < 2; life++) {
+    for (unsigned incarnation = 0; incarnation < 2; incarnation++) {
         struct harness *harness = new_harness(3);
         for (member_id id = 1; id <= 3; id++) harness->members[id].incarnation = 5000;
         harness_elect(harness);
@@ -676,10 +676,10 @@ static void test_two_lives_outgrow_the_same_namesake_apart(void **state)
         harness_put(harness, follower, 3);
         harness_run(harness, 30 * MS);
         harness_crash(harness, follower, true);
-        harness->members[follower].incarnation = 7 + life;
+        harness->members[follower].incarnation = 7 + incarnation;
         harness_start(harness, follower);
         harness_run(harness, 3000 * MS);
-        reached[life] = harness->members[follower].incarnation;
+        reached[incarnation] = harness->members[follower].incarnation;
         requests_end(harness);
     }
     assert_true(reached[0] > 5001 && reached[1] > 5001);
@@ -690,28 +690,28 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_alone),
-        cmocka_unit_test(test_leader_answers_when_committed_and_applied),
+        cmocka_unit_test(test_leader_responds_when_committed_and_applied),
         cmocka_unit_test(test_leader_counts_itself_last),
-        cmocka_unit_test(test_follower_answers_when_applied_here),
+        cmocka_unit_test(test_follower_responds_when_applied_locally),
         cmocka_unit_test(test_follower_needs_no_heartbeat),
         cmocka_unit_test(test_results_say_what_happened),
         cmocka_unit_test(test_forward_times_out_and_happens_later),
         cmocka_unit_test(test_rejection_after_timeout),
-        cmocka_unit_test(test_cut_off_leader),
+        cmocka_unit_test(test_partitioned_leader),
         cmocka_unit_test(test_committed_by_the_next_leader),
-        cmocka_unit_test(test_answered_by_a_deposed_leader),
+        cmocka_unit_test(test_response_from_a_deposed_leader),
         cmocka_unit_test(test_deadlines_of_both_kinds),
         cmocka_unit_test(test_too_many),
         cmocka_unit_test(test_a_greedy_owner),
         cmocka_unit_test(test_expensive_commands),
         cmocka_unit_test(test_too_much_unapplied),
         cmocka_unit_test(test_disk_full),
-        cmocka_unit_test(test_reads_of_a_member_that_stands_still),
+        cmocka_unit_test(test_reads_of_a_stalled_member),
         cmocka_unit_test(test_stuck_behind_a_window_of_others),
         cmocka_unit_test(test_leader_dies_in_the_middle),
         cmocka_unit_test(test_restart_begins_a_new_incarnation),
-        cmocka_unit_test(test_a_namesake_of_the_past_is_outgrown),
-        cmocka_unit_test(test_two_lives_outgrow_the_same_namesake_apart),
+        cmocka_unit_test(test_a_reused_incarnation_is_superseded),
+        cmocka_unit_test(test_two_processes_supersede_an_incarnation_differently),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -11,85 +11,85 @@
 
 static void on_written(void *user, uint64_t number, uint64_t file_bytes)
 {
-    struct bench *bench = user;
-    assert_int_equal(number, bench->write_number);
-    assert_int_equal(bench->failed_count, 0);
+    struct wal_fixture *fixture = user;
+    assert_int_equal(number, fixture->write_number);
+    assert_int_equal(fixture->failed_count, 0);
     assert_true(file_bytes > 0 && file_bytes % WAL_BATCH_ALIGNMENT == 0);
-    bench->written_count++;
-    bench->written_bytes = file_bytes;
-    bench->log = bench->next;
+    fixture->written_count++;
+    fixture->written_bytes = file_bytes;
+    fixture->log = fixture->next;
 }
 
 static void on_full(void *user, bool full)
 {
-    struct bench *bench = user;
+    struct wal_fixture *fixture = user;
     if (full) {
-        bench->full_count++;
+        fixture->full_count++;
     } else {
-        bench->not_full_count++;
+        fixture->not_full_count++;
     }
 }
 
 static void on_failed(void *user, const char *text)
 {
-    struct bench *bench = user;
-    bench->failed_count++;
-    snprintf(bench->failed_text, sizeof bench->failed_text, "%s", text);
+    struct wal_fixture *fixture = user;
+    fixture->failed_count++;
+    snprintf(fixture->failed_text, sizeof fixture->failed_text, "%s", text);
 }
 
 static void on_corrupt(void *user)
 {
-    struct bench *bench = user;
-    bench->corrupt_count++;
+    struct wal_fixture *fixture = user;
+    fixture->corrupt_count++;
 }
 
 static const struct wal_callbacks handler = {
     .written = on_written, .full = on_full, .failed = on_failed, .corrupt = on_corrupt};
 
-static void open_manager(struct bench *bench)
+static void open_manager(struct wal_fixture *fixture)
 {
     /* A segment takes several slices to fill. */
-    size_t fill_bytes = bench->segment_bytes < 4096 * 1024 ? (size_t)bench->segment_bytes / 4 : 1024 * 1024;
+    size_t fill_bytes = fixture->segment_bytes < 4096 * 1024 ? (size_t)fixture->segment_bytes / 4 : 1024 * 1024;
     struct wal_config config = {.directory = LOG_DIRECTORY,
                                 .fill_bytes = fill_bytes,
                                 .metadata_file = LOG_METADATA,
-                                .segment_bytes = bench->segment_bytes,
-                                .disk = &bench->rig.disk.disk,
-                                .queue = &bench->rig.queue,
-                                .logger = &bench->rig.logger};
-    bench->manager = wal_new(&config, &handler, bench);
+                                .segment_bytes = fixture->segment_bytes,
+                                .disk = &fixture->disk_fixture.disk.disk,
+                                .queue = &fixture->disk_fixture.queue,
+                                .logger = &fixture->disk_fixture.logger};
+    fixture->manager = wal_new(&config, &handler, fixture);
 }
 
-void bench_init(struct bench *bench, uint64_t seed, uint64_t segment_bytes)
+void wal_fixture_init(struct wal_fixture *fixture, uint64_t seed, uint64_t segment_bytes)
 {
-    memset(bench, 0, sizeof *bench);
-    rig_init(&bench->rig, seed);
-    random_seed(&bench->random, seed);
-    bench->segment_bytes = segment_bytes;
-    bench->term = 1;
-    open_manager(bench);
+    memset(fixture, 0, sizeof *fixture);
+    disk_fixture_init(&fixture->disk_fixture, seed);
+    random_seed(&fixture->random, seed);
+    fixture->segment_bytes = segment_bytes;
+    fixture->term = 1;
+    open_manager(fixture);
 }
 
-void bench_free(struct bench *bench)
+void wal_fixture_free(struct wal_fixture *fixture)
 {
-    wal_free(bench->manager);
-    rig_free(&bench->rig);
+    wal_free(fixture->manager);
+    disk_fixture_free(&fixture->disk_fixture);
 }
 
-void bench_restart(struct bench *bench, bool power_loss)
+void wal_fixture_restart(struct wal_fixture *fixture, bool power_loss)
 {
-    wal_free(bench->manager);
-    rig_restart(&bench->rig, power_loss);
-    bench->failed_count = 0;
-    open_manager(bench);
+    wal_free(fixture->manager);
+    disk_fixture_restart(&fixture->disk_fixture, power_loss);
+    fixture->failed_count = 0;
+    open_manager(fixture);
 }
 
-static void take_entry(void *user, struct entry *entry)
+static void on_entry(void *user, struct entry *entry)
 {
-    struct bench *bench = user;
-    struct model_log *found = &bench->found;
+    struct wal_fixture *fixture = user;
+    struct model_log *found = &fixture->found;
     raft_index index = entry_index(entry);
-    assert_in_range(index, bench->found_commit + 1, found->last_index + 1);
+    assert_in_range(index, fixture->found_commit + 1, found->last_index + 1);
     assert_true(entry_follows(entry, found->entries[index - 1].chain));
     assert_true(entry_term(entry) >= found->entries[index - 1].term);
     found->entries[index] = (struct model_entry){.term = entry_term(entry), .chain = entry_chain(entry)};
@@ -97,30 +97,30 @@ static void take_entry(void *user, struct entry *entry)
     entry_unref(entry);
 }
 
-static void take_commit(void *user, raft_index commit, uint64_t file_bytes)
+static void on_commit(void *user, raft_index commit, uint64_t file_bytes)
 {
-    struct bench *bench = user;
+    struct wal_fixture *fixture = user;
     assert_true(file_bytes > 0 && file_bytes % WAL_BATCH_ALIGNMENT == 0);
-    assert_true(commit <= bench->found.last_index);
-    assert_true(commit >= bench->found_commit);
-    bench->found_commit = commit;
+    assert_true(commit <= fixture->found.last_index);
+    assert_true(commit >= fixture->found_commit);
+    fixture->found_commit = commit;
 }
 
-enum error bench_recover(struct bench *bench)
+enum error wal_fixture_recover(struct wal_fixture *fixture)
 {
-    struct wal_replay_sink sink = {.entry = take_entry, .commit = take_commit};
-    raft_index base = bench->log.base_index;
-    bench->found.base_index = base;
-    bench->found.last_index = base;
-    bench->found.entries[base] = bench->log.entries[base];
-    bench->found_commit = base;
-    bool fresh = bench->log.last_index == 0 && bench->next.last_index == 0;
-    enum error error = wal_recover(bench->manager, LOG_ID, fresh, base, bench->log.entries[base].term,
-                                   bench->log.entries[base].chain, &sink, bench, &bench->result, bench->text);
-    assert_int_equal(error != ERR_OK, bench->text[0] != 0);
+    struct wal_replay_sink sink = {.entry = on_entry, .commit = on_commit};
+    raft_index base = fixture->log.base_index;
+    fixture->found.base_index = base;
+    fixture->found.last_index = base;
+    fixture->found.entries[base] = fixture->log.entries[base];
+    fixture->found_commit = base;
+    bool fresh = fixture->log.last_index == 0 && fixture->next.last_index == 0;
+    enum error error = wal_recover(fixture->manager, LOG_ID, fresh, base, fixture->log.entries[base].term,
+                                   fixture->log.entries[base].chain, &sink, fixture, &fixture->result, fixture->text);
+    assert_int_equal(error != ERR_OK, fixture->text[0] != 0);
     if (error == ERR_OK) {
-        assert_int_equal(bench->result.last_index, bench->found.last_index);
-        assert_int_equal(bench->result.last_chain, bench->found.entries[bench->found.last_index].chain);
+        assert_int_equal(fixture->result.last_index, fixture->found.last_index);
+        assert_int_equal(fixture->result.last_chain, fixture->found.entries[fixture->found.last_index].chain);
     }
     return error;
 }
@@ -134,139 +134,143 @@ static bool same_log(const struct model_log *a, const struct model_log *b)
     return true;
 }
 
-void bench_recover_ok(struct bench *bench, enum wal_outcome outcome)
+void wal_fixture_recover_ok(struct wal_fixture *fixture, enum wal_outcome outcome)
 {
-    enum error error = bench_recover(bench);
-    if (error != ERR_OK) print_message("recover: %s\n", bench->text);
+    enum error error = wal_fixture_recover(fixture);
+    if (error != ERR_OK) print_message("recover: %s\n", fixture->text);
     assert_int_equal(error, ERR_OK);
-    if (bench->result.outcome > outcome) {
-        print_message("seed %llu: %s, not %s: known up to %llu: %s\n", (unsigned long long)bench->rig.world.seed,
-                      wal_outcome_name(bench->result.outcome), wal_outcome_name(outcome),
-                      (unsigned long long)bench->result.known_last_index, bench->result.corruption);
+    if (fixture->result.outcome > outcome) {
+        print_message("seed %llu: %s, not %s: known up to %llu: %s\n",
+                      (unsigned long long)fixture->disk_fixture.world.seed, wal_outcome_name(fixture->result.outcome),
+                      wal_outcome_name(outcome), (unsigned long long)fixture->result.known_last_index,
+                      fixture->result.corruption);
     }
     /* After a crash, the log may be clean where a torn end was expected. No other difference is allowed. */
-    assert_true(bench->result.outcome <= outcome);
-    if (!same_log(&bench->found, &bench->log) && !same_log(&bench->found, &bench->next)) {
+    assert_true(fixture->result.outcome <= outcome);
+    if (!same_log(&fixture->found, &fixture->log) && !same_log(&fixture->found, &fixture->next)) {
         print_message("found up to %llu, acknowledged %llu, begun %llu: %s\n",
-                      (unsigned long long)bench->found.last_index, (unsigned long long)bench->log.last_index,
-                      (unsigned long long)bench->next.last_index, bench->result.corruption);
+                      (unsigned long long)fixture->found.last_index, (unsigned long long)fixture->log.last_index,
+                      (unsigned long long)fixture->next.last_index, fixture->result.corruption);
         fail();
     }
-    bench->log = bench->found;
-    bench->next = bench->found;
+    fixture->log = fixture->found;
+    fixture->next = fixture->found;
 }
 
-static struct entry *make_entry(struct bench *bench, raft_index index, uint32_t previous_chain, size_t payload_bytes)
+static struct entry *make_entry(struct wal_fixture *fixture, raft_index index, uint32_t previous_chain,
+                                size_t payload_bytes)
 {
     struct entry *entry = entry_new(ENTRY_COMMAND, payload_bytes);
     uint8_t *payload = entry_payload(entry);
-    uint64_t noise = random_u64(&bench->random);
+    uint64_t noise = random_u64(&fixture->random);
     for (size_t i = 0; i < payload_bytes; i++) payload[i] = (uint8_t)(noise >> (i % 8 * 8));
-    entry_seal(entry, index, bench->term, previous_chain);
+    entry_seal(entry, index, fixture->term, previous_chain);
     return entry;
 }
 
-void bench_begin_write(struct bench *bench, raft_index previous, unsigned count, size_t payload_bytes)
+void wal_fixture_begin_write(struct wal_fixture *fixture, raft_index previous, unsigned count, size_t payload_bytes)
 {
-    struct raft_write write = {
-        .number = ++bench->write_number, .first_index = previous + 1, .commit = bench->commit, .entry_count = count};
+    struct raft_write write = {.number = ++fixture->write_number,
+                               .first_index = previous + 1,
+                               .commit = fixture->commit,
+                               .entry_count = count};
     write.entries = mem_alloc(count * sizeof *write.entries);
-    bench->next = bench->log;
-    struct model_entry before = bench->log.entries[previous];
+    fixture->next = fixture->log;
+    struct model_entry before = fixture->log.entries[previous];
     write.previous_term = before.term;
     write.previous_chain = before.chain;
     uint32_t chain = before.chain;
     for (unsigned i = 0; i < count; i++) {
         raft_index index = previous + 1 + i;
         assert_true(index < MODEL_ENTRIES_MAX);
-        write.entries[i] = make_entry(bench, index, chain, payload_bytes);
+        write.entries[i] = make_entry(fixture, index, chain, payload_bytes);
         chain = entry_chain(write.entries[i]);
-        bench->next.entries[index] = (struct model_entry){.term = bench->term, .chain = chain};
-        bench->next.last_index = index;
+        fixture->next.entries[index] = (struct model_entry){.term = fixture->term, .chain = chain};
+        fixture->next.last_index = index;
     }
     struct entry *first = write.entries[0];
-    wal_append(bench->manager, &write);
-    if (bench->failed_count == 0) assert_int_equal(write.entry_count, 0);
+    wal_append(fixture->manager, &write);
+    if (fixture->failed_count == 0) assert_int_equal(write.entry_count, 0);
     if (write.entry_count > 0) assert_ptr_equal(write.entries[0], first); /* the write doesn't move the entries */
     for (unsigned i = 0; i < write.entry_count; i++) entry_unref(write.entries[i]);
     mem_free(write.entries);
 }
 
-void bench_write(struct bench *bench, raft_index previous, unsigned count, size_t payload_bytes)
+void wal_fixture_write(struct wal_fixture *fixture, raft_index previous, unsigned count, size_t payload_bytes)
 {
-    unsigned before = bench->written_count;
-    bench_begin_write(bench, previous, count, payload_bytes);
-    rig_run(&bench->rig);
-    assert_int_equal(bench->written_count, before + 1);
-    assert_true(wal_idle(bench->manager));
+    unsigned before = fixture->written_count;
+    wal_fixture_begin_write(fixture, previous, count, payload_bytes);
+    disk_fixture_run(&fixture->disk_fixture);
+    assert_int_equal(fixture->written_count, before + 1);
+    assert_true(wal_idle(fixture->manager));
 }
 
-void bench_append(struct bench *bench, unsigned count, size_t payload_bytes)
+void wal_fixture_append(struct wal_fixture *fixture, unsigned count, size_t payload_bytes)
 {
-    bench_write(bench, bench->log.last_index, count, payload_bytes);
+    wal_fixture_write(fixture, fixture->log.last_index, count, payload_bytes);
 }
 
-void bench_snapshot(struct bench *bench, raft_index index)
+void wal_fixture_snapshot(struct wal_fixture *fixture, raft_index index)
 {
-    assert_in_range(index, bench->log.base_index, bench->log.last_index);
-    bench->log.base_index = index;
-    bench->next.base_index = index;
-    if (bench->commit < index) bench->commit = index;
+    assert_in_range(index, fixture->log.base_index, fixture->log.last_index);
+    fixture->log.base_index = index;
+    fixture->next.base_index = index;
+    if (fixture->commit < index) fixture->commit = index;
 }
 
 static void on_reset(void *user)
 {
-    struct bench *bench = user;
-    bench->reset_count++;
+    struct wal_fixture *fixture = user;
+    fixture->reset_count++;
 }
 
-void bench_begin_reset(struct bench *bench, raft_index index)
+void wal_fixture_begin_reset(struct wal_fixture *fixture, raft_index index)
 {
     /* The snapshot is already saved, so this is the log from now on, whether or not the reset completes. */
-    bench->term++;
-    bench->log.base_index = index;
-    bench->log.last_index = index;
-    bench->log.entries[index] =
-        (struct model_entry){.term = bench->term, .chain = (uint32_t)random_u64(&bench->random)};
-    bench->next = bench->log;
-    bench->commit = index;
-    wal_reset(bench->manager, index, bench->term, bench->log.entries[index].chain, on_reset, bench);
+    fixture->term++;
+    fixture->log.base_index = index;
+    fixture->log.last_index = index;
+    fixture->log.entries[index] =
+        (struct model_entry){.term = fixture->term, .chain = (uint32_t)random_u64(&fixture->random)};
+    fixture->next = fixture->log;
+    fixture->commit = index;
+    wal_reset(fixture->manager, index, fixture->term, fixture->log.entries[index].chain, on_reset, fixture);
 }
 
 static void on_read(void *user, uint64_t token, struct entry *const *entries, uint32_t count)
 {
-    struct bench *bench = user;
-    bench->read_count++;
-    bench->read_token = token;
-    bench->read_entries = count;
+    struct wal_fixture *fixture = user;
+    fixture->read_count++;
+    fixture->read_token = token;
+    fixture->read_entries = count;
     for (uint32_t i = 0; i < count; i++) {
-        raft_index index = bench->read_first + i;
+        raft_index index = fixture->read_first + i;
         assert_int_equal(entry_index(entries[i]), index);
-        assert_true(index <= bench->log.last_index);
-        assert_int_equal(entry_chain(entries[i]), bench->log.entries[index].chain);
-        assert_int_equal(entry_term(entries[i]), bench->log.entries[index].term);
+        assert_true(index <= fixture->log.last_index);
+        assert_int_equal(entry_chain(entries[i]), fixture->log.entries[index].chain);
+        assert_int_equal(entry_term(entries[i]), fixture->log.entries[index].term);
     }
 }
 
-uint32_t bench_read(struct bench *bench, raft_index first, raft_index last, uint64_t bytes_max)
+uint32_t wal_fixture_read(struct wal_fixture *fixture, raft_index first, raft_index last, uint64_t bytes_max)
 {
-    unsigned before = bench->read_count;
-    bench->read_first = first;
-    wal_read(bench->manager, first, last, bytes_max, on_read, bench, first * 3);
-    rig_run(&bench->rig);
-    if (bench->rig.disk.dead) return 0;
-    assert_int_equal(bench->read_count, before + 1);
-    assert_int_equal(bench->read_token, first * 3);
-    if (bench->read_entries > 0) assert_true(first + bench->read_entries - 1 <= last);
-    return bench->read_entries;
+    unsigned before = fixture->read_count;
+    fixture->read_first = first;
+    wal_read(fixture->manager, first, last, bytes_max, on_read, fixture, first * 3);
+    disk_fixture_run(&fixture->disk_fixture);
+    if (fixture->disk_fixture.disk.dead) return 0;
+    assert_int_equal(fixture->read_count, before + 1);
+    assert_int_equal(fixture->read_token, first * 3);
+    if (fixture->read_entries > 0) assert_true(first + fixture->read_entries - 1 <= last);
+    return fixture->read_entries;
 }
 
-void bench_begin_read(struct bench *bench, raft_index first, raft_index last)
+void wal_fixture_begin_read(struct wal_fixture *fixture, raft_index first, raft_index last)
 {
-    wal_read(bench->manager, first, last, UINT64_MAX, on_read, bench, first);
+    wal_read(fixture->manager, first, last, UINT64_MAX, on_read, fixture, first);
 }
 
-const char *bench_segment(uint64_t number)
+const char *wal_fixture_segment(uint64_t number)
 {
     static char path[64];
     char name[WAL_SEGMENT_NAME_BYTES];

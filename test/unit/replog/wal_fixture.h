@@ -3,8 +3,8 @@
  *
  * The model holds the log as last acknowledged, and the log as it will be after the write in progress.
  */
-#ifndef CORACLE_TEST_SERVER_LOG_BENCH_H
-#define CORACLE_TEST_SERVER_LOG_BENCH_H
+#ifndef CORACLE_TEST_REPLOG_WAL_FIXTURE_H
+#define CORACLE_TEST_REPLOG_WAL_FIXTURE_H
 
 #include "disk_fixture.h"
 #include "replog/log/wal.h"
@@ -26,8 +26,8 @@ struct model_log {
     struct model_entry entries[MODEL_ENTRIES_MAX];
 };
 
-struct bench {
-    struct rig rig;
+struct wal_fixture {
+    struct disk_fixture disk_fixture;
     struct wal *manager;
     uint64_t segment_bytes;
     struct random random;
@@ -53,29 +53,29 @@ struct bench {
     raft_index read_first;
 };
 
-void bench_init(struct bench *bench, uint64_t seed, uint64_t segment_bytes);
-void bench_free(struct bench *bench);
+void wal_fixture_init(struct wal_fixture *fixture, uint64_t seed, uint64_t segment_bytes);
+void wal_fixture_free(struct wal_fixture *fixture);
 /* Frees the manager, simulates a power loss if `power_loss` is true, and creates a new manager. */
-void bench_restart(struct bench *bench, bool power_loss);
+void wal_fixture_restart(struct wal_fixture *fixture, bool power_loss);
 /* Recovers the log into `found`, without comparing it with the model. */
-enum error bench_recover(struct bench *bench);
+enum error wal_fixture_recover(struct wal_fixture *fixture);
 /* Recovers the log, checks that all acknowledged entries are there, and copies the recovered log into the model. */
-void bench_recover_ok(struct bench *bench, enum wal_outcome outcome);
+void wal_fixture_recover_ok(struct wal_fixture *fixture, enum wal_outcome outcome);
 
 /* Begins to write `count` entries of `payload_bytes` payload bytes each, after the entry `previous`. */
-void bench_begin_write(struct bench *bench, raft_index previous, unsigned count, size_t payload_bytes);
+void wal_fixture_begin_write(struct wal_fixture *fixture, raft_index previous, unsigned count, size_t payload_bytes);
 /* Writes the entries, and runs until the write is complete. */
-void bench_write(struct bench *bench, raft_index previous, unsigned count, size_t payload_bytes);
-void bench_append(struct bench *bench, unsigned count, size_t payload_bytes);
+void wal_fixture_write(struct wal_fixture *fixture, raft_index previous, unsigned count, size_t payload_bytes);
+void wal_fixture_append(struct wal_fixture *fixture, unsigned count, size_t payload_bytes);
 /* Sets the snapshot's index, from which the next recovery starts. */
-void bench_snapshot(struct bench *bench, raft_index index);
+void wal_fixture_snapshot(struct wal_fixture *fixture, raft_index index);
 /* Begins to reset the log, because the snapshot of another log is installed at this index. */
-void bench_begin_reset(struct bench *bench, raft_index index);
+void wal_fixture_begin_reset(struct wal_fixture *fixture, raft_index index);
 /* Reads entries back, checks them, and returns their number. */
-uint32_t bench_read(struct bench *bench, raft_index first, raft_index last, uint64_t bytes_max);
+uint32_t wal_fixture_read(struct wal_fixture *fixture, raft_index first, raft_index last, uint64_t bytes_max);
 /* Only begins the read. The test must set bench.read_first. */
-void bench_begin_read(struct bench *bench, raft_index first, raft_index last);
+void wal_fixture_begin_read(struct wal_fixture *fixture, raft_index first, raft_index last);
 /* Returns the path of a segment, which is valid until the next call. */
-const char *bench_segment(uint64_t number);
+const char *wal_fixture_segment(uint64_t number);
 
 #endif

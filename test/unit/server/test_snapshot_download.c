@@ -10,7 +10,7 @@ static struct snapshot_downloads *copies;
 static void begin(uint64_t seed)
 {
     start(&node, LEADER, seed);
-    copies = snapshot_downloads_new(node.handler, &node.rig.queue, &node.rig.logger);
+    copies = snapshot_downloads_new(node.handler, &node.disk_fixture.queue, &node.disk_fixture.logger);
 }
 
 static void end(void)
@@ -52,8 +52,8 @@ static enum error open_copy(struct reading *reading)
 static void read_next(struct reading *reading)
 {
     snapshot_downloads_functions.next(reading->copy);
-    assert_true(STAILQ_EMPTY(&node.rig.urgent)); /* log writes have priority */
-    rig_run(&node.rig);
+    assert_true(STAILQ_EMPTY(&node.disk_fixture.urgent)); /* log writes have priority */
+    disk_fixture_run(&node.disk_fixture);
 }
 
 static void read_all(struct reading *reading)
@@ -66,7 +66,7 @@ static void read_all(struct reading *reading)
 static void close_copy(struct reading *reading)
 {
     snapshot_downloads_functions.close(reading->copy);
-    rig_run(&node.rig);
+    disk_fixture_run(&node.disk_fixture);
     buffer_free(&reading->got);
 }
 
@@ -81,7 +81,7 @@ static void test_whole_copies(void **state)
     static const size_t sizes[] = {4096, 4097, 4096 + 511, 128 * KIB - 1, 128 * KIB, 128 * KIB + 1, MIB + 3};
     for (size_t i = 0; i < ARRAY_COUNT(sizes); i++) {
         make(&node, 10 + i, sizes[i] - overhead);
-        assert_int_equal(rig_size(&node.rig, current_path(&node)), sizes[i]);
+        assert_int_equal(disk_fixture_size(&node.disk_fixture, current_path(&node)), sizes[i]);
         struct reading reading;
         assert_int_equal(open_copy(&reading), ERR_OK);
         read_all(&reading);
@@ -91,7 +91,7 @@ static void test_whole_copies(void **state)
         assert_int_equal(reading.last_bytes, SHA256_BYTES);
 
         uint8_t *expected = mem_alloc_zero(reading.size_bytes);
-        rig_read(&node.rig, current_path(&node), 0, expected, sizes[i]);
+        disk_fixture_read(&node.disk_fixture, current_path(&node), 0, expected, sizes[i]);
         assert_memory_equal(reading.got.data, expected, reading.size_bytes);
         uint8_t digest[SHA256_BYTES];
         digest_sha256(bytes_of(expected, reading.size_bytes), digest);
@@ -116,20 +116,20 @@ static void test_stays_until_the_last_reader_closes(void **state)
     read_next(&first);
     make(&node, 6, 1000);
     make(&node, 7, 1000);
-    assert_int_equal(rig_count(&node.rig, DIRECTORY, ".snap"), 2);
+    assert_int_equal(disk_fixture_count(&node.disk_fixture, DIRECTORY, ".snap"), 2);
     read_all(&first);
     assert_int_equal(first.error, ERR_OK);
     assert_int_equal(first.got.size, first.size_bytes);
     close_copy(&first);
-    assert_true(rig_exists(&node.rig, old));
+    assert_true(disk_fixture_exists(&node.disk_fixture, old));
     /* Closes the copy during a read. */
     snapshot_downloads_functions.next(second.copy);
     assert_false(snapshot_downloads_idle(copies));
     snapshot_downloads_functions.close(second.copy);
-    assert_true(rig_exists(&node.rig, old));
-    rig_run(&node.rig);
+    assert_true(disk_fixture_exists(&node.disk_fixture, old));
+    disk_fixture_run(&node.disk_fixture);
     assert_int_equal(second.got.size, 0);
-    assert_false(rig_exists(&node.rig, old));
+    assert_false(disk_fixture_exists(&node.disk_fixture, old));
     assert_true(snapshot_store_idle(node.handler));
     end();
 }
@@ -146,13 +146,14 @@ static void test_corruption_is_found(void **state)
         begin(i);
         make(&node, 5, 300 * KIB);
         uint64_t size = snapshot_store_current(node.handler)->size_bytes;
-        rig_flip(&node.rig, current_path(&node), places[i].from_end ? size - places[i].at : places[i].at, 4);
+        disk_fixture_flip(&node.disk_fixture, current_path(&node),
+                          places[i].from_end ? size - places[i].at : places[i].at, 4);
         struct reading reading;
         assert_int_equal(open_copy(&reading), ERR_OK);
         read_all(&reading);
         assert_int_equal(reading.error, ERR_CORRUPT_FILE);
         assert_int_equal(node.suspect_count, 1);
-        assert_true(rig_said(&node.rig, "snapshot can't be read for a client"));
+        assert_true(disk_fixture_logged(&node.disk_fixture, "snapshot can't be read for a client"));
         close_copy(&reading);
         /* A snapshot that is known to be damaged isn't offered. */
         snapshot_store_mark_bad(node.handler, snapshot_store_current(node.handler)->epoch, true);
@@ -181,7 +182,8 @@ static void test_limits(void **state)
         snapshot_downloads_functions.close(readings[i].copy);
         buffer_free(&readings[i].got);
     }
-    assert_int_equal(rig_waiting(&node.rig), 1); /* only the read; nothing was started for the old snapshot */
+    assert_int_equal(disk_fixture_waiting(&node.disk_fixture),
+                     1); /* only the read; nothing was started for the old snapshot */
     end();
 }
 

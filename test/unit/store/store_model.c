@@ -48,20 +48,20 @@ void model_init(struct model *model, struct random *random, uint32_t key_count)
 
 void model_free(struct model *model)
 {
-    if (model->is_cut) return;
+    if (model->is_view) return;
     for (uint32_t i = 0; i < model->key_count; i++) mem_free((void *)(uintptr_t)model->keys[i].data);
     mem_free(model->keys);
     mem_free(model->versions);
 }
 
-struct model model_cut(const struct model *model, size_t version_count, store_revision revision,
-                       store_revision compacted_revision)
+struct model model_view_at(const struct model *model, size_t version_count, store_revision revision,
+                           store_revision compacted_revision)
 {
     struct model cut = *model;
     cut.version_count = version_count;
     cut.revision = revision;
     cut.compacted_revision = compacted_revision;
-    cut.is_cut = true;
+    cut.is_view = true;
     return cut;
 }
 

@@ -22,22 +22,22 @@ struct model_version {
 };
 
 struct model {
-    struct bytes *keys; /* sorted; owned, unless is_cut */
+    struct bytes *keys; /* sorted; owned, unless is_view */
     uint32_t key_count;
-    struct model_version *versions; /* in the order of writing; owned, unless is_cut */
+    struct model_version *versions; /* in the order of writing; owned, unless is_view */
     size_t version_count;
     size_t version_capacity;
     store_revision revision;
     store_revision compacted_revision;
-    bool is_cut;
+    bool is_view;
 };
 
 /* Creates a model with `key_count` different random keys, many of which share a prefix. */
 void model_init(struct model *model, struct random *random, uint32_t key_count);
 void model_free(struct model *model);
 /* Returns an older state of the model. The result is a view of `model`, which must outlive it and not change. */
-struct model model_cut(const struct model *model, size_t version_count, store_revision revision,
-                       store_revision compacted_revision);
+struct model model_view_at(const struct model *model, size_t version_count, store_revision revision,
+                           store_revision compacted_revision);
 
 /* Runs one transaction of a few random changes on the model and the store. Also reads while the transaction is open. */
 void model_change(struct model *model, struct store *store, struct random *random);

@@ -74,7 +74,7 @@ static void assert_scan(const struct store *store, const char *prefix, const cha
     assert_largest(&scan, expected);
 }
 
-static void folders_keys_and_their_history(void **state)
+static void prefixes_keys_and_their_history(void **state)
 {
     (void)state;
     struct store *store = store_new();
@@ -98,7 +98,7 @@ static void folders_keys_and_their_history(void **state)
     store_free(store);
 }
 
-static void many_folders_take_many_slices_and_little_memory(void **state)
+static void many_prefixes_take_many_steps_and_little_memory(void **state)
 {
     (void)state;
     struct store *store = store_new();
@@ -119,7 +119,7 @@ static void many_folders_take_many_slices_and_little_memory(void **state)
     store_free(store);
 }
 
-static void one_key_with_many_versions_takes_many_slices(void **state)
+static void one_key_with_many_versions_takes_many_steps(void **state)
 {
     (void)state;
     struct store *store = store_new();
@@ -163,9 +163,9 @@ static void long_names_shorten_the_list_at_its_end(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(folders_keys_and_their_history),
-        cmocka_unit_test(many_folders_take_many_slices_and_little_memory),
-        cmocka_unit_test(one_key_with_many_versions_takes_many_slices),
+        cmocka_unit_test(prefixes_keys_and_their_history),
+        cmocka_unit_test(many_prefixes_take_many_steps_and_little_memory),
+        cmocka_unit_test(one_key_with_many_versions_takes_many_steps),
         cmocka_unit_test(long_names_shorten_the_list_at_its_end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -46,7 +46,7 @@ static struct store *small_store(void)
 }
 
 /* Returns the keys of the answer in order, followed by its other fields. */
-static const char *ask(const struct store *store, struct range_request request)
+static const char *run_query(const struct store *store, struct range_request request)
 {
     static char text[200];
     struct range_result result;
@@ -69,7 +69,7 @@ static const char *ask(const struct store *store, struct range_request request)
     return text;
 }
 
-#define ASK(store, ...) ask(store, (struct range_request){__VA_ARGS__})
+#define QUERY(store, ...) run_query(store, (struct range_request){__VA_ARGS__})
 #define ALL .key = ZERO, .range_end = ZERO
 
 /* A range end of one zero byte means all following keys. If the key is also a zero byte, the range has all keys. A
@@ -78,17 +78,17 @@ static void spans_are_written_as_etcd_does(void **state)
 {
     (void)state;
     struct store *store = small_store();
-    assert_string_equal(ASK(store, .key = TEXT("b")), "b of 1");
-    assert_string_equal(ASK(store, .key = TEXT("d")), " of 0");
-    assert_string_equal(ASK(store, .key = TEXT("bb")), " of 0");
-    assert_string_equal(ASK(store, .key = ZERO), " of 0"); /* this is the key that consists of one zero byte */
-    assert_string_equal(ASK(store, .key = TEXT("a"), .range_end = TEXT("c")), "ab of 2");
-    assert_string_equal(ASK(store, .key = TEXT("b"), .range_end = ZERO), "bc of 2");
-    assert_string_equal(ASK(store, ALL), "abc of 3");
-    assert_string_equal(ASK(store, .key = ZERO, .range_end = TEXT("b")), "a of 1");
-    assert_string_equal(ASK(store, .key = TEXT("b"), .range_end = TEXT("b")), " of 0");
-    assert_string_equal(ASK(store, .key = TEXT("c"), .range_end = TEXT("a")), " of 0");
-    assert_string_equal(ASK(store, .key = TEXT("a"), .range_end = bytes_of("\0\0", 2)), " of 0");
+    assert_string_equal(QUERY(store, .key = TEXT("b")), "b of 1");
+    assert_string_equal(QUERY(store, .key = TEXT("d")), " of 0");
+    assert_string_equal(QUERY(store, .key = TEXT("bb")), " of 0");
+    assert_string_equal(QUERY(store, .key = ZERO), " of 0"); /* this is the key that consists of one zero byte */
+    assert_string_equal(QUERY(store, .key = TEXT("a"), .range_end = TEXT("c")), "ab of 2");
+    assert_string_equal(QUERY(store, .key = TEXT("b"), .range_end = ZERO), "bc of 2");
+    assert_string_equal(QUERY(store, ALL), "abc of 3");
+    assert_string_equal(QUERY(store, .key = ZERO, .range_end = TEXT("b")), "a of 1");
+    assert_string_equal(QUERY(store, .key = TEXT("b"), .range_end = TEXT("b")), " of 0");
+    assert_string_equal(QUERY(store, .key = TEXT("c"), .range_end = TEXT("a")), " of 0");
+    assert_string_equal(QUERY(store, .key = TEXT("a"), .range_end = bytes_of("\0\0", 2)), " of 0");
     put_alone(store, "\1", "");
     store_begin(store);
     store_put(store, ZERO, TEXT(""), 0, NULL);
@@ -111,24 +111,25 @@ static void revisions_that_can_be_read(void **state)
 {
     (void)state;
     struct store *store = small_store();
-    assert_string_equal(ASK(store, ALL, .revision = 2), "c of 1");
-    assert_string_equal(ASK(store, ALL, .revision = 1), " of 0");
-    assert_string_equal(ASK(store, ALL, .revision = 6), "abcd of 4");
-    assert_string_equal(ASK(store, .key = TEXT("d"), .revision = 6), "d of 1");
-    assert_string_equal(ASK(store, ALL, .revision = 7), "abc of 3");
-    assert_string_equal(ASK(store, ALL, .revision = -1), "abc of 3");
-    assert_string_equal(ASK(store, .key = TEXT("b"), .revision = INT64_MIN), "b of 1");
-    assert_string_equal(ASK(store, ALL, .revision = 8), error_code(ERR_FUTURE_REVISION));
-    assert_string_equal(ASK(store, .key = TEXT("b"), .revision = INT64_MAX), error_code(ERR_FUTURE_REVISION));
+    assert_string_equal(QUERY(store, ALL, .revision = 2), "c of 1");
+    assert_string_equal(QUERY(store, ALL, .revision = 1), " of 0");
+    assert_string_equal(QUERY(store, ALL, .revision = 6), "abcd of 4");
+    assert_string_equal(QUERY(store, .key = TEXT("d"), .revision = 6), "d of 1");
+    assert_string_equal(QUERY(store, ALL, .revision = 7), "abc of 3");
+    assert_string_equal(QUERY(store, ALL, .revision = -1), "abc of 3");
+    assert_string_equal(QUERY(store, .key = TEXT("b"), .revision = INT64_MIN), "b of 1");
+    assert_string_equal(QUERY(store, ALL, .revision = 8), error_code(ERR_FUTURE_REVISION));
+    assert_string_equal(QUERY(store, .key = TEXT("b"), .revision = INT64_MAX), error_code(ERR_FUTURE_REVISION));
     assert_int_equal(store_compact(store, 4), ERR_OK);
-    assert_string_equal(ASK(store, ALL, .revision = 4), "abc of 3");
-    assert_string_equal(ASK(store, ALL, .revision = 3), error_code(ERR_COMPACTED));
-    assert_string_equal(ASK(store, .key = TEXT("x"), .revision = 3), error_code(ERR_COMPACTED));
-    assert_string_equal(ASK(store, .key = TEXT("b"), .range_end = TEXT("a"), .revision = 3), error_code(ERR_COMPACTED));
-    assert_string_equal(ASK(store, .key = TEXT("b"), .range_end = TEXT("a"), .revision = 8),
+    assert_string_equal(QUERY(store, ALL, .revision = 4), "abc of 3");
+    assert_string_equal(QUERY(store, ALL, .revision = 3), error_code(ERR_COMPACTED));
+    assert_string_equal(QUERY(store, .key = TEXT("x"), .revision = 3), error_code(ERR_COMPACTED));
+    assert_string_equal(QUERY(store, .key = TEXT("b"), .range_end = TEXT("a"), .revision = 3),
+                        error_code(ERR_COMPACTED));
+    assert_string_equal(QUERY(store, .key = TEXT("b"), .range_end = TEXT("a"), .revision = 8),
                         error_code(ERR_FUTURE_REVISION));
-    assert_string_equal(ASK(store, ALL, .revision = 1, .count_only = true), error_code(ERR_COMPACTED));
-    assert_string_equal(ASK(store, ALL, .revision = -1), "abc of 3");
+    assert_string_equal(QUERY(store, ALL, .revision = 1, .count_only = true), error_code(ERR_COMPACTED));
+    assert_string_equal(QUERY(store, ALL, .revision = -1), "abc of 3");
     store_free(store);
 }
 
@@ -137,26 +138,26 @@ static void the_limit_and_the_count(void **state)
 {
     (void)state;
     struct store *store = small_store();
-    assert_string_equal(ASK(store, ALL, .limit = 2), "ab of 3, more");
-    assert_string_equal(ASK(store, ALL, .limit = 3), "abc of 3");
-    assert_string_equal(ASK(store, ALL, .limit = INT64_MAX), "abc of 3");
-    assert_string_equal(ASK(store, ALL, .limit = -1), "abc of 3");
-    assert_string_equal(ASK(store, ALL, .limit = 1, .revision = 6), "a of 4, more");
-    assert_string_equal(ASK(store, ALL, .limit = 1, .count_only = true), " of 3");
-    assert_string_equal(ASK(store, ALL, .count_only = true, .revision = 6), " of 4");
-    assert_string_equal(ASK(store, .key = TEXT("b"), .count_only = true), " of 1");
-    assert_string_equal(ASK(store, .key = TEXT("b"), .limit = 1), "b of 1");
+    assert_string_equal(QUERY(store, ALL, .limit = 2), "ab of 3, more");
+    assert_string_equal(QUERY(store, ALL, .limit = 3), "abc of 3");
+    assert_string_equal(QUERY(store, ALL, .limit = INT64_MAX), "abc of 3");
+    assert_string_equal(QUERY(store, ALL, .limit = -1), "abc of 3");
+    assert_string_equal(QUERY(store, ALL, .limit = 1, .revision = 6), "a of 4, more");
+    assert_string_equal(QUERY(store, ALL, .limit = 1, .count_only = true), " of 3");
+    assert_string_equal(QUERY(store, ALL, .count_only = true, .revision = 6), " of 4");
+    assert_string_equal(QUERY(store, .key = TEXT("b"), .count_only = true), " of 1");
+    assert_string_equal(QUERY(store, .key = TEXT("b"), .limit = 1), "b of 1");
     /* Filters by revision don't change the count, and apply before the limit. */
-    assert_string_equal(ASK(store, ALL, .mod_min = 4), "ab of 3");
-    assert_string_equal(ASK(store, ALL, .mod_min = 4, .limit = 1), "a of 3, more");
-    assert_string_equal(ASK(store, ALL, .mod_max = 4), "ac of 3");
-    assert_string_equal(ASK(store, ALL, .create_max = 3), "bc of 3");
-    assert_string_equal(ASK(store, ALL, .create_min = 3, .create_max = 3), "b of 3");
-    assert_string_equal(ASK(store, ALL, .mod_max = -5), " of 3");
-    assert_string_equal(ASK(store, ALL, .mod_min = -5), "abc of 3");
-    assert_string_equal(ASK(store, .key = TEXT("b"), .mod_max = 4), " of 1");
-    assert_string_equal(ASK(store, .key = TEXT("b"), .mod_max = 4, .revision = 4), "b of 1");
-    assert_string_equal(ASK(store, ALL, .mod_min = 100, .count_only = true), " of 3");
+    assert_string_equal(QUERY(store, ALL, .mod_min = 4), "ab of 3");
+    assert_string_equal(QUERY(store, ALL, .mod_min = 4, .limit = 1), "a of 3, more");
+    assert_string_equal(QUERY(store, ALL, .mod_max = 4), "ac of 3");
+    assert_string_equal(QUERY(store, ALL, .create_max = 3), "bc of 3");
+    assert_string_equal(QUERY(store, ALL, .create_min = 3, .create_max = 3), "b of 3");
+    assert_string_equal(QUERY(store, ALL, .mod_max = -5), " of 3");
+    assert_string_equal(QUERY(store, ALL, .mod_min = -5), "abc of 3");
+    assert_string_equal(QUERY(store, .key = TEXT("b"), .mod_max = 4), " of 1");
+    assert_string_equal(QUERY(store, .key = TEXT("b"), .mod_max = 4, .revision = 4), "b of 1");
+    assert_string_equal(QUERY(store, ALL, .mod_min = 100, .count_only = true), " of 3");
     store_free(store);
 }
 
@@ -165,18 +166,19 @@ static void sorting(void **state)
 {
     (void)state;
     struct store *store = small_store();
-    assert_string_equal(ASK(store, ALL, .order = RANGE_DESCENDING), "cba of 3");
-    assert_string_equal(ASK(store, ALL, .order = RANGE_ASCENDING), "abc of 3");
-    assert_string_equal(ASK(store, ALL, .target = RANGE_BY_VERSION), "acb of 3");
-    assert_string_equal(ASK(store, ALL, .target = RANGE_BY_VERSION, .order = RANGE_DESCENDING), "bac of 3");
-    assert_string_equal(ASK(store, ALL, .target = RANGE_BY_CREATE), "cba of 3");
-    assert_string_equal(ASK(store, ALL, .target = RANGE_BY_CREATE, .order = RANGE_DESCENDING), "abc of 3");
-    assert_string_equal(ASK(store, ALL, .target = RANGE_BY_MOD), "cab of 3");
-    assert_string_equal(ASK(store, ALL, .target = RANGE_BY_MOD, .order = RANGE_DESCENDING), "bac of 3");
-    assert_string_equal(ASK(store, ALL, .target = RANGE_BY_VALUE), "cba of 3");
-    assert_string_equal(ASK(store, ALL, .target = RANGE_BY_VALUE, .order = RANGE_DESCENDING), "abc of 3");
-    assert_string_equal(ASK(store, ALL, .order = RANGE_DESCENDING, .limit = 1), "c of 3, more");
-    assert_string_equal(ASK(store, ALL, .target = RANGE_BY_MOD, .order = RANGE_ASCENDING, .limit = 1), "c of 3, more");
+    assert_string_equal(QUERY(store, ALL, .order = RANGE_DESCENDING), "cba of 3");
+    assert_string_equal(QUERY(store, ALL, .order = RANGE_ASCENDING), "abc of 3");
+    assert_string_equal(QUERY(store, ALL, .target = RANGE_BY_VERSION), "acb of 3");
+    assert_string_equal(QUERY(store, ALL, .target = RANGE_BY_VERSION, .order = RANGE_DESCENDING), "bac of 3");
+    assert_string_equal(QUERY(store, ALL, .target = RANGE_BY_CREATE), "cba of 3");
+    assert_string_equal(QUERY(store, ALL, .target = RANGE_BY_CREATE, .order = RANGE_DESCENDING), "abc of 3");
+    assert_string_equal(QUERY(store, ALL, .target = RANGE_BY_MOD), "cab of 3");
+    assert_string_equal(QUERY(store, ALL, .target = RANGE_BY_MOD, .order = RANGE_DESCENDING), "bac of 3");
+    assert_string_equal(QUERY(store, ALL, .target = RANGE_BY_VALUE), "cba of 3");
+    assert_string_equal(QUERY(store, ALL, .target = RANGE_BY_VALUE, .order = RANGE_DESCENDING), "abc of 3");
+    assert_string_equal(QUERY(store, ALL, .order = RANGE_DESCENDING, .limit = 1), "c of 3, more");
+    assert_string_equal(QUERY(store, ALL, .target = RANGE_BY_MOD, .order = RANGE_ASCENDING, .limit = 1),
+                        "c of 3, more");
     store_free(store);
 }
 
@@ -186,16 +188,16 @@ static void a_limit_cuts_before_an_order_that_is_only_implied(void **state)
 {
     (void)state;
     struct store *store = small_store();
-    assert_string_equal(ASK(store, ALL, .target = RANGE_BY_CREATE, .limit = 1), "b of 3, more");
-    assert_string_equal(ASK(store, ALL, .target = RANGE_BY_CREATE, .limit = 1, .mod_min = 1), "c of 3, more");
-    assert_string_equal(ASK(store, ALL, .target = RANGE_BY_CREATE, .order = RANGE_ASCENDING, .limit = 1),
+    assert_string_equal(QUERY(store, ALL, .target = RANGE_BY_CREATE, .limit = 1), "b of 3, more");
+    assert_string_equal(QUERY(store, ALL, .target = RANGE_BY_CREATE, .limit = 1, .mod_min = 1), "c of 3, more");
+    assert_string_equal(QUERY(store, ALL, .target = RANGE_BY_CREATE, .order = RANGE_ASCENDING, .limit = 1),
                         "c of 3, more");
-    assert_string_equal(ASK(store, ALL, .target = RANGE_BY_CREATE, .limit = 2), "cb of 3, more");
-    assert_string_equal(ASK(store, ALL, .target = RANGE_BY_CREATE, .limit = 3), "cba of 3");
+    assert_string_equal(QUERY(store, ALL, .target = RANGE_BY_CREATE, .limit = 2), "cb of 3, more");
+    assert_string_equal(QUERY(store, ALL, .target = RANGE_BY_CREATE, .limit = 3), "cba of 3");
     store_free(store);
 }
 
-static void which_queries_a_cursor_can_answer(void **state)
+static void which_queries_a_cursor_can_serve(void **state)
 {
     (void)state;
     for (unsigned order = 0; order < 3; order++) {
@@ -222,21 +224,21 @@ static void an_open_transactions_changes_are_seen_now_and_not_before(void **stat
     put(store, "x", "");
     put(store, "y", "");
     store_delete(store, TEXT("c"), NULL);
-    assert_string_equal(ASK(store, ALL), "abxy of 4");
-    assert_string_equal(ASK(store, ALL, .count_only = true), " of 4");
-    assert_string_equal(ASK(store, ALL, .revision = 7), "abc of 3");
-    assert_string_equal(ASK(store, ALL, .revision = 7, .limit = 1), "a of 3, more");
-    assert_string_equal(ASK(store, ALL, .revision = 7, .count_only = true), " of 3");
-    assert_string_equal(ASK(store, .key = TEXT("c"), .revision = 7), "c of 1");
-    assert_string_equal(ASK(store, .key = TEXT("c")), " of 0");
-    assert_string_equal(ASK(store, ALL, .revision = 8), error_code(ERR_FUTURE_REVISION));
+    assert_string_equal(QUERY(store, ALL), "abxy of 4");
+    assert_string_equal(QUERY(store, ALL, .count_only = true), " of 4");
+    assert_string_equal(QUERY(store, ALL, .revision = 7), "abc of 3");
+    assert_string_equal(QUERY(store, ALL, .revision = 7, .limit = 1), "a of 3, more");
+    assert_string_equal(QUERY(store, ALL, .revision = 7, .count_only = true), " of 3");
+    assert_string_equal(QUERY(store, .key = TEXT("c"), .revision = 7), "c of 1");
+    assert_string_equal(QUERY(store, .key = TEXT("c")), " of 0");
+    assert_string_equal(QUERY(store, ALL, .revision = 8), error_code(ERR_FUTURE_REVISION));
     store_end(store);
-    assert_string_equal(ASK(store, ALL, .revision = 8), "abxy of 4");
+    assert_string_equal(QUERY(store, ALL, .revision = 8), "abxy of 4");
     store_free(store);
 }
 
 /* The range needs more than one slice of the walk, for every kind of query. */
-static void ranges_longer_than_a_slice(void **state)
+static void ranges_longer_than_a_step(void **state)
 {
     (void)state;
     struct store *store = store_new();
@@ -549,7 +551,7 @@ static struct bytes *query_keys(const struct model *model, uint32_t *count)
 }
 
 /* Changes the request into one that the index can answer directly. */
-static void ask_for_one_created(const struct model *model, struct random *random, struct range_request *request)
+static void make_single_key_query(const struct model *model, struct random *random, struct range_request *request)
 {
     *request = (struct range_request){.key = request->key,
                                       .range_end = request->range_end,
@@ -590,7 +592,7 @@ static void random_queries(void **state)
                 /* Mostly large ranges. */
                 if (random_chance(&random, 400)) request.range_end = ZERO;
                 if (random_chance(&random, 400)) request.key = ZERO;
-                if (random_chance(&random, 200)) ask_for_one_created(&model, &random, &request);
+                if (random_chance(&random, 200)) make_single_key_query(&model, &random, &request);
                 check_query(&model, store, &request);
             }
         }
@@ -609,9 +611,9 @@ int main(void)
         cmocka_unit_test(the_limit_and_the_count),
         cmocka_unit_test(sorting),
         cmocka_unit_test(a_limit_cuts_before_an_order_that_is_only_implied),
-        cmocka_unit_test(which_queries_a_cursor_can_answer),
+        cmocka_unit_test(which_queries_a_cursor_can_serve),
         cmocka_unit_test(an_open_transactions_changes_are_seen_now_and_not_before),
-        cmocka_unit_test(ranges_longer_than_a_slice),
+        cmocka_unit_test(ranges_longer_than_a_step),
         cmocka_unit_test(ranges_too_large_to_collect),
         cmocka_unit_test(sorting_costs_what_is_compared),
         cmocka_unit_test(a_scan_sees_one_revision),

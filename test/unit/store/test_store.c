@@ -109,7 +109,7 @@ static void only_a_change_makes_a_revision(void **state)
     store_free(store);
 }
 
-static void a_record_knows_its_key_life(void **state)
+static void a_record_has_its_create_revision_and_version(void **state)
 {
     (void)state;
     struct store *store = store_new();
@@ -314,7 +314,7 @@ static void deleted_long_keys_are_copied_only_when_they_are_read(void **state)
 
 /* ---- cursors ---- */
 
-static void a_cursor_looks_at_a_bounded_number_of_keys(void **state)
+static void a_cursor_visits_a_bounded_number_of_keys(void **state)
 {
     (void)state;
     struct store *store = store_with_numbers(100);
@@ -337,7 +337,7 @@ static void a_cursor_looks_at_a_bounded_number_of_keys(void **state)
 }
 
 /* A cursor at the current revision doesn't look at each deleted key. Its limit counts only live keys. */
-static void a_cursor_of_now_passes_over_the_dead(void **state)
+static void a_current_cursor_skips_deleted_keys(void **state)
 {
     (void)state;
     struct store *store = store_with_numbers(10000);
@@ -366,7 +366,7 @@ static void a_cursor_of_now_passes_over_the_dead(void **state)
     store_free(store);
 }
 
-static void a_cursor_goes_on_by_key(void **state)
+static void a_cursor_resumes_by_key(void **state)
 {
     (void)state;
     struct store *store = store_new();
@@ -407,7 +407,7 @@ static void a_cursor_goes_on_by_key(void **state)
 
 /* ---- history and compaction ---- */
 
-static void a_history_walk_goes_on_after_changes_and_compaction(void **state)
+static void a_history_scan_resumes_after_changes_and_compaction(void **state)
 {
     (void)state;
     struct store *store = store_new();
@@ -693,7 +693,7 @@ static void pins_hold_compaction_up(void **state)
 
 /* A tombstone's key leaves the index, unless there is a newer version. Then the tombstone stays until that version is
    compacted. */
-static void tombstones_go_in_their_turn(void **state)
+static void tombstones_are_freed_in_order(void **state)
 {
     (void)state;
     struct store *store = store_new();
@@ -804,7 +804,7 @@ static void second_unpin(struct store *store)
     store_unpin(store, pin);
 }
 
-static void misuse_ends_the_process(void **state)
+static void misuse_aborts_the_process(void **state)
 {
     (void)state;
     static void (*const misuses[])(struct store *) = {
@@ -864,7 +864,7 @@ static store_revision delete_between(struct store *store, uint32_t from, uint32_
     return store_end(store);
 }
 
-static void many_keys_are_deleted_without_a_look_at_each(void **state)
+static void many_keys_are_deleted_without_visiting_each(void **state)
 {
     (void)state;
     struct store *store = store_of_many(0);
@@ -912,7 +912,7 @@ static void many_keys_are_deleted_without_a_look_at_each(void **state)
 
 /* After a large deletion, nothing has read the deleted keys when the next operation comes: another deletion, a
    compaction, or freeing the store. */
-static void nobody_looks_at_what_was_deleted(void **state)
+static void operations_directly_after_a_bulk_deletion(void **state)
 {
     (void)state;
     for (int next = 0; next < 4; next++) {
@@ -946,16 +946,16 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_fresh_store_is_empty_at_revision_one),
         cmocka_unit_test(only_a_change_makes_a_revision),
-        cmocka_unit_test(a_record_knows_its_key_life),
+        cmocka_unit_test(a_record_has_its_create_revision_and_version),
         cmocka_unit_test(keys_and_values_may_have_any_length_in_the_limits),
         cmocka_unit_test(a_put_may_take_its_bytes_from_the_store),
         cmocka_unit_test(ranges_follow_unsigned_key_order),
         cmocka_unit_test(counts_are_right_across_many_leaves),
         cmocka_unit_test(deleted_long_keys_are_copied_only_when_they_are_read),
-        cmocka_unit_test(a_cursor_looks_at_a_bounded_number_of_keys),
-        cmocka_unit_test(a_cursor_of_now_passes_over_the_dead),
-        cmocka_unit_test(a_cursor_goes_on_by_key),
-        cmocka_unit_test(a_history_walk_goes_on_after_changes_and_compaction),
+        cmocka_unit_test(a_cursor_visits_a_bounded_number_of_keys),
+        cmocka_unit_test(a_current_cursor_skips_deleted_keys),
+        cmocka_unit_test(a_cursor_resumes_by_key),
+        cmocka_unit_test(a_history_scan_resumes_after_changes_and_compaction),
         cmocka_unit_test(compaction_is_seen_at_once),
         cmocka_unit_test(history_bytes_follow_their_definition),
         cmocka_unit_test(history_bytes_are_right_at_each_compaction),
@@ -963,11 +963,11 @@ int main(void)
         cmocka_unit_test(old_versions_of_a_busy_key_are_found),
         cmocka_unit_test(compaction_gives_memory_back),
         cmocka_unit_test(pins_hold_compaction_up),
-        cmocka_unit_test(tombstones_go_in_their_turn),
+        cmocka_unit_test(tombstones_are_freed_in_order),
         cmocka_unit_test(a_held_record_outlives_compaction_and_store),
-        cmocka_unit_test(many_keys_are_deleted_without_a_look_at_each),
-        cmocka_unit_test(nobody_looks_at_what_was_deleted),
-        cmocka_unit_test(misuse_ends_the_process),
+        cmocka_unit_test(many_keys_are_deleted_without_visiting_each),
+        cmocka_unit_test(operations_directly_after_a_bulk_deletion),
+        cmocka_unit_test(misuse_aborts_the_process),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -227,7 +227,7 @@ static void when_memory_is_freed_makes_no_difference(void **state)
 }
 
 /* Live keys that are far apart, with whole subtrees of only deleted keys between them. */
-static void across_the_dead(void **state)
+static void across_deleted_keys(void **state)
 {
     (void)state;
     enum { KEYS = 40000, STEP = 9973 };
@@ -263,9 +263,11 @@ static void across_the_dead(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(each_bit_counts), cmocka_unit_test(its_lease_counts),
-        cmocka_unit_test(slices),          cmocka_unit_test(when_memory_is_freed_makes_no_difference),
-        cmocka_unit_test(across_the_dead),
+        cmocka_unit_test(each_bit_counts),
+        cmocka_unit_test(its_lease_counts),
+        cmocka_unit_test(slices),
+        cmocka_unit_test(when_memory_is_freed_makes_no_difference),
+        cmocka_unit_test(across_deleted_keys),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

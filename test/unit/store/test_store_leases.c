@@ -238,7 +238,7 @@ static void the_memory_of_sets_is_counted(void **state)
 }
 
 /* The store accepts such a key. A later lease with this ID doesn't get the key. */
-static void a_key_that_names_no_lease_hangs_on_none(void **state)
+static void a_key_with_an_unknown_lease_is_not_attached(void **state)
 {
     (void)state;
     struct store *store = store_new();
@@ -386,7 +386,7 @@ static struct store *load(struct bytes leases, struct store *keys)
     return loaded;
 }
 
-static void a_snapshot_brings_leases_and_what_hangs_on_them(void **state)
+static void a_snapshot_restores_leases_and_their_keys(void **state)
 {
     (void)state;
     struct store *store = store_new();
@@ -697,7 +697,7 @@ static void check_loaded(struct store *store, const struct model_state *model)
     buffer_free(&leases);
 }
 
-static void random_lives(void **state)
+static void random_runs(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 6; seed++) {
@@ -733,17 +733,17 @@ int main(void)
         cmocka_unit_test(several_changes_in_one_transaction),
         cmocka_unit_test(a_set_grows_and_closes_its_gaps),
         cmocka_unit_test(the_memory_of_sets_is_counted),
-        cmocka_unit_test(a_key_that_names_no_lease_hangs_on_none),
+        cmocka_unit_test(a_key_with_an_unknown_lease_is_not_attached),
         cmocka_unit_test(revoking_deletes_all_keys_in_one_revision_and_in_order),
         cmocka_unit_test(revoking_what_has_no_key_leaves_the_revision),
         cmocka_unit_test(a_revoked_keys_past_stays_readable),
-        cmocka_unit_test(a_snapshot_brings_leases_and_what_hangs_on_them),
+        cmocka_unit_test(a_snapshot_restores_leases_and_their_keys),
         cmocka_unit_test(a_bad_snapshot_of_leases_is_rejected),
         cmocka_unit_test(chosen_keys_dont_collide),
         cmocka_unit_test(chosen_ids_dont_collide),
         cmocka_unit_test(nothing_depends_on_the_seed),
         cmocka_unit_test(a_lease_with_many_keys_is_revoked_in_parts),
-        cmocka_unit_test(random_lives),
+        cmocka_unit_test(random_runs),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

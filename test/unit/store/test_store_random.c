@@ -98,7 +98,7 @@ static void finish_taking(struct run *run)
 
     /* The loaded store equals the old one at the time of the pin. */
     struct store *loaded = load(buffer_bytes(&taking->payload), taking->revision, taking->compacted_revision);
-    struct model then = model_cut(&run->model, taking->version_count, taking->revision, taking->compacted_revision);
+    struct model then = model_view_at(&run->model, taking->version_count, taking->revision, taking->compacted_revision);
     model_check(&then, loaded, &run->random, false);
     assert_int_equal(store_history_bytes(loaded), taking->history_bytes);
 

@@ -15,7 +15,7 @@ static struct store_record *record_of(const struct store_record_numbers *numbers
     return store_record_alloc(bytes_of_string("key"), bytes_of_string("value"), numbers);
 }
 
-static void assert_says(const struct store_record_numbers *numbers, uint32_t number_words)
+static void assert_fields(const struct store_record_numbers *numbers, uint32_t number_words)
 {
     struct store_record *record = record_of(numbers);
     assert_int_equal(record->number_words, number_words);
@@ -31,7 +31,7 @@ static void assert_says(const struct store_record_numbers *numbers, uint32_t num
     store_record_unref(record);
 }
 
-static void says_what_it_was_made_of(void **state)
+static void returns_the_fields_it_was_created_with(void **state)
 {
     (void)state;
     static const struct {
@@ -58,13 +58,13 @@ static void says_what_it_was_made_of(void **state)
                                                        .version = origins[i].version,
                                                        .lease = leases[lease],
                                                        .sub_revision = subs[sub]};
-                assert_says(&numbers, origins[i].words + (lease > 0 ? 2 : 0) + (sub > 0 ? 1 : 0));
+                assert_fields(&numbers, origins[i].words + (lease > 0 ? 2 : 0) + (sub > 0 ? 1 : 0));
             }
         }
     }
 }
 
-static void has_room_for_the_longest_key(void **state)
+static void holds_the_longest_key(void **state)
 {
     (void)state;
     uint8_t *name = mem_alloc_zero(STORE_KEY_BYTES_MAX);
@@ -92,7 +92,7 @@ static void leads_to_the_version_before(void **state)
 
 /* If a record has more references than it can count, the record is never freed. Otherwise it could be freed while
    somebody still uses it. */
-static void too_many_hold_it(void **state)
+static void the_reference_count_saturates(void **state)
 {
     (void)state;
     const uint32_t most = (1u << 24) - 1;
@@ -106,10 +106,10 @@ static void too_many_hold_it(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(says_what_it_was_made_of),
-        cmocka_unit_test(has_room_for_the_longest_key),
+        cmocka_unit_test(returns_the_fields_it_was_created_with),
+        cmocka_unit_test(holds_the_longest_key),
         cmocka_unit_test(leads_to_the_version_before),
-        cmocka_unit_test(too_many_hold_it),
+        cmocka_unit_test(the_reference_count_saturates),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -143,7 +143,7 @@ static void the_format_is_as_the_header_says(void **state)
     store_free(store);
 }
 
-static void a_snapshot_does_not_depend_on_slices_or_steps(void **state)
+static void a_snapshot_does_not_depend_on_chunk_or_step_sizes(void **state)
 {
     (void)state;
     struct store *store = sample_store();
@@ -170,7 +170,7 @@ static void a_snapshot_does_not_depend_on_slices_or_steps(void **state)
 
 /* Each slice is loaded separately, including those that begin between a key's versions. The store is changed and
    compacted meanwhile. */
-static void a_long_chain_goes_in_several_slices(void **state)
+static void a_long_chain_spans_several_chunks(void **state)
 {
     (void)state;
     struct store *store = store_new();
@@ -497,7 +497,7 @@ static void a_loader_that_failed_stays_failed(void **state)
 
 /* Enough keys for a tree with several levels. Revisions and keys are in different orders. The loaded store accepts
    changes. */
-static void a_large_snapshot_loads_and_goes_on(void **state)
+static void a_large_snapshot_loads_and_accepts_changes(void **state)
 {
     (void)state;
     enum { KEYS = 20000 };
@@ -546,8 +546,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_empty_store_has_an_empty_snapshot),
         cmocka_unit_test(the_format_is_as_the_header_says),
-        cmocka_unit_test(a_snapshot_does_not_depend_on_slices_or_steps),
-        cmocka_unit_test(a_long_chain_goes_in_several_slices),
+        cmocka_unit_test(a_snapshot_does_not_depend_on_chunk_or_step_sizes),
+        cmocka_unit_test(a_long_chain_spans_several_chunks),
         cmocka_unit_test(giving_up_early_unpins),
         cmocka_unit_test(a_truncated_snapshot_is_rejected),
         cmocka_unit_test(a_flipped_bit_is_rejected_or_makes_a_sound_store),
@@ -555,7 +555,7 @@ int main(void)
         cmocka_unit_test(only_what_a_store_can_hold_is_accepted),
         cmocka_unit_test(lying_flags_and_lengths_are_rejected),
         cmocka_unit_test(a_loader_that_failed_stays_failed),
-        cmocka_unit_test(a_large_snapshot_loads_and_goes_on),
+        cmocka_unit_test(a_large_snapshot_loads_and_accepts_changes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -34,7 +34,7 @@ static struct store *store_of_many_keys(size_t value_bytes)
     return store;
 }
 
-static void compares_may_look_at_so_many_keys(void **state)
+static void key_visits_of_compares_are_limited(void **state)
 {
     (void)state;
     struct store *store = store_of_many_keys(1);
@@ -118,7 +118,7 @@ static void sorted_values_count_for_what_is_compared(void **state)
     store_free(store);
 }
 
-static void what_answers_may_take(void **state)
+static void response_size_is_limited(void **state)
 {
     (void)state;
     struct store *store = store_of_many_keys(10000); /* 10 MB */
@@ -142,7 +142,7 @@ static void what_answers_may_take(void **state)
 
 /* Ranges find the keys that the same transaction puts. Such a key doesn't exist before, but the answer has its full
    size. */
-static void what_is_put_is_answered(void **state)
+static void put_keys_count_toward_the_response(void **state)
 {
     (void)state;
     struct store *store = store_new();
@@ -178,7 +178,7 @@ static void what_is_put_is_answered(void **state)
 
 /* Other clients may have added keys between the check and the transaction's turn in the log. The transaction is applied
    on all members, but its answer is dropped. */
-static void an_answer_has_an_end(void **state)
+static void an_oversized_response_is_dropped(void **state)
 {
     (void)state;
     struct store *store = store_of_many_keys(10000), *other = store_of_many_keys(10000);
@@ -211,12 +211,9 @@ static void an_answer_has_an_end(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(compares_may_look_at_so_many_keys),
-        cmocka_unit_test(long_values_count_for_more),
-        cmocka_unit_test(sorted_values_count_for_what_is_compared),
-        cmocka_unit_test(what_answers_may_take),
-        cmocka_unit_test(what_is_put_is_answered),
-        cmocka_unit_test(an_answer_has_an_end),
+        cmocka_unit_test(key_visits_of_compares_are_limited),       cmocka_unit_test(long_values_count_for_more),
+        cmocka_unit_test(sorted_values_count_for_what_is_compared), cmocka_unit_test(response_size_is_limited),
+        cmocka_unit_test(put_keys_count_toward_the_response),       cmocka_unit_test(an_oversized_response_is_dropped),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

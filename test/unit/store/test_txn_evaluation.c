@@ -146,7 +146,7 @@ static void a_range_sees_what_was_done_before_it(void **state)
     store_free(store);
 }
 
-static void compares_look_at_the_state_before(void **state)
+static void compares_use_the_state_before(void **state)
 {
     (void)state;
     struct store *store = small_store();
@@ -912,7 +912,7 @@ int main(void)
         cmocka_unit_test(a_transaction_is_one_revision),
         cmocka_unit_test(what_changes_nothing_makes_no_revision),
         cmocka_unit_test(a_range_sees_what_was_done_before_it),
-        cmocka_unit_test(compares_look_at_the_state_before),
+        cmocka_unit_test(compares_use_the_state_before),
         cmocka_unit_test(a_missing_key_compares_as_zeros_and_has_no_value),
         cmocka_unit_test(a_range_compare_needs_every_key),
         cmocka_unit_test(every_compare_of_one_key),

@@ -39,10 +39,10 @@ struct totals {
 
 /* Chosen at random for each run. */
 struct knobs {
-    uint32_t places;      /* places for watchers */
+    uint32_t slot_count;  /* places for watchers */
     unsigned interrupts;  /* interrupted turns, per mille of deliveries */
     unsigned compactions; /* per mille of steps */
-    unsigned turns;
+    unsigned iterations;
     unsigned replacements;
 };
 
@@ -72,7 +72,7 @@ static void note(struct run *run, uint64_t number)
 
 /* ---- versions that match a watcher ---- */
 
-static bool asked_for(const struct run *run, const struct expectation *expectation, const struct model_version *version)
+static bool is_match(const struct run *run, const struct expectation *expectation, const struct model_version *version)
 {
     struct bytes key = run->model.keys[version->key];
     struct bytes first = expectation->key.size > 0 ? expectation->key : bytes_of("\0", 1);
@@ -84,11 +84,11 @@ static bool asked_for(const struct run *run, const struct expectation *expectati
 }
 
 /* Skips versions that don't match. Returns the next one that does, or NULL. */
-static const struct model_version *next_asked_for(const struct run *run, struct expectation *expectation)
+static const struct model_version *next_match(const struct run *run, struct expectation *expectation)
 {
     for (; expectation->next < run->model.version_count; expectation->next++) {
         const struct model_version *version = &run->model.versions[expectation->next];
-        if (asked_for(run, expectation, version)) return version;
+        if (is_match(run, expectation, version)) return version;
     }
     return NULL;
 }
@@ -118,7 +118,7 @@ static const struct model_version *previous_of(const struct run *run, size_t at)
 
 static void check_event(struct run *run, struct expectation *expectation, const struct watch_event *event)
 {
-    const struct model_version *version = next_asked_for(run, expectation);
+    const struct model_version *version = next_match(run, expectation);
     assert_non_null(version);
     model_check_record(&run->model, version, event->record);
     if (expectation->classes & WATCH_PREVIOUS) {
@@ -161,7 +161,7 @@ static void check_events(struct run *run, struct expectation *expectation, const
         last_revision = event->record->mod_revision;
     }
     /* The events of a revision are never split. */
-    const struct model_version *next = next_asked_for(run, expectation);
+    const struct model_version *next = next_match(run, expectation);
     assert_true(!next || next->mod_revision > last_revision);
     expectation->next_revision = last_revision + 1;
     run->totals.events += delivery->event_count;
@@ -219,7 +219,7 @@ static void check_progress(struct run *run)
         if (expectation->cancelled) {
             assert_false(watcher_is_synced(expectation->watcher));
         } else if (watcher_is_synced(expectation->watcher)) {
-            const struct model_version *version = next_asked_for(run, expectation);
+            const struct model_version *version = next_match(run, expectation);
             assert_true(!version || version->mod_revision > live);
             if (expectation->next_revision <= live) expectation->next_revision = live + 1;
         } else {
@@ -278,8 +278,8 @@ static store_revision random_start(struct run *run)
 
 static void step_add(struct run *run)
 {
-    uint32_t place = (uint32_t)random_below(&run->random, run->knobs.places);
-    struct expectation *expectation = &run->watchers[place];
+    uint32_t slot = (uint32_t)random_below(&run->random, run->knobs.slot_count);
+    struct expectation *expectation = &run->watchers[slot];
     if (expectation->watcher) return;
     *expectation = (struct expectation){.serial = ++run->serials};
     random_target(run, expectation);
@@ -303,7 +303,7 @@ static void step_add(struct run *run)
         expectation->watcher = NULL;
         return;
     }
-    if (place >= run->watcher_count) run->watcher_count = place + 1;
+    if (slot >= run->watcher_count) run->watcher_count = slot + 1;
     expectation->next_revision = start > 0 ? start : run->model.revision + 1;
     expectation->next = first_version_from(run, expectation->next_revision);
     /* The position of a watcher that starts at a future revision isn't known yet. */
@@ -330,7 +330,7 @@ static void remove_watcher(struct run *run, struct expectation *expectation)
 
 static void step_remove(struct run *run)
 {
-    struct expectation *expectation = &run->watchers[random_below(&run->random, run->knobs.places)];
+    struct expectation *expectation = &run->watchers[random_below(&run->random, run->knobs.slot_count)];
     if (expectation->watcher) remove_watcher(run, expectation);
 }
 
@@ -394,7 +394,7 @@ static void replace_store(struct run *run)
 }
 
 /* Makes random changes during a turn, between two deliveries. */
-static void meddle(struct run *run, const struct watch_delivery *delivery)
+static void interfere(struct run *run, const struct watch_delivery *delivery)
 {
     uint64_t kind = random_below(&run->random, 100);
     if (kind < 4) step_remove(run);
@@ -407,14 +407,14 @@ static void meddle(struct run *run, const struct watch_delivery *delivery)
 }
 
 /* Runs a turn. Returns true if the turn wasn't interrupted. */
-static bool take_turn(struct run *run, bool meddles)
+static bool run_iteration(struct run *run, bool interferes)
 {
     watch_iteration_begin(run->registry);
     struct watch_delivery delivery;
     while (watch_next(run->registry, &delivery)) {
         check_delivery(run, &delivery);
-        if (!meddles) continue;
-        meddle(run, &delivery);
+        if (!interferes) continue;
+        interfere(run, &delivery);
         if (random_chance(&run->random, run->knobs.interrupts)) {
             run->totals.interrupted++;
             return false;
@@ -429,8 +429,8 @@ static void step(struct run *run)
     struct random *random = &run->random;
     if (random_chance(random, run->knobs.compactions)) compact(run);
     if (random_chance(random, run->knobs.replacements)) replace_store(run);
-    if (random_chance(random, run->knobs.turns)) {
-        if (take_turn(run, true)) assert_int_equal(watch_live_revision(run->registry), run->model.revision);
+    if (random_chance(random, run->knobs.iterations)) {
+        if (run_iteration(run, true)) assert_int_equal(watch_live_revision(run->registry), run->model.revision);
     }
     uint64_t kind = random_below(random, 100);
     if (kind < 50) {
@@ -459,7 +459,7 @@ static void wind_up(struct run *run)
         watch_owner_resume(run->registry, &run->owners[i]);
     }
     do {
-        assert_true(take_turn(run, false));
+        assert_true(run_iteration(run, false));
     } while (watch_has_work(run->registry));
     check_progress(run);
     watch_verify(run->registry);
@@ -469,7 +469,7 @@ static void wind_up(struct run *run)
         struct expectation *expectation = &run->watchers[i];
         if (!expectation->watcher) continue;
         assert_true(expectation->cancelled || watcher_is_synced(expectation->watcher));
-        assert_true(expectation->cancelled || !next_asked_for(run, expectation));
+        assert_true(expectation->cancelled || !next_match(run, expectation));
         remove_watcher(run, expectation);
     }
     assert_int_equal(watch_watcher_count(run->registry), 0);
@@ -483,16 +483,16 @@ static uint64_t run_seed(uint64_t seed, uint64_t hub_seed, uint32_t key_count, u
     struct run *run = mem_alloc_zero(sizeof *run);
     run->totals = *totals;
     random_seed(&run->random, seed);
-    static const uint32_t places[] = {2, 10, WATCHERS_MAX};
+    static const uint32_t slot_count[] = {2, 10, WATCHERS_MAX};
     static const unsigned interrupts[] = {0, 20, 300};
     static const unsigned compactions[] = {3, 30, 100};
-    static const unsigned turns[] = {20, 200, 500};
+    static const unsigned iterations[] = {20, 200, 500};
     static const unsigned replacements[] = {0, 3, 15};
     run->knobs = (struct knobs){
-        .places = places[random_below(&run->random, 3)],
+        .slot_count = slot_count[random_below(&run->random, 3)],
         .interrupts = interrupts[random_below(&run->random, 3)],
         .compactions = compactions[random_below(&run->random, 3)],
-        .turns = turns[random_below(&run->random, 3)],
+        .iterations = iterations[random_below(&run->random, 3)],
         .replacements = replacements[random_below(&run->random, 3)],
     };
     if (prefill > 0) run->knobs.compactions = 3;
@@ -519,7 +519,7 @@ static uint64_t run_seed(uint64_t seed, uint64_t hub_seed, uint32_t key_count, u
     return trace;
 }
 
-static void what_comes_is_what_was_asked_for(void **state)
+static void watchers_receive_exactly_the_matching_events(void **state)
 {
     (void)state;
     struct totals totals = {.events = 0};
@@ -532,7 +532,7 @@ static void what_comes_is_what_was_asked_for(void **state)
     assert_true(totals.replaced > 300 && totals.interrupted > 1000);
 }
 
-static void long_histories_are_caught_up_in_slices(void **state)
+static void long_histories_are_caught_up_in_steps(void **state)
 {
     (void)state;
     struct totals totals = {.events = 0};
@@ -555,8 +555,8 @@ static void nothing_depends_on_hashes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_comes_is_what_was_asked_for),
-        cmocka_unit_test(long_histories_are_caught_up_in_slices),
+        cmocka_unit_test(watchers_receive_exactly_the_matching_events),
+        cmocka_unit_test(long_histories_are_caught_up_in_steps),
         cmocka_unit_test(nothing_depends_on_hashes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

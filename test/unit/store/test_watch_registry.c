@@ -124,7 +124,7 @@ static void expect_nothing(void)
 
 /* ---- events for each watcher ---- */
 
-static void a_watcher_gets_the_changes_of_a_turn_in_one_delivery(void **state)
+static void a_watcher_gets_the_changes_of_an_iteration_in_one_delivery(void **state)
 {
     (void)state;
     put("a", "0");
@@ -231,7 +231,7 @@ static void watchers_of_the_same_share_their_events(void **state)
 
 /* ---- starting in the past and in the future ---- */
 
-static void walks_meet_and_go_on_as_one(void **state)
+static void cursors_merge_when_they_meet(void **state)
 {
     (void)state;
     for (int i = 0; i < 6; i++) put("a", "x");
@@ -449,7 +449,7 @@ static void a_pause_counts_at_once(void **state)
     watch_remove(registry, second);
 }
 
-static void a_turn_broken_off_goes_on(void **state)
+static void an_interrupted_iteration_resumes(void **state)
 {
     (void)state;
     for (int i = 0; i < 300; i++) put("a", "x");
@@ -484,7 +484,7 @@ static void a_turn_broken_off_goes_on(void **state)
     watch_remove(registry, watcher);
 }
 
-static void watchers_go_amid_a_turn(void **state)
+static void watchers_are_removed_during_an_iteration(void **state)
 {
     (void)state;
     struct watcher *watchers[4];
@@ -564,7 +564,7 @@ static void a_store_without_the_history_cancels(void **state)
 
 /* ---- limits ---- */
 
-static void a_batch_has_limits_but_a_revision_is_whole(void **state)
+static void a_batch_is_limited_but_never_splits_a_revision(void **state)
 {
     (void)state;
     struct watcher *watcher = watch_all(0);
@@ -612,7 +612,7 @@ static void a_batch_has_limits_but_a_revision_is_whole(void **state)
     watch_remove(registry, watcher);
 }
 
-static void those_behind_take_turns_within_a_budget(void **state)
+static void lagging_watchers_share_a_budget(void **state)
 {
     (void)state;
     enum { RECORDS = 20000 };
@@ -621,7 +621,7 @@ static void those_behind_take_turns_within_a_budget(void **state)
     struct watcher *b = watch_of(&other, TEXT("b"), TEXT(""), 3000, 0);
     uint32_t got_a = 0;
     uint32_t got_b = 0;
-    uint32_t turns = 0;
+    uint32_t iterations = 0;
     do {
         uint32_t before = got_a + got_b;
         struct watch_delivery delivery;
@@ -631,22 +631,22 @@ static void those_behind_take_turns_within_a_budget(void **state)
             assert_true(delivery.event_count <= WATCH_CATCH_UP_RECORDS_MIN);
         }
         /* Both watchers share the turn's budget, and neither waits for the other. */
-        if (turns == 0) {
+        if (iterations == 0) {
             assert_int_equal(got_a, got_b);
             assert_true(watch_has_work(registry));
         }
         assert_true(got_a + got_b - before <= WATCH_ITERATION_RECORDS_MAX);
-        turns++;
+        iterations++;
     } while (watch_has_work(registry));
     assert_int_equal(got_a, RECORDS / 2);
     assert_int_equal(got_b, (RECORDS - 2998) / 2);
     /* The second watcher's part of the history was read once for each of them, because they never met. */
-    assert_in_range(turns, (2 * RECORDS - 3000) / WATCH_ITERATION_RECORDS_MAX, 12);
+    assert_in_range(iterations, (2 * RECORDS - 3000) / WATCH_ITERATION_RECORDS_MAX, 12);
     watch_remove(registry, a);
     watch_remove(registry, b);
 }
 
-static void many_behind_share_one_walk(void **state)
+static void lagging_watchers_share_one_cursor(void **state)
 {
     (void)state;
     enum { RECORDS = 3000, WATCHERS = 1000 };
@@ -717,7 +717,7 @@ static void change_many(void)
 static struct watch_delivery next_piece(void)
 {
     struct watch_delivery delivery;
-    for (int turns = 0; turns < 100; turns++) {
+    for (int iterations = 0; iterations < 100; iterations++) {
         watch_verify(registry);
         uint64_t begun = work_done();
         bool has_piece = watch_next(registry, &delivery);
@@ -748,7 +748,7 @@ static void take_all(const struct watcher *watcher, uint32_t from)
     }
 }
 
-static void many_events_take_turns_and_come_in_pieces(void **state)
+static void many_events_span_iterations_and_come_in_pieces(void **state)
 {
     (void)state;
     /* Watchers that are live, that are behind, and that catch up while the others get their events. */
@@ -804,7 +804,7 @@ static void what_is_being_gathered_is_held(void **state)
 }
 
 /* The only watcher of these events is removed while they are gathered, and while they are delivered. */
-static void who_gets_many_events_goes(void **state)
+static void a_watcher_is_removed_amid_many_events(void **state)
 {
     (void)state;
     struct watch_delivery delivery;
@@ -835,7 +835,7 @@ static void all_go_while_it_is_gathered(void **state)
     watch_remove(registry, live);
     watch_remove(registry, ahead);
     compact(store_current_revision(store));
-    for (int turns = 0; turns < 100 && watch_has_work(registry); turns++) {
+    for (int iterations = 0; iterations < 100 && watch_has_work(registry); iterations++) {
         watch_iteration_begin(registry);
         assert_false(watch_next(registry, &delivery));
         watch_verify(registry);
@@ -891,27 +891,27 @@ static void a_store_is_replaced_amid_many_events(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_watcher_gets_the_changes_of_a_turn_in_one_delivery),
+        TEST(a_watcher_gets_the_changes_of_an_iteration_in_one_delivery),
         TEST(keys_ranges_and_their_ends),
         TEST(filters_leave_out),
         TEST(watchers_of_the_same_share_their_events),
-        TEST(walks_meet_and_go_on_as_one),
+        TEST(cursors_merge_when_they_meet),
         TEST(the_compacted_revision_itself_can_be_watched),
         TEST(it_can_be_watched_after_a_snapshot),
         TEST(one_that_starts_ahead_waits),
         TEST(no_live_event_is_lost_to_a_compaction),
         TEST(a_paused_owner_gets_it_later),
         TEST(a_pause_counts_at_once),
-        TEST(a_turn_broken_off_goes_on),
-        TEST(watchers_go_amid_a_turn),
+        TEST(an_interrupted_iteration_resumes),
+        TEST(watchers_are_removed_during_an_iteration),
         TEST(an_older_store_brings_nothing_again),
         TEST(a_store_without_the_history_cancels),
-        TEST(a_batch_has_limits_but_a_revision_is_whole),
-        TEST(those_behind_take_turns_within_a_budget),
-        TEST(many_behind_share_one_walk),
-        TEST(many_events_take_turns_and_come_in_pieces),
+        TEST(a_batch_is_limited_but_never_splits_a_revision),
+        TEST(lagging_watchers_share_a_budget),
+        TEST(lagging_watchers_share_one_cursor),
+        TEST(many_events_span_iterations_and_come_in_pieces),
         TEST(what_is_being_gathered_is_held),
-        TEST(who_gets_many_events_goes),
+        TEST(a_watcher_is_removed_amid_many_events),
         TEST(all_go_while_it_is_gathered),
         TEST(a_store_is_replaced_amid_many_events),
         TEST(a_watcher_takes_less_than_300_bytes),

@@ -78,7 +78,7 @@ static void change(struct watch_index *index, struct naive *naive, struct random
     naive->target = watch_index_acquire(index, key, end, naive->classes);
 }
 
-static void it_finds_what_comparing_finds(void **state)
+static void the_index_agrees_with_a_linear_search(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 4; seed++) {
@@ -141,7 +141,7 @@ static void prefixes_in_order(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(it_finds_what_comparing_finds),
+        cmocka_unit_test(the_index_agrees_with_a_linear_search),
         cmocka_unit_test(prefixes_in_order),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

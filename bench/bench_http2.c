@@ -1,6 +1,7 @@
 /*
- * bench_http2.c - measures what a gRPC call costs on the wire: the CPU time from a request's bytes to the answer's
- * bytes, without replica and network. Messages have 300 bytes each way. The client has sent the same headers before.
+ * bench_http2.c - measures what a gRPC call costs on the wire: the CPU time from a request's bytes to the response's
+ * bytes, without the log and the network. Messages have 300 bytes each way. The client has sent the same headers
+ * before.
  *
  *     bench_http2 [CALLS]
  */
@@ -14,7 +15,7 @@
 #include "http/grpc.h"
 
 #define MESSAGE_BYTES 300u
-/* How many calls arrive and are answered in one turn. */
+/* How many calls arrive and complete in one loop iteration. */
 static const uint32_t batches[] = {1, 16, 256};
 
 static uint64_t calls_responded;
@@ -84,7 +85,7 @@ static void append_call(struct buffer *out, uint32_t stream, bool first)
     buffer_append(out, message, sizeof message);
 }
 
-/* ---- an owner that answers at once ---- */
+/* ---- a handler that responds immediately ---- */
 
 static void on_call(void *user, struct http2_stream *call, const struct grpc_request *request)
 {

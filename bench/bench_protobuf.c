@@ -120,7 +120,7 @@ static void bench_to_json(const char *what, const ProtobufCMessageDescriptor *ty
     buffer_free(&out);
 }
 
-/* Computes the sizes first, then writes into the buffer, as the writer of an answer does for each key. */
+/* Computes the sizes first, then writes into the buffer, as the writer of a response does for each key. */
 static void append_key_value(struct buffer *out, struct bytes value, uint64_t revision)
 {
     struct bytes key = bytes_of_string(KEY);

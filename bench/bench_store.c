@@ -4,7 +4,7 @@
  *     bench_store [keys]        1,000,000 by default, of 16 random bytes, with values of 256 bytes
  *
  * Times are the process's user time, with the kernel's time in parentheses, which is mostly spent on allocating pages.
- * Memory is the growth of the process's resident memory, so run the program alone.
+ * Memory is the growth of the process's resident memory, so run nothing else.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -91,7 +91,7 @@ static void compact(struct store *store, uint64_t keys)
     report("compact, for each change", keys, start);
 }
 
-/* Reads keys as entries of the log are applied: several at a time, with all keys known before. */
+/* Reads keys the way that applying log entries does: in batches whose keys are known in advance. */
 static void read_fetched(const struct store *store, uint64_t keys)
 {
     struct times start = now();

@@ -1,5 +1,5 @@
 /*
- * bench_tls.c - measures what OpenSSL alone needs for a small request and its answer: reading one record and writing
+ * bench_tls.c - measures what OpenSSL alone needs for a small request and its response: reading one record and writing
  * one, on many connections in turn. Prints the processor time of each in microseconds.
  *
  *     bench_tls CERTIFICATE KEY        files as `coracle cert init` and `coracle cert node` create them
@@ -13,7 +13,7 @@
 #define CONNECTIONS 64
 #define ROUNDS 2000
 #define BUFFER_BYTES 65536
-/* The sizes of four ranges over gRPC, and of their answers with values of 256 bytes. */
+/* The sizes of four ranges over gRPC, and of their responses with values of 256 bytes. */
 #define REQUEST_BYTES 240
 #define RESPONSE_BYTES 1300
 

@@ -1,6 +1,6 @@
 /*
  * bench_txn.c - measures transactions and leases alone: time for each, and the longest step of work that is done in
- * slices.
+ * steps.
  *
  *     bench_txn [keys]        1,000,000 by default, of 16 random bytes, with values of 256 bytes
  *

@@ -1,6 +1,6 @@
 /*
  * bench_wire.c - measures what requests cost on the wire: the CPU time from a request's bytes to its command, and from
- * its result to the answer's bytes, without replica and network.
+ * its result to the response's bytes, without the log and the network.
  *
  *     bench_wire [ROUNDS]
  */

@@ -1,11 +1,11 @@
 /*
- * fuzz_api.c - sends any bytes from a client to a whole node: the server that ships, with replica, log and store, on
+ * fuzz_api.c - sends any bytes from a client to a complete node: the server that ships, with log and store, on
  * simulated ports.
  *
- * The first byte selects the meaning of the rest. The second byte decides how the network cuts it into pieces:
+ * The first byte selects the meaning of the rest. The second byte decides how the network splits it into pieces:
  *
  *     0   the bytes of a connection: HTTP/1.1, or complete HTTP/2
- *     1   the bytes after HTTP/2's greeting
+ *     1   the bytes after HTTP/2's preface
  *     2   gRPC calls in correct frames: see next_call
  *     3   the bodies of POST requests, to the gateway and to the REST interface
  *

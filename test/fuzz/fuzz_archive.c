@@ -1,7 +1,7 @@
 /*
- * An archive's change files, packs, markers and names, --keep, and the watch responses from which change files are made.
- * The target adds the checksums, since random bytes would never get past them. What is accepted can be written again to
- * the same bytes, and retention never drops the newest full copy.
+ * Fuzzes an archive's change files, packs, markers and names, --keep, and the watch responses from which change files
+ * are built. The target adds the checksums, since random bytes would never pass them. Accepted input must encode to the
+ * same bytes again, and retention must never drop the newest base backup.
  */
 
 #include "backup/archive/change_feed.h"
@@ -46,7 +46,7 @@ static bool try_content(struct bytes content)
     reader = reader_of(file.records);
     for (uint64_t id, ttl_s; change_next_lease(&reader, &id, &ttl_s);) CHECK(id != 0 && (int64_t)ttl_s > 0);
 
-    /* A catalog of release 0.4 must be valid in the present format, since the next file carries it on. */
+    /* A catalog of release 0.4 must be valid in the current format, since it is copied into the next file. */
     struct catalog catalog = {0};
     struct buffer again = {0};
     bool is_0_4 = file.head.archive_id == 0;
@@ -82,7 +82,7 @@ static void try_text(const char *text)
     if (object.kind != OBJECT_UNKNOWN) CHECK(strcmp(archive_object_name(object, name), text) == 0);
 }
 
-/* Whatever a server sends, the archiver can read what it makes of it. */
+/* Whatever a server sends, the archiver must be able to read the records that it builds from the response. */
 static void try_records(struct bytes input, bool is_response)
 {
     struct change_feed feed = {0};

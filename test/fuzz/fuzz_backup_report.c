@@ -1,6 +1,7 @@
 /*
- * A sequence of archivers' reports, each after a byte with its length and one with the seconds since the last. Whatever
- * is accepted is a valid command, and leaves a registry that survives a snapshot and can be judged.
+ * The input is a sequence of archivers' reports. Each is preceded by one byte for its length and one for the seconds
+ * since the previous report. An accepted report must be a valid command, and must leave a registry that survives a
+ * snapshot and can be diagnosed.
  */
 #include "api/backup_status.h"
 #include "base/check.h"

@@ -1,15 +1,15 @@
 /*
- * fuzz_client.c - tests our own client with a server that answers with any bytes.
+ * fuzz_client.c - tests our own client with a server that responds with any bytes.
  *
  * The first byte selects the meaning of the rest, and whether the server then closes the connection. The second byte
- * decides how the network cuts it into pieces. The third selects the gRPC method:
+ * decides how the network splits it into pieces. The third selects the gRPC method:
  *
  *     0   any bytes
  *     1   HTTP/2 frames, after correct SETTINGS
  *     2   one gRPC message, in correct frames
- *     3   the body of an answer to a plain request, in correct frames
+ *     3   the body of a response to a plain request, in correct frames
  *
- * Whatever the server sends, each request must end within its timeout, and the data from an answer must be valid.
+ * Whatever the server sends, each request must end within its timeout, and the data from a response must be valid.
  */
 #include "base/check.h"
 #include "base/mem.h"
@@ -53,7 +53,7 @@ static void on_closed(void *user, enum net_close_reason reason)
     mem_free(user);
 }
 
-/* Answers when the first bytes arrive. */
+/* Responds when the first bytes arrive. */
 static void on_received(void *user, struct bytes bytes)
 {
     struct fuzz_connection *connection = user;

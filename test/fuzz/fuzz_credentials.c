@@ -1,7 +1,7 @@
 /*
  * fuzz_credentials.c - reads any bytes as credentials: a header, a name with its password, a token.
  *
- * If a JSON Web Token is accepted and written again, the new one must say the same.
+ * If a JSON Web Token is accepted and written again, the new one must have the same claims.
  */
 #include "api/credentials.h"
 #include "base/check.h"

@@ -1,6 +1,6 @@
 /*
- * fuzz_http1.c - parses any bytes as requests. The first byte decides how the rest is cut into pieces.
- * The result must be the same with and without cuts.
+ * fuzz_http1.c - parses any bytes as requests. The first byte decides how the rest is split into pieces.
+ * The result must be the same whether or not it is split.
  */
 #include "base/check.h"
 #include "base/mem.h"

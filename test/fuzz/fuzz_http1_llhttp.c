@@ -1,8 +1,8 @@
 /*
  * fuzz_http1_llhttp.c - looks for request smuggling: a stream in which our parser and llhttp see different requests.
  *
- * The input is the stream. Whenever we accept a request, however the stream was cut into pieces, llhttp must accept it
- * too, with the same method, target, headers and body, and must end it at the same byte. We may reject more.
+ * The input is the stream. Whenever we accept a request, however the stream was split into pieces, llhttp must accept
+ * it too, with the same method, target, headers and body, and must end it at the same byte. We may reject more.
  *
  * There are four exceptions, where we accept what llhttp rejects. None of them skips a request: llhttp gets a stand-in
  * for the bytes in question, and everything is still compared.

@@ -1,10 +1,10 @@
 /*
  * fuzz_http2.c - reads any bytes as a client's connection with HTTP/2 and gRPC. The first byte decides how the rest is
- * cut into pieces, the second how the owner behaves.
+ * split into pieces, the second how the connection's owner behaves.
  *
- * With and without cuts, the owner must get the same events, and the same bytes must be sent. In a further run, the
- * owner also answers between the pieces, and holds, cancels, refills and sweeps calls. Then each call must be closed
- * once, and memory must stay within its limit.
+ * Split or not, the input must produce the same events and the same output. In a further run, the owner also responds
+ * between the pieces, and holds, cancels, refills and sweeps calls. Then each call must be closed once, and memory must
+ * stay within its limit.
  */
 #include "base/check.h"
 #include "base/mem.h"
@@ -16,7 +16,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 #define MESSAGE_BYTES_MAX 3000u
 #define KEPT_BYTES_MAX 8000u
-/* The limit for the memory of 20 streams with their answers and unsent data. */
+/* The limit for the memory of 20 streams with their responses and unsent data. */
 #define MEMORY_BYTES_MAX (1024u * 1024)
 
 struct fuzz_owner {
@@ -202,8 +202,8 @@ static bool still(struct bytes input, size_t piece, struct fuzz_owner *owner, st
     return wanted;
 }
 
-/* Returns true if a stream was reset because its client sent more than its window allowed. The moment when this is
-   noticed depends on what was consumed before. */
+/* Returns true if a stream was reset because its client sent more than its window allowed. When this is detected
+   depends on how much was consumed before. */
 static bool broke_a_window(struct bytes out)
 {
     while (out.size >= 9) {
@@ -214,7 +214,8 @@ static bool broke_a_window(struct bytes out)
     return false;
 }
 
-/* nghttp2 counts the padding that has arrived before it passes the data, so the pieces decide when it is credited. */
+/* nghttp2 counts received padding before it passes on the data, so the piece boundaries decide when padding is
+   credited. */
 static bool has_padded_data(struct bytes input)
 {
     for (size_t at = 0; at + 9 <= input.size; at += 9 + (__builtin_bswap32(get_u32(input.data + at)) >> 8)) {

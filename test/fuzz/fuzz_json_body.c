@@ -80,7 +80,7 @@ static struct bytes field_of(json_t *object, const char *plain, const char *base
     return bytes_of(room->data, size);
 }
 
-/* Reads an answer, which must be a complete response with a JSON object. */
+/* Reads a response, which must be a complete response with a JSON object. */
 static json_t *read_answer(const struct buffer *out, int status_min, int status_max)
 {
     static const char length_name[] = "\r\nContent-Length: ";
@@ -175,7 +175,7 @@ static void write_and_read(struct bytes text)
     CHECK(base64_decoded_bytes(buffer_bytes(&out)) == text.size);
     uint8_t *decoded = mem_alloc(text.size + 1);
     CHECK(base64_decode(buffer_bytes(&out), decoded) && bytes_equal(bytes_of(decoded, text.size), text));
-    /* Also reads the input as base64. An accepted text must be the only one for its bytes. */
+    /* Also decodes the input as base64. An accepted text must be the canonical encoding of its bytes. */
     size_t decoded_bytes = base64_decoded_bytes(text);
     if (decoded_bytes != SIZE_MAX && base64_decode(text, decoded)) {
         buffer_clear(&out);

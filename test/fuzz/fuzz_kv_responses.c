@@ -210,7 +210,7 @@ static struct load_results read_as_load(enum client_method method, struct bytes 
     return results;
 }
 
-/* The generator asks for one key. If there are several, it gets the last one. */
+/* The load generator requests one key. If the response has several, it reads the last one. */
 static const Mvccpb__KeyValue *last_kv(const Etcdserverpb__RangeResponse *range)
 {
     return range->n_kvs > 0 ? range->kvs[range->n_kvs - 1] : NULL;

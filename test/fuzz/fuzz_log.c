@@ -1,12 +1,12 @@
 /*
- * Recovers the log from any bytes. The input is a small program: it writes a log of two segments with good batches,
- * then damages bytes. The damage is either like a disk's, or the block's checksum is corrected afterwards (like a
- * faulty writer's), to reach the code behind the checksums. The scan must return consecutive, chained entries, and its
- * result must say if something is missing. Nothing may crash, and memory must stay small.
+ * Recovers the WAL from any bytes. The input is a script: it writes two segments of valid batches, then corrupts bytes.
+ * The corruption is either like a disk's, or the block's checksum is corrected afterwards (like a faulty writer's), to
+ * reach the code behind the checksums. The scan must return consecutive, chained entries, and must report missing ones.
+ * Nothing may crash, and memory must stay small.
  *
  * Input: 1 byte number of batches, 1 byte flags. Then for each batch 1 byte number of entries and 1 byte size. Then
- * damages of 4 bytes each: u16 position, value, kind. With flag 1, the rest of the input is fed as a complete segment
- * instead.
+ * corruptions of 4 bytes each: u16 position, value, kind. With flag 1, the rest of the input is fed as a complete
+ * segment instead.
  */
 #include "base/check.h"
 #include "base/crc32c.h"

@@ -1,5 +1,6 @@
 /*
- * The report of another member. If it can be read, it can be written again, fits into a Status message, and stays the same.
+ * Reads any bytes as another member's report. An accepted report must fit into a Status message, and survive a round
+ * trip.
  */
 #include "api/member_report.h"
 #include "base/check.h"

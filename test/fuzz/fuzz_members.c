@@ -19,7 +19,7 @@ static void check_members(struct bytes bytes)
     buffer_free(&again);
 }
 
-/* The cluster has members 1 to 3, and knows that 4 has left. */
+/* The cluster has members 1 to 3. Member 4 was removed. */
 static void make_change(const struct member_change *change)
 {
     struct configuration members = {.count = 3, .removed_count = 1, .removed = {4}, .policy = ADMISSION_CREDENTIALS};

@@ -1,5 +1,6 @@
 /*
- * fuzz_mirror_position.c - reads any bytes as the position of a mirror. One that is accepted must survive being written.
+ * fuzz_mirror_position.c - reads any bytes as the position of a mirror. One that is accepted must survive being
+ * written.
  */
 #include "backup/mirror/position.h"
 #include "base/check.h"

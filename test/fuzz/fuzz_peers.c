@@ -2,8 +2,8 @@
  * fuzz_peers.c - sends any frames to a real `struct peers`, on two connections, while a member is connected on a third.
  * A peer without a credential must not reach the member, learn anything, or disturb the other connection.
  *
- * The first byte has the flags below. The rest is a sequence of steps: a byte with the connection (bit 0) and the action,
- * a byte with a size, and that many bytes.
+ * The first byte has the flags below. The rest is a sequence of steps: a byte with the connection (bit 0) and the
+ * action, a byte with a size, and that many bytes.
  */
 #include "base/check.h"
 #include "base/crc32c.h"

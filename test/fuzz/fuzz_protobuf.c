@@ -41,8 +41,8 @@ static void check_field(const struct protobuf_field *ours, const ProtobufCMessag
     }
 }
 
-/* A type without fields makes protobuf-c keep each field as an unknown one. It also accepts the field number 0, and drops
-   bits that don't fit into a tag, a length or a number. We reject all of that. */
+/* A type without fields makes protobuf-c keep each field as an unknown one. It also accepts the field number 0, and
+   drops bits that don't fit into a tag, a length or a number. We reject all of that. */
 static void compare_fields(struct bytes message)
 {
     ProtobufCMessage *theirs =

@@ -1,5 +1,5 @@
 /*
- * fuzz_srv.c - reads any bytes as the answer of a DNS server.
+ * fuzz_srv.c - reads any bytes as the response of a DNS server.
  */
 #include "base/check.h"
 #include "os/dns_srv.h"

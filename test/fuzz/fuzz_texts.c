@@ -22,7 +22,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* Checks that there are problems exactly if the text was rejected. Then clears them. */
+/* Checks that problems were reported if and only if the text was rejected. Then clears them. */
 static void check_verdict(bool good, struct buffer *problems)
 {
     CHECK(good == (problems->size == 0));
@@ -55,7 +55,7 @@ static void read_members(struct bytes text, struct buffer *problems)
                   problems);
 }
 
-/* A token has only one text, and always names a member. */
+/* A join token has exactly one encoding, and always names a member. */
 static void read_join_token(struct bytes text)
 {
     struct join_token token;

@@ -1,7 +1,7 @@
 /*
  * Reads any bytes as the transaction of a COMMAND_TXN. An accepted transaction must be written as the same bytes again.
- * Applied to a store, it must leave the same valid state with and without collecting answers. If the store refuses it,
- * the state must not change.
+ * Applied to a store, it must leave the same valid state with and without collecting responses. If the store rejects
+ * it, the state must not change.
  */
 #include <stddef.h>
 #include <stdint.h>

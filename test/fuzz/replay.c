@@ -1,10 +1,10 @@
 /*
  * replay.c - runs a fuzz target without libFuzzer, so that every test run can use it: `fuzz_NAME SECONDS
- * [FILE|FOLDER]...`
+ * [FILE|DIRECTORY]...`
  *
- * Each file is one input. Then, for SECONDS, more inputs are made from these by small changes from a seeded generator.
- * So all runs have the same inputs, up to the point that they reach. The current input is always in PROGRAM.input, and
- * stays there if the target ends the process. `fuzz_NAME 0 fuzz_NAME.input` runs it again.
+ * Each file is one input. Then, for SECONDS, a seeded generator mutates these into further inputs. So all runs have the
+ * same sequence of inputs. The current input is always in the file fuzz_NAME.input, which remains if the target aborts.
+ * `fuzz_NAME 0 fuzz_NAME.input` runs it again.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -24,7 +24,7 @@
 #define CHANGES_MAX 6u
 /* The size of the random input that is always added. */
 #define RANDOM_BYTES 256u
-/* If an input takes longer, SIGALRM ends the process. */
+/* If an input takes longer, SIGALRM kills the process. */
 #define INPUT_SECONDS_MAX 20u
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -75,7 +75,7 @@ static void run(struct record *record, struct bytes input)
 
 /* ---- the corpus ---- */
 
-/* Adds an empty input, with room for INPUT_BYTES_MAX. */
+/* Adds an empty input with a capacity of INPUT_BYTES_MAX. */
 static struct buffer *corpus_grow(struct corpus *corpus)
 {
     corpus->inputs = mem_realloc(corpus->inputs, (corpus->count + 1) * sizeof *corpus->inputs);
@@ -105,7 +105,7 @@ static int is_visible(const struct dirent *entry)
     return entry->d_name[0] != '.';
 }
 
-/* Loads a file, or all files of a folder, sorted by name. */
+/* Loads a file, or all files of a directory, sorted by name. */
 static void corpus_load(struct corpus *corpus, const char *path)
 {
     struct dirent **entries;
@@ -134,8 +134,8 @@ static void corpus_free(struct corpus *corpus)
 
 /* ---- new inputs ---- */
 
-/* Replaces `old_size` bytes at `at` by `size` bytes from `source`, as far as there is room. `source` must not be a part
-   of `input`. */
+/* Replaces `old_size` bytes at `at` by `size` bytes from `source`, up to the capacity. `source` must not overlap
+   `input`. */
 static void splice(struct buffer *input, size_t at, size_t old_size, const uint8_t *source, size_t size)
 {
     size_t room = INPUT_BYTES_MAX - (input->size - old_size);
@@ -158,7 +158,7 @@ static void change(struct buffer *input, const struct corpus *corpus, struct ran
     case 0: /* flip a bit */
         if (left > 0) input->data[at] ^= (uint8_t)(1u << random_below(random, 8));
         break;
-    case 1: /* set a byte to a value that often has a meaning */
+    case 1: /* set a byte to a boundary value */
         splice(input, at, left > 0, &edges[random_below(random, sizeof edges)], 1);
         break;
     case 2: /* remove */

@@ -18,7 +18,7 @@ static void step(struct fixture *fixture, struct replog_event event)
     replog_step(fixture->replog, &event, &fixture->effects);
 }
 
-/* Ends turns until nothing more needs to be written. */
+/* Runs loop iterations until nothing more needs to be written. */
 void fixture_turn(struct fixture *fixture)
 {
     struct raft_effects *effects = &fixture->effects.raft;
@@ -192,7 +192,7 @@ void fixture_close(struct fixture *fixture)
     replog_effects_free(&fixture->effects);
 }
 
-/* Answers what the call waits for, and returns what it waits for next. */
+/* Completes the request that the call waits for, and returns what the call waits for next. */
 static enum api_wait response(struct fixture *fixture, enum api_wait wait)
 {
     struct kv_result result = {.error = fixture->error};
@@ -213,7 +213,7 @@ static void take_newline(struct buffer *response)
     const char *text = (const char *)response->data;
     response->size--;
     if (strstr(text, "\r\nContent-Type: application/json\r\n") == NULL) return;
-    if (strcmp(strstr(text, "\r\n\r\n"), "\r\n\r\n") == 0) return; /* the answer to a HEAD */
+    if (strcmp(strstr(text, "\r\n\r\n"), "\r\n\r\n") == 0) return; /* the response to a HEAD */
     CHECK(response->data[--response->size] == '\n');
 }
 
@@ -226,7 +226,7 @@ const char *fixture_send(struct fixture *fixture, struct bytes request_bytes)
     buffer_clear(&fixture->out);
     fixture->proposed = 0;
     fixture->wait = api_begin(&fixture->api, &fixture->call, &request, &fixture->out);
-    CHECK(http1_parser_next(fixture->parser, &request) == ERR_NOT_READY); /* the request's views are gone */
+    CHECK(http1_parser_next(fixture->parser, &request) == ERR_NOT_READY); /* invalidates the request's views */
     if (fixture->wait == API_DONE) {
         CHECK(fixture->out.size > 0 && fixture->call.awaited_request.command == NULL);
     } else {

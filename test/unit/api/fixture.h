@@ -22,7 +22,7 @@ struct fixture {
     struct http1_parser *parser;
     struct api_call call;
     struct buffer out;
-    uint32_t refreshed; /* how many times the host was asked for current figures */
+    uint32_t refreshed; /* how many times the host's stats were refreshed */
 
     /* The result of the next proposal or read. If `failing` is set, only commands of that kind get this result. */
     enum error error;
@@ -35,12 +35,12 @@ struct fixture {
 void fixture_open(struct fixture *fixture);
 void fixture_close(struct fixture *fixture);
 
-/* Sends raw bytes that hold one request, runs the log, and returns the whole answer, which ends with a zero byte.
-   JSON from REST ends with a newline, which is checked here and left out of the answer. */
+/* Sends raw bytes that hold one request, runs the log, and returns the complete response, NUL-terminated. JSON from
+   REST ends with a newline, which is checked here and removed. */
 const char *fixture_send(struct fixture *fixture, struct bytes request);
 /* Sends a request line such as "GET /x", with a body if that isn't NULL. Returns the same as fixture_send. */
 const char *fixture_ask(struct fixture *fixture, const char *line, const char *body);
-/* Returns the answer's body. */
+/* Returns the response's body. */
 const char *fixture_body(const struct fixture *fixture);
 int fixture_status(const struct fixture *fixture);
 
@@ -48,21 +48,20 @@ int fixture_status(const struct fixture *fixture);
    command, or until the test takes it. */
 struct kv_result fixture_apply(struct fixture *fixture, struct entry *entry);
 struct kv_outcome *fixture_take_outcome(struct fixture *fixture);
-/* Ends a turn of the log. */
+/* Ends a loop iteration of the log. */
 void fixture_turn(struct fixture *fixture);
 
 /* Returns the store. A test may change it without the log. */
 struct store *fixture_store(const struct fixture *fixture);
 void fixture_put(struct fixture *fixture, struct bytes key, struct bytes value);
 void fixture_raise_alarm(struct fixture *fixture, struct alarm alarm);
-/* Makes a change of the users, which must succeed. */
+/* Applies a change of the users, which must succeed. */
 void fixture_change_users(struct fixture *fixture, const struct users_change *change);
-/* Switches authentication on. There are root, and ann, whose role `all` permits to read and write all keys. Returns
-   ann. */
+/* Enables authentication with two users: root, and ann, whose role `all` may read and write all keys. Returns ann. */
 struct caller fixture_switch_users_on(struct fixture *fixture);
 /* Returns true if a view keeps a revision readable. */
 bool fixture_has_view(const struct fixture *fixture);
-/* Compacts enough history that all views are lost. */
+/* Compacts enough history to invalidate all views. */
 void fixture_lose_views(struct fixture *fixture);
 
 #endif

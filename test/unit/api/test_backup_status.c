@@ -1,6 +1,6 @@
 /*
- * Stories of archivers, drills and backups. Reports take the way that they take in a node: the wire format, the decision
- * to log, the command, the registry. What the doctor then says is checked.
+ * Scenarios with archivers, drills and backups. Reports follow the same path as in a node: the wire format, the
+ * decision to log, the command, the registry. The tests check the resulting diagnostics.
  */
 #include "api/diagnostics.h"
 #include "base/protobuf_wire.h"
@@ -69,7 +69,7 @@ static void send_report(const struct backup_report *report)
 #define WRITER(what, ...) send_report(&(struct backup_report){BACKUP_REPORT_##what, __VA_ARGS__, .is_writer = true})
 #define OTHER(what, ...) send_report(&(struct backup_report){BACKUP_REPORT_##what, __VA_ARGS__, .is_writer = false})
 
-/* Only what a snapshot has is left. */
+/* Only the state in a snapshot survives. */
 static void restart(void)
 {
     struct buffer chunk = {0};

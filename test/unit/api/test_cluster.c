@@ -141,7 +141,7 @@ static void test_follower_without_leader(void **state)
         ",\"priority\":0}]}");
 }
 
-/* Asks for the cluster, and returns a number of the member at `index`, or -1 if it is missing. */
+/* Requests the cluster's status, and returns a numeric field of the member at `index`, or -1 if it is missing. */
 static json_int_t shown(size_t index, const char *name)
 {
     fixture_ask(&fixture, "GET /v1/cluster", NULL);
@@ -189,11 +189,11 @@ static void test_disk_room(void **state)
     assert_true(data > 0);
     assert_int_equal(shown(0, "disk_free_bytes"), 70);
     assert_int_equal(shown(0, "disk_needed_bytes"), 6100 + 2 * data);
-    /* The files that exist have their room already. */
+    /* Existing files need no further space. */
     fixture.host.member.log_bytes = 9000;
     fixture.host.member.snapshot_bytes = (uint64_t)data;
     assert_int_equal(shown(0, "disk_needed_bytes"), 100 + data);
-    /* With two disks, the one with less to spare counts. */
+    /* With two disks, the one with less headroom counts. */
     fixture.host.disk_space.is_shared = false;
     fixture.host.disk_space.snapshot_free_bytes = (uint64_t)data;
     assert_int_equal(shown(0, "disk_free_bytes"), 70);

@@ -1,4 +1,4 @@
-/* Locks and elections as stories: clients call, wait and lose leases, and the next one takes over. */
+/* Scenarios with locks and elections: clients call, wait and lose leases, and the next client takes over. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -41,7 +41,7 @@ static int close_fixture(void **state)
     return 0;
 }
 
-/* ---- the replica's part ---- */
+/* ---- the log's part ---- */
 
 static struct kv_result carry_out(const struct awaited_request *awaited_request)
 {
@@ -50,7 +50,7 @@ static struct kv_result carry_out(const struct awaited_request *awaited_request)
     return (struct kv_result){.error = fixture.error, .revision = store_current_revision(fixture_store(&fixture))};
 }
 
-/* Runs turns until no call has an open question. */
+/* Runs loop iterations until no call has a pending request. */
 static void settle(void)
 {
     for (bool busy = true; busy;) {
@@ -83,7 +83,7 @@ static void expire(uint64_t lease)
     settle();
 }
 
-/* Ends the call because its client has gone, and carries out the commands that the end of the call causes. */
+/* Closes the call as if its client had disconnected, and applies the resulting cleanup commands. */
 static void hang_up(struct fake_carrier *call)
 {
     uint32_t asked = call->request_count;
@@ -126,7 +126,7 @@ static void campaign(struct fake_carrier *call, uint64_t lease, const char *valu
     settle();
 }
 
-/* Makes a call that is answered without a stream, and discards the answer. */
+/* Makes a unary call, and discards the response. */
 static void do_at_once(const char *path, struct buffer *message, enum grpc_status status, const char *text)
 {
     struct etcd_call call = {.method = NULL};
@@ -180,7 +180,7 @@ static void assert_failed(const struct fake_carrier *call, const char *text)
     assert_int_equal(call->message_count, 0);
 }
 
-/* Returns the revision that the answer carries. */
+/* Returns the revision that the response carries. */
 static store_revision assert_locked(struct fake_carrier *call, const char *key)
 {
     const V3lockpb__LockResponse *response = (const V3lockpb__LockResponse *)fake_carrier_take(call);
@@ -396,7 +396,7 @@ static void test_places_among_other_keys(void **state)
     }
 }
 
-/* The next call in the queue must not take this call's end for its own turn. */
+/* The next waiter must not get the lock just because the waiter ahead of it cancels. */
 static void test_gives_up_while_it_waits(void **state)
 {
     (void)state;
@@ -469,17 +469,17 @@ static void test_without_a_lease(void **state)
     assert_int_equal(store_lease_count(fixture_store(&fixture)), 2);
     hang_up(second);
     assert_int_equal(store_lease_count(fixture_store(&fixture)), 1);
-    hang_up(first); /* it has its answer, so it keeps the lock */
+    hang_up(first); /* it has its response, so it keeps the lock */
     assert_int_equal(keys(), 1);
 }
 
-/* The client hangs up, or the time limit ends, before the call knows whether its key was created. */
+/* The client disconnects, or the call times out, before the call knows whether its key was created. */
 static void test_gone_before_it_had_a_place(void **state)
 {
     (void)state;
     grant(1);
     call_with(first, "/v3lockpb.Lock/Lock", "door", 1, "");
-    carry_out(&first->requests[0]); /* the key is created, but the answer comes too late */
+    carry_out(&first->requests[0]); /* the key is created, but the response comes too late */
     hang_up(first);
     assert_int_equal(keys(), 0);
 
@@ -492,7 +492,8 @@ static void test_gone_before_it_had_a_place(void **state)
     assert_int_equal(keys(), 1);
 }
 
-/* A client's node is cut off, so the client asks another node with the same lease. The first node notices late. */
+/* A client's node is partitioned, so the client retries on another node with the same lease. The first node notices
+   late. */
 static void test_another_call_has_the_place(void **state)
 {
     (void)state;
@@ -520,7 +521,7 @@ static void test_another_call_has_the_place(void **state)
     assert_waits(second);
 }
 
-/* etcd's lease IDs are signed, and so they are in its keys. */
+/* etcd's lease IDs are signed, also in the names of its keys. */
 /* The role is deleted while its user waits for a lock. */
 static void test_a_lost_role(void **state)
 {

@@ -1,5 +1,5 @@
 /*
- * The findings of clusters with one problem each: the sentence, the level and the first finding.
+ * Diagnostics for clusters with one problem each: the message, the level, and which diagnostic comes first.
  */
 #include "api/diagnostics.h"
 
@@ -52,7 +52,7 @@ static void assert_finds(struct scene *scene, const char *sentence, enum diagnos
     assert_string_equal(scene->diagnostics.count > 0 ? scene->diagnostics.items[0].what : "", first);
 }
 
-/* The port of a witness gives no keys away, however open it is. */
+/* A witness has no keys to expose, even on an unprotected port. */
 static void test_a_witness(void **state)
 {
     (void)state;
@@ -173,7 +173,7 @@ static void test_limits(void **state)
     assert_finds(scene, "All 2 members serve.", DIAGNOSTIC_NOTE, "The members run 0.4.0 and 0.5.0");
 }
 
-/* The worst come first. If there are too many, the least bad ones are left out. */
+/* The most severe diagnostics come first. If there are too many, the least severe are omitted. */
 static void test_order(void **state)
 {
     (void)state;

@@ -38,7 +38,7 @@ static void end(void)
     fixture_close(&fixture);
 }
 
-/* Checks that members can decode the command. A member that can't decode a command of its log stops. */
+/* Checks that members can decode the command. A member exits if it can't decode a command in its log. */
 static void assert_understood(const struct entry *entry)
 {
     struct arena arena = {.chunks = NULL};
@@ -133,9 +133,9 @@ static void test_keys_too_long_for_the_log(void **state)
     end();
 }
 
-/* The answer of a transaction has a size limit. Counts and changes without returned values don't add to it. A
-   transaction that changes something is refused if either branch would exceed the limit, because the branch isn't known
-   in advance. In a transaction that only reads, only the branch that is read counts. */
+/* The response of a transaction has a size limit. Counts and changes without returned values don't add to it. A
+   transaction that changes something is rejected if either branch would exceed the limit, because the branch isn't
+   known in advance. In a transaction that only reads, only the branch that is read counts. */
 static void test_answers_too_large(void **state)
 {
     (void)state;
@@ -180,7 +180,7 @@ static void test_answers_too_large(void **state)
     end();
 }
 
-/* The limit is 1.5 MiB for every request. gRPC lets slightly larger ones through. */
+/* The limit is 1.5 MiB forevery request. gRPC lets slightly larger ones through. */
 static void test_requests_too_large(void **state)
 {
     (void)state;
@@ -356,7 +356,7 @@ static void test_transactions_that_need_no_quorum(void **state)
     end();
 }
 
-/* The client got this revision from a member that is ahead of this one, or invented it. */
+/* The client got this revision from a member that is ahead of this one, or the revision doesn't exist. */
 static void test_transactions_at_a_revision_that_is_still_to_come(void **state)
 {
     (void)state;
@@ -384,8 +384,8 @@ static enum api_wait go_on(void)
     return etcd_finish(&call, &(struct kv_result){.error = ERR_OK}, &response);
 }
 
-/* A request that looks at many keys isn't carried out in the turn in which it arrived or became ready, because hundreds
-   of others may have arrived in the same turn. */
+/* A request that visits many keys is deferred to a later loop iteration, because hundreds of others may have arrived or
+   become ready in the same one. */
 static void test_long_ones_take_turns(void **state)
 {
     (void)state;
@@ -426,7 +426,7 @@ static void test_long_ones_take_turns(void **state)
         entry_unref(call.awaited_request.command);
         call.awaited_request.command = NULL;
     }
-    /* The same as JSON, from the request to the answer. */
+    /* The same as JSON, from the request to the response. */
     fixture_ask(&fixture, "POST /v3/kv/txn",
                 "{\"success\":[{\"requestRange\":{\"key\":\"AA==\",\"rangeEnd\":\"AA==\"}}]}");
     assert_int_equal(fixture.wait, API_READ);

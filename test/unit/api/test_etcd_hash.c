@@ -1,4 +1,4 @@
-/* Hash and HashKV: each hashes one revision, in slices, while the store changes. */
+/* Hash and HashKV: each hashes one revision, in steps, while the store changes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -43,8 +43,8 @@ static void change_the_store(unsigned turn)
     while (store_compact_step(store, 1000)) continue;
 }
 
-/* Returns the hash, and the number of turns it took in *turns. If `among_changes` is true, the store changes in each
-   turn. */
+/* Returns the hash, and the number of iterations it took in *iterations. If `among_changes` is true, the store changes
+   in each iteration. */
 static uint32_t hash_at(const char *path, store_revision revision, bool among_changes, unsigned *turns)
 {
     ask(path, revision);
@@ -54,7 +54,7 @@ static uint32_t hash_at(const char *path, store_revision revision, bool among_ch
         fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_OK});
     }
     assert_int_equal(carrier.status, GRPC_OK);
-    assert_false(fixture_has_view(&fixture)); /* even though the client hasn't read the answer */
+    assert_false(fixture_has_view(&fixture)); /* even though the client hasn't read the response */
     const ProtobufCMessage *response = fake_carrier_take(&carrier);
     uint32_t hash = path[strlen(path) - 1] == 'V' ? ((const Etcdserverpb__HashKVResponse *)response)->hash
                                                   : ((const Etcdserverpb__HashResponse *)response)->hash;
@@ -88,7 +88,7 @@ static void test_nothing_has_a_hash(void **state)
     fixture_close(&fixture);
 }
 
-/* Few keys can have large values, which take several turns too. */
+/* Few keys can have large values, which take several iterations too. */
 static void test_large_values(void **state)
 {
     (void)state;
@@ -122,7 +122,7 @@ static void test_revisions_that_are_not_there(void **state)
     store_compact(fixture_store(&fixture), 9);
     ask(HASH_KV, 8);
     assert_failed("etcdserver: mvcc: required revision has been compacted");
-    /* The client can't be too slow for a hash, but the node can. */
+    /* A hash never waits for the client, but can still lose its view if the node is slow. */
     ask(HASH_KV, KEYS + 1);
     fixture_lose_views(&fixture);
     fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_OK});

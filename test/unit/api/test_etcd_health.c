@@ -62,12 +62,12 @@ static void test_each_change_is_told_once(void **state)
     fixture.host.log.diverged = false;
     etcd_stream_tick(carrier.stream, 4);
     assert_int_equal(told(), SERVING);
-    ask(""); /* a client can ask only one question per call */
+    ask(""); /* only a call's first request counts */
     assert_int_equal(told(), 0);
     assert_false(carrier.finished);
 }
 
-/* Otherwise clients would give up the whole cluster at each election. */
+/* Otherwise clients would consider the entire cluster unhealthy during each election. */
 static void test_an_election_is_no_reason_not_to_serve(void **state)
 {
     (void)state;

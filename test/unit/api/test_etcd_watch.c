@@ -1,4 +1,4 @@
-/* Watch: the messages of streams, and when they are held back. test/compat/etcd/differential compares the answers with
+/* Watch: the messages of streams, and when they are deferred. test/compat/etcd/differential compares the responses with
    etcd's. */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -23,7 +23,7 @@
 static struct fixture fixture;
 static struct fake_carrier first, second;
 
-/* Does the host's work of one turn. */
+/* Does the host's work of one iteration. */
 static void pump(void)
 {
     watch_iteration_begin(kv_watch_registry(fixture.kv));
@@ -159,11 +159,11 @@ static void test_slow_client(void **state)
         pump();
         while (take(&second) != NULL) continue;
     }
-    /* One answer exceeds the limit, and no further one is made. */
+    /* One response exceeds the limit, and no further one is built. */
     assert_in_range(first.message_count, ETCD_STREAM_WAITING_BYTES_MAX / sizeof value, 7);
     assert_true(first.held);
     assert_int_equal(watch_behind_count(kv_watch_registry(fixture.kv)), 1);
-    assert_false(watch_has_work(kv_watch_registry(fixture.kv))); /* it needs no turns until its client has read */
+    assert_false(watch_has_work(kv_watch_registry(fixture.kv))); /* the watcher has no work until its client reads */
 
     assert_string_equal(next(&first), "created 0");
     char expected = 'a';
@@ -208,7 +208,7 @@ static void test_fragments(void **state)
         assert_int_equal(response->header->revision, 2);
     }
     assert_null(take(&first));
-    assert_int_equal(take(&second)->n_events, ARRAY_COUNT(sizes)); /* unless asked, nothing is split */
+    assert_int_equal(take(&second)->n_events, ARRAY_COUNT(sizes)); /* responses are only fragmented on request */
 }
 
 static void test_asked_for_progress(void **state)
@@ -235,7 +235,7 @@ static void test_asked_for_progress(void **state)
     assert_string_equal(next(&first), "-1: progress to 3");
 }
 
-/* Events that were applied in this turn are sent at its end, so a progress report must not include them before. */
+/* Events that were applied in this iteration are sent at its end, so a progress report must not include them before. */
 static void test_progress_amid_a_turn(void **state)
 {
     (void)state;
@@ -250,7 +250,7 @@ static void test_progress_amid_a_turn(void **state)
     assert_string_equal(next(&first), "-1: progress to 2");
 }
 
-/* If the changes are too large for one call of the pump, only some watchers have them. */
+/* If the changes are too large for one call of pump, only some watchers have received them. */
 static void test_progress_amid_a_batch(void **state)
 {
     (void)state;
@@ -344,7 +344,7 @@ static void test_ended_amid_a_turn(void **state)
     watch_verify(registry);
 }
 
-/* The deletion of all keys is reported in one message, like in etcd, although it takes several turns to build. */
+/* The deletion of all keys is reported in one message, like in etcd, although it takes several iterations to build. */
 static void test_many_events(void **state)
 {
     (void)state;
@@ -441,7 +441,7 @@ static void test_permissions_of_a_token(void **state)
     assert_string_equal(next(&first), "nothing");
 }
 
-/* A refusal is final only after a read barrier, since this member may not know the newest roles. */
+/* A denial is final only after a read barrier, since this member may not know the newest roles. */
 static void test_a_new_role(void **state)
 {
     (void)state;
@@ -489,7 +489,7 @@ static void test_too_many(void **state)
     assert_string_equal(next(&first), "created -1, cancelled: etcdserver: too many requests");
 }
 
-/* One client's watches leave room for those of others. */
+/* One client's watches leave capacity for those of others. */
 static void test_greedy_client(void **state)
 {
     (void)state;

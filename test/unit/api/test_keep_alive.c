@@ -1,4 +1,4 @@
-/* LeaseKeepAlive: renewals run in parallel, and answers come in order. */
+/* LeaseKeepAlive: renewals run in parallel, and responses come in order. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -57,7 +57,8 @@ static void test_answers_in_order(void **state)
     assert_int_equal(carrier.requests[0].wait, API_LEASE_RENEW);
     assert_int_equal(carrier.requests[0].lease, 7);
 
-    /* The second renewal ends first, for example because the first lease has expired and waits for its revocation. */
+    /* The second renewal completes first, for example because the first lease has expired and waits for its
+       revocation. */
     struct awaited_request first = carrier.requests[0];
     carrier.first_request = 1;
     fake_carrier_answer(&carrier, &(struct kv_result){.ttl_s = 60});
@@ -87,11 +88,11 @@ static void renew_and_answer(void)
     fake_carrier_answer(&carrier, &(struct kv_result){.ttl_s = 1});
 }
 
-/* The client keeps renewing, but reads no answer. */
+/* The client keeps renewing, but reads no response. */
 static void test_answers_wait(void **state)
 {
     (void)state;
-    carrier.sent_bytes = ETCD_STREAM_WAITING_BYTES_MAX - 100; /* from earlier answers */
+    carrier.sent_bytes = ETCD_STREAM_WAITING_BYTES_MAX - 100; /* from earlier responses */
     for (uint32_t sent = 0; !carrier.held; sent++) {
         assert_true(sent < 100);
         renew_and_answer();
@@ -100,7 +101,7 @@ static void test_answers_wait(void **state)
     assert_false(carrier.held);
     renew_and_answer();
     assert_false(carrier.held);
-    /* The stream is also held if other calls of the connection don't read their answers. */
+    /* The stream is also paused if the client doesn't read the responses to other calls on the connection. */
     etcd_stream_full(carrier.stream);
     assert_true(carrier.held);
     fake_carrier_read(&carrier);

@@ -1,6 +1,6 @@
 /*
- * Reading and changing the list of members, with /v1/cluster/members and the etcd interface's service Cluster. The
- * cluster has the single member node-1, whose log carries out the changes.
+ * Reading and changing the membership, with /v1/cluster/members and etcd's Cluster service. The cluster has the single
+ * member node-1, whose log applies the changes.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -33,9 +33,9 @@ static int teardown(void **state)
     return 0;
 }
 
-/* ---- requests and answers ---- */
+/* ---- requests and responses ---- */
 
-/* Sends a request, and returns the answer's object. The caller frees it with json_decref. */
+/* Sends a request, and returns the response's object. The caller frees it with json_decref. */
 static json_t *ask(const char *line, const char *body, int status)
 {
     fixture_ask(&fixture, line, body);
@@ -60,7 +60,7 @@ static void assert_rejected(const char *line, const char *body, enum error error
     json_decref(object);
 }
 
-/* Returns the member with this ID from an answer. */
+/* Returns the member with this ID from a response. */
 static const json_t *member_of(const json_t *object, const char *id)
 {
     size_t i;
@@ -221,7 +221,7 @@ static void test_requests_that_make_no_sense(void **state)
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++)
         assert_rejected(cases[i].line, cases[i].body, cases[i].error, cases[i].message);
-    assert_int_equal(replog_members(fixture.replog)->index, 0); /* no refused request has changed the members */
+    assert_int_equal(replog_members(fixture.replog)->index, 0); /* no rejected request has changed the members */
 }
 
 /* ---- etcd's service Cluster, as JSON ---- */
@@ -235,7 +235,7 @@ static void test_etcd_adds_updates_and_removes(void **state)
     snprintf(id, sizeof id, "%s", text_of(added, "ID"));
     assert_string_not_equal(id, "");
     assert_null(json_object_get(added, "name"));
-    assert_null(json_object_get(added, "isLearner")); /* the member will become a voter by itself */
+    assert_null(json_object_get(added, "isLearner")); /* the member will be promoted automatically */
     assert_null(json_object_get(added, "clientURLs"));
     assert_string_equal(json_string_value(json_array_get(json_object_get(added, "peerURLs"), 0)),
                         "http://10.0.0.4:2380");
@@ -312,7 +312,7 @@ static void test_etcd_errors(void **state)
     }
 }
 
-/* etcd's learners answer only a status request and serializable ranges. */
+/* etcd's learners serve only status requests and serializable ranges. */
 static void test_learners_reject_most(void **state)
 {
     (void)state;

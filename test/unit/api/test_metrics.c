@@ -107,7 +107,7 @@ static void test_format(void **state)
     assert_true(seen_count > 45);
 }
 
-/* A node that waits for the other members has no replica yet. */
+/* A node that waits for the other members hasn't started its log yet. */
 static void test_without_a_replica(void **state)
 {
     (void)state;

@@ -1,5 +1,5 @@
-/* Ranges that are too large for one answer. The server reads them in slices at one revision while the store changes, as
-   fast as the client reads. */
+/* Ranges that are too large for one response. The server reads them in steps at one revision while the store changes,
+   as fast as the client reads. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -78,7 +78,7 @@ static struct buffer request_of(const uint64_t *numbers)
     return request;
 }
 
-/* Returns the whole answer as etcd_append_response writes it in one call. */
+/* Returns the complete response as etcd_append_response writes it in one call. */
 static struct buffer answer_of(struct range_request request)
 {
     request.key = request.range_end = bytes_of("\0", 1);
@@ -92,7 +92,7 @@ static struct buffer answer_of(struct range_request request)
     return out;
 }
 
-/* Continues the call until it ends: turns pass, the client reads, and the store keeps changing. */
+/* Runs the call to completion, while the client reads and the store keeps changing. */
 static void run_to_the_end(void)
 {
     for (unsigned step = 0; !carrier.finished; step++) {
@@ -185,7 +185,7 @@ static void test_a_lost_role(void **state)
     end();
 }
 
-/* A single value may be larger than the limit for waiting data. */
+/* A single value may exceed the limit for queued output. */
 static void test_large_values(void **state)
 {
     (void)state;
@@ -208,7 +208,7 @@ static void test_large_values(void **state)
     end();
 }
 
-/* All chunks together are the answer. Only the last one contains the header and the count. */
+/* All chunks together are the response. Only the last one contains the header and the count. */
 static void test_range_stream(void **state)
 {
     (void)state;
@@ -319,15 +319,15 @@ static void test_what_is_rejected(void **state)
     end();
 }
 
-/* A client that is too slow loses its revision, at any point of the call. A client that disconnects leaves nothing
-   behind. */
+/* A client that is too slow loses its view of the revision, at any point of the call. A client that disconnects leaks
+   nothing. */
 static void test_slow_clients_and_those_that_go(void **state)
 {
     (void)state;
     static const uint64_t sorted[] = {ORDER, 2, 0};
     begin();
     for (int kind = 0; kind < 8; kind++) {
-        ask(RANGE, kind & 1 ? sorted : NULL); /* the call waits for a turn, or for the client */
+        ask(RANGE, kind & 1 ? sorted : NULL); /* the call waits for a loop iteration, or for the client */
         assert_true(fixture_has_view(&fixture));
         assert_true(carrier.kept_bytes > 0 && !carrier.finished);
         if (kind & 2) {

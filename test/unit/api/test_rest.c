@@ -285,7 +285,7 @@ static void test_limits(void **state)
     buffer_free(&request);
 }
 
-/* ---- errors of the replica and the host ---- */
+/* ---- errors of the log and the host ---- */
 
 static void test_every_error(void **state)
 {
@@ -323,13 +323,13 @@ static void test_not_ready_and_shutting_down(void **state)
     assert_error("GET /v1/data/a", NULL, 503, "shutting_down", "another node");
     assert_non_null(strstr((const char *)fixture.out.data, "\r\nConnection: close\r\n"));
     assert_error("POST /v1/data", "{\"k\":\"a\",\"v\":\"1\"}", 503, "shutting_down", "another node");
-    /* The log still answers, and reports an error itself if it can't. */
+    /* Requests still reach the log, which reports its own error if it can't serve them. */
     fixture.api.kv = fixture.kv;
     assert_error("GET /v1/data/a", NULL, 404, "not_found", "");
     assert_non_null(strstr((const char *)fixture.out.data, "\r\nConnection: close\r\n"));
 }
 
-/* The host may answer without proposing the command, which must not leak. */
+/* The host may respond without proposing the command, which must not leak. */
 static void test_rejected_before_proposing(void **state)
 {
     (void)state;
@@ -339,7 +339,7 @@ static void test_rejected_before_proposing(void **state)
     api_finish(&fixture.call, &result, &fixture.out);
     assert_null(fixture.call.awaited_request.command);
     assert_memory_equal(fixture.out.data, "HTTP/1.1 429 ", 13);
-    /* The connection may also end while a command waits. */
+    /* The connection may also close while a command is in flight. */
     assert_int_equal(api_begin(&fixture.api, &fixture.call, &request, &fixture.out), API_PROPOSE);
     api_call_free(&fixture.call);
     assert_null(fixture.call.awaited_request.command);

@@ -171,7 +171,7 @@ static void test_keys_that_expire(void **state)
     }
 }
 
-/* Each put with a TTL creates a lease. The next change of the key ends the lease, unless another key uses it. */
+/* Each put with a TTL creates a lease. The next change of the key revokes the lease, unless another key uses it. */
 static void test_leases_go_with_their_keys(void **state)
 {
     (void)state;
@@ -209,7 +209,7 @@ static void test_every_error_of_a_write(void **state)
     }
 }
 
-/* A refused put leaves no lease behind. After a timeout the lease stays, since the key may exist. */
+/* A rejected put leaves no lease behind. After a timeout the lease stays, since the key may exist. */
 static void test_leases_of_rejected_puts(void **state)
 {
     (void)state;
@@ -254,7 +254,8 @@ static void test_pages_of_one_revision(void **state)
     assert_answer("GET /v1/data?revision=7", "", 410, "compacted");
 }
 
-/* Following `next` returns each key once, whatever the size of the keys. The last possible prefix has an end, too. */
+/* Following `next` returns each key once, whatever the size of the keys. Paging also terminates for the highest
+   possible prefix. */
 static void test_walking_through_pages(void **state)
 {
     (void)state;
@@ -286,8 +287,8 @@ static void test_walking_through_pages(void **state)
     buffer_free(&line);
 }
 
-/* Folders are listed in the order of keys, without reading their contents. After any page, the next one continues
-   behind the whole folder. */
+/* Common prefixes are listed in key order, without reading the keys below them. A page that ends with a prefix is
+   continued after all of that prefix's keys. */
 static void test_one_level_of_a_tree(void **state)
 {
     (void)state;
@@ -336,7 +337,7 @@ static void test_one_level_of_a_tree(void **state)
         "{\"revision\":5,\"data\":[{\"k\":\"r/\",\"v_bytes\":1,\"revision\":4},{\"k\":\"r/a/\",\"folder\":true}]}");
 }
 
-/* No key can follow a folder whose name consists of 0xff bytes. A separator may have several bytes. */
+/* No key can follow the keys of a prefix that consists of 0xff bytes. A separator may have several bytes. */
 static void test_folders_that_arent_text(void **state)
 {
     (void)state;
@@ -352,7 +353,7 @@ static void test_folders_that_arent_text(void **state)
         "\"next\":\"/v1/data?revision=4&limit=2&keys_only=true&separator=%3A%3A&after=a%3Ab\"}");
 }
 
-/* A range end of one zero byte means all keys, and a folder may begin with that byte. */
+/* A range end of one zero byte means all keys, but a prefix may begin with that byte. */
 static void test_a_folder_that_begins_with_a_zero(void **state)
 {
     (void)state;
@@ -411,7 +412,7 @@ static void test_deleting_by_prefix(void **state)
     for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
         fixture_put(&fixture, bytes_of_string(keys[i]), bytes_of_string("x"));
     }
-    /* A typing error must not delete all keys, or ignore a condition. */
+    /* A typo must not delete all keys, or cause a condition to be ignored. */
     assert_answer("DELETE /v1/data", "", 400, "missing or empty");
     assert_answer("DELETE /v1/data?prefix=", "", 400, "missing or empty");
     assert_answer("DELETE /v1/data?perfix=b/", "", 400, "did you mean \\\"prefix\\\"?");
@@ -492,7 +493,7 @@ static void test_bad_transactions(void **state)
     buffer_free(&body);
 }
 
-/* The log knows only the user's number, so it refuses the command like one without a user. */
+/* The log has only the user's number, so the command is denied like one without a user. */
 static void test_a_command_from_before_users_were_known(void **state)
 {
     (void)state;

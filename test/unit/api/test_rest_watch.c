@@ -66,7 +66,7 @@ static const struct api_carrier carrier = {.begin = on_begin,
                                            .report_memory = on_keep,
                                            .hold = on_hold};
 
-/* Does the host's work of one turn. */
+/* Does the host's work of one iteration. */
 static void pump(void)
 {
     watch_iteration_begin(kv_watch_registry(fixture.kv));
@@ -102,7 +102,7 @@ static enum api_wait ask(const char *query, const char *last_event_id)
     return api_begin(&fixture.api, &fixture.call, &request, &fixture.out);
 }
 
-/* Checks the text that came since the last call. */
+/* Checks the text received since the last call. */
 static void assert_came(const char *expected)
 {
     if (fixture.call.stream != NULL) pump();
@@ -174,7 +174,7 @@ static void test_compacted(void **state)
     api_stream_drained(&fixture.call);
     assert_came("event: compacted\ndata: {\"revision\":10}\nid: 12\n\n");
     assert_true(finished);
-    /* A client that was disconnected meanwhile gets the same event. Both can continue from there. */
+    /* A client that was disconnected meanwhile gets the same event. Both can resume from it. */
     finished = false;
     assert_int_equal(ask("from_revision=1", "7"), API_STREAM);
     assert_came(": watching\n\nevent: compacted\ndata: {\"revision\":10}\nid: 12\n\n");
@@ -282,7 +282,7 @@ static void test_a_browser_comes_back(void **state)
     fixture.api.kv = fixture.kv;
 }
 
-/* A refusal is final only after a read barrier, since this member may not know the newest roles. */
+/* A denial is final only after a read barrier, since this member may not know the newest roles. */
 static void test_a_new_role(void **state)
 {
     (void)state;

@@ -65,7 +65,7 @@ static void test_unknown_paths(void **state)
     assert_int_equal(fixture_status(&fixture), 404);
 }
 
-/* Each path refuses unknown parameters, and accepts its own. */
+/* Each path rejects unknown parameters, and accepts its own. */
 static void test_parameters(void **state)
 {
     (void)state;
@@ -79,7 +79,7 @@ static void test_parameters(void **state)
         {"GET /v1/data?perfix=a", "prefix"},
         {"GET /v1/data?prefix=a&keysonly=true", "keys_only"},
         {"GET /v1/data?keys-only=true", "keys_only"},
-        {"HEAD /v1/data?limt=1", NULL}, /* its answer has no body */
+        {"HEAD /v1/data?limt=1", NULL}, /* its response has no body */
         {"DELETE /v1/data?prefx=a", "prefix"},
         {"GET /v1/data/a?revison=1", "revision"},
         {"GET /v1/data/a?prefix=true", NULL},
@@ -247,7 +247,7 @@ static void test_an_origin_without_a_host(void **state)
     }
 }
 
-/* A HEAD's answer is the GET's without its body. */
+/* A HEAD's response is the GET's without its body. */
 static void test_head(void **state)
 {
     (void)state;

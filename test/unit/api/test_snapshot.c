@@ -1,4 +1,4 @@
-/* Snapshot: sends a file in pieces, no faster than the client takes them. */
+/* Snapshot: sends a file in pieces, no faster than the client reads them. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -59,7 +59,7 @@ static uint8_t byte_at(uint64_t at)
     return (uint8_t)(at * 31 >> 8 ^ at);
 }
 
-/* Completes a read of the disk. */
+/* Completes a disk read. */
 static void deliver(void)
 {
     assert_true(host.reading);
@@ -98,7 +98,7 @@ static size_t waiting_bytes(void)
     return etcd_stream_waiting_bytes(carrier.stream);
 }
 
-/* The client takes nothing until the server stops sending, and then takes one message at a time. */
+/* The client reads nothing until the server stops sending, and then reads one message at a time. */
 static void test_pieces_for_a_slow_client(void **state)
 {
     (void)state;
@@ -129,8 +129,8 @@ static void test_pieces_for_a_slow_client(void **state)
     assert_true(host.closed);
 }
 
-/* Lets the client take `pieces` pieces of 32 KiB per second. Returns the number of seconds until the server gave up, or
-   had sent everything. */
+/* Lets the client read `pieces` pieces of 32 KiB per second. Returns the seconds until the server aborted or finished
+   the download. */
 static uint32_t seconds_until_the_end(uint32_t pieces)
 {
     begin();
@@ -203,7 +203,7 @@ static void test_what_goes_wrong(void **state)
     end();
     assert_true(host.closed);
 
-    /* The client disconnects while the disk reads. */
+    /* The client disconnects during a disk read. */
     begin();
     fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_OK});
     end();

@@ -53,8 +53,7 @@ static void assert_sent(const char *text)
 static void test_no_json(void **state)
 {
     (void)state;
-    /* A method with a single answer, and a streaming one. No answer has begun, so the error is the whole body for
-       both. */
+    /* A unary method and a streaming one. No response has begun, so in both cases the body is only the error. */
     static const char *const paths[] = {"/v3/lock/lock", "/v3/election/observe"};
     for (size_t i = 0; i < 2; i++) {
         assert_int_equal(post(paths[i], "{\"name\":"), API_STREAM);
@@ -107,7 +106,7 @@ static void test_while_recovering(void **state)
     assert_int_equal(fixture_status(&fixture), 503);
 }
 
-/* The limit for values holds for all requests of a body together, although each one is below it. */
+/* The limit on JSON values applies to the sum of all requests in a body, even if each one is below it. */
 static void test_the_most_values_in_a_body(void **state)
 {
     (void)state;
@@ -124,7 +123,7 @@ static void test_the_most_values_in_a_body(void **state)
     buffer_free(&requests);
 }
 
-/* Only requests count. The stream looks for more of them whenever the client has caught up. */
+/* Only requests count toward the limit. The stream parses more of them whenever the client has caught up. */
 static void test_the_most_requests_in_a_body(void **state)
 {
     (void)state;

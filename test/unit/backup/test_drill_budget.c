@@ -1,5 +1,6 @@
 /*
- * A restore drill starts only if it fits beside a node, and stops if the machine runs low.
+ * A restore drill starts only if the host has enough memory and disk space for it and a node, and stops if either runs
+ * low.
  */
 #include <setjmp.h>
 #include <stdarg.h>

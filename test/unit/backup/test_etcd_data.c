@@ -27,7 +27,7 @@ static void write_file(const char *path, const struct buffer *content)
     close(file);
 }
 
-/* If `put` is true, the database has a key, but doesn't say which entry wrote it. */
+/* If `put` is true, the database has a key, but doesn't record which entry wrote it. */
 static void write_database(const char *path, bool put)
 {
     static const char revision[] = "\0\0\0\0\0\0\0\x02_\0\0\0\0\0\0\0\0", value[] = "\x0a\x01k\x10\x02\x18\x02\x20\x01";

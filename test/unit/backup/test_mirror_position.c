@@ -11,7 +11,8 @@
 
 #define KEY_COUNT 24u
 
-/* If the first entry were older than some key, a source restored from before that key could prove itself. */
+/* If the first entry were older than some key, a source that was restored from before that key would pass
+   verification. */
 static void test_no_key_is_newer_than_the_first_entry(void **state)
 {
     (void)state;
@@ -23,7 +24,8 @@ static void test_no_key_is_newer_than_the_first_entry(void **state)
     unsigned seed = 1, named_count = 0;
     for (store_revision revision = 2; revision < 20000; revision++) {
         uint8_t key = (uint8_t)((unsigned)rand_r(&seed) % KEY_COUNT);
-        bool is_put = rand_r(&seed) % 10 < (revision / 100 % 2 == 0 ? 8 : 2); /* the store fills and empties in turn */
+        /* The store alternately fills and empties. */
+        bool is_put = rand_r(&seed) % 10 < (revision / 100 % 2 == 0 ? 8 : 2);
         keys[key].created = !is_put ? 0 : keys[key].created != 0 ? keys[key].created : revision;
         keys[key].is_leased = rand_r(&seed) % 5 == 0;
         const Mvccpb__KeyValue kv = {
@@ -42,7 +44,7 @@ static void test_no_key_is_newer_than_the_first_entry(void **state)
         assert_true(names_a_key || first->hash == 0);
         named_count += names_a_key;
     }
-    assert_true(named_count > 15000); /* a mere bound proves nothing, and makes the mirror stop */
+    assert_true(named_count > 15000); /* an entry without a key can't be verified, and stops the mirror */
 }
 
 int main(void)

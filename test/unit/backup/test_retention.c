@@ -1,4 +1,4 @@
-/* What --keep leaves of an archive that has run for weeks. */
+/* Which files --keep retains in an archive that has run for weeks. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

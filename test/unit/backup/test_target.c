@@ -1,5 +1,6 @@
 /*
- * test_target.c - an archive's target in a directory, with and without a key. test/compat/s3 has the tests with a server.
+ * test_target.c - an archive's target in a directory, with and without a key. test/compat/s3 has the tests with a
+ * server.
  */
 #define _GNU_SOURCE 1
 #include <setjmp.h>
@@ -78,7 +79,7 @@ static void create(struct target *target, const char *name, size_t size)
     assert_int_equal(target_create(target, name, bytes_of(content, size), text), ERR_OK);
 }
 
-/* Reads with a new target, which knows nothing of earlier files. */
+/* Reads with a new target, which has no state from earlier files. */
 static enum error try_read(const char *key, const char *name)
 {
     struct buffer out = {0};
@@ -187,7 +188,7 @@ static void a_pin_outlasts_a_swap_of_the_directory(void **state)
     target_unpin(target);
     assert_listing(target, "", "", "both:3 ");
 
-    /* A missing directory says nothing about its files. */
+    /* A missing directory isn't evidence that a file was deleted. */
     assert_int_equal(rename("a/b", "a/gone"), 0);
     assert_int_equal(target_pin(target, text), ERR_IO);
     assert_int_equal(target_read(target, "both", 3, &out, text), ERR_IO);
@@ -228,7 +229,7 @@ static void a_change_file_is_limited_to_its_listed_size(void **state)
     create(archive->target, "changes-000000000001", 100);
     assert_int_equal(archive_relist(archive), ERR_OK);
 
-    /* The target now sends far more than it has listed. */
+    /* The file is now far larger than its listed size. */
     assert_int_equal(truncate("a/b/changes-000000000001", 16 << 20), 0);
     assert_int_equal(archive_read_object(archive, archive_object_of(OBJECT_CHANGES, 1)), ERR_CORRUPT_FILE);
     assert_in_range(archive->read_bytes, 0, 2 << 20);
@@ -307,7 +308,7 @@ static void every_change_of_an_encrypted_file_is_corruption(void **state)
     assert_int_equal(try_read(KEY, "file"), ERR_OK);
 }
 
-/* Python's `cryptography` made this file, by the description in storage.h. */
+/* This file was generated with Python's `cryptography`, from the description in storage.h. */
 static void the_encrypted_format_stays(void **state)
 {
     (void)state;
@@ -337,7 +338,7 @@ static void a_wrong_key_is_no_corruption(void **state)
     assert_non_null(strstr(text, "is encrypted; name the archive's key"));
     assert_int_equal(try_read(OTHER_KEY, "secret"), ERR_CONFIG);
     assert_non_null(strstr(text, "another key"));
-    assert_int_equal(try_read(KEY, "plain"), ERR_CORRUPT_FILE); /* now that the key fits another file */
+    assert_int_equal(try_read(KEY, "plain"), ERR_CORRUPT_FILE); /* because the key has decrypted another file */
     target_close(plain);
     target_close(encrypted);
 }

@@ -39,7 +39,7 @@ static void a_time_that_is_still_to_come_is_yesterdays_only_if_that_is_nearer(vo
 {
     (void)state;
     assert_int_equal(read_time("15:02:17"), NOW);
-    assert_int_equal(read_time("15:03:17"), NOW + 60); /* clocks differ */
+    assert_int_equal(read_time("15:03:17"), NOW + 60); /* tolerates clock skew */
     assert_int_equal(read_time("15:03:18"), -1);
     assert_int_equal(read_time("01:02:17"), NOW - 14 * 3600);
     assert_int_equal(read_time("2026-12-25 17:02:17"), NOW + 2 * 3600);
@@ -54,7 +54,7 @@ static void times_that_do_not_exist_are_rejected(void **state)
     (void)state;
     assert_int_equal(read_time("25:00"), -1);
     assert_int_equal(read_time("2026-02-30 10:00"), -1);
-    assert_int_equal(read_time("2026-03-29 02:30"), -1); /* summer time begins */
+    assert_int_equal(read_time("2026-03-29 02:30"), -1); /* daylight saving time begins */
     assert_int_equal(read_time("noon"), -1);
     assert_int_equal(read_time("14:2"), -1);
     assert_int_equal(read_time("14:02 CST"), -1);

@@ -126,7 +126,7 @@ static void format_matches_snprintf_at_every_length(void **state)
     for (int length = 0; length < (int)sizeof text - 1; length++) {
         memset(text, 'x', sizeof text);
         text[length] = 0;
-        /* Other text before it varies the room that is left in the buffer. */
+        /* The preceding text varies the buffer's free space. */
         for (int front = 0; front < 3; front++) {
             struct buffer buffer = {0};
             for (int i = 0; i < front; i++) buffer_append_byte(&buffer, '-');

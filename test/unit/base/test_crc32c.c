@@ -10,7 +10,7 @@
 
 #include "base/random.h"
 
-/* RFC 3720 appendix B.4, and the check value from catalogues of CRCs. */
+/* RFC 3720 appendix B.4, and the check value from CRC catalogs. */
 static void known_values(void **state)
 {
     (void)state;

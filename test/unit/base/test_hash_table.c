@@ -105,7 +105,7 @@ static void compare_with_model(const struct hash_table *table, struct item *item
 static void random_changes_agree_with_a_model(void **state)
 {
     (void)state;
-    /* Good hashes, all equal, only low bits, and only bits that late splits look at. */
+    /* Good hashes, all equal, only low bits, and only bits that late bucket splits use. */
     static const uint64_t masks[] = {UINT64_MAX, 0, 0x3, 0x1c0};
     for (size_t i = 0; i < ARRAY_COUNT(masks); i++) {
         hash_mask = masks[i];

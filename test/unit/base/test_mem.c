@@ -144,7 +144,7 @@ static void broken_invariants_abort_with_their_text(void **state)
 }
 
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
-/* The sanitizers' allocators end the process themselves, with another message. */
+/* The sanitizers' allocators abort by themselves, with another message. */
 static void allocate_more_than_there_is(void)
 {
     mem_free(mem_alloc(SIZE_MAX / 2));

@@ -9,7 +9,7 @@
 
 #define BUDGET 1200u
 
-/* Takes as much as the owner may have, in small steps. Returns what the owner has then. */
+/* Acquires as much as the owner may have, in small steps. Returns the owner's total. */
 static uint64_t take_all(struct shares *shares, uint64_t owner)
 {
     while (shares_allow(shares, owner, 1, BUDGET)) shares_charge(shares, owner, 1);
@@ -26,7 +26,7 @@ static void greedy_owners_leave_something(void **state)
         assert_int_equal(take_all(&shares, owner), left / 2);
     }
     assert_int_equal(shares_largest_owner(&shares), 7);
-    /* The first one gives back, and then has to share. */
+    /* The first owner releases half of the budget, and can't get all of it back. */
     shares_release(&shares, 7, BUDGET / 2);
     assert_int_equal(shares_of(&shares, 7), 0);
     assert_int_equal(shares_largest_owner(&shares), 8);
@@ -34,7 +34,7 @@ static void greedy_owners_leave_something(void **state)
     shares_free(&shares);
 }
 
-/* Something that is larger than what is left fits if the owner has nothing else. */
+/* A request that exceeds the remaining budget is granted if the owner holds nothing else. */
 static void one_thing_always_fits(void **state)
 {
     (void)state;
@@ -62,7 +62,7 @@ static void nobody_in_particular_may_take_all(void **state)
     shares_free(&shares);
 }
 
-/* Owners come and go. The table has room for those that have something, and forgets the others. */
+/* The table tracks only the owners that hold part of the budget, and removes the others. */
 static void owners_come_and_go(void **state)
 {
     (void)state;

@@ -111,7 +111,7 @@ static void writes_of_a_shared_key_may_end_in_any_order(void **state)
     assert_int_equal(bench_content_verify(&content, 3, text(second)), BENCH_GOOD);
     first[VALUE_BYTES - 1] ^= 1;
     assert_int_equal(bench_content_verify(&content, 3, text(first)), BENCH_FOREIGN);
-    /* The content can tell which write of this run a value comes from. */
+    /* The write that produced a value can be identified from the value. */
     assert_int_equal(bench_content_generation(&content, text(filled)), 1);
     assert_int_equal(bench_content_generation(&content, text(second)), 12);
     assert_int_equal(bench_content_generation(&content, bytes_of(second, 15)), 0);

@@ -1,5 +1,6 @@
 /*
- * The rows of the table of calls: names and arguments follow from the usage, and each row has what both programs need.
+ * The table of calls: names and arguments follow from the usage text, and each row is complete for both coracle and
+ * etcdctl.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -28,7 +29,7 @@ static void a_usage_begins_with_the_name(void **state)
     }
 }
 
-/* Returns the exit code for these words after the call's name, or -1 if the call would be carried out. */
+/* Returns the exit code for these arguments after the call's name, or -1 if the call would be executed. */
 static int read_words(const struct call *call, bool as_etcdctl, const char *line)
 {
     char text[128], *words[8];
@@ -66,7 +67,8 @@ static void every_row_is_complete(void **state)
                                          watch_calls, lease_calls, lock_calls, user_calls,    role_calls, alarm_calls};
     for (size_t i = 0; i < ARRAY_COUNT(shared); i++) {
         for (const struct call *call = shared[i]; call->usage != NULL; call++) {
-            assert_true(call->summary[0] >= 'a' && call->summary[0] <= 'z'); /* the help makes a sentence of it */
+            /* The help turns the summary into a sentence. */
+            assert_true(call->summary[0] >= 'a' && call->summary[0] <= 'z');
             if (call->run != NULL) continue;
             assert_non_null(call->request);
             assert_true(call->print != NULL || (call->done != NULL && call->ctl_done != NULL));

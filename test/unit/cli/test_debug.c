@@ -138,7 +138,7 @@ static void a_corrupt_log_segment(void **state)
     struct bytes file = bytes_of(fixture.segments[0].data, fixture.segments[0].size);
     struct debug_print_options options = {.kind = DEBUG_PRINT_LOG};
 
-    /* Damages the second half of the last batch, and a partly written block behind it. */
+    /* Corrupts the second half of the last batch, and a partly written block after it. */
     fixture_block(&fixture, &fixture.batches[1], 1)[100] ^= 1;
     fixture.segments[0].data[12288] = 1;
     expect(&options, file, false,
@@ -152,7 +152,7 @@ static void a_corrupt_log_segment(void **state)
            "blocks offset=12288 count=1 state=\"cut\"\n"
            "blocks offset=12800 count=15 state=\"untouched\"\n");
 
-    /* Damages the first half of that batch. The file is also cut. */
+    /* Corrupts the first half of that batch, and truncates the file. */
     fixture_block(&fixture, &fixture.batches[1], 1)[100] ^= 1;
     fixture_block(&fixture, &fixture.batches[1], 0)[100] ^= 1;
     expect(&options, bytes_of(file.data, 9216 + 100), false,
@@ -348,7 +348,7 @@ static void a_file_of_another_kind_is_called_so(void **state)
     fixture_free(&fixture);
 }
 
-/* For any bytes, printing ends, and all lines are complete. */
+/* For any bytes, printing terminates, and all lines are complete. */
 static void any_bytes_can_be_printed(void **state)
 {
     (void)state;

@@ -1,5 +1,5 @@
 /*
- * A bug report's log has no keys, in whichever format the node wrote it.
+ * Keys are redacted from the log in a bug report, in every log format.
  */
 #define _GNU_SOURCE 1
 #include "cli/cluster/doctor.h"

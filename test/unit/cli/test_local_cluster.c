@@ -180,14 +180,14 @@ static void a_pid_is_believed_only_of_a_node(void **state)
         fclose(stream);
     }
     for (int i = 0; i < 500 && local_cluster_running_count(&cluster) == 0; i++) {
-        usleep(10000); /* until the child runs the other program */
+        usleep(10000); /* until the child has called exec */
         local_cluster_find_running(&cluster);
     }
     assert_int_equal(cluster.nodes[0].pid, 0);
     assert_int_equal(cluster.nodes[1].pid, node);
     assert_int_equal(cluster.nodes[2].pid, 0);
 
-    /* Stopping the cluster ends only the second process, and removes only its pid file. */
+    /* Stopping the cluster terminates only the second process, and removes only its pid file. */
     assert_true(local_cluster_stop(&cluster, 10000));
     assert_int_equal(local_cluster_running_count(&cluster), 0);
     assert_int_not_equal(access(cluster.nodes[1].pid_file, F_OK), 0);
@@ -268,7 +268,7 @@ static void what_is_no_view_is_rejected(void **state)
         struct buffer json = {0};
         assert_false(node_view_json(texts[i], "h:1", &json));
     }
-    /* Members above the limit are dropped, and names that are too long are cut. */
+    /* Members above the limit are dropped, and names that are too long are truncated. */
     struct buffer text = {0};
     struct node_view view;
     buffer_append_string(&text, "{\"members\":[");

@@ -1,6 +1,6 @@
 /*
- * `coracle member`: the requests that each command sends to a node, and its handling of the answers. The node is a
- * thread that gives the test's answers.
+ * `coracle member`: the requests that each command sends to a node, and how it handles the responses. The node is a
+ * thread that returns canned responses.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -40,7 +40,7 @@ static struct {
     pthread_t thread;
 } node;
 
-/* Cuts the token's key out of a request, since it is drawn at random. */
+/* Removes the join token's key from a request, since it is random. */
 static void cut_token(char *asked)
 {
     char *token = strstr(asked, ",\"token_key\"");
@@ -69,7 +69,7 @@ static void answer_closed(void *user, struct http2_stream *stream, uint32_t erro
     (void)user, (void)stream, (void)error;
 }
 
-/* Serves one connection after the other until all answers are given. */
+/* Serves one connection at a time until all responses are sent. */
 static void *serve(void *unused)
 {
     static const struct grpc_handler handler = {.http_request = response, .closed = answer_closed};
@@ -124,7 +124,7 @@ static void take_output(FILE *file, char *out)
 
 static const char *command = "member";
 
-/* Runs "coracle member WORD …" while the node gives these answers, which end with an answer of status 0. Returns the exit
+/* Runs "coracle member WORD …" while the node returns these responses. Status 0 terminates the list. Returns the exit
    code. */
 static int run(const char *line, const struct response *responses)
 {
@@ -155,7 +155,7 @@ static int run(const char *line, const struct response *responses)
     return exit_code;
 }
 
-/* Parts of answers. */
+/* Parts of responses. */
 #define MEMBER(id, name, rest)                                                                                         \
     "{\"node_id\":\"" name "\",\"member_id\":\"000000000000000" id "\",\"rpc_address\":\"10.0.0." id                   \
     ":6666\",\"api_address\":\"10.0.0." id ":7777\",\"key_id\":\"0123456789abcdef0123456789abcde" id "\"" rest "}"
@@ -197,7 +197,7 @@ static void each_command_is_one_request(void **state)
     }
 }
 
-/* The joiner couldn't authenticate the cluster. */
+/* The joining node couldn't authenticate the cluster. */
 static void no_member_is_added_without_a_key_id_for_its_token(void **state)
 {
     (void)state;

@@ -1,5 +1,6 @@
 /*
- * Backup and restore: all damage is noticed, and the members that are restored from one file agree on a new cluster.
+ * Backup and restore: all corruption is detected, and the members that are restored from one file agree on a new
+ * cluster.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -135,8 +136,8 @@ static void append_item(struct buffer *out, uint8_t flags, const char *key, cons
    versions come first. */
 #define HISTORY_BYTES_BUDGET 7654321
 
-/* Appends the window of repeats (replog/command_sessions.h) with one member's part. A restore doesn't depend on the
-   length of that part. */
+/* Appends the deduplication sessions (replog/command_sessions.h) with one member's session. A restore doesn't depend on
+   that session's length. */
 static void append_sessions(struct buffer *out)
 {
     buffer_append_u32(out, 1);
@@ -214,7 +215,7 @@ static enum error summarise(const char *path, struct snapshot_summary *summary)
 
 /* ---- backup ---- */
 
-/* A backup equals the newest snapshot, except for the secret that signs tokens. */
+/* A backup equals the newest snapshot, except for the secret that signs auth tokens. */
 static void a_backup_is_the_newest_snapshot(void **state)
 {
     (void)state;
@@ -395,7 +396,7 @@ static void all_members_of_one_file_are_one_cluster(void **state)
     assert_int_equal(x.term, 6);
     assert_int_equal(x.vote, 0);
     assert_false(x.recovering);
-    assert_true(x.incarnation > 1000000000); /* higher than any incarnation in an old window of repeats */
+    assert_true(x.incarnation > 1000000000); /* higher than any incarnation in the old command sessions */
 
     struct buffer first = read_file("rx/member/snapshot/snapshot-0000000000000001.snap");
     struct buffer second = read_file("ry/member/snapshot/snapshot-0000000000000001.snap");
@@ -407,8 +408,8 @@ static void all_members_of_one_file_are_one_cluster(void **state)
     assert_int_equal(summary.header.index, 40);
     assert_int_equal(summary.header.term, 6);
     assert_int_equal(summary.header.chain, 0x3333);
-    /* The new cluster doesn't reuse any revision that a client of the old cluster may know, and no watch can continue
-       from one. */
+    /* The new cluster doesn't reuse any revision that a client of the old cluster may have seen, and no watch can
+       resume from one. */
     assert_int_equal(summary.header.position, 1000000000009);
     assert_int_equal(summary.header.floor, 1000000000009);
     assert_int_equal(summary.header.apply_hash, 0x4444);
@@ -497,7 +498,7 @@ static void existing_data_are_left_alone(void **state)
     assert_int_equal(run(restore_command, "m.snap --id=x --data-dir=used"), CLI_OK);
     struct buffer before = read_file("used/member/state");
     assert_int_equal(run(restore_command, "m.snap --id=x --data-dir=used"), CLI_FAILED);
-    /* Any one of these files is enough for a refusal. */
+    /* Any one of these files is enough to reject the restore. */
     assert_int_equal(unlink("used/member/state"), 0);
     assert_int_equal(run(restore_command, "m.snap --id=x --data-dir=used"), CLI_FAILED);
     assert_int_equal(unlink("used/member/log/metadata"), 0);
@@ -508,7 +509,7 @@ static void existing_data_are_left_alone(void **state)
     buffer_free(&before);
 }
 
-/* An obstacle for the last file, which an earlier check doesn't notice. */
+/* Blocks the creation of the last file, in a way that the earlier checks don't detect. */
 static void what_failed_half_way_can_be_repeated(void **state)
 {
     (void)state;
@@ -545,7 +546,7 @@ static void a_node_that_joins_is_not_restored(void **state)
     struct buffer file = make_snapshot(0);
     write_file("j.snap", file.data, file.size);
     buffer_free(&file);
-    /* The addresses to ask aren't the members of the new cluster. */
+    /* The addresses in --join aren't the members of the new cluster. */
     assert_int_equal(run(restore_command, "j.snap --id=x --data-dir=joined --join=127.0.0.1:6666"), CLI_USAGE);
     assert_int_not_equal(access("joined", F_OK), 0);
 }

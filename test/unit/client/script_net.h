@@ -37,7 +37,7 @@ void script_net_free(struct script_net *script);
 
 /* Returns the stream that was opened last. If `host` isn't NULL, returns the last one to that host. */
 struct net_stream *script_net_last(struct script_net *script, const char *host);
-/* Closes the stream from the network's side, and tells the client. */
+/* Closes the stream from the network's side, and notifies the client. */
 void script_net_end(struct net_stream *stream, enum net_close_reason reason);
 
 /* Compares the trace since the last call with `expected`. */

@@ -1,10 +1,6 @@
 /*
- * The gRPC client on a fake network that the test controls, with servers that use http/grpc.h. Each story is a script,
- * with the trace of the events that client and servers saw.
- *
- * A server returns each message, and ends the call when the client has ended it. The server doesn't answer /wait, and
- * refuses calls if the test has set a refusal. Requests for a token get T1, T2 and so on. A plain request gets the
- * server's name.
+ * The gRPC client on a fake network that the test controls (client_fixture.h). Each test is a script, with the expected
+ * trace of client and server events.
  */
 #define _GNU_SOURCE 1
 #include <setjmp.h>
@@ -33,7 +29,7 @@ struct server {
     struct net_stream *stream;
     struct http2 *grpc; /* set when the connection is accepted */
     struct buffer in;
-    bool hangs; /* no bytes pass, and neither side is told */
+    bool hangs; /* no bytes pass, and neither side is notified */
 };
 
 struct rejection {
@@ -45,15 +41,15 @@ struct world {
     struct script_net script;                  /* must be first, because streams point to it */
     struct server servers[SCRIPT_STREAMS_MAX]; /* indexed by the number of their stream */
     struct rejection rejections['z'];          /* indexed by the endpoint's name */
-    struct rejection login_rejection;          /* for requests for a token */
+    struct rejection login_rejection;          /* for login requests */
     unsigned token_count;
     struct client *client;
     struct client_call *calls[CALLS_MAX]; /* indexed by their letter, from 'A' on */
     const char *next;                     /* the next `closed` callback opens this call */
     struct buffer written;                /* all bytes that the client has sent */
-    time_ns wanted;                       /* the time that the last turn returned */
+    time_ns wanted;                       /* the deadline that client_process last returned */
     bool in_call;                         /* no callback may come while this is set */
-    bool over;                            /* the story has ended, so server events aren't traced */
+    bool over;                            /* the test has ended, so server events aren't traced */
 };
 
 /* ---- servers ---- */
@@ -224,7 +220,7 @@ static bool exchange(struct server *server)
     return moved;
 }
 
-/* Runs turns, and delivers everything, until nothing changes. */
+/* Runs the client and delivers all bytes, until nothing changes. */
 static void settle(struct world *world)
 {
     for (bool moved = true; moved;) {
@@ -255,7 +251,7 @@ static void ended(struct world *world, const char *host, enum net_close_reason r
     settle(world);
 }
 
-/* ---- the owner ---- */
+/* ---- the caller ---- */
 
 struct owner {
     struct world *world;
@@ -372,7 +368,7 @@ static void world_free(struct world *world)
 #define ECHO_WITH(server, letter, token) "  " server ": /echo " letter ", " token ", 5000 ms\n"
 #define ANSWER(server, letter) letter ": \"" letter "\"\n" letter ": ok from " server "\n"
 
-/* ---- stories ---- */
+/* ---- tests ---- */
 
 static void one_connection_and_one_write_carry_many_calls(void **state)
 {
@@ -381,7 +377,7 @@ static void one_connection_and_one_write_carry_many_calls(void **state)
     write_call(world, 'A', "/echo");
     write_call(world, 'B', "/echo");
     settle(world);
-    /* The client sends nothing before the server's greeting. */
+    /* The client sends nothing before the server's preface. */
     expect(world, "connect 0 a:1\n");
     accepted(world, "a");
     expect(world, "write\n" ECHO("a", "A") ECHO("a", "B") "A: \"A\"\nA: ok from a\nB: \"B\"\nB: ok from a\n");
@@ -424,7 +420,7 @@ static void the_next_endpoint_is_tried_until_the_time_is_up(void **state)
     settle(world);
     ended(world, "a", NET_CONNECT_FAILED);
     expect(world, "connect 0 a:1\nconnect 1 b:1\n");
-    /* All endpoints have failed, so the client pauses. */
+    /* All endpoints have failed, so the client backs off. */
     ended(world, "b", NET_CONNECT_FAILED);
     expect(world, "");
     assert_true(world->wanted == world->script.now + CLIENT_RETRY_PAUSE);
@@ -433,8 +429,7 @@ static void the_next_endpoint_is_tried_until_the_time_is_up(void **state)
     ended(world, "a", NET_CONNECT_FAILED);
     accepted(world, "b");
     expect(world, "connect 3 b:1\nwrite\n  b: /echo A, 4980 ms\n" ANSWER("b", "A"));
-    /* The client stays with b, even if the connection ends while it is idle. But now b accepts the connection and
-       hangs. */
+    /* The client stays with b, even if the connection closes while idle. But now b accepts the connection and hangs. */
     ended(world, "b", NET_CLOSED_BY_PEER);
     write_call(world, 'B', "/echo");
     settle(world);
@@ -452,7 +447,7 @@ static void the_next_endpoint_is_tried_until_the_time_is_up(void **state)
     world_free(world);
 }
 
-/* The call and the attempt to connect end at the same time. */
+/* The call and the connection attempt time out at the same time. */
 static void a_dead_endpoint_is_left_however_short_the_calls_are(void **state)
 {
     (void)state;
@@ -496,7 +491,7 @@ static void rejected_certificates_end_calls_unless_they_were_accepted_before(voi
     world_free(world);
 }
 
-/* They don't need a token, because a node without a leader can't make one. */
+/* Plain requests need no auth token, because a node without a leader can't issue one. */
 static void plain_requests_say_themselves_who_makes_them(void **state)
 {
     (void)state;
@@ -523,7 +518,7 @@ static void a_request_may_ask_each_endpoint_only_once(void **state)
     ended(world, "b", NET_NO_ADDRESS);
     expect(world, "connect 0 a:1\nconnect 1 b:1\nA: network from a, a:1: the name has no address; check how it is "
                   "written, and DNS | b:1: the name has no address; check how it is written, and DNS\n");
-    /* Another endpoint may be able to answer. */
+    /* Another endpoint may be able to serve the request. */
     pass(world, CLIENT_RETRY_PAUSE);
     world->rejections['a'] = (struct rejection){GRPC_UNAVAILABLE, not_ready};
     plain_request(world, 'B', "POST", "/v1/b", true);
@@ -549,7 +544,7 @@ static void a_request_may_ask_each_endpoint_only_once(void **state)
     world_free(world);
 }
 
-/* A node that waits for the other members greets only clients that send a plain request. */
+/* A node that waits for the other members sends its preface only after it has received a plain request. */
 static void a_read_is_sent_before_the_greeting(void **state)
 {
     (void)state;
@@ -587,7 +582,7 @@ static void an_unknown_outcome_is_sent_again_only_for_reads(void **state)
     world_free(world);
 }
 
-/* The next endpoint can't know whether the first one carried out the request. */
+/* The next endpoint can't know whether the first one executed the request. */
 static void an_outcome_stays_unknown(void **state)
 {
     (void)state;
@@ -679,7 +674,7 @@ static void a_token_that_isnt_taken_is_replaced_a_few_times(void **state)
         settle(world);
         accepted(world, "a");
         buffer_clear(&world->script.trace);
-        /* Both calls were sent with the same token, so the client asks for a new one only once. */
+        /* Both calls were sent with the same auth token, so the client logs in again only once. */
         world->rejections['a'] = (struct rejection){GRPC_UNAUTHENTICATED, rejections[i][0]};
         write_call(world, 'B', "/echo");
         write_call(world, 'C', "/echo");
@@ -822,7 +817,7 @@ static void without_authentication_no_token_is_needed(void **state)
     world_free(world);
 }
 
-/* Makes a call, but the first endpoint knows no leader when the client logs in. */
+/* Makes a call, but the first endpoint has no leader when the client logs in. */
 static struct world *login_without_a_leader(void)
 {
     struct world *world = world_new(2);
@@ -845,7 +840,7 @@ static void another_endpoint_may_give_the_token(void **state)
     world_free(world);
 }
 
-/* The other endpoint, which can't be reached, isn't the reason. */
+/* The reported error isn't that of the other endpoint, which is unreachable. */
 static void a_login_without_a_leader_is_the_reason(void **state)
 {
     (void)state;
@@ -872,7 +867,7 @@ static void a_token_of_the_owners_isnt_replaced(void **state)
     world_free(world);
 }
 
-/* The outcome names the endpoint that answered, not the one that was tried afterwards and never answered. */
+/* The outcome names the endpoint that responded, not the one that was tried afterwards and never responded. */
 static void an_outcome_names_who_said_it(void **state)
 {
     (void)state;
@@ -902,7 +897,7 @@ static void the_only_one_is_asked_again_and_what_it_said_is_the_outcome(void **s
     pass(world, 5 * TIME_NS_PER_S);
     expect(world, "A: no_leader from a, etcdserver: no leader\n");
 
-    /* The client doesn't repeat a request that may have been carried out, or one that can't succeed. */
+    /* The client doesn't retry a request that may have been executed, or one that can't succeed. */
     static const struct {
         struct rejection rejection;
         const char *outcome;
@@ -960,12 +955,12 @@ static void a_connection_that_went_silent_is_left(void **state)
     open_call(world, 'B', "/wait", 60 * TIME_NS_PER_S, true);
     settle(world);
     buffer_clear(&world->script.trace);
-    /* If the server answers a ping, the client keeps the connection. */
+    /* If the server acknowledges a ping, the client keeps the connection. */
     assert_true(world->wanted == world->script.now + CLIENT_KEEPALIVE_TIME);
     pass(world, CLIENT_KEEPALIVE_TIME);
     expect(world, "write\n");
     assert_true(world->wanted == world->script.now + CLIENT_KEEPALIVE_TIME);
-    /* While the owner holds the client, the server may stay silent. */
+    /* While the client is paused, a silent server isn't treated as dead. */
     client_pause(world->client, true);
     settle(world);
     assert_true(world->wanted == world->script.now - CLIENT_KEEPALIVE_TIME + 60 * TIME_NS_PER_S);
@@ -1005,7 +1000,7 @@ static void a_stream_is_sent_again_until_its_first_answer(void **state)
     settle(world);
     world->rejections['a'] = (struct rejection){GRPC_UNAVAILABLE, "etcdserver: no leader"};
     accepted(world, "a");
-    /* The second write tells the server that the rest of the stream won't come. */
+    /* The second write resets the stream. */
     expect(world, "connect 0 a:1\nwrite\n  a: /open A, hasleader\nconnect 1 b:1\nwrite\nabort 0\n");
     accepted(world, "b");
     expect(world, "write\n  b: /open A, hasleader\n  b: /open second, hasleader\nA: \"A\"\nA: \"second\"\n");

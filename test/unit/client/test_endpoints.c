@@ -1,5 +1,5 @@
 /*
- * Lists of endpoints, and what people are told about those that have failed.
+ * Lists of endpoints, and the error messages about failed ones.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -46,7 +46,7 @@ static void endpoints_are_a_list(void **state)
     (void)state;
     static const struct {
         const char *text;
-        uint32_t count; /* 0 if the list is refused */
+        uint32_t count; /* 0 if the list is rejected */
         const char *last_host;
         uint16_t last_port;
     } cases[] = {

@@ -51,8 +51,8 @@ static void a_watch_goes_on_behind_what_it_saw(void **state)
     int64_t at = next(0, 100, 0, true);
     assert_int_equal(at, 101);
     assert_int_equal(next(at, 107, 103, false), 104);
-    /* A watch from revision 5 on, with much to catch up on. The header's revision doesn't count as progress unless
-       nothing was left to send. */
+    /* A watch from revision 5 on, which is far behind. The header's revision counts as progress only if the watch has
+       caught up. */
     at = next(5, 100, 0, true);
     assert_int_equal(at, 5);
     at = next(at, 100, 20, false);

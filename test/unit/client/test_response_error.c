@@ -1,5 +1,5 @@
 /*
- * The errors in answers of REST.
+ * The errors in REST responses.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /*
- * Answers as etcdctl 3.7 prints them. The expected texts come from `etcdctl -w json` and `-w fields`.
+ * Responses as etcdctl 3.7 prints them. The expected texts come from `etcdctl -w json` and `-w fields`.
  * test/compat/etcd/test_etcdctl.py compares many more, with a running server.
  */
 #include <setjmp.h>
@@ -101,7 +101,7 @@ static void members_have_an_empty_line_after_them(void **state)
                  "\"members\":[{\"ID\":\"ff\",\"name\":\"one\",\"peerURLs\":[\"http://a:1\",\"http://a:1\"]}]}");
 }
 
-/* An answer without any fields can also be printed. */
+/* A response without any fields can also be printed. */
 static void every_answer_can_be_empty(void **state)
 {
     (void)state;

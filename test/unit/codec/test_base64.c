@@ -120,7 +120,7 @@ static void test_any(void **state)
     (void)state;
     static const struct {
         const char *text;
-        const char *plain; /* NULL if the text is refused */
+        const char *plain; /* NULL if the text is rejected */
     } cases
         [] =
             {

@@ -62,13 +62,13 @@ static void test_values(void **state)
     assert_int_equal(json_get_integer(root, "low"), INT64_MIN);
     assert_true(json_get_flag(root, "on") && !json_get_flag(root, "off"));
 
-    /* A number that isn't an int64_t passes neither for an integer nor for a string. */
+    /* A number that isn't an int64_t is accepted neither as an integer nor as a string. */
     assert_string_equal(json_number_text(json_object_get(root, "high")), "1e19");
     assert_int_equal(json_get_integer(root, "high"), 0);
     assert_null(json_text(json_object_get(root, "half")));
     assert_null(json_bytes(json_object_get(root, "half")).data);
 
-    /* What isn't there, or has another type. */
+    /* Members that are missing, or have another type. */
     assert_string_equal(json_get_text(root, "port"), "");
     assert_string_equal(json_get_text(json_object_get(root, "gone"), "name"), "");
     assert_int_equal(json_get_integer(root, "name"), 0);
@@ -94,7 +94,7 @@ static void test_no_number_changes(void **state)
                   "[9223372036854775808,-9223372036854775809,18446744073709551616]");
     ASSERT_PARSED("1e400", "line 1, column 5: real number overflow");
 
-    /* Digits in strings and names, and the 'e' of a keyword, aren't taken for numbers. */
+    /* Digits in strings and names, and the 'e' of a keyword, aren't mistaken for numbers. */
     ASSERT_PARSED("{\"9\":\"8\\\"7\",\"z\":[true,1,\"\\\\\",2.5,{\"-6\":false,\"a\":3}],\"b\":4}",
                   "{\"9\":\"8\\\"7\",\"z\":[true,1,\"\\\\\",2.5,{\"-6\":false,\"a\":3}],\"b\":4}");
 }

@@ -147,7 +147,7 @@ static void test_depth(void **state)
     assert_int_equal(check_said(txn, deepest, "the message nests deeper than 320 levels"), PROTOBUF_TOO_DEEP);
 }
 
-/* The messages that would need the most memory are refused, but not the ones that clients send. */
+/* The messages that would need the most memory are rejected, but not the ones that clients send. */
 static void test_memory(void **state)
 {
     (void)state;

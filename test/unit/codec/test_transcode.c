@@ -124,7 +124,7 @@ static void test_sentences(void **state)
     buffer_free(&problem);
 }
 
-/* If a message is cut between any two fields, the parts give the same text as the whole message. */
+/* If a message is split between any two fields, the parts give the same text as the complete message. */
 static void test_parts(void **state)
 {
     (void)state;
@@ -185,7 +185,7 @@ static void append_nested(struct buffer *json, size_t transactions, bool closed)
     for (size_t i = 0; closed && i < transactions; i++) buffer_append_string(json, "}]}");
 }
 
-/* The depth that etcd allows works in both directions. The deepest message that fits into 1.5 MiB is refused. */
+/* The depth that etcd allows works in both directions. The deepest message that fits into 1.5 MiB is rejected. */
 static void test_depth(void **state)
 {
     (void)state;

@@ -54,7 +54,7 @@ struct frame_reader {
 void frame_reader_begin(struct frame_reader *reader);
 void frame_reader_end(struct frame_reader *reader);
 /*
- * Appends a line for each whole frame in `bytes`:
+ * Appends a line for each complete frame in `bytes`:
  *     HEADERS 1 [END_STREAM] :status=200 content-type=application/grpc
  *     DATA 1 [END_STREAM] 8 00000000036162 63     (long data: only their number)
  *     SETTINGS 3=1000 4=16384 | SETTINGS ACK

@@ -54,8 +54,8 @@ static void test_unary(void **state)
     rig_end(&rig);
 }
 
-/* The client may end its side with a separate frame, after the answer was sent. The server then tells the client that
-   it needs nothing more. */
+/* The client may half-close with a separate frame, after the response was sent. The server resets the stream to signal
+   that it needs nothing more. */
 static void test_unary_answered_before_the_end(void **state)
 {
     (void)state;
@@ -224,7 +224,7 @@ static void test_cancelled(void **state)
     rig_end(&rig);
 }
 
-/* ---- refused requests ---- */
+/* ---- rejected requests ---- */
 
 static void expect_rejected(const char *headers, const char *response)
 {
@@ -318,7 +318,7 @@ static void test_bad_frames(void **state)
     expect_bad_frame(bytes_of("\0\0\0\0\2a", 6), true, "grpc-status=13 grpc-message=unexpected EOF");
 }
 
-/* ---- large messages, and the windows for them ---- */
+/* ---- large messages and flow control ---- */
 
 /* A client that respects its windows. */
 struct sender {
@@ -541,7 +541,7 @@ static void test_padded_messages(void **state)
         rig.quiet = true;
         int64_t window = 16384;
         for (int i = 0; i < FRAMES; i++) {
-            bool padded = window >= WHOLE; /* the last frames have no room for padding */
+            bool padded = window >= WHOLE; /* the last frames have no space for padding */
             if (window < DATA) fail_msg("large %d: stuck after %d frames", large, i);
             uint8_t payload[WHOLE] = {PADDING};
             if (!large || i == 0) grpc_frame_prefix(payload + 1, (large ? FRAMES : 1) * DATA - GRPC_PREFIX_BYTES);
@@ -571,7 +571,7 @@ static void test_held_call(void **state)
     rig_expect_events(&rig, "call 1 /t/Hold\n");
     assert_int_equal(rig.grpc->buffered_bytes, 12);
     rig.now += 100 * TIME_NS_PER_S;
-    http2_sweep(rig.grpc, rig.now); /* the owner is slow, not the client */
+    http2_sweep(rig.grpc, rig.now); /* the handler is slow, not the client */
     rig_turn(&rig);
     append_data(&rig, 1, bytes_of("c", 1), true);
     rig_turn(&rig);
@@ -604,9 +604,9 @@ static void test_held_call_fills_a_window(void **state)
     rig_end(&rig);
 }
 
-/* ---- back-pressure of answers ---- */
+/* ---- backpressure on responses ---- */
 
-/* If the client's windows have no room for a whole answer, the rest is sent when they open. */
+/* If the client's windows are too small for a complete response, the rest is sent when they open. */
 static void test_whole_answers_wait_for_windows(void **state)
 {
     (void)state;
@@ -632,7 +632,7 @@ static void test_whole_answers_wait_for_windows(void **state)
     rig_end(&rig);
 }
 
-/* All answers share the connection's window, and use no more than that. */
+/* All responses share the connection's window, and use no more than that. */
 static void test_whole_answers_share_the_connections_window(void **state)
 {
     (void)state;
@@ -682,7 +682,7 @@ static void test_waiting_bytes_and_mark(void **state)
     rig_turn(&rig);
     rig_expect_events(&rig, ""); /* the event comes only once */
     assert_int_equal(http2_stream_waiting_bytes(call), 0);
-    /* The mark is set when the call has already drained. */
+    /* The low-water mark is set when the call has already drained. */
     http2_stream_set_low_water_mark(call, 10);
     rig_expect_events(&rig, "");
     rig_turn(&rig);
@@ -690,8 +690,8 @@ static void test_waiting_bytes_and_mark(void **state)
     rig_end(&rig);
 }
 
-/* The owner sends a new message whenever the last one was sent. In one turn, this continues only until the window is
-   closed. */
+/* The handler sends a new message whenever the last one was sent. In one loop iteration, this continues only until the
+   window is closed. */
 static void test_refilled_until_the_window_closes(void **state)
 {
     (void)state;
@@ -708,7 +708,7 @@ static void test_refilled_until_the_window_closes(void **state)
     rig_turn(&rig);
     assert_int_equal(rig.drained_count, 66); /* 65,535 bytes, and one message that waits */
     assert_int_equal(http2_stream_waiting_bytes(call), 66 * 1000 - 65535);
-    /* The turn also stops when the socket's buffer is full. */
+    /* The iteration also stops when the socket's buffer is full. */
     frame_append_window_update(&rig.in, 1, 1000000);
     frame_append_window_update(&rig.in, 0, 1000000);
     rig_feed(&rig);
@@ -720,7 +720,7 @@ static void test_refilled_until_the_window_closes(void **state)
     rig_end(&rig);
 }
 
-/* Many watches whose clients have read everything. Data that was sent no longer counts. */
+/* Many watches whose clients have read everything. Data that was sent no longer counts as memory in use. */
 static void test_idle_streams_keep_no_room(void **state)
 {
     (void)state;
@@ -741,7 +741,7 @@ static void test_idle_streams_keep_no_room(void **state)
     rig_end(&rig);
 }
 
-/* Two answers share the bytes that a turn may send. */
+/* Two responses share the bytes that a loop iteration may send. */
 static void test_large_answers_in_small_turns(void **state)
 {
     (void)state;
@@ -775,7 +775,7 @@ static void test_large_answers_in_small_turns(void **state)
     assert_in_range(data, 2000000, 2010000);
     assert_true(rig_sent(&rig, "HEADERS 1 END_STREAM grpc-status=0"));
     assert_true(rig_sent(&rig, "HEADERS 3 END_STREAM grpc-status=0"));
-    /* Neither answer waited for the end of the other. */
+    /* Neither response waited for the end of the other. */
     const char *text = (const char *)rig.sent.data;
     assert_memory_equal(text, "DATA 1 16384\nDATA 3 16384\n", 26);
     assert_int_equal(http2_memory_bytes(rig.grpc) > before + 20000, false);

@@ -38,7 +38,7 @@ static void describe(const struct http1_request *request, struct buffer *out)
     buffer_append_byte(out, '\n');
 }
 
-/* Takes all complete requests, and returns the parser's last result. */
+/* Consumes all complete requests, and returns the parser's last result. */
 static enum error drain(struct http1_parser *parser, struct buffer *out)
 {
     for (;;) {
@@ -424,7 +424,7 @@ static void test_header_bytes_limit(void **state)
     buffer_free(&twice);
     buffer_free(&exact);
 
-    /* A line that is too long is refused, even if its end hasn't come. */
+    /* A line that is too long is rejected, even if its end hasn't come. */
     struct buffer endless = {0};
     while (endless.size <= HTTP1_REQUEST_LINE_BYTES_MAX) buffer_append_byte(&endless, 'A');
     assert_ends(bytes_of(endless.data, HTTP1_REQUEST_LINE_BYTES_MAX), 0, ERR_NOT_READY);
@@ -582,7 +582,7 @@ static void test_same_memory_for_every_request(void **state)
     http1_parser_free(parser);
 }
 
-/* ---- the life of a connection ---- */
+/* ---- the lifecycle of a connection ---- */
 
 static void test_views_live_while_feeding(void **state)
 {
@@ -629,7 +629,7 @@ static void test_full(void **state)
     http1_parser_feed(parser, bytes_of(block, sizeof block));
     assert_true(http1_parser_full(parser));
     assert_true(http1_parser_memory_bytes(parser) < 2 * (HTTP1_HEADERS_BYTES_MAX + HTTP1_FEED_BYTES_MAX));
-    /* Taking the request frees its memory. The next one is incomplete, so the connection must continue to read. */
+    /* Consuming the request frees its memory. The next one is incomplete, so the connection must continue to read. */
     assert_int_equal(http1_parser_next(parser, &request), ERR_NOT_READY);
     assert_false(http1_parser_full(parser));
     size_t fed = sizeof block;
@@ -658,7 +658,7 @@ static void test_idle(void **state)
     assert_false(http1_parser_idle(parser));
     feed_text(parser, H "\r\n");
     assert_int_equal(http1_parser_next(parser, &request), ERR_OK);
-    assert_true(http1_parser_idle(parser)); /* one request is being answered, and no byte of the next one has come */
+    assert_true(http1_parser_idle(parser)); /* one request is being served, and no byte of the next one has arrived */
     feed_text(parser, "\r");
     assert_false(http1_parser_idle(parser));
     assert_int_equal(http1_parser_next(parser, &request), ERR_NOT_READY);
@@ -701,7 +701,7 @@ static void test_expect_continue(void **state)
         assert_false(http1_parser_wants_continue(parser));
         assert_int_equal(http1_parser_next(parser, &request), ERR_NOT_READY);
     }
-    /* A client that sends the body anyway doesn't need the answer. */
+    /* A client that sends the body anyway doesn't need the response. */
     feed_text(parser, "POST / HTTP/1.1\r\n" H "Content-Length: 3\r\nExpect: 100-continue\r\n\r\na");
     assert_int_equal(http1_parser_next(parser, &request), ERR_NOT_READY);
     assert_false(http1_parser_wants_continue(parser));
@@ -716,7 +716,7 @@ static void test_expect_continue(void **state)
     assert_int_equal(http1_parser_next(parser, &request), ERR_OK);
     http1_parser_free(parser);
 
-    /* HTTP/1.0 has no 100-continue. A body that is too large is refused instead. */
+    /* HTTP/1.0 has no 100-continue. A body that is too large is rejected instead. */
     parser = http1_parser_new(BODY_MAX);
     feed_text(parser, "POST / HTTP/1.0\r\nContent-Length: 3\r\nExpect: 100-continue\r\n\r\n");
     assert_int_equal(http1_parser_next(parser, &request), ERR_NOT_READY);
@@ -743,7 +743,7 @@ static void test_free_at_any_time(void **state)
     http1_parser_free(NULL);
 }
 
-/* Random requests with random damage: the size of the pieces never changes the outcome. */
+/* Random requests with random corruption: the size of the pieces never changes the outcome. */
 static void test_random_streams(void **state)
 {
     (void)state;

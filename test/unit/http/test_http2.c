@@ -29,7 +29,7 @@ static void test_plain_requests(void **state)
                             "http_closed 3 0\n"
                             "http_closed 1 0\n"
                             "http_closed 5 0\n");
-    /* There is no Connection header, names are in lower case, and the answer to HEAD has a length but no body. */
+    /* There is no Connection header, names are in lower case, and the response to HEAD has a length but no body. */
     rig_expect_sent(&rig, "HEADERS 1 :status=200 content-type=text/plain content-length=6 allow=GET\n"
                           "HEADERS 3 END_STREAM :status=200 content-type=text/plain content-length=6 allow=GET\n"
                           "HEADERS 5 :status=200 content-type=text/plain content-length=6 allow=GET\n"
@@ -132,8 +132,8 @@ static void test_too_large_bodies(void **state)
     rig_end(&rig);
 }
 
-/* A client that is too slow sends the rest before it learns of the reset. The server must not treat that rest as a
-   whole body. */
+/* A client that is too slow sends the rest before it receives the reset. The server must not treat that rest as a
+   complete body. */
 static void test_the_rest_of_a_slow_body(void **state)
 {
     (void)state;
@@ -152,7 +152,7 @@ static void test_the_rest_of_a_slow_body(void **state)
     rig_end(&rig);
 }
 
-/* An answer that is written in parts after the callback. The owner finds the stream by its number. */
+/* A response that is written in parts after the callback. The handler finds the stream by its ID. */
 static void test_plain_stream(void **state)
 {
     (void)state;
@@ -199,7 +199,7 @@ static void test_connect(void **state)
     rig_end(&rig);
 }
 
-/* ---- malformed requests end the stream, malformed frames the connection ---- */
+/* ---- malformed requests are stream errors, malformed frames are connection errors ---- */
 
 static void test_malformed_requests(void **state)
 {
@@ -226,7 +226,7 @@ static void test_malformed_requests(void **state)
     rig_end(&rig);
 }
 
-/* etcd's Go client 3.5.0 sends an :authority that isn't one (etcd issue 13192). */
+/* etcd's Go client 3.5.0 sends an invalid :authority (etcd issue 13192). */
 static void test_authority_of_an_old_etcd_client(void **state)
 {
     (void)state;
@@ -256,8 +256,8 @@ static void test_broken_connections(void **state)
         const char *payload;
         size_t size;
     } frames[] = {
-        {FRAME_DATA, 0, 0, "a", 1},                          /* no stream number */
-        {FRAME_HEADERS, FLAG_END_HEADERS, 2, "\x82", 1},     /* an even stream number */
+        {FRAME_DATA, 0, 0, "a", 1},                          /* stream ID 0 */
+        {FRAME_HEADERS, FLAG_END_HEADERS, 2, "\x82", 1},     /* an even stream ID */
         {FRAME_HEADERS, FLAG_END_HEADERS, 1, "\xff\xff", 2}, /* invalid HPACK */
         {FRAME_SETTINGS, 0, 0, "12345", 5},                  /* incomplete */
         {FRAME_WINDOW_UPDATE, 0, 0, "\0\0\0\0", 4},          /* an increment of 0 */
@@ -354,7 +354,7 @@ static void test_feeding_stops_at_the_work_budget(void **state)
     rig_end(&rig);
 }
 
-/* ---- the end ---- */
+/* ---- shutdown ---- */
 
 static void test_shutdown(void **state)
 {

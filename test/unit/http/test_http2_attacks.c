@@ -69,7 +69,7 @@ static void test_rapid_reset(void **state)
     assert_sent_away(&rig, "too_many_resets");
     rig_end(&rig);
 
-    /* The same within one turn. The server doesn't wait for the next turn to react. */
+    /* The same within one iteration. The server doesn't wait for the next iteration to react. */
     begin(&rig);
     for (uint32_t i = 0; i < 5000; i++) {
         frame_append_call(&rig.in, 2 * i + 1, "/t/Silent", NULL);
@@ -80,7 +80,7 @@ static void test_rapid_reset(void **state)
     rig_end(&rig);
 }
 
-/* If a client gives up 50 calls per second for an hour, the client or the server is slow. This isn't an attack. */
+/* If a client cancels 50 calls per second for an hour, the client or the server is slow. This isn't an attack. */
 static void test_many_timeouts_are_no_rapid_reset(void **state)
 {
     (void)state;
@@ -246,7 +246,7 @@ static void test_keepalive_pings(void **state)
         rig_turn(&rig);
     }
     assert_goes_on(&rig);
-    /* After each answer, a ping may come at any time, because clients use it to measure their bandwidth. */
+    /* After each response, a ping may come at any time, because clients use it to measure their bandwidth. */
     for (uint32_t i = 0; i < 1000; i++) {
         frame_append_call(&rig.in, 2 * i + 1, "/t/Unary", NULL);
         frame_append_message(&rig.in, 2 * i + 1, bytes_of_string("a"), true);
@@ -344,7 +344,7 @@ static void test_ignored_frames_count_as_work(void **state)
     rig_end(&rig);
 }
 
-/* Each frame looks up its stream. If the ids collide in nghttp2's table, that passes all streams, several times. */
+/* Each frame looks up its stream. If the IDs collide in nghttp2's table, a lookup scans all streams, several times. */
 static void test_frames_cost_more_with_many_streams(void **state)
 {
     (void)state;
@@ -357,7 +357,8 @@ static void test_frames_cost_more_with_many_streams(void **state)
     rig_end(&rig);
 }
 
-/* A client uploads many bodies, and then ends them all in one packet. Each end may make the owner parse a body. */
+/* A client uploads many bodies, and then ends them all in one packet. Each END_STREAM may make the handler parse a
+   body. */
 static void test_ends_of_bodies_respect_the_work_budget(void **state)
 {
     (void)state;
@@ -477,7 +478,7 @@ static void test_hpack_bomb(void **state)
     rig_end(&rig);
 }
 
-/* CVE-2019-9517 and similar: an answer whose window stays closed must not stay in memory for ever. */
+/* CVE-2019-9517 and similar: a response whose window stays closed must not stay in memory forever. */
 static void test_stalled_answer(void **state)
 {
     (void)state;
@@ -494,7 +495,7 @@ static void test_stalled_answer(void **state)
     }
     assert_true(http2_memory_bytes(rig.grpc) > before + 2 * sizeof large);
     rig.now += 50 * TIME_NS_PER_S;
-    frame_append_window_update(&rig.in, 1, 1000); /* the first answer makes progress */
+    frame_append_window_update(&rig.in, 1, 1000); /* the first response makes progress */
     frame_append_window_update(&rig.in, 3, 10);   /* the second one only seems to */
     rig_turn(&rig);
     rig_clear(&rig);
@@ -514,7 +515,7 @@ static void test_stalled_answer(void **state)
     rig_end(&rig);
 }
 
-/* An answer waits, and the client sends window updates of one byte. Each costs the server a frame of ten bytes. */
+/* A response waits, and the client sends window updates of one byte. Each costs the server a frame of ten bytes. */
 static void test_tiny_windows(void **state)
 {
     (void)state;
@@ -582,7 +583,7 @@ static void test_slow_requests(void **state)
     struct grpc_rig rig;
     rig_begin(&rig, NULL);
     rig.now += 11 * TIME_NS_PER_S;
-    http2_sweep(rig.grpc, rig.now); /* the client never sent its greeting */
+    http2_sweep(rig.grpc, rig.now); /* the client never sent its preface */
     rig_turn(&rig);
     assert_true(rig_sent(&rig, "GOAWAY 0 0 too_slow"));
     assert_true(done(&rig));

@@ -143,7 +143,7 @@ static void test_plain_requests(void **state)
     (void)state;
     struct client_rig rig;
     begin(&rig);
-    /* The second path has the address of the first one. */
+    /* The second path is stored at the same address as the first. */
     char path[] = "/v1/a?x=1";
     http2_client_request(rig.client, "PUT", bytes_of_string(path), bytes_of_string("Bearer t.1"), bytes_of_string("{}"),
                          "a");
@@ -220,7 +220,7 @@ static void test_cancel(void **state)
     carry(&rig);
     expect(&rig, "closed a 1: cancelled\n");
     rig_expect_events(&rig.server, "call 1 /t/Silent\nclosed 1 8\n");
-    /* The call is cancelled before any of its bytes were sent. */
+    /* The call is canceled before any of its bytes were sent. */
     call = open_call(&rig, "/t/Silent", "b");
     grpc_send(call, bytes_of_string("x"));
     http2_client_cancel(call);
@@ -302,7 +302,7 @@ static void test_ping(void **state)
 
 /* ---- other servers ---- */
 
-/* Checks the client's events for an answer that is written by hand. */
+/* Checks the client's events for a response that is written by hand. */
 static void expect_of(const char *headers, const char *data, size_t data_size, const char *trailers, bool reset,
                       uint32_t error, const char *expected)
 {
@@ -389,7 +389,7 @@ static void test_goaway_in_the_middle(void **state)
     end(&rig);
 }
 
-/* A connection has 2^30 stream ids. It finishes the calls that got one, and takes no more. */
+/* A connection has 2^30 stream IDs. It finishes the calls that got one, and accepts no more. */
 static void test_the_last_number(void **state)
 {
     (void)state;
@@ -410,7 +410,7 @@ static void test_the_last_number(void **state)
     end(&rig);
 }
 
-/* Answers to pings use memory until the server reads them. */
+/* Ping acknowledgments use memory until the server reads them. */
 static void test_a_flood_of_pings(void **state)
 {
     (void)state;

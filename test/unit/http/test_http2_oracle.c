@@ -1,6 +1,7 @@
 /*
- * Compares our checks of requests (RFC 9113 §8) with nghttp2's own, which our server turns off. Two servers get the same random connections. Both must see the
- * same requests, bodies and ends, and end the connection at the same frame or not at all.
+ * Compares our checks of requests (RFC 9113 §8) with nghttp2's own, which our server turns off. Two servers get the
+ * same random connections. Both must see the same requests, bodies and ends, and end the connection at the same frame
+ * or not at all.
  *
  * Clients mostly behave correctly, and sometimes send invalid frames. The test omits cases that servers may decide
  * differently (RFC 9113 §5.1): frames on a stream that its client has ended, and more streams than are allowed.
@@ -32,7 +33,7 @@ struct witness {
     bool rejected;        /* our server found a request malformed */
     struct buffer fields; /* fields of the block that nghttp2 is receiving */
     struct bytes method, path, authority;
-    size_t body_bytes[2 * STEPS_MAX]; /* indexed by half the stream's number */
+    size_t body_bytes[2 * STEPS_MAX]; /* indexed by half the stream ID */
 };
 
 static void tell_request(struct witness *witness, int32_t number, struct bytes method, struct bytes path)
@@ -47,7 +48,7 @@ static size_t *body_of(struct witness *witness, int32_t number)
 }
 
 /* Records a body's size only at its end, because a server may or may not report bytes beyond content-length before it
-   refuses the request. */
+   rejects the request. */
 static void tell_end(struct witness *witness, int32_t number)
 {
     buffer_append_format(&witness->story, "end %d after %zu\n", number, *body_of(witness, number));
@@ -190,7 +191,7 @@ static int their_close(nghttp2_session *session, int32_t number, uint32_t error,
 {
     (void)error;
     struct witness *witness = user;
-    if (nghttp2_session_get_stream_user_data(session, number) == NULL) return 0; /* the request was refused */
+    if (nghttp2_session_get_stream_user_data(session, number) == NULL) return 0; /* the request was rejected */
     buffer_append_format(&witness->story, "closed %d\n", number);
     return 0;
 }

@@ -1,5 +1,5 @@
 /*
- * own_directory.h - gives a test program a working directory of its own while it runs.
+ * own_directory.h - gives a test binary a temporary working directory.
  */
 #ifndef CORACLE_TEST_UNIT_NODE_OWN_DIRECTORY_H
 #define CORACLE_TEST_UNIT_NODE_OWN_DIRECTORY_H

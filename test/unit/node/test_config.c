@@ -135,8 +135,8 @@ static void settings_of_the_members_are_understood(void **state)
     config_free(&config);
 }
 
-/* Container engines keep the quotes in a file of variables. Editors of Windows add a byte order mark, and other line
-   ends. */
+/* Container engines keep the quotes in an environment file. Windows editors add a byte order mark and CRLF line
+   endings. */
 static void what_is_around_a_value_by_mistake_is_removed(void **state)
 {
     (void)state;

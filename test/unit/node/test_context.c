@@ -1,5 +1,6 @@
 /*
- * A node with the real ports starts, is refused a second time, releases its ports, and reports why it couldn't start.
+ * A node with the real ports starts, locks out a second node, releases its TCP ports, and reports why it couldn't
+ * start.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -134,7 +135,7 @@ static void a_node_starts_and_stops_without_having_run(void **state)
     assert_true(destroy(&node));
 }
 
-/* Starts a child that sends the signal once the node answers. An earlier signal would end the node at once. */
+/* Starts a child that sends the signal once the node responds. An earlier signal would kill the node immediately. */
 static pid_t signal_when_it_runs(uint16_t api_port)
 {
     pid_t node = getpid(), child = fork();
@@ -209,7 +210,7 @@ static void a_port_in_use_is_named(void **state)
     assert_true(destroy(&node));
 }
 
-/* Somebody has copied them to a node that is to join the first one. */
+/* The data directory was copied to a node that is meant to join the first one. */
 static void data_of_another_node_are_rejected(void **state)
 {
     (void)state;

@@ -1,5 +1,6 @@
 /*
- * test_credentials.c - the cluster secret and the join token, as editors, shells and people hand them over.
+ * test_credentials.c - the cluster secret and the join token, with the changes that editors, shells and copying
+ * introduce.
  */
 #include <setjmp.h>
 #include <stdarg.h>

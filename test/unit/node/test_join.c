@@ -34,7 +34,7 @@ static void addresses_are_host_and_port(void **state)
 {
     (void)state;
     static const struct {
-        const char *text, *host; /* host is NULL if the text is refused */
+        const char *text, *host; /* host is NULL if the text is rejected */
         uint16_t port;
     } cases[] = {
         {"localhost:6666", "localhost", 6666},
@@ -89,7 +89,7 @@ static void sockets_are_addresses(void **state)
     (void)state;
     static const struct {
         const char *text, *path; /* path is NULL if the text is no socket */
-        const char *again;       /* the text that the URL is written as */
+        const char *again;       /* the URL, formatted again */
     } cases[] = {
         {"unix://etcd.sock:1", "./etcd.sock:1", "unix://etcd.sock:1"},
         {"unix:///run/a.sock", "/run/a.sock", "unix:///run/a.sock"},
@@ -167,7 +167,7 @@ static void a_cluster_file_names_the_members(void **state)
     assert_int_equal(cluster.items[0].client_urls.count, 1);
     assert_true(cluster.items[0].client_urls.items[0].https);
 
-    /* as an editor of Windows writes it */
+    /* as a Windows editor writes it */
     assert_true(join_static_parse(bytes_of_string("\xEF\xBB\xBF[" ROW("node-1", "h:1", "h:2") "]\r\n"), "c.json",
                                   &cluster, &problems));
     assert_string_equal(cluster.items[0].node_id, "node-1");
@@ -483,7 +483,7 @@ static void ports_left_at_their_defaults_are_the_files(void **state)
     release(&resolved);
 }
 
-/* So all machines of a cluster can have the same settings. */
+/* So all hosts of a cluster can have the same settings. */
 static void a_node_is_called_like_its_machine(void **state)
 {
     (void)state;
@@ -732,7 +732,7 @@ static void a_further_pod_joins_the_first_ones(void **state)
         }
         if (i == 1) assert_string_equal(resolved.cluster.items[3].peer_urls.items[0].host, "coracle-3.peers");
         if (i == 1) {
-            /* The others expect it at the address that it has. */
+            /* The other members expect the pod at its actual address. */
             struct configuration pods;
             join_k8s_list_pods(&resolved.cluster.items[0], &pods);
             assert_int_equal(pods.count, MEMBERS_MAX);

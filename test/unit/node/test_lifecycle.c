@@ -1,5 +1,5 @@
 /*
- * Parts start in order and stop in reverse, whatever fails. The error holds and logs all failures.
+ * Components start in order and stop in reverse, whichever of them fails. The error holds and logs all failures.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -14,7 +14,7 @@
 #include "base/types.h"
 #include "node/lifecycle.h"
 
-/* Three parts that record their calls, and fail when the test wants it. */
+/* Three components that record their calls, and fail on demand. */
 struct world {
     char trace[128];
     const char *failing; /* actions that fail, such as "+b -a" */

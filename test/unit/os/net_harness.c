@@ -13,7 +13,7 @@
 #include "base/random.h"
 #include "os/limits.h"
 
-/* Both ends of the most connections of a test, and some more files. */
+/* Enough for both ends of all connections of the largest test, and some other files. */
 #define OPEN_FILES_NEEDED 4000
 
 struct test test;
@@ -229,7 +229,7 @@ int net_test_begin(void **state)
 {
     (void)state;
     memset(&test, 0, sizeof test);
-    alarm(100);                                   /* a test that never ends must fail */
+    alarm(100);                                   /* a test that hangs must fail */
     uint64_t limit = os_raise_open_files_limit(); /* a login's usual limit is 1024 */
     if (limit < OPEN_FILES_NEEDED) {
         fail_msg("this test needs %d open files, but the hard limit is %d: %s", OPEN_FILES_NEEDED, (int)limit,

@@ -46,7 +46,7 @@ extern struct test {
     uint16_t port;
     bool within_call; /* no callback may come while this is set */
     bool in_loop;
-    bool halves; /* accepted streams are told when the peer ends its direction */
+    bool halves; /* accepted streams are notified when the peer half-closes */
 
     struct end clients[STREAMS_MAX];
     size_t client_count;
@@ -59,7 +59,7 @@ extern struct test {
     bool (*until)(void);
     void (*on_iteration_end)(void);
     int turns;
-    int received_at_turn; /* the value of `turns` when bytes came last */
+    int received_at_turn; /* the value of `iterations` when bytes last arrived */
 
     struct logger logger;
     int warnings;
@@ -86,7 +86,8 @@ void write_text(struct end *end, const char *text);
 void close_end(struct end *end);
 void abort_end(struct end *end);
 
-/* Runs the loop until the condition is true at the end of a turn. Checks the condition at least every 2 ms. */
+/* Runs the loop until the condition is true at the end of a loop iteration. Checks the condition at least every 2
+   ms. */
 void run_until(bool (*until)(void));
 
 /* Does the same as run_until, but only the network wakes the loop. */

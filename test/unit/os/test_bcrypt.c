@@ -1,4 +1,4 @@
-/* Passwords are hashed on another thread, and also compared with hashes of other programs. */
+/* Passwords are hashed on another thread, and also verified against hashes from other implementations. */
 #include "os/bcrypt.h"
 
 #include <setjmp.h>
@@ -100,8 +100,8 @@ static void hashes_of_other_programs_are_understood(void **state)
     assert_int_equal(results[1].error, ERR_BAD_PASSWORD);
 }
 
-/* Submits guesses from `origin_count` machines until no more are accepted, and returns their number. Some are completed
-   by then, which shows where guesses come from. */
+/* Submits guesses from `origin_count` hosts until no more are accepted, and returns their number. Some have failed by
+   then, which identifies their origins as guessers. */
 static unsigned guess(uint64_t origin_min, uint64_t origin_count, const char *hash)
 {
     unsigned taken = 0;
@@ -114,8 +114,8 @@ static unsigned guess(uint64_t origin_min, uint64_t origin_count, const char *ha
     return taken;
 }
 
-/* Returns true if the login, which came after all guesses, was answered before most of them. Hashing all guesses takes
-   a second. */
+/* Returns true if the login, which came after all guesses, completed before most of them. Hashing all guesses takes a
+   second. */
 static bool has_overtaken(unsigned login, unsigned guesses)
 {
     unsigned count = 0;
@@ -138,10 +138,10 @@ static void guesses_delay_no_other_user(void **state)
     char alices[PASSWORD_HASH_BYTES], bobs[PASSWORD_HASH_BYTES];
     make_hash("alice's", alices);
     make_hash("bob's", bobs);
-    /* Guesses come from many machines, for users who don't exist, and then from alice's own machine. */
+    /* Guesses come from many hosts, for users who don't exist, and then from alice's own host. */
     for (int i = 0; i < 2; i++) {
         unsigned taken = i == 0 ? guess(100, 5000, "*") : guess(7, 1, bobs);
-        assert_int_equal(ask_from(7, taken, "mistyped", alices), ERR_OK); /* a correct password would be remembered */
+        assert_int_equal(ask_from(7, taken, "mistyped", alices), ERR_OK); /* a correct password would be cached */
         wait_for(taken + 1 - done_count);
         assert_int_equal(results[taken].error, ERR_BAD_PASSWORD);
         assert_true(has_overtaken(taken, taken));
@@ -161,8 +161,8 @@ static void guesses_at_a_user_do_not_delay_her_on_another_machine(void **state)
     assert_int_equal(submit(0, "secret", ""), ERR_OK); /* in progress at the end; its result is dropped */
 }
 
-/* Without the remembered password, this request would be answered last, because the same machine has guessed at the
-   same user. */
+/* Without the password cache, this request would complete last, because the same host has guessed this user's
+   password. */
 static void a_password_that_was_right_is_answered_at_once(void **state)
 {
     (void)state;

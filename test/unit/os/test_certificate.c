@@ -48,7 +48,8 @@ static int remove_directory(void **state)
     return rmdir(directory);
 }
 
-/* Checks that no OpenSSL error is left. The next TLS connection of the thread would take it for its own. */
+/* Checks that OpenSSL's error queue is empty. The thread's next TLS connection would mistake a leftover error for its
+   own. */
 static int no_error_is_left(void **state)
 {
     (void)state;
@@ -129,7 +130,7 @@ static void an_authority_signs_for_servers_and_clients(void **state)
     assert_int_equal(verify(node.certificate, trusted, X509_PURPOSE_SSL_CLIENT, NULL, NOW), X509_V_OK);
     assert_int_equal(verify(node.certificate, trusted, X509_PURPOSE_SSL_SERVER, "node-2.example.org", NOW),
                      X509_V_ERR_HOSTNAME_MISMATCH);
-    /* Another authority with the same name has another key. */
+    /* Another CA with the same name has another key. */
     assert_true(certificate_is_signed_by(node.certificate, trusted));
     assert_false(certificate_is_signed_by(node.certificate, other.certificate));
     assert_int_not_equal(verify(node.certificate, other.certificate, X509_PURPOSE_SSL_SERVER, NULL, NOW), X509_V_OK);
@@ -193,7 +194,7 @@ static void it_is_valid_a_little_before_it_was_made(void **state)
                      X509_V_ERR_CERT_HAS_EXPIRED);
     certificate_pair_free(&node);
 
-    /* A certificate never outlives its authority, because that could surprise its owner. */
+    /* A certificate never outlives its CA, because that could surprise its owner. */
     request.now_s = authority.certificate->end_s - 5 * DAY_S;
     node = make(&request, &authority);
     assert_int_equal(node.certificate->end_s, authority.certificate->end_s);
@@ -229,7 +230,7 @@ static void a_renewed_certificate_keeps_its_key(void **state)
     assert_int_not_equal(ASN1_INTEGER_cmp(X509_get0_serialNumber(renewed.certificate->x509),
                                           X509_get0_serialNumber(authority.certificate->x509)),
                          0);
-    /* The renewed authority also verifies certificates that the old one signed. */
+    /* The renewed CA also verifies certificates that the old one signed. */
     struct certificate_request client = request_of("alice", CERTIFICATE_CLIENT, NULL, 0);
     client.days = 3650;
     struct certificate_pair alice = make(&client, &authority);

@@ -179,7 +179,7 @@ static void uncached_reads_see_what_others_wrote_up_to_any_end(void **state)
             assert_int_equal(disk_write(disk, writer, 0, data, sizes[i]), ERR_OK);
             memset(data, 0xee, 32768);
             size_t got = 1;
-            assert_int_equal(disk_read(disk, reader, 0, data, 32768, &got), ERR_OK); /* nobody has synced the data */
+            assert_int_equal(disk_read(disk, reader, 0, data, 32768, &got), ERR_OK); /* the data wasn't synced */
             assert_int_equal(got, sizes[i]);
             for (size_t at = 0; at < got; at++) assert_int_equal(data[at], i + 1);
             assert_int_equal(disk_read(disk, reader, 65536, data, 4096, &got), ERR_OK);
@@ -258,7 +258,7 @@ static void open_tells_what_is_there_and_what_is_not(void **state)
     char *long_path = mem_alloc_zero(6001);
     memset(long_path, 'x', 6000);
     assert_int_equal(disk_open(disk, long_path, DISK_READ, &file), ERR_IO);
-    assert_int_equal(strlen(disk->error_text), sizeof disk->error_text - 1); /* the text is cut to fit */
+    assert_int_equal(strlen(disk->error_text), sizeof disk->error_text - 1); /* the text is truncated to fit */
     mem_free(long_path);
 }
 
@@ -337,7 +337,7 @@ static void write_past_the_size_limit_fails_after_a_short_write(void **state)
     uint8_t data[16384];
     memset(data, 7, sizeof data);
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &small), 0);
-    /* The system writes 10000 of these bytes, and returns the error only for the rest. */
+    /* The kernel writes 10000 of these bytes, and returns the error only for the rest. */
     enum error crossing = disk_write(disk, file, 0, data, sizeof data);
     char crossing_text[sizeof disk->error_text];
     memcpy(crossing_text, disk->error_text, sizeof crossing_text);
@@ -555,7 +555,7 @@ static void lock_names_its_holder_and_ends_with_it(void **state)
     kill(child, SIGKILL);
     assert_int_equal(waitpid(child, NULL, 0), child);
 
-    /* The lock is free at once. A second lock in the same process is refused, too. */
+    /* The lock is free at once. A second lock in the same process is rejected, too. */
     assert_int_equal(disk_lock(disk, in("lock"), &lock), ERR_OK);
     assert_int_equal(disk_lock(disk, in("lock"), &second), ERR_LOCKED);
     snprintf(text, sizeof text, "lock %s: held by process %d", in("lock"), (int)getpid());
@@ -573,7 +573,7 @@ static void lock_names_its_holder_and_ends_with_it(void **state)
     assert_int_equal(disk_lock(disk, in("nowhere/lock"), &lock), ERR_NO_FILE);
 }
 
-/* Somebody who can write into the directory must not be able to make the node overwrite a file elsewhere. */
+/* A user with write access to the directory must not be able to make the node overwrite a file elsewhere. */
 static void lock_follows_no_link(void **state)
 {
     (void)state;
@@ -677,7 +677,7 @@ static void is_copied_after_somebody_lists_the_directory(void **state)
         os_disk_destroy(&os_disk);
         os_disk_init(&os_disk);
         list_directory(in("member"));
-        assert_false(disk_is_being_copied(disk, root)); /* nobody watches */
+        assert_false(disk_is_being_copied(disk, root)); /* the directory isn't watched */
         os_disk_watch_for_copies(&os_disk, in("member"));
         assert_int_equal(disk_sync_directory(disk, in("member")), ERR_OK);
         assert_file(in("member/state"), "x");

@@ -194,7 +194,7 @@ static void completions_share_a_turn(void **state)
     test.on_iteration_end = wait_for_the_writer;
     os_loop_run(test.loop);
     assert_int_equal(test.done_count, 1001);
-    /* One turn for submitting, one for all completions, and perhaps one for the last job. */
+    /* One iteration for submitting, one for all completions, and perhaps one for the last job. */
     assert_in_range(test.turns, 2, 3);
     finish();
 }
@@ -353,7 +353,7 @@ static struct {
     struct disk_outcome failure;
 } writes;
 
-/* A test holds this lock to keep a write going on the writer, if the system doesn't do it. */
+/* A test holds this lock to keep a write in flight on the writer thread, if the kernel doesn't perform it. */
 static pthread_mutex_t write_gate = PTHREAD_MUTEX_INITIALIZER;
 
 static void run_write(struct disk_job *job, struct disk *disk)
@@ -493,7 +493,7 @@ static void an_idle_writer_measures_the_space_and_nobody_waits_for_it(void **sta
     while (sem_wait(&space_asked) != 0) {}
     assert_false(os_disk_queue_space(test.queue).is_known);
     sem_post(&space_gate);
-    while (sem_wait(&space_asked) != 0) {} /* the second measurement hangs, and the first one is still there */
+    while (sem_wait(&space_asked) != 0) {} /* the second measurement hangs, and the first result remains available */
     struct disk_space space = os_disk_queue_space(test.queue);
     assert_true(space.is_known && !space.is_shared);
     assert_int_equal(space.log_free_bytes, 1);

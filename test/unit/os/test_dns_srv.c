@@ -1,5 +1,5 @@
 /*
- * SRV records in a DNS server's answers, as bytes (RFC 1035 §4.1, RFC 2782).
+ * SRV records in a DNS server's responses, as bytes (RFC 1035 §4.1, RFC 2782).
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,7 +10,7 @@
 
 #include "os/dns_srv.h"
 
-/* A header with one question for the SRV records of "s.x", and `answers`, the number of answers. */
+/* A header with one question for the SRV records of "s.x", and the given ANCOUNT. */
 #define HEADER(responses) "\0\1\201\200\0\1\0" responses "\0\0\0\0\1s\1x\0\0\41\0\1"
 /* The name is the question's. Priority 0, weight 5, port 2380. */
 #define SRV(size, target) "\300\14\0\41\0\1\0\0\0\74\0" size "\0\0\0\5\11\114" target

@@ -282,7 +282,7 @@ static void more_warnings_than_it_remembers_lose_no_count(void **state)
             written++;
         }
     }
-    /* In each of three rounds, 40 peers warn: 14 once, 13 twice and 13 three times. */
+    /* In each of three rounds, there are warnings about 40 peers: for 14 once, for 13 twice and for 13 three times. */
     assert_int_equal(written + counted, 3 * (14 + 13 * 2 + 13 * 3));
     assert_int_equal(counted, 3 * (13 + 13 * 2));
     close(ends[0]);

@@ -103,7 +103,7 @@ static void stop_ends_the_run_after_the_turn(void **state)
     (void)state;
     struct story story;
     begin(&story);
-    /* Stopping before the run: the first turn still ends. */
+    /* Stopping before the run: the first iteration still ends. */
     stop(&story);
     os_loop_run(story.loop);
     assert_string_equal(story.text, "end");
@@ -181,8 +181,8 @@ static void past_deadline_fires_in_the_next_turn(void **state)
     (void)state;
     struct story story;
     begin(&story);
-    /* A timer that iteration_end sets fires without another event. A timer that the timer's callback sets doesn't fire in
-       the same turn. */
+    /* A timer that iteration_end sets fires without another event. A timer that the timer's callback sets doesn't fire
+       in the same iteration. */
     story.on_iteration_end = set_past_deadline_once;
     os_loop_run(story.loop);
     assert_string_equal(story.text, "end timer end timer end timer end");
@@ -377,7 +377,7 @@ static void deferred_tasks_run_in_order_before_the_turn_ends(void **state)
     story.on_iteration_end = defer_one_and_stop_later;
     loop_set_timer(story.port, 0);
     os_loop_run(story.loop);
-    /* If a task or iteration_end defers a task, it runs in the next turn, which needs no other event. */
+    /* If a task or iteration_end defers a task, it runs in the next iteration, which needs no other event. */
     assert_string_equal(story.text, "end timer a b end c end late end");
     os_loop_free(story.loop);
 }

@@ -127,7 +127,7 @@ static void what_is_written_early_goes_first(void **state)
     assert_int_equal(client->drained, 1);
 }
 
-/* ---- back-pressure ---- */
+/* ---- backpressure ---- */
 
 static void pause_at_once(struct end *end)
 {
@@ -199,7 +199,7 @@ static void pausing_within_received_stops_the_next_one(void **state)
     assert_in_range(test.servers[0].received_count, 1, NET_RECEIVE_BYTES);
     assert_false(test.servers[0].closed);
 
-    /* The end of the stream waits like its bytes. */
+    /* EOF isn't delivered to a paused stream either. */
     close(fd);
     run_turns(3);
     assert_false(test.servers[0].closed);
@@ -219,7 +219,7 @@ static void pause_and_resume(uv_check_t *check)
     net_pause(test.net, end->stream, false);
 }
 
-/* libuv calls a check between the events of sockets and the ends of closed handles. */
+/* libuv runs check handles after socket events, and before the callbacks of closed handles. */
 static void a_stream_can_be_paused_while_it_connects(void **state)
 {
     (void)state;
@@ -231,7 +231,7 @@ static void a_stream_can_be_paused_while_it_connects(void **state)
     run_turns(1);
 }
 
-/* Sends until the system has accepted no bytes for a while. */
+/* Sends until the kernel has accepted no bytes for a while. */
 static size_t send_until_held_back(int fd)
 {
     static const uint8_t data[65536];
@@ -311,7 +311,7 @@ static void what_a_slow_reader_has_not_taken_is_counted(void **state)
     mem_free(got);
 }
 
-/* ---- the ends of streams ---- */
+/* ---- closing streams ---- */
 
 static void an_orderly_end_comes_after_the_bytes(void **state)
 {
@@ -370,8 +370,8 @@ static void a_reset_while_writing_reaches_a_paused_stream(void **state)
 
 static int failing_plain = -1;
 
-/* Called in iteration_end of the turn that accepted the connection. The system knows of the reset, but the stream hasn't
-   read it yet. */
+/* Called in iteration_end of the iteration that accepted the connection. The kernel has received the reset, but the
+   stream hasn't read it yet. */
 static void write_to_the_reset_stream(void)
 {
     if (test.server_count == 0 || failing_plain < 0) return;
@@ -401,7 +401,7 @@ static void write_to_the_ended_stream(void)
     assert_int_equal(send(failing_plain, "goodbye", 7, 0), 7);
     close(failing_plain);
     failing_plain = -1;
-    write_text(&test.servers[0], "answer"); /* the peer answers this with a reset */
+    write_text(&test.servers[0], "answer"); /* the peer responds with a reset */
     write_text(&test.servers[0], "more");   /* this write fails */
 }
 
@@ -503,7 +503,7 @@ static bool second_closed(void)
     return test.servers[1].closed;
 }
 
-/* The peer ends its direction before the answer is ready. The stream stays open until the answer is sent and the server
+/* The peer half-closes before the response is ready. The stream stays open until the response is sent and the server
    closes it. */
 static void the_end_of_one_direction(void **state)
 {
@@ -560,7 +560,7 @@ static void closing_sends_the_queue_first(void **state)
     int fd = connect_plain();
     assert_int_equal(send(fd, "request", 7, 0), 7);
     run_until(one_accepted);
-    /* The peer continues to send. This must not cause a reset, which would cost the peer the answer. */
+    /* The peer continues to send. This must not cause a reset, which would make the peer lose the response. */
     for (int i = 0; i < 10; i++) {
         assert_int_equal(send(fd, got, 1000, 0), 1000);
         run_turns(1);
@@ -569,7 +569,7 @@ static void closing_sends_the_queue_first(void **state)
     assert_int_equal(read_plain(fd, got, LARGE_BYTES + 1, &last), LARGE_BYTES);
     assert_int_equal(last, 0);
     assert_memory_equal(got, data, LARGE_BYTES);
-    assert_int_equal(open_count(), 1); /* waits for the server's end */
+    assert_int_equal(open_count(), 1); /* waits for the server to close */
     close(fd);
     run_until(nothing_is_open);
     assert_false(test.servers[0].closed);
@@ -638,7 +638,7 @@ static void both_may_close(void **state)
     assert_int_equal(test.servers[0].reason, NET_CLOSED_BY_PEER);
     run_until(nothing_is_open);
 
-    /* Both ends close in the same turn. */
+    /* Both ends close in the same iteration. */
     client = connect_end();
     test.on_accepted = close_now;
     client->on_connected = close_now;

@@ -13,7 +13,7 @@
 
 /* ---- connecting ---- */
 
-/* Returns a port that was free a moment ago, and has no listener. */
+/* Returns a port that was just free, and has no listener. */
 static uint16_t unused_port(void)
 {
     struct net_listener *listener;
@@ -85,7 +85,7 @@ static void every_address_is_tried(void **state)
         return;
     }
     uint16_t port = net_listener_port(test.net, v6);
-    struct end *client = connect_to("localhost", port); /* 127.0.0.1 refuses, ::1 doesn't */
+    struct end *client = connect_to("localhost", port); /* connection refused on 127.0.0.1, but not on ::1 */
     write_text(client, "hello");
     run_events_until(pair_is_up);
     assert_int_equal(strncmp(test.peer, "[::1]:", 6), 0);
@@ -104,7 +104,7 @@ static void every_address_is_tried(void **state)
     assert_false(client->closed);
 }
 
-/* Listens on a port of ::1 with a full queue, so that the system drops connection attempts. Returns -1 if there is no
+/* Listens on a port of ::1 with a full queue, so that the kernel drops connection attempts. Returns -1 if there is no
    IPv6. */
 static int listen_in_silence(uint16_t port, int *fillers, size_t count)
 {
@@ -177,7 +177,7 @@ static void closing_before_connected_still_sends(void **state)
     assert_false(client->connected || client->closed);
     run_until(nothing_is_open);
 
-    /* If nobody listens there, the stream closes silently. */
+    /* If the port has no listener, the stream closes silently. */
     client = connect_to("127.0.0.1", unused_port());
     write_text(client, "hello");
     close_end(client);
@@ -201,7 +201,7 @@ static void aborting_a_look_up_reports_nothing(void **state)
     }
     assert_true(nothing_is_open());
     run_turns(5);
-    /* net_test_finish frees the network while these look-ups are in progress. */
+    /* net_test_finish frees the network while these lookups are in progress. */
     for (int i = 0; i < 5; i++) connect_to("no-such-host.invalid", 1);
 }
 
@@ -261,7 +261,7 @@ static void no_more_is_accepted_after_stop(void **state)
     run_turns(2);
     assert_int_equal(test.server_count, 1);
     char byte;
-    assert_true(recv(second, &byte, 1, 0) <= 0); /* the system closes the connection */
+    assert_true(recv(second, &byte, 1, 0) <= 0); /* the kernel closes the connection */
     close(second);
     close(first);
     run_until(server_closed);
@@ -378,7 +378,7 @@ static void closed_and_rejected_streams_leave_files_for_others(void **state)
     net_stop_listening(test.net, test.listener);
     assert_int_equal(net_listen(test.net, "127.0.0.1", test.port, &handler, &test, &test.listener), ERR_OK);
 
-    /* Only 10 connections fit. Closing them at once doesn't help, because the peers stay. */
+    /* Only 10 connections fit. Closing them at once doesn't help, because the peers keep their ends open. */
     test.accepting = CLOSE_WHEN_ACCEPTED;
     for (size_t i = 0; i < ARRAY_COUNT(fds); i++) fds[i] = connect_plain();
     run_until(warned);
@@ -469,7 +469,7 @@ static void many_connections_are_served(void **state)
     assert_int_equal(test.warnings, 0);
 }
 
-/* ---- turns ---- */
+/* ---- iterations ---- */
 
 static bool both_have_received(void)
 {
@@ -491,7 +491,7 @@ static void what_is_ready_together_shares_a_turn(void **state)
     assert_int_equal(send(b, "b", 1, 0), 1);
     int before = test.turns;
     run_events_until(both_have_received);
-    assert_int_equal(test.turns, before + 2); /* the first turn of every run, and one turn for both streams */
+    assert_int_equal(test.turns, before + 2); /* the first iteration of every run, and one iteration for both streams */
     close(a);
     close(b);
 }

@@ -176,7 +176,7 @@ static void check_end(struct end *end)
     }
     if (number >= 0 && end->reason == NET_CLOSED_BY_PEER) {
         const struct side *peer = is_client(end) ? &servers[number] : &clients[number];
-        /* An orderly end comes from net_close, or from a peer that saw this side's end. */
+        /* An orderly close comes from net_close, or from a peer that saw this side's EOF. */
         assert_false(peer->aborted);
         if (peer->closed_in_order) {
             assert_int_equal(end->received_count, peer->written);

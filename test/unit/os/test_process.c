@@ -1,5 +1,6 @@
 /*
- * Child processes beside the loop: how they and their own children end, their environment, and errors at the start.
+ * Child processes that run alongside the loop: how they and their descendants terminate, their environment, and spawn
+ * errors.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -44,7 +45,7 @@ static int run_script(struct run *run, const char *script, int signal_number)
     assert_int_equal(start(run, script, variables, &process), ERR_OK);
     if (signal_number != 0) os_process_signal(process, signal_number);
     os_loop_run(run->loop);
-    os_process_signal(process, SIGKILL); /* too late, the process has ended */
+    os_process_signal(process, SIGKILL); /* too late, the process has exited */
     os_process_free(process);
     return run->exit_code;
 }
@@ -87,7 +88,7 @@ static void what_cant_be_run_says_why(void **state)
     os_loop_free(run.loop);
 }
 
-/* ---- a program and its children ---- */
+/* ---- a process and its children ---- */
 
 /* All descendants inherit this descriptor, and may write their process ID to it. */
 #define WITNESS 100
@@ -122,8 +123,8 @@ static bool somebody_runs(int witness)
     return read(witness, &byte, 1) != 0;
 }
 
-/* Three processes: the program, one in its own process group, and one in its own session. The program waits for
-   both. */
+/* Three processes: the child, one in its own process group, and one in its own session. The child waits for the other
+   two. */
 #define FAMILY                                                                                                         \
     "timeout 600 sh -c \"$CHILD\" & setsid -w sh -c \"$CHILD\" & "                                                     \
     "echo $$ >/proc/self/fd/100; while :; do wait; done"
@@ -197,7 +198,7 @@ static void what_is_left_on_purpose_runs_on(void **state)
         const char *script;
         int exit_code;
     } cases[] = {
-        /* The program ends by itself. */
+        /* The child exits by itself. */
         {"sh -c 'echo $$ >/proc/self/fd/100; exec sleep 600' & exit 3", 3},
         /* A daemon. */
         {"(setsid sh -c 'echo $$ >/proc/self/fd/100; exec sleep 600' &) ; exec sleep 600", 128 + SIGTERM},

@@ -131,7 +131,7 @@ static void await_line(const char *line)
     run_until(line_is_there);
 }
 
-/* ---- accepted and refused peers ---- */
+/* ---- accepted and rejected peers ---- */
 
 static int make_files(void **state)
 {
@@ -228,7 +228,7 @@ static void each_end_says_what_is_wrong(void **state)
     }
 }
 
-/* ---- authorities and keys that Go accepts, and so etcd ---- */
+/* ---- CAs and keys that Go, and therefore etcd, accepts ---- */
 
 static void write_certificate(const char *name, const struct certificate_pair *pair)
 {
@@ -273,7 +273,7 @@ static void an_intermediate_authority_is_trusted_without_its_root(void **state)
     struct certificate_pair middle = make_certificate("middle", CERTIFICATE_CA, NULL, &root);
     struct certificate_pair leaf = make_certificate("leaf", BOTH, NULL, &middle);
     assert_true(members_meet("middle", "leaf"));
-    assert_false(members_meet("root", "leaf")); /* the certificate between them is missing */
+    assert_false(members_meet("root", "leaf")); /* the intermediate certificate is missing */
     certificate_pair_free(&leaf);
     certificate_pair_free(&middle);
     certificate_pair_free(&root);
@@ -291,7 +291,7 @@ static void small_keys_are_taken(void **state)
     certificate_pair_free(&root);
 }
 
-/* Makes an authority whose certificates don't say which key signed them, as `openssl x509 -req` made them for long. */
+/* Creates a CA whose certificates have no key identifier, like those from older versions of `openssl x509 -req`. */
 static struct certificate_pair authority_without_key_id(void)
 {
     struct certificate_pair made = tls_files_authority("same"), pair;
@@ -306,7 +306,7 @@ static struct certificate_pair authority_without_key_id(void)
     return pair;
 }
 
-/* An authority keeps its name when it gets a new key. */
+/* A CA keeps its name when it gets a new key. */
 static void authorities_of_one_name_are_told_apart(void **state)
 {
     (void)state;
@@ -402,7 +402,7 @@ static void certificates_cover_hosts(void **state)
     end();
 }
 
-/* Writes a list that revokes the certificate `name`, signed by its authority. */
+/* Writes a CRL that revokes the certificate `name`, signed by its CA. */
 static void write_revocations(const char *name, const char *path)
 {
     struct certificate_pair authority, revoked;
@@ -418,7 +418,7 @@ static void write_revocations(const char *name, const char *path)
     X509_CRL_set_version(list, 1);
     X509_CRL_set_issuer_name(list, X509_get_subject_name(authority.certificate->x509));
     X509_CRL_set1_lastUpdate(list, time);
-    X509_CRL_set1_nextUpdate(list, X509_gmtime_adj(time, -60)); /* an expired list still counts */
+    X509_CRL_set1_nextUpdate(list, X509_gmtime_adj(time, -60)); /* an expired CRL still counts */
     X509_REVOKED_set_serialNumber(entry, X509_get_serialNumber(revoked.certificate->x509));
     X509_REVOKED_set_revocationDate(entry, time);
     assert_int_equal(X509_CRL_add0_revoked(list, entry), 1);
@@ -848,7 +848,7 @@ static void open_flood(int fds[static FLOOD_COUNT], uint32_t host, uint16_t port
     await_line("too many handshakes are in progress");
 }
 
-/* A member is far away, so that a flood fills the table twice while the member's next flight is in transit. */
+/* A member has high latency, so that a flood fills the table twice while the member's next flight is in transit. */
 static void floods_evict_their_own_connections(void **state)
 {
     (void)state;

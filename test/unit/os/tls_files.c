@@ -73,7 +73,7 @@ static struct certificate_pair make(const char *name, const struct certificate_r
 
 struct certificate_pair tls_files_authority(const char *name)
 {
-    /* The authority is old, because some of its certificates have already expired. */
+    /* The CA is old, because some of its certificates have already expired. */
     const struct certificate_request request = {
         .common_name = name, .uses = CERTIFICATE_CA, .now_s = (int64_t)time(NULL) - 100 * 86400, .days = 3650};
     return make(name, &request, NULL);

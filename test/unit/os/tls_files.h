@@ -21,7 +21,7 @@ void tls_files_certificate(const char *name, const struct certificate_pair *auth
 void tls_files_certificate_at(const char *name, const struct certificate_pair *authority, const char *hosts,
                               unsigned uses, int64_t now_s, uint64_t days);
 
-/* Returns settings that trust this authority and present this certificate. Either may be NULL for none. */
+/* Returns settings that trust this CA and present this certificate. Either may be NULL for none. */
 struct os_tls_settings tls_files_settings(const char *authority, const char *certificate);
 
 #endif

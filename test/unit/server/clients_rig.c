@@ -46,7 +46,7 @@ size_t rig_memory(void)
     return info.uordblks + info.hblkhd;
 }
 
-/* Without the sanitizer, only memory at the end of turns is measured. */
+/* Without the sanitizer, only memory at the end of iterations is measured. */
 static void watch_memory(void)
 {
 }
@@ -170,8 +170,8 @@ static enum error on_submit(void *user, uint64_t number, const struct awaited_re
     return ERR_OK;
 }
 
-/* Like the log (replog/apply_committed.c), applies only a limited amount in one turn, and no command whose deadline has passed.
-   Also answers the requests that follow from answers, as on a single node. */
+/* Like the log (replog/apply_committed.c), applies only a limited amount in one loop iteration, and no command whose
+   deadline has passed. Also completes the follow-up requests that this causes, as on a single node. */
 static void answer_requests(struct clients_rig *rig)
 {
     uint32_t count = 0;
@@ -194,7 +194,7 @@ static void answer_requests(struct clients_rig *rig)
     memmove(rig->requests, rig->requests + count, rig->request_count * sizeof rig->requests[0]);
 }
 
-/* ---- the outside ---- */
+/* ---- the interface for tests ---- */
 
 void rig_open(struct clients_rig *rig, uint64_t memory_max)
 {

@@ -23,7 +23,7 @@ struct client_socket {
     size_t received_bytes;  /* total */
     bool forgets;           /* received bytes are counted, but not kept */
     bool open;              /* the server has this connection */
-    bool closing;           /* the server ended the connection, but queued bytes are still sent */
+    bool closing;           /* the server closed the connection, but queued bytes are still sent */
     bool ended;             /* all queued bytes were sent after `closing` */
     bool reset;             /* the server aborted the connection */
     bool paused;
@@ -59,7 +59,7 @@ struct client_socket *rig_connect(struct clients_rig *rig);
 /* Sends bytes from the client to the server. */
 void socket_say(struct client_socket *socket, struct bytes bytes);
 void socket_say_text(struct client_socket *socket, const char *text);
-/* Lets the client read up to `bytes` bytes that wait for it or come later. SIZE_MAX removes the limit. */
+/* Lets the client read up to `bytes` bytes that are queued or arrive later. SIZE_MAX removes the limit. */
 void socket_read(struct client_socket *socket, size_t bytes);
 /* Returns all received bytes as text, and clears them. The text is borrowed until the client receives more. */
 const char *socket_take(struct client_socket *socket);
@@ -67,16 +67,16 @@ const char *socket_take(struct client_socket *socket);
 /* Removes the client's end and all its state. Only the client that connected last may leave. */
 void socket_leave(struct client_socket *socket);
 
-/* Ends one turn of the loop: answers waiting requests, notifies watchers and sends the answers. Returns true if another
-   turn should follow at once. */
+/* Ends one loop iteration: completes pending requests, notifies watchers and sends the responses. Returns true if
+   another iteration should follow at once. */
 bool rig_one_turn(struct clients_rig *rig);
-/* Runs turns until there is nothing left to do. */
+/* Runs iterations until there is nothing left to do. */
 void rig_settle(struct clients_rig *rig);
 /* Lets time pass in steps of one second. */
 void rig_wait(struct clients_rig *rig, unsigned seconds);
 
 /* rig_memory returns the bytes that the process has allocated. rig_memory_peak returns the highest value since its last
-   call, including values within a turn. */
+   call, including values within a loop iteration. */
 size_t rig_memory(void);
 size_t rig_memory_peak(void);
 

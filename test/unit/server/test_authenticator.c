@@ -1,4 +1,4 @@
-/* Identifying the caller by tokens, passwords and certificates, and the end of their validity. */
+/* Identifying the caller by auth tokens, passwords and certificates, and when these expire. */
 #include "server/authenticator.h"
 
 #include <setjmp.h>
@@ -104,7 +104,7 @@ static void a_token_stands_for_its_user(void **state)
     (void)state;
     make_token("ann");
     assert_int_equal(ask_with_token().user, number_of("ann"));
-    assert_int_equal(awaited_request.wait, 0); /* answered without an awaited request */
+    assert_int_equal(awaited_request.wait, 0); /* identified without an awaited request */
     for (size_t i = 0; i < token.size; i++) {
         uint8_t was = token.data[i];
         token.data[i] = was == '1' ? '2' : '1';
@@ -127,7 +127,7 @@ static void a_token_ends_when_nobody_uses_it(void **state)
     assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
 }
 
-/* One user has more tokens than are remembered. */
+/* One user has more tokens than the cache holds. */
 static void many_tokens_end_nobody_elses(void **state)
 {
     (void)state;
@@ -163,11 +163,11 @@ static void a_token_ends_with_what_it_was_made_for(void **state)
     assert_int_equal(ask_with_token().user, number_of("ann"));
     change(USERS_DISABLE, "", "", "");
     assert_int_equal(ask_with_token().problem, ERR_OK); /* without authentication, any caller is accepted */
-    assert_int_equal(awaited_request.wait, API_READ);   /* after checking that it is off everywhere */
+    assert_int_equal(awaited_request.wait, API_READ);   /* after confirming that authentication is off cluster-wide */
     change(USERS_ENABLE, "", "", "");
     assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
     assert_int_equal(awaited_request.wait, API_READ); /* this member may have missed the secret */
-    make_token("ann");                                /* without a secret, everybody could sign this */
+    make_token("ann");                                /* without a secret, anyone could sign this */
     assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
     change(USERS_SECRET, "", "", "another secret");
     assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
@@ -185,7 +185,7 @@ static void a_token_from_the_future_is_asked_about(void **state)
     assert_int_equal(awaited_request.wait, API_READ);
 }
 
-/* Returns false if a hash must be computed. Also answers the read barrier that comes before. */
+/* Returns false if a hash must be computed. Also completes the preceding read barrier. */
 static bool ask_with_password(const char *both, const struct kv_result *asked, struct caller *caller)
 {
     struct buffer encoded = {0};
@@ -212,7 +212,7 @@ static void a_password_is_checked_once_in_a_while(void **state)
     assert_true(bytes_equal(awaited_request.hash, text("hash of ann's")));
     assert_true(ask_with_password("ann:ann's", &good, &caller));
     assert_int_equal(caller.user, number_of("ann"));
-    assert_true(ask_with_password("ann:ann's", NULL, &caller)); /* the password is remembered */
+    assert_true(ask_with_password("ann:ann's", NULL, &caller)); /* the password is cached */
     assert_int_equal(caller.user, number_of("ann"));
 
     assert_false(ask_with_password("ann:wrong", NULL, &caller));

@@ -1,4 +1,4 @@
-/* Client connections: answers that come in parts or never, and the memory that slow readers use. */
+/* Client connections: responses that are streamed or never sent, and the memory that slow readers use. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -33,7 +33,7 @@ static void post(struct client_socket *socket, const char *path, const char *bod
     buffer_free(&request);
 }
 
-/* Connects an HTTP/2 client that opens no window, so all answers wait. */
+/* Connects an HTTP/2 client that opens no window, so all responses wait. */
 static struct client_socket *connect_silent(void)
 {
     struct client_socket *socket = rig_connect(&rig);
@@ -99,9 +99,10 @@ static void put_large(const char *key)
     fixture_put(&rig.fixture, bytes_of_string(key), bytes_of(value, sizeof value));
 }
 
-/* ---- answers in parts ---- */
+/* ---- responses in parts ---- */
 
-/* Like in etcd, the client gets no answer, not even to its next request, until it sends a request that has one. */
+/* As in etcd, the client receives nothing, not even for its next request, until it sends a request that has a
+   response. */
 static void test_a_stream_without_an_answer(void **state)
 {
     (void)state;
@@ -117,7 +118,7 @@ static void test_a_stream_without_an_answer(void **state)
         assert_true(socket->open);
         assert_int_equal(rig.fixture.host.watch_streams, i + 1);
     }
-    /* The clients give up. */
+    /* The clients disconnect. */
     for (size_t i = 0; i < 3; i++) rig.sockets[i].handler->ended(rig.sockets[i].user);
     rig_settle(&rig);
     assert_int_equal(rig.fixture.host.watch_streams, 0);
@@ -156,7 +157,7 @@ static bool has_key(const char *key)
 static void wait_for_a_lock(const char *timeout_header)
 {
     rig_open(&rig, 64 * MIB);
-    fixture_put(&rig.fixture, bytes_of_string("door/1"), bytes_of_string("")); /* somebody else has the lock */
+    fixture_put(&rig.fixture, bytes_of_string("door/1"), bytes_of_string("")); /* another client holds the lock */
     assert_int_equal(store_lease_grant(fixture_store(&rig.fixture), 2, 100), ERR_OK);
     rig.now += 3600 * TIME_NS_PER_S;
     struct client_socket *socket = rig_connect(&rig);
@@ -171,7 +172,7 @@ static void wait_for_a_lock(const char *timeout_header)
     buffer_free(&message);
 }
 
-/* The place in the queue is given up, although the deadline of the call has passed. */
+/* The waiter's key is deleted, although the call's deadline has passed. */
 static void test_a_lock_that_times_out(void **state)
 {
     (void)state;
@@ -191,9 +192,9 @@ static void test_the_longest_timeout(void **state)
     assert_true(has_key("door/2"));
 }
 
-/* ---- stopping ---- */
+/* ---- shutdown ---- */
 
-/* Answers the ping that follows the first GOAWAY. */
+/* Acknowledges the ping that follows the first GOAWAY. */
 static void answer_goodbye(struct client_socket *socket)
 {
     struct buffer frame = {0};
@@ -202,8 +203,8 @@ static void answer_goodbye(struct client_socket *socket)
     buffer_free(&frame);
 }
 
-/* A node that stops waits for clients that are still reading a complete answer, or one that is still being written.
-   Endless streams are closed. */
+/* During shutdown, a node waits for clients that are still reading a response, complete or not. Endless streams are
+   closed. */
 static void test_a_stop_amid_large_answers(void **state)
 {
     (void)state;
@@ -246,8 +247,8 @@ static void test_a_stop_amid_large_answers(void **state)
     assert_true(grpc->received_bytes > 2000000);
 }
 
-/* If a request arrives while the node stops, it is answered as the connection's last one. An idle connection is closed
-   after a while. */
+/* A request that arrives during shutdown is served as the connection's last one. An idle connection is closed after a
+   delay. */
 static void test_a_request_that_crosses_the_stop(void **state)
 {
     (void)state;
@@ -278,8 +279,7 @@ static void test_a_request_that_crosses_the_stop(void **state)
     assert_true(idle->ended && connections_idle(rig.clients));
 }
 
-/* A new node waits for the other members. Requests for data wait too, but requests about the node itself are
-   answered. */
+/* A new node waits for the other members. Requests for data wait too, but requests about the node itself are served. */
 static void test_before_there_is_a_replog(void **state)
 {
     (void)state;
@@ -363,7 +363,7 @@ static void enable_users(void)
     change_users(USERS_ENABLE, "", "", "");
 }
 
-/* By then, the client has given up, and may have asked other nodes. */
+/* By then, the client has timed out, and may have retried on other nodes. */
 static void test_a_password_that_takes_too_long(void **state)
 {
     (void)state;
@@ -390,7 +390,8 @@ static void test_a_password_that_takes_too_long(void **state)
     assert_non_null(strstr(socket_take(socket), "not_found"));
 }
 
-/* The name in a certificate is gone with the connection, though a request may still wait until its user is known. */
+/* The certificate's name is freed with the connection, although a request may still be waiting for its user to be
+   identified. */
 static void test_a_certificate_of_a_closed_connection(void **state)
 {
     (void)state;
@@ -453,7 +454,7 @@ static void test_silent_ranges(void **state)
     for (uint32_t i = 0; i < MANY; i++) get_by_grpc(socket, 2 * i + 1, "k");
     rig_settle(&rig);
     assert_true(rig_memory_peak() < before + 6 * MIB);
-    /* Small requests are still answered, including writes. */
+    /* Small requests are still served, including writes. */
     fixture_put(&rig.fixture, bytes_of_string("small"), bytes_of_string("1"));
     get_by_grpc(socket, 2 * MANY + 1, "small");
     rig_settle(&rig);
@@ -464,7 +465,7 @@ static void test_silent_ranges(void **state)
     assert_true(rig_memory_peak() < before + 6 * MIB);
     assert_true(rig_memory() < before + MIB);
 
-    /* A connection whose buffer is full holds back all of its streams again. */
+    /* A connection whose buffer is full pauses all of its streams again. */
     struct buffer closed = {0};
     frame_append_setting(&closed, 4, 0);
     socket_say(socket, buffer_bytes(&closed));
@@ -476,7 +477,7 @@ static void test_silent_ranges(void **state)
     assert_true(rig_memory_peak() < before + 8 * MIB);
 }
 
-/* A learner has no watches, and refuses one at once, even if the client reads nothing. */
+/* A learner has no watches, and rejects one at once, even if the client reads nothing. */
 static void test_a_watch_on_a_silent_learner(void **state)
 {
     (void)state;
@@ -544,7 +545,7 @@ static void test_greedy_connections(void **state)
     assert_in_range(reset, MANY - 16, MANY - 10);
 }
 
-/* Large answers that are due in the same turn are sent one after the other, if the clients read them. */
+/* Large responses that are due in the same iteration are sent one after the other, if the clients read them. */
 static void test_many_large_answers_in_a_turn(void **state)
 {
     (void)state;
@@ -587,7 +588,7 @@ static void test_watchers_by_http(void **state)
 
 #define GET_K "GET /v1/data/k HTTP/1.1\r\nHost: h\r\n\r\n"
 
-/* Connects one more client, and checks that it gets an answer. Returns how many of the first `count` clients are still
+/* Connects one more client, and checks that it gets a response. Returns how many of the first `count` clients are still
    connected. */
 static uint32_t left_after_one_more(uint32_t count)
 {
@@ -626,7 +627,7 @@ static void test_idle_connections_give_way(void **state)
     assert_true(watcher->open);
 }
 
-/* A connection with work in progress stays, even among many others. If all are busy, a new connection is refused. */
+/* A connection with work in progress stays, even among many others. If all are busy, a new connection is rejected. */
 static void test_busy_connections_stay(void **state)
 {
     (void)state;
@@ -645,9 +646,9 @@ static void test_busy_connections_stay(void **state)
     for (uint32_t i = 0; i < 4; i++) assert_true(rig.sockets[i].open);
 }
 
-/* ---- clients without credentials give way ---- */
+/* ---- unauthenticated clients are evicted first ---- */
 
-/* Connects a client whose certificate names this user, and checks that it gets an answer. */
+/* Connects a client whose certificate names this user, and checks that it gets a response. */
 static struct client_socket *connect_user(const char *name)
 {
     struct client_socket *socket = rig_connect(&rig);
@@ -668,7 +669,7 @@ static void open_rig_with_users(uint64_t memory_max, uint32_t connections_max)
     change_users(USER_GRANT, "ann", "root", "");
 }
 
-/* Strangers hold more connections than there may be, each with a stream that never ends. */
+/* Unauthenticated clients open more connections than the limit allows, each with a stream that never ends. */
 static void test_streams_of_strangers(void **state)
 {
     (void)state;
@@ -688,7 +689,7 @@ static void test_streams_of_strangers(void **state)
     assert_int_equal(rig.fixture.host.over_budget[API_BUDGET_CONNECTIONS], 100 + 2 - 32);
 }
 
-/* A user's connections take the place of others of the same user, even if all are busy. */
+/* A user's new connections evict others of the same user, even if all are busy. */
 static void test_a_greedy_user(void **state)
 {
     (void)state;
@@ -706,7 +707,7 @@ static void test_a_greedy_user(void **state)
     assert_int_equal(open, 30);
 }
 
-/* Strangers send large requests, which never end. A user's request is as large, and arrives slowly. */
+/* Unauthenticated clients send large requests that never end. A user's request is as large, and arrives slowly. */
 static void test_large_requests_of_strangers(void **state)
 {
     (void)state;
@@ -730,13 +731,13 @@ static void test_large_requests_of_strangers(void **state)
     assert_in_range(rig.fixture.host.over_budget[API_BUDGET_MEMORY], 80, 100);
 }
 
-/* ---- turns ---- */
+/* ---- iterations ---- */
 
 #define LEASE_KEYS 10000
 #define LEASE_QUESTIONS 80u
 
 /* Many requests for the keys of a large lease, and a client with small requests. The small ones don't wait long, and
-   all answers are complete. */
+   all responses are complete. */
 static void test_a_big_lease(void **state)
 {
     (void)state;
@@ -771,7 +772,8 @@ static void test_a_big_lease(void **state)
     assert_true(greedy->received_bytes > LEASE_QUESTIONS * LEASE_KEYS * 8);
 }
 
-/* All requests arrive at once. Together, their answers would use too much memory, and a very long turn. */
+/* All requests arrive at once. Together, their responses would use too much memory, and make the loop iteration very
+   long. */
 static void test_many_requests_for_a_long_value(void **state)
 {
     (void)state;
@@ -800,7 +802,7 @@ static void test_many_requests_for_a_long_value(void **state)
     buffer_free(&requests);
 }
 
-/* An answer that is sent in parts is equal to a whole one: all keys in order, and the lease's other fields. */
+/* A response that is sent in parts equals one that is sent at once: all keys in order, and the lease's other fields. */
 static void test_a_big_lease_as_json(void **state)
 {
     (void)state;
@@ -845,10 +847,10 @@ static void use_up_the_turn(void)
     work_add(ITERATION_WORK_MAX + ITERATION_LIGHT_WORK_MAX);
     connections_charge_work(rig.clients, ITERATION_WORK_MAX);
     connections_charge_work(rig.clients,
-                            ITERATION_LIGHT_WORK_MAX); /* the part that is reserved for clients that had little */
+                            ITERATION_LIGHT_WORK_MAX); /* the reserve for clients with little recent work */
 }
 
-/* HTTP/1.1 and HTTP/2 requests arrive faster than they can be served. None is lost, and they are answered in order. */
+/* HTTP/1.1 and HTTP/2 requests arrive faster than they can be served. None is lost, and the responses are in order. */
 static void test_more_requests_than_room(void **state)
 {
     (void)state;

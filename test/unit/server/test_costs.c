@@ -1,13 +1,13 @@
 /*
- * Searches for expensive requests. Whatever clients send, each turn must stay short, and small requests must be
- * answered soon.
+ * Searches for expensive requests. Whatever clients send, each loop iteration must stay short, and small requests must
+ * be served promptly.
  *
  * Requests are generated from a string of choices: from the message types of all etcd methods, and with special code
  * for REST. The store contains expensive data: long and similar values, keys with many versions, and a lease with many
- * keys. The search keeps the choices that caused the most work per byte sent, and changes them further. Work is counted
+ * keys. The search keeps the choices that caused the most work per byte sent, and mutates them further. Work is counted
  * in the units of base/work.h.
  *
- *     COSTS_CASES=100000 COSTS_SEED=7 build/debug/test/unit/test_server_costs      looks longer, and elsewhere
+ *     COSTS_CASES=100000 COSTS_SEED=7 build/debug/test/unit/test_server_costs      searches longer, with another seed
  *     COSTS_SHOW=1 …                                                              shows what was most expensive
  */
 #include <setjmp.h>
@@ -29,17 +29,18 @@
 #include "codec/transcode.h"
 #include "http/grpc.h"
 
-/* The most work in one turn, in units of about a nanosecond. Other clients may have to wait for a few such turns. */
+/* The most work in one iteration, in units of about a nanosecond. Other clients may have to wait for a few such
+   iterations. */
 #define TURN_WORK_LIMIT 30000000u
-/* The most turns that a small request may wait for its answer. */
+/* The most iterations that a small request may wait for its response. */
 #define POLITE_TURNS_LIMIT 4u
-/* After this number of turns, the case is no longer measured. */
+/* After this number of iterations, the case is no longer measured. */
 #define CASE_TURNS_MAX 300u
 
 #define CHOICES 256u
 #define BEST_COUNT 16u
 #define CASES_DEFAULT 120u
-/* The store is created anew after this number of cases, because they change it. */
+/* The store is recreated after this number of cases, because they change it. */
 #define CASES_IN_STORE 60u
 /* The size of one read from the network. */
 #define BYTES_AT_ONCE 65536u
@@ -285,10 +286,10 @@ static void append_requests(struct choices *choices, struct buffer *out)
 
 struct cost {
     uint64_t work;      /* total */
-    uint64_t turn_work; /* in the most expensive turn */
+    uint64_t turn_work; /* in the most expensive iteration */
     uint64_t turn_ns;   /* only printed, to compare the units with real time */
     size_t bytes;
-    uint32_t polite_turns; /* the most turns that another client waited */
+    uint32_t polite_turns; /* the most iterations that another client waited */
 };
 
 static uint64_t cpu_ns(void)
@@ -303,7 +304,7 @@ static uint64_t more_of(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
-/* Sends the requests, and measures their cost. The polite client sends its next request as soon as it has an answer. */
+/* Sends the requests, and measures their cost. The light client sends its next request as soon as it has a response. */
 static struct cost measure(struct bytes requests, struct client_socket *polite)
 {
     struct cost cost = {.bytes = requests.size};
@@ -414,7 +415,8 @@ static void no_request_keeps_others_waiting(void **state)
     rig_close(&rig);
 }
 
-/* Sends as much of a POST with a JSON string of `string_bytes` as the server reads. Returns the bytes that it didn't. */
+/* Sends as much of a POST with a JSON string of `string_bytes` as the server reads. Returns the bytes that it
+   didn't. */
 static size_t post_large_string(struct client_socket *socket, size_t string_bytes)
 {
     struct buffer request = {0};
@@ -448,7 +450,8 @@ static void large_bodies_of_new_connections_are_not_preferred(void **state)
     rig_close(&rig);
 }
 
-/* Until its head is parsed, a request counts as a guest's, and the largest of those is dropped when memory is short. */
+/* Until its header is parsed, a request counts as unauthenticated, and the largest such request is dropped when memory
+   is short. */
 static void a_body_is_not_buffered_while_its_head_waits(void **state)
 {
     (void)state;
@@ -461,7 +464,7 @@ static void a_body_is_not_buffered_while_its_head_waits(void **state)
     rig_close(&rig);
 }
 
-/* Otherwise busy clients would lose their connections for memory before idle ones give way to new ones. */
+/* Otherwise the memory limit would evict busy clients before the connection limit evicts idle ones. */
 static void the_default_memory_suffices_for_all_idle_connections(void **state)
 {
     (void)state;

@@ -1,5 +1,5 @@
-/* Somebody asks a member that was cut off, and so doesn't know the newest users. The right is judged by what is true
-   when the request takes effect. */
+/* A client uses a member that was partitioned, and so has missed changes to the users. The request must be authorized
+   against the state at the time when it takes effect. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -23,7 +23,7 @@ static void begin(void)
     assert_true(sim_script_settle(&script, true, 10 * TIME_NS_PER_S));
 }
 
-/* Connects the node to the others, or cuts it off. Clients still reach it. */
+/* Connects the node to the others, or partitions it from them. Clients still reach it. */
 static void connect_node(unsigned node, bool connected)
 {
     for (unsigned i = 0; i < NODES; i++) {
@@ -33,7 +33,7 @@ static void connect_node(unsigned node, bool connected)
     }
 }
 
-/* Does something as `user`, through a node that isn't cut off. */
+/* Sends a request as `user`, through a node that isn't partitioned. */
 static void manage(unsigned node, const char *user, const char *path, const char *body)
 {
     sim_script_ask(&script, node, true);
@@ -44,8 +44,8 @@ static void manage(unsigned node, const char *user, const char *path, const char
     }
 }
 
-/* Cuts the node off, makes a change of the users meanwhile, and sends the request to the node before it hears of the
-   change. Returns the status of the answer. */
+/* Partitions the node, changes the users meanwhile, and sends the request to the node before it receives the change.
+   Returns the response's status. */
 static int ask_late(unsigned late, const char *user, const char *change, const char *change_body, const char *path,
                     const char *body)
 {
@@ -124,7 +124,7 @@ static void a_stranger_gets_nothing_after_authentication_was_switched_on(void **
         char body[200];
         write_body(request, late, body);
         int status = ask_late(late, NULL, "/v3/auth/enable", "{}", request->path, body);
-        /* A leader that was cut off has given up by now. */
+        /* A partitioned leader has stepped down by now. */
         bool is_rejected = answer_contains("user name is empty") || answer_contains("\"no_user\"") ||
                            answer_contains("etcdserver: not leader");
         if (status == 200 || !is_rejected) {
@@ -145,8 +145,8 @@ static bool is_for_root(const struct request *request)
            strstr(request->path, "compaction") != NULL || strstr(request->body, "ACTIVATE") != NULL;
 }
 
-/* An administrator has used the member before, so the member knows the password, but not the latest change of the
-   role. */
+/* An administrator has used the member before, so the member has cached the password, but has missed the latest change
+   of the role. */
 static void an_administrator_has_the_permissions_of_now(void **state)
 {
     (void)state;

@@ -1,5 +1,5 @@
-/* Files of whole clusters are damaged while the nodes serve, or while a node is down. Everything is repaired, and
-   nothing is lost. */
+/* Files in a simulated cluster are corrupted while the nodes serve, or while a node is down. Everything is repaired,
+   and nothing is lost. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -181,7 +181,7 @@ static void take_down(unsigned number)
     assert_int_equal(node(number)->state, SIM_NODE_DOWN);
 }
 
-/* ---- damage ---- */
+/* ---- corruption ---- */
 
 static void flip(unsigned number, const char *path, uint64_t offset)
 {
@@ -320,9 +320,9 @@ static void corruption(unsigned number, enum place place)
     }
 }
 
-/* ---- damage on running nodes ---- */
+/* ---- corruption on running nodes ---- */
 
-/* The scrub finds damage, and repairs it in place, on a leader or a follower, with or without concurrent writes. A
+/* The scrub finds corruption, and repairs it in place, on a leader or a follower, with or without concurrent writes. A
    later restart finds nothing. */
 static void test_found_by_the_scrub(void **state)
 {
@@ -339,11 +339,11 @@ static void test_found_by_the_scrub(void **state)
             corruption(number, place);
             if (variant & 2) write_more(150);
             run_for(4 * TIME_NS_PER_S);
-            /* With concurrent writes, the damaged data may be overwritten or removed before it is read. */
+            /* With concurrent writes, the corrupt data may be overwritten or removed before it is read. */
             unsigned repaired = said("damage is repaired");
             assert_in_range(repaired, variant & 2 ? 0 : 1, 1);
             bool file = place >= OLDEST_SEGMENT;
-            /* A damaged segment that was removed is also set aside, instead of being reused. */
+            /* A corrupt segment that was removed is also set aside, instead of being reused. */
             unsigned aside = count_files(number, "/data/", ".damaged-1");
             assert_in_range(aside, file && repaired > 0, file);
 
@@ -377,7 +377,7 @@ static void test_found_by_the_scrub_alone(void **state)
     }
 }
 
-/* The node crashes at any operation after the damage was found. With the help of the others, nothing is lost. */
+/* The node crashes at any operation after the corruption was found. With the help of the others, nothing is lost. */
 static void test_a_crash_while_it_is_repaired(void **state)
 {
     (void)state;
@@ -401,8 +401,8 @@ static void test_a_crash_while_it_is_repaired(void **state)
     }
 }
 
-/* Without a scrub, the damage is found when a follower lags: in the entries that are read for it, or in the snapshot
-   that it gets. */
+/* Without a scrub, the corruption is found when a follower lags: in the entries that are read for it, or in the
+   snapshot that it gets. */
 static void test_found_by_a_follower_that_lags(void **state)
 {
     (void)state;
@@ -427,7 +427,7 @@ static void test_found_by_a_follower_that_lags(void **state)
     }
 }
 
-/* ---- damage while a node is down ---- */
+/* ---- corruption while a node is down ---- */
 
 enum loss { LOSS_FLIPPED, LOSS_REMOVED, LOSS_UNREADABLE, LOSS_COUNT };
 
@@ -534,8 +534,8 @@ static void test_all_lost_their_raft_states(void **state)
     end();
 }
 
-/* Nodes that have lost even their identities don't found a new cluster, neither with each other nor with a node whose
-   disk is empty. */
+/* Nodes that have lost even their identities don't bootstrap a new cluster, neither with each other nor with a node
+   whose disk is empty. */
 static void test_all_lost_their_identities(void **state)
 {
     (void)state;
@@ -597,7 +597,7 @@ static bool has_failed(void)
     return said("stopping: this node can't go on") > 0;
 }
 
-/* Runs the jobs that still wait when the node has ended, as os_disk_queue_free does. */
+/* Runs the jobs that are still queued when the node has exited, as os_disk_queue_free does. */
 static void finish_jobs(void *user, unsigned number)
 {
     (void)user;

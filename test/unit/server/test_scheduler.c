@@ -1,4 +1,4 @@
-/* The budget of a turn, and the order of clients when it is used up. */
+/* The work budget of a loop iteration, and the order in which clients are served once it is exhausted. */
 #include "server/scheduler.h"
 
 #include <setjmp.h>
@@ -42,7 +42,7 @@ static void postpone(struct flow *flow, uint64_t request)
     scheduler_postpone(&scheduler, flow, &(struct kv_result){.request = request});
 }
 
-/* Answers the next delayed request, which takes `work`, and returns its number. Returns 0 if there is none. */
+/* Serves the next deferred request, which costs `work`, and returns its number. Returns 0 if there is none. */
 static uint64_t answer_next(uint64_t work)
 {
     struct flow *flow;
@@ -62,7 +62,7 @@ static void a_turn_has_one_budget_for_all(void **state)
     assert_int_equal(scheduler_budget(&scheduler, &greedy), ITERATION_WORK_MAX / 4);
     work_for(&greedy, ITERATION_WORK_MAX);
     assert_int_equal(scheduler_budget(&scheduler, &greedy), 0);
-    /* Clients that had little still have a reserve, until clients like them have used it up. */
+    /* Clients with little recent work share a reserve, until they have exhausted it. */
     assert_int_equal(scheduler_budget(&scheduler, &polite), ITERATION_LIGHT_WORK_MAX);
     work_for(&other, ITERATION_LIGHT_WORK_MAX);
     assert_int_equal(scheduler_budget(&scheduler, &polite), 0);
@@ -71,8 +71,7 @@ static void a_turn_has_one_budget_for_all(void **state)
     assert_int_equal(scheduler_budget(&scheduler, &greedy), ITERATION_WORK_MAX);
 }
 
-/* A greedy client sent a hundred requests before the polite client's first. The polite client is still answered
-   first. */
+/* A greedy client sent a hundred requests before the light client's first. The light client is still served first. */
 static void who_had_little_comes_first(void **state)
 {
     (void)state;
@@ -80,20 +79,20 @@ static void who_had_little_comes_first(void **state)
     for (uint64_t i = 1; i <= 100; i++) postpone(&greedy, i);
     postpone(&polite, 1001);
     postpone(&polite, 1002);
-    /* A new request goes behind the client's waiting ones, even if there is budget left. */
+    /* A new request is queued behind the client's deferred ones, even if there is budget left. */
     assert_int_equal(scheduler_budget(&scheduler, &polite), 0);
     scheduler_begin_drain(&scheduler);
     assert_int_equal(answer_next(1), 1001);
     assert_int_equal(answer_next(1), 1002);
     for (uint64_t i = 1; i <= 3; i++) assert_int_equal(answer_next(ITERATION_POSTPONED_WORK_MIN / 3 + 1), i);
-    assert_int_equal(answer_next(1), 0); /* the budget for delayed requests is used up */
+    assert_int_equal(answer_next(1), 0); /* the budget for deferred requests is exhausted */
     assert_true(scheduler_next_iteration(&scheduler));
     scheduler_begin_drain(&scheduler);
     assert_int_equal(answer_next(1), 4);
     assert_true(scheduler_next_iteration(&scheduler));
 }
 
-/* Busy clients make progress too, however many clients ask for little. */
+/* Busy clients make progress too, however many light clients there are. */
 static void nobody_waits_for_ever(void **state)
 {
     (void)state;
@@ -108,8 +107,8 @@ static void nobody_waits_for_ever(void **state)
     assert_int_equal(greedy_count, 3);
 }
 
-/* A client that asks for another turn during its own gets it in the next turn. Otherwise a client that polls would
-   never let the turn end. */
+/* A client that reschedules itself while it is served runs in the next loop iteration. Otherwise a client that polls
+   would never let the iteration end. */
 static void another_turn_is_a_later_one(void **state)
 {
     (void)state;
@@ -129,7 +128,7 @@ static void another_turn_is_a_later_one(void **state)
     assert_false(scheduler_next_iteration(&scheduler));
 }
 
-/* Outcomes that wait for the client are freed. */
+/* The client's deferred outcomes are freed. */
 static void who_leaves_waits_no_more(void **state)
 {
     (void)state;

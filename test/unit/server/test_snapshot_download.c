@@ -19,7 +19,7 @@ static void end(void)
     node_free(&node);
 }
 
-/* A client's copy so far. */
+/* The part that a client has downloaded so far. */
 struct reading {
     struct snapshot_download *copy;
     uint64_t size_bytes;
@@ -70,7 +70,7 @@ static void close_copy(struct reading *reading)
     buffer_free(&reading->got);
 }
 
-/* The copy is the file, padded with zeros to a multiple of 512 bytes, and then the SHA-256 of all that. */
+/* The download is the file, padded with zeros to a multiple of 512 bytes, and then the SHA-256 of all that. */
 static void test_whole_copies(void **state)
 {
     (void)state;
@@ -122,7 +122,7 @@ static void test_stays_until_the_last_reader_closes(void **state)
     assert_int_equal(first.got.size, first.size_bytes);
     close_copy(&first);
     assert_true(disk_fixture_exists(&node.disk_fixture, old));
-    /* Closes the copy during a read. */
+    /* Closes the download during a read. */
     snapshot_downloads_functions.next(second.copy);
     assert_false(snapshot_downloads_idle(copies));
     snapshot_downloads_functions.close(second.copy);
@@ -134,7 +134,8 @@ static void test_stays_until_the_last_reader_closes(void **state)
     end();
 }
 
-/* For any damaged byte, the copy ends with an error before the SHA-256, so nobody mistakes it for a good copy. */
+/* For any corrupt byte, the download fails before the SHA-256, so the client can't mistake it for an intact
+   snapshot. */
 static void test_corruption_is_found(void **state)
 {
     (void)state;
@@ -155,7 +156,7 @@ static void test_corruption_is_found(void **state)
         assert_int_equal(node.suspect_count, 1);
         assert_true(disk_fixture_logged(&node.disk_fixture, "snapshot can't be read for a client"));
         close_copy(&reading);
-        /* A snapshot that is known to be damaged isn't offered. */
+        /* A snapshot that is known to be corrupt isn't offered. */
         snapshot_store_mark_bad(node.handler, snapshot_store_current(node.handler)->epoch, true);
         assert_int_equal(open_copy(&reading), ERR_NOT_READY);
         end();

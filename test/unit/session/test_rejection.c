@@ -1,5 +1,5 @@
 /*
- * Messages for refused requests: the missing permission, and the way to get it.
+ * Messages for rejected requests: the missing permission, and how to grant it.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -37,7 +37,7 @@ static void ranges_are_named_as_people_mean_them(void **state)
     }
 }
 
-/* `expected` is NULL if no sentence is better than the server's. */
+/* `expected` is NULL if the server's message should be shown unchanged. */
 static void expect(const struct client_credentials *who, enum client_method method, const ProtobufCMessage *request,
                    enum error error, const char *expected)
 {

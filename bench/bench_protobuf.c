@@ -137,7 +137,7 @@ static void append_key_value(struct buffer *out, struct bytes value, uint64_t re
     out->size += whole;
 }
 
-static void bench_answers(struct bytes value, long rounds)
+static void bench_responses(struct bytes value, long rounds)
 {
     struct buffer response = {0};
     double begin = cpu_seconds();
@@ -213,7 +213,7 @@ int main(int argc, char **argv)
     protobuf_append_bytes(&response, 1, buffer_bytes(&header_message));
     bench_to_json("PutResponse: protobuf to JSON", &etcdserverpb__put_response__descriptor, buffer_bytes(&response),
                   rounds);
-    bench_answers(value, rounds);
+    bench_responses(value, rounds);
 
     buffer_free(&header_message);
     buffer_free(&response);

@@ -21,7 +21,7 @@
 
 #define KEY_BYTES 16u
 #define VALUE_BYTES 256u
-#define SLICE_BYTES ((size_t)1 << 20)
+#define STEP_BYTES ((size_t)1 << 20)
 #define OLD_READS 100u
 
 static uint8_t value[VALUE_BYTES];
@@ -149,15 +149,15 @@ static void scrub(const struct store *store, uint64_t keys)
 {
     const struct content_scrub_limits limits = CONTENT_SCRUB_LIMITS_DEFAULT;
     struct buffer next_key = {.data = NULL};
-    uint64_t slices = 0;
+    uint64_t steps = 0;
     uint64_t digest = 0;
     struct times start = now();
     do {
         digest ^= store_digest(store, &next_key, limits.keys_max, limits.bytes_max);
-        slices++;
+        steps++;
     } while (next_key.size > 0);
     report("scrub of contents, for each key", keys, start);
-    report("the same, for each put", slices * limits.interval, start);
+    report("the same, for each put", steps * limits.interval, start);
     if (digest == 0) abort();
     buffer_free(&next_key);
 }
@@ -165,12 +165,12 @@ static void scrub(const struct store *store, uint64_t keys)
 static void snapshot_and_load(struct store *store, uint64_t keys)
 {
     struct buffer snapshot = {.data = NULL};
-    buffer_reserve(&snapshot, keys * 340 + 2 * SLICE_BYTES);
+    buffer_reserve(&snapshot, keys * 340 + 2 * STEP_BYTES);
     memset(snapshot.data, 0, snapshot.capacity); /* allocates its pages before the measurement */
     struct store_snapshot_writer writer;
     struct times start = now();
     store_snapshot_begin(store, &writer);
-    while (!writer.done) store_snapshot_next(store, &writer, SLICE_BYTES, &snapshot);
+    while (!writer.done) store_snapshot_next(store, &writer, STEP_BYTES, &snapshot);
     report("snapshot, for each key", keys, start);
     store_revision revision = writer.revision;
     store_revision compacted_revision = writer.compacted_revision;

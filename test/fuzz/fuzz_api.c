@@ -44,7 +44,7 @@ static void append_calls(struct bytes input, struct buffer *out)
 {
     uint8_t method;
     struct bytes message;
-    frame_append_greeting(out);
+    frame_append_preface(out);
     for (uint32_t stream = 1; next_call(&input, &method, &message); stream += 2) {
         frame_append_call(out, stream, client_method_row(method % ETCD_METHOD_COUNT)->path, NULL);
         frame_append_message(out, stream, message, true);
@@ -91,7 +91,7 @@ static void append_input(enum input_kind kind, struct bytes input, struct buffer
     } else if (kind == INPUT_BODIES) {
         append_bodies(input, out);
     } else {
-        if (kind == INPUT_HTTP2) frame_append_greeting(out);
+        if (kind == INPUT_HTTP2) frame_append_preface(out);
         if (input.size > 0) buffer_append(out, input.data, input.size);
     }
 }

@@ -10,8 +10,8 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void take(struct backup_registry *registry, struct safe_points *points, struct bytes request,
-                 struct backup_clock now)
+static void read_report(struct backup_registry *registry, struct safe_points *points, struct bytes request,
+                        struct backup_clock now)
 {
     struct backup_report report;
     if (backup_report_decode(request, &report) != ERR_OK) return;
@@ -33,7 +33,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct backup_clock now = {0};
     struct buffer first = {0}, second = {0};
     if (backup_registry_decode(&registry, bytes_of(data, size)) != ERR_OK) memset(&registry, 0, sizeof registry);
-    take(&registry, &points, bytes_of(data, size), now);
+    read_report(&registry, &points, bytes_of(data, size), now);
 
     struct reader reader = reader_of(bytes_of(data, size));
     while (reader_left(&reader) >= 2 && !reader.failed) {
@@ -41,7 +41,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         now.wall = now.monotonic += reader_u8(&reader) * TIME_NS_PER_S;
         buffer_clear(&first);
         protobuf_append_bytes(&first, 1003, reader_bytes(&reader, length));
-        take(&registry, &points, buffer_bytes(&first), now);
+        read_report(&registry, &points, buffer_bytes(&first), now);
     }
 
     buffer_clear(&first);

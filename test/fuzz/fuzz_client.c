@@ -39,7 +39,7 @@ struct fuzz_server {
 struct fuzz_connection {
     struct fuzz_server *server;
     struct net_stream *stream;
-    bool answered;
+    bool responded;
 };
 
 static void on_connected(void *user)
@@ -58,8 +58,8 @@ static void on_received(void *user, struct bytes bytes)
 {
     struct fuzz_connection *connection = user;
     (void)bytes;
-    if (connection->answered) return;
-    connection->answered = true;
+    if (connection->responded) return;
+    connection->responded = true;
     struct fuzz_server *server = connection->server;
     struct bytes response = buffer_bytes(&server->response);
     net_write(server->net, connection->stream, &response, 1);
@@ -83,7 +83,7 @@ static void on_accepted(void *user, struct net_stream *stream, const char *peer)
 
 static const struct net_listener_handler listener_handler = {.accepted = on_accepted};
 
-static void make_answer(enum response_kind kind, struct bytes input, struct buffer *out)
+static void build_response(enum response_kind kind, struct bytes input, struct buffer *out)
 {
     if (kind != RESPONSE_BYTES) frame_append(out, FRAME_SETTINGS, 0, 0, (struct bytes){0});
     if (kind == RESPONSE_BYTES || kind == RESPONSE_FRAMES) {
@@ -106,7 +106,7 @@ static void make_answer(enum response_kind kind, struct bytes input, struct buff
 
 /* ---- the client ---- */
 
-static void plain_answered(void *user, struct bytes body)
+static void on_plain_response(void *user, struct bytes body)
 {
     (void)user;
     struct buffer text = {0};
@@ -137,10 +137,10 @@ static void plan_due(struct sim_caller *caller)
 }
 
 /* Sends a plain request, or a call of this method. */
-static void ask(struct sim_world *world, struct sim_net *network, const struct client_endpoint *endpoint, bool is_plain,
-                enum client_method method)
+static void send_request(struct sim_world *world, struct sim_net *network, const struct client_endpoint *endpoint,
+                         bool is_plain, enum client_method method)
 {
-    static const struct client_handler handler = {.message = plain_answered, .closed = plain_closed};
+    static const struct client_handler handler = {.message = on_plain_response, .closed = plain_closed};
     struct sim_caller caller;
     sim_caller_init(&caller, world, network, SIM_NODES_MAX, endpoint, 1, plan_due);
     uint32_t responses = 0;
@@ -170,12 +170,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     sim_net_init(&network, &world);
     struct fuzz_server server = {.net = sim_net_host(&network, SERVER, "server"), .closes = data[0] >= 128};
     enum response_kind kind = data[0] % RESPONSE_KINDS;
-    make_answer(kind, bytes_of(data + 3, size - 3), &server.response);
+    build_response(kind, bytes_of(data + 3, size - 3), &server.response);
     struct net_listener *listener;
     CHECK(net_listen(server.net, "server", PORT, &listener_handler, &server, &listener) == ERR_OK);
 
     struct client_endpoint endpoint = {.host = "server", .port = PORT};
-    ask(&world, &network, &endpoint, kind == RESPONSE_BODY, data[2] % ETCD_METHOD_COUNT);
+    send_request(&world, &network, &endpoint, kind == RESPONSE_BODY, data[2] % ETCD_METHOD_COUNT);
     /* The server must notice that its clients are gone. */
     while (sim_world_step(&world, world.now + TIME_NS_PER_S)) {}
     net_stop_listening(server.net, listener);

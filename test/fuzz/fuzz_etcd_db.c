@@ -7,7 +7,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static bool take(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+static bool collect_content(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
 {
     unsigned *last_type = user;
     CHECK(header->floor <= header->position && *last_type != SNAPSHOT_CHUNK_END);
@@ -19,7 +19,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     char text[ERROR_TEXT_BYTES];
     unsigned last_type = 0;
-    enum error error = etcd_db_read(bytes_of(data, size), take, &last_type, text);
+    enum error error = etcd_db_read(bytes_of(data, size), collect_content, &last_type, text);
     CHECK((error == ERR_OK) == (last_type == SNAPSHOT_CHUNK_END));
     CHECK((error == ERR_OK) == (text[0] == '\0'));
     return 0;

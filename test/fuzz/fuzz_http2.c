@@ -23,8 +23,8 @@ struct fuzz_owner {
     struct http2 *grpc;
     struct buffer events;
     uint32_t open;
-    bool lively;
-    uint8_t mood;
+    bool run_interleaved;
+    uint8_t choice;
 };
 
 static void describe(struct fuzz_owner *owner, const char *what, int32_t number, struct bytes text)
@@ -35,15 +35,15 @@ static void describe(struct fuzz_owner *owner, const char *what, int32_t number,
 }
 
 /* Returns a value that changes with every event, but is always the same for the same input. */
-static uint8_t next_mood(struct fuzz_owner *owner)
+static uint8_t next_choice(struct fuzz_owner *owner)
 {
-    owner->mood = (uint8_t)(owner->mood * 5u + 113u);
-    return owner->lively ? owner->mood >> 4 : 0;
+    owner->choice = (uint8_t)(owner->choice * 5u + 113u);
+    return owner->run_interleaved ? owner->choice >> 4 : 0;
 }
 
 static void react(struct fuzz_owner *owner, struct http2_stream *call, struct bytes message)
 {
-    switch (next_mood(owner)) {
+    switch (next_choice(owner)) {
     case 1:
         grpc_pause(call);
         break;
@@ -84,7 +84,7 @@ static void on_call(void *user, struct http2_stream *call, const struct grpc_req
     describe(owner, "token", request->has_leader, request->token);
     owner->open++;
     http2_stream_set_user(call, owner);
-    if (next_mood(owner) == 1) grpc_pause(call);
+    if (next_choice(owner) == 1) grpc_pause(call);
 }
 
 static void on_message(void *user, struct http2_stream *call, struct bytes message)
@@ -130,7 +130,7 @@ static void on_http_request(void *user, struct http2_stream *stream, const struc
         describe(owner, "value", (int32_t)i, request->headers[i].value);
     }
     describe(owner, "body", request->method, request->body);
-    if (next_mood(owner) == 1) return;
+    if (next_choice(owner) == 1) return;
     struct http_response response = {.status = 200,
                                      .content_type = "text/plain",
                                      .body_bytes = request->body.size,
@@ -171,7 +171,7 @@ static void feed(struct fuzz_owner *owner, struct bytes bytes, time_ns now)
 {
     uint8_t *copy = mem_alloc(bytes.size);
     memcpy(copy, bytes.data, bytes.size);
-    uint64_t work_end = owner->mood & 2 ? 0 : UINT64_MAX; /* without a budget, each call takes one frame */
+    uint64_t work_end = owner->choice & 2 ? 0 : UINT64_MAX; /* without a budget, each call takes one frame */
     for (size_t at = 0; at < bytes.size;) {
         at += http2_feed(owner->grpc, bytes_of(copy + at, bytes.size - at), work_end, now);
     }
@@ -180,19 +180,19 @@ static void feed(struct fuzz_owner *owner, struct bytes bytes, time_ns now)
     CHECK(http2_stream_count(owner->grpc) <= 60);
 }
 
-static void greet(struct fuzz_owner *owner)
+static void send_preface(struct fuzz_owner *owner)
 {
-    static const char greeting[] = HTTP2_PREFACE "\0\0\0\4\0\0\0\0\0"
-                                                 "\0\0\0\4\1\0\0\0\0";
-    feed(owner, bytes_of(greeting, sizeof greeting - 1), 0);
+    static const char preface[] = HTTP2_PREFACE "\0\0\0\4\0\0\0\0\0"
+                                                "\0\0\0\4\1\0\0\0\0";
+    feed(owner, bytes_of(preface, sizeof preface - 1), 0);
 }
 
 /* Feeds all input, then collects all output. Returns false if the client sent GOAWAY: data after it is dropped, from
    the next piece on. */
-static bool still(struct bytes input, size_t piece, struct fuzz_owner *owner, struct buffer *out)
+static bool run_passive(struct bytes input, size_t piece, struct fuzz_owner *owner, struct buffer *out)
 {
     begin(owner);
-    greet(owner);
+    send_preface(owner);
     for (size_t at = 0; at < input.size; at += piece) {
         feed(owner, bytes_of(input.data + at, input.size - at < piece ? input.size - at : piece), 1);
     }
@@ -204,7 +204,7 @@ static bool still(struct bytes input, size_t piece, struct fuzz_owner *owner, st
 
 /* Returns true if a stream was reset because its client sent more than its window allowed. When this is detected
    depends on how much was consumed before. */
-static bool broke_a_window(struct bytes out)
+static bool exceeded_window(struct bytes out)
 {
     while (out.size >= 9) {
         size_t size = (size_t)out.data[0] << 16 | (size_t)out.data[1] << 8 | out.data[2];
@@ -245,11 +245,11 @@ static void sum_windows(struct buffer *out, bool padded)
     *out = rest;
 }
 
-static void lively(struct bytes input, size_t piece, uint8_t mood)
+static void run_interleaved(struct bytes input, size_t piece, uint8_t choice)
 {
-    struct fuzz_owner owner = {.lively = true, .mood = mood};
+    struct fuzz_owner owner = {.run_interleaved = true, .choice = choice};
     begin(&owner);
-    if (mood & 1) greet(&owner);
+    if (choice & 1) send_preface(&owner);
     time_ns now = 0;
     struct buffer out = {0};
     for (size_t at = 0; at < input.size; at += piece) {
@@ -258,7 +258,7 @@ static void lively(struct bytes input, size_t piece, uint8_t mood)
         bool more = http2_out(owner.grpc, &out, out.size + 100, now);
         CHECK(more || out.size >= before);
         CHECK(http2_memory_bytes(owner.grpc) <= MEMORY_BYTES_MAX + input.size);
-        uint8_t next = next_mood(&owner);
+        uint8_t next = next_choice(&owner);
         struct http2_stream *stream = http2_lookup(owner.grpc, next * 2 + 1);
         void *user = stream != NULL && !stream->hidden ? http2_stream_user(stream) : NULL;
         if (user == &owner) grpc_resume(stream);
@@ -283,9 +283,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     size_t piece = data[0] % 64u + 1;
     struct fuzz_owner one = {0}, two = {0};
     struct buffer out_one = {0}, out_two = {0};
-    bool wanted_one = still(input, input.size, &one, &out_one);
-    bool wanted_two = still(input, piece, &two, &out_two);
-    bool broke = broke_a_window(buffer_bytes(&out_one)) || broke_a_window(buffer_bytes(&out_two));
+    bool wanted_one = run_passive(input, input.size, &one, &out_one);
+    bool wanted_two = run_passive(input, piece, &two, &out_two);
+    bool broke = exceeded_window(buffer_bytes(&out_one)) || exceeded_window(buffer_bytes(&out_two));
     if (wanted_one && wanted_two && !broke) {
         sum_windows(&out_one, has_padded_data(input));
         sum_windows(&out_two, has_padded_data(input));
@@ -296,6 +296,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     buffer_free(&two.events);
     buffer_free(&out_one);
     buffer_free(&out_two);
-    lively(input, piece, data[1]);
+    run_interleaved(input, piece, data[1]);
     return 0;
 }

@@ -67,7 +67,7 @@ static void check_numbers(struct bytes text)
     arena_free(&arena);
 }
 
-static struct bytes field_of(json_t *object, const char *plain, const char *base64, struct buffer *room)
+static struct bytes field_of(json_t *object, const char *plain, const char *base64, struct buffer *storage)
 {
     json_t *value = json_object_get(object, plain);
     if (value != NULL) return bytes_of(json_string_value(value), json_string_length(value));
@@ -75,13 +75,13 @@ static struct bytes field_of(json_t *object, const char *plain, const char *base
     struct bytes text = bytes_of(json_string_value(value), json_string_length(value));
     size_t size = base64_decoded_bytes(text);
     CHECK(size != SIZE_MAX);
-    buffer_reserve(room, size + 1);
-    CHECK(base64_decode(text, room->data));
-    return bytes_of(room->data, size);
+    buffer_reserve(storage, size + 1);
+    CHECK(base64_decode(text, storage->data));
+    return bytes_of(storage->data, size);
 }
 
 /* Reads a response, which must be a complete response with a JSON object. */
-static json_t *read_answer(const struct buffer *out, int status_min, int status_max)
+static json_t *read_response(const struct buffer *out, int status_min, int status_max)
 {
     static const char length_name[] = "\r\nContent-Length: ";
     struct buffer text = {0};
@@ -103,22 +103,22 @@ static json_t *read_answer(const struct buffer *out, int status_min, int status_
 static void get_back(struct api *api, const struct put_request *put)
 {
     struct api_call call = {.keep_alive = true};
-    struct buffer path = {0}, out = {0}, key_room = {0}, value_room = {0};
+    struct buffer path = {0}, out = {0}, key_storage = {0}, value_storage = {0};
     buffer_append_string(&path, "/v1/data/");
     for (size_t i = 0; i < put->key.size; i++) buffer_append_format(&path, "%%%02x", put->key.data[i]);
     struct http1_request request = {.method = HTTP1_GET, .path = buffer_bytes(&path), .keep_alive = true};
     CHECK(api_begin(api, &call, &request, &out) == API_READ);
     struct kv_result result = {0};
     api_finish(&call, &result, &out);
-    json_t *object = read_answer(&out, 200, 200);
-    CHECK(bytes_equal(field_of(object, "k", "k_base64", &key_room), put->key));
-    CHECK(bytes_equal(field_of(object, "v", "v_base64", &value_room), put->value));
+    json_t *object = read_response(&out, 200, 200);
+    CHECK(bytes_equal(field_of(object, "k", "k_base64", &key_storage), put->key));
+    CHECK(bytes_equal(field_of(object, "v", "v_base64", &value_storage), put->value));
     json_decref(object);
     api_call_free(&call);
     buffer_free(&path);
     buffer_free(&out);
-    buffer_free(&key_room);
-    buffer_free(&value_room);
+    buffer_free(&key_storage);
+    buffer_free(&value_storage);
 }
 
 static void put_body(struct bytes body)
@@ -136,7 +136,7 @@ static void put_body(struct bytes body)
     };
     enum api_wait wait = api_begin(&fixture.api, &call, &request, &out);
     if (wait == API_DONE) {
-        json_decref(read_answer(&out, 400, 413));
+        json_decref(read_response(&out, 400, 413));
     } else {
         CHECK(wait == API_PROPOSE);
         struct entry *entry = call.awaited_request.command;

@@ -55,11 +55,11 @@ static void write_batch(struct fuzz_log *log, unsigned which, unsigned count, un
     }
     size_t file_bytes = wal_batch_file_bytes(record_bytes);
     if (log->offset + file_bytes <= SEGMENT_BYTES) {
-        struct wal_batch_location place = {.log_id = LOG_ID,
-                                           .file = {which + 1, which + 1},
-                                           .offset = log->offset,
-                                           .batch_number = log->batch_number++};
-        wal_batch_encode(&place, log->last_index, entries, count, log->segments[which] + log->offset);
+        struct wal_batch_location position = {.log_id = LOG_ID,
+                                              .file = {which + 1, which + 1},
+                                              .offset = log->offset,
+                                              .batch_number = log->batch_number++};
+        wal_batch_encode(&position, log->last_index, entries, count, log->segments[which] + log->offset);
         log->offset += file_bytes;
     } else {
         log->last_index -= count;
@@ -68,23 +68,23 @@ static void write_batch(struct fuzz_log *log, unsigned which, unsigned count, un
     for (unsigned i = 0; i < count; i++) entry_unref(entries[i]);
 }
 
-static void make_right(uint8_t *segment, unsigned which, uint32_t block_number)
+static void fix_checksum(uint8_t *segment, unsigned which, uint32_t block_number)
 {
     uint8_t *block = segment + (size_t)block_number * WAL_BLOCK_BYTES;
-    uint8_t place[20];
-    put_u64(place, LOG_ID);
-    put_u64(place + 8, which + 1);
-    put_u32(place + 16, block_number);
-    uint32_t crc = block_number == 0 ? 0 : crc32c(0, place, sizeof place);
+    uint8_t position[20];
+    put_u64(position, LOG_ID);
+    put_u64(position + 8, which + 1);
+    put_u32(position + 16, block_number);
+    uint32_t crc = block_number == 0 ? 0 : crc32c(0, position, sizeof position);
     put_u32(block + 4, crc32c(crc32c(crc, block, 4), block + 8, WAL_BLOCK_BYTES - 8));
 }
 
-static void corruption(struct fuzz_log *log, const uint8_t *at)
+static void corrupt_bytes(struct fuzz_log *log, const uint8_t *at)
 {
     unsigned which = at[3] & 1;
     uint32_t position = get_u16(at) % SEGMENT_BYTES;
     log->segments[which][position] ^= at[2];
-    if (at[3] & 2) make_right(log->segments[which], which, position / WAL_BLOCK_BYTES);
+    if (at[3] & 2) fix_checksum(log->segments[which], which, position / WAL_BLOCK_BYTES);
     if (at[3] & 4) memset(log->segments[which] + position / WAL_BLOCK_BYTES * WAL_BLOCK_BYTES, 0, WAL_BLOCK_BYTES);
 }
 
@@ -138,7 +138,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             if (i == 0 || i == batches / 2) begin_segment(&log, which);
             write_batch(&log, which, data[at] % 15 + 1, data[at + 1] * 4u);
         }
-        for (; at + 4 <= size; at += 4) corruption(&log, data + at);
+        for (; at + 4 <= size; at += 4) corrupt_bytes(&log, data + at);
     }
     scan(log.segments, SEGMENTS);
     print(log.segments[0], SEGMENT_BYTES, DEBUG_PRINT_LOG);

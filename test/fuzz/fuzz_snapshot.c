@@ -13,7 +13,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void read_all(struct bytes file, size_t slice)
+static void read_all(struct bytes file, size_t chunk_data)
 {
     struct snapshot_reader *reader = snapshot_reader_new();
     enum error error = ERR_NOT_READY;
@@ -29,7 +29,7 @@ static void read_all(struct bytes file, size_t slice)
             continue;
         }
         if (error != ERR_NOT_READY || at == file.size) break;
-        size_t part = file.size - at < slice ? file.size - at : slice;
+        size_t part = file.size - at < chunk_data ? file.size - at : chunk_data;
         snapshot_reader_feed(reader, bytes_of(file.data + at, part));
         at += part;
     }

@@ -23,7 +23,7 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* Checks that problems were reported if and only if the text was rejected. Then clears them. */
-static void check_verdict(bool good, struct buffer *problems)
+static void check_problems(bool good, struct buffer *problems)
 {
     CHECK(good == (problems->size == 0));
     buffer_clear(problems);
@@ -37,7 +37,7 @@ static void read_settings(struct bytes text, struct buffer *problems)
     snprintf(flag, sizeof flag, "--config-file=/proc/self/fd/%d", file);
     char *arguments[] = {flag, NULL}, *environment[] = {NULL};
     struct config config;
-    check_verdict(config_load(&config, 1, arguments, environment, problems), problems);
+    check_problems(config_load(&config, 1, arguments, environment, problems), problems);
     config_free(&config);
     close(file);
 }
@@ -45,14 +45,14 @@ static void read_settings(struct bytes text, struct buffer *problems)
 static void read_members(struct bytes text, struct buffer *problems)
 {
     struct configuration cluster;
-    check_verdict(join_static_parse(text, "members.json", &cluster, problems), problems);
+    check_problems(join_static_parse(text, "members.json", &cluster, problems), problems);
     CHECK(cluster.count <= VOTERS_MAX);
-    check_verdict(join_k8s_parse(text, bytes_of_string("default"), 1, 2, &cluster, problems), problems);
+    check_problems(join_k8s_parse(text, bytes_of_string("default"), 1, 2, &cluster, problems), problems);
     CHECK(cluster.count <= VOTERS_MAX);
-    check_verdict(join_k8s_parse(bytes_of_string("raft-cluster/id=\"a\"\nraft-cluster/size=\"1\"\n"
-                                                 "raft-cluster/svcName=\"s\"\n"),
-                                 text, 1, 2, &cluster, problems),
-                  problems);
+    check_problems(join_k8s_parse(bytes_of_string("raft-cluster/id=\"a\"\nraft-cluster/size=\"1\"\n"
+                                                  "raft-cluster/svcName=\"s\"\n"),
+                                  text, 1, 2, &cluster, problems),
+                   problems);
 }
 
 /* A join token has exactly one encoding, and always names a member. */
@@ -69,7 +69,7 @@ static void read_etcd_file(struct bytes text, struct buffer *problems)
 {
     struct etcd_file_value values[ETCD_FLAG_COUNT] = {0};
     struct buffer warnings = {0};
-    check_verdict(etcd_config_file_parse(text, "etcd.yaml", values, problems, &warnings), problems);
+    check_problems(etcd_config_file_parse(text, "etcd.yaml", values, problems, &warnings), problems);
     buffer_free(&warnings);
     etcd_config_file_free(values);
 }
@@ -82,9 +82,9 @@ static void read_arguments(struct bytes text, struct buffer *problems)
     struct client_endpoint endpoints[CLIENT_ENDPOINTS_MAX];
     uint32_t count = client_endpoints_parse((const char *)copy.data, CLIENT_PORT_DEFAULT, endpoints, problems);
     CHECK(count <= CLIENT_ENDPOINTS_MAX);
-    check_verdict(count > 0, problems);
+    check_problems(count > 0, problems);
     int64_t seconds;
-    check_verdict(timestamp_parse((const char *)copy.data, INT32_MAX, &seconds, problems), problems);
+    check_problems(timestamp_parse((const char *)copy.data, INT32_MAX, &seconds, problems), problems);
     buffer_free(&copy);
 }
 
@@ -99,11 +99,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     read_etcd_file(text, &problems);
 
     struct arena arena = {0};
-    check_verdict(txn_text_read(text, &arena, &problems) != NULL, &problems);
+    check_problems(txn_text_read(text, &arena, &problems) != NULL, &problems);
     arena_free(&arena);
 
     struct sim_seeds seeds = {0};
-    check_verdict(sim_seeds_read(text, "seeds", &seeds, &problems), &problems);
+    check_problems(sim_seeds_read(text, "seeds", &seeds, &problems), &problems);
     sim_seeds_free(&seeds);
     buffer_free(&problems);
     return 0;

@@ -138,15 +138,15 @@ static void corpus_free(struct corpus *corpus)
    `input`. */
 static void splice(struct buffer *input, size_t at, size_t old_size, const uint8_t *source, size_t size)
 {
-    size_t room = INPUT_BYTES_MAX - (input->size - old_size);
-    if (size > room) size = room;
+    size_t capacity = INPUT_BYTES_MAX - (input->size - old_size);
+    if (size > capacity) size = capacity;
     buffer_reserve(input, size);
     memmove(input->data + at + size, input->data + at + old_size, input->size - at - old_size);
     if (size > 0) memcpy(input->data + at, source, size);
     input->size = input->size - old_size + size;
 }
 
-static void change(struct buffer *input, const struct corpus *corpus, struct random *random)
+static void mutate(struct buffer *input, const struct corpus *corpus, struct random *random)
 {
     static const uint8_t edges[] = {0, 1, 0x7f, 0x80, 0xff, ' ', '\r', '\n', '"', '\\', '/', '%', '0', '9'};
     uint8_t drawn[8];
@@ -194,17 +194,17 @@ int main(int argument_count, char **arguments)
     size_t read_count = corpus.count;
     corpus_add_random(&corpus, &random);
     struct buffer input = {0};
-    uint64_t made_count = 0;
-    for (time_t end = time(NULL) + seconds; time(NULL) < end; made_count++) {
+    uint64_t generated_count = 0;
+    for (time_t end = time(NULL) + seconds; time(NULL) < end; generated_count++) {
         const struct buffer *from = &corpus.inputs[random_below(&random, corpus.count)];
         buffer_clear(&input);
         buffer_append(&input, from->data, from->size);
         for (uint64_t changes = random_below(&random, CHANGES_MAX) + 1; changes > 0; changes--) {
-            change(&input, &corpus, &random);
+            mutate(&input, &corpus, &random);
         }
         run(&record, buffer_bytes(&input));
     }
-    printf("%zu inputs of the corpus, %" PRIu64 " made of them, no failure\n", read_count, made_count);
+    printf("%zu inputs of the corpus, %" PRIu64 " made of them, no failure\n", read_count, generated_count);
     buffer_free(&input);
     corpus_free(&corpus);
     return 0;

@@ -143,7 +143,7 @@ const ProtobufCMessage *fake_carrier_take(struct fake_carrier *carrier)
     return message;
 }
 
-void fake_carrier_answer(struct fake_carrier *carrier, const struct kv_result *result)
+void fake_carrier_complete(struct fake_carrier *carrier, const struct kv_result *result)
 {
     CHECK(carrier->first_request < carrier->request_count);
     struct awaited_request *awaited_request = &carrier->requests[carrier->first_request++];

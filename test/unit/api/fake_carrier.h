@@ -46,6 +46,6 @@ const ProtobufCMessage *fake_carrier_take(struct fake_carrier *carrier);
    remain available to fake_carrier_take. */
 void fake_carrier_read(struct fake_carrier *carrier);
 /* Completes the oldest request. */
-void fake_carrier_answer(struct fake_carrier *carrier, const struct kv_result *result);
+void fake_carrier_complete(struct fake_carrier *carrier, const struct kv_result *result);
 
 #endif

@@ -19,7 +19,7 @@ static void step(struct fixture *fixture, struct replog_event event)
 }
 
 /* Runs loop iterations until nothing more needs to be written. */
-void fixture_turn(struct fixture *fixture)
+void fixture_end_iteration(struct fixture *fixture)
 {
     struct raft_effects *effects = &fixture->effects.raft;
     uint64_t save, write;
@@ -62,7 +62,7 @@ static void open_log(struct fixture *fixture)
     replog_set_machine_number(fixture->replog, KV_HISTORY_BYTES_BUDGET);
     replog_boot(fixture->replog, &(struct raft_boot){.term = 2});
     step(fixture, (struct replog_event){.type = REPLOG_TICK});
-    fixture_turn(fixture);
+    fixture_end_iteration(fixture);
     CHECK(replog_current(fixture->replog)->leader == self);
 }
 
@@ -80,7 +80,7 @@ struct kv_result fixture_apply(struct fixture *fixture, struct entry *entry)
     uint64_t request = ++fixture->requests;
     step(fixture,
          (struct replog_event){REPLOG_PROPOSE, .request = {.id = request, .proposal.entry = entry_ref(entry)}});
-    fixture_turn(fixture);
+    fixture_end_iteration(fixture);
     kv_drain_results(fixture->kv, &fixture->results);
     CHECK(fixture->results.count == 1 && fixture->results.items[0].request == request);
     return fixture->results.items[0];
@@ -193,7 +193,7 @@ void fixture_close(struct fixture *fixture)
 }
 
 /* Completes the request that the call waits for, and returns what the call waits for next. */
-static enum api_wait response(struct fixture *fixture, enum api_wait wait)
+static enum api_wait complete_wait(struct fixture *fixture, enum api_wait wait)
 {
     struct kv_result result = {.error = fixture->error};
     if (wait == API_SNAPSHOT && fixture->error == ERR_OK) {
@@ -207,14 +207,14 @@ static enum api_wait response(struct fixture *fixture, enum api_wait wait)
     return api_finish(&fixture->call, &result, &fixture->out);
 }
 
-static void take_newline(struct buffer *response)
+static void take_newline(struct buffer *complete_wait)
 {
-    buffer_append_byte(response, 0);
-    const char *text = (const char *)response->data;
-    response->size--;
+    buffer_append_byte(complete_wait, 0);
+    const char *text = (const char *)complete_wait->data;
+    complete_wait->size--;
     if (strstr(text, "\r\nContent-Type: application/json\r\n") == NULL) return;
     if (strcmp(strstr(text, "\r\n\r\n"), "\r\n\r\n") == 0) return; /* the response to a HEAD */
-    CHECK(response->data[--response->size] == '\n');
+    CHECK(complete_wait->data[--complete_wait->size] == '\n');
 }
 
 const char *fixture_send(struct fixture *fixture, struct bytes request_bytes)
@@ -232,7 +232,7 @@ const char *fixture_send(struct fixture *fixture, struct bytes request_bytes)
     } else {
         CHECK(fixture->out.size == 0);
         for (enum api_wait wait = fixture->wait; wait != API_DONE && wait != API_STREAM;)
-            wait = response(fixture, wait);
+            wait = complete_wait(fixture, wait);
     }
     if (is_rest) take_newline(&fixture->out);
     buffer_append_byte(&fixture->out, 0);
@@ -244,7 +244,7 @@ void fixture_change_users(struct fixture *fixture, const struct users_change *ch
     CHECK(users_change(kv_users(fixture->kv), change) == ERR_OK);
 }
 
-struct caller fixture_switch_users_on(struct fixture *fixture)
+struct caller fixture_enable_auth(struct fixture *fixture)
 {
     struct bytes root = bytes_of_string("root"), ann = bytes_of_string("ann"), all = bytes_of_string("all");
     struct bytes hash = bytes_of_string("hash"), zero = bytes_of("\0", 1);
@@ -263,16 +263,16 @@ struct caller fixture_switch_users_on(struct fixture *fixture)
     return (struct caller){.user = users_find(kv_users(fixture->kv), ann)->id};
 }
 
-const char *fixture_ask(struct fixture *fixture, const char *line, const char *body)
+const char *fixture_request(struct fixture *fixture, const char *line, const char *body)
 {
     struct buffer request = {0};
     buffer_append_format(&request, "%s HTTP/1.1\r\nHost: h\r\n", line);
     if (body != NULL) buffer_append_format(&request, "Content-Length: %zu\r\n", strlen(body));
     buffer_append_string(&request, "\r\n");
     if (body != NULL) buffer_append_string(&request, body);
-    const char *response = fixture_send(fixture, buffer_bytes(&request));
+    const char *complete_wait = fixture_send(fixture, buffer_bytes(&request));
     buffer_free(&request);
-    return response;
+    return complete_wait;
 }
 
 const char *fixture_body(const struct fixture *fixture)

@@ -39,7 +39,7 @@ void fixture_close(struct fixture *fixture);
    REST ends with a newline, which is checked here and removed. */
 const char *fixture_send(struct fixture *fixture, struct bytes request);
 /* Sends a request line such as "GET /x", with a body if that isn't NULL. Returns the same as fixture_send. */
-const char *fixture_ask(struct fixture *fixture, const char *line, const char *body);
+const char *fixture_request(struct fixture *fixture, const char *line, const char *body);
 /* Returns the response's body. */
 const char *fixture_body(const struct fixture *fixture);
 int fixture_status(const struct fixture *fixture);
@@ -49,7 +49,7 @@ int fixture_status(const struct fixture *fixture);
 struct kv_result fixture_apply(struct fixture *fixture, struct entry *entry);
 struct kv_outcome *fixture_take_outcome(struct fixture *fixture);
 /* Ends a loop iteration of the log. */
-void fixture_turn(struct fixture *fixture);
+void fixture_end_iteration(struct fixture *fixture);
 
 /* Returns the store. A test may change it without the log. */
 struct store *fixture_store(const struct fixture *fixture);
@@ -58,7 +58,7 @@ void fixture_raise_alarm(struct fixture *fixture, struct alarm alarm);
 /* Applies a change of the users, which must succeed. */
 void fixture_change_users(struct fixture *fixture, const struct users_change *change);
 /* Enables authentication with two users: root, and ann, whose role `all` may read and write all keys. Returns ann. */
-struct caller fixture_switch_users_on(struct fixture *fixture);
+struct caller fixture_enable_auth(struct fixture *fixture);
 /* Returns true if a view keeps a revision readable. */
 bool fixture_has_view(const struct fixture *fixture);
 /* Compacts enough history to invalidate all views. */

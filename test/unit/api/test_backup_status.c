@@ -16,37 +16,37 @@
 
 #define DAY_S 86400
 
-static struct story {
+static struct scenario {
     struct backup_registry registry;
     struct safe_points points;
     struct backup_clock now;
     unsigned entry_count;
     struct diagnostics diagnostics;
-} story;
+} scenario;
 
 static int begin(void **state)
 {
     (void)state;
-    memset(&story, 0, sizeof story);
-    story.now.wall = 1800000000 * TIME_NS_PER_S;
+    memset(&scenario, 0, sizeof scenario);
+    scenario.now.wall = 1800000000 * TIME_NS_PER_S;
     return 0;
 }
 
 static void pass(int64_t seconds)
 {
-    story.now.wall += seconds * TIME_NS_PER_S;
-    story.now.monotonic += seconds * TIME_NS_PER_S;
+    scenario.now.wall += seconds * TIME_NS_PER_S;
+    scenario.now.monotonic += seconds * TIME_NS_PER_S;
 }
 
 static enum error commit(struct backup_event event)
 {
-    event.time_s = (uint64_t)(story.now.wall / TIME_NS_PER_S);
+    event.time_s = (uint64_t)(scenario.now.wall / TIME_NS_PER_S);
     struct command command = {COMMAND_BACKUP_EVENT, .backup_event = event};
     struct entry *entry = command_encode(&command);
     assert_int_equal(command_decode(entry, NULL, &command), ERR_OK);
-    enum error error = backup_registry_apply(&story.registry, &command.backup_event);
+    enum error error = backup_registry_apply(&scenario.registry, &command.backup_event);
     entry_unref(entry);
-    story.entry_count++;
+    scenario.entry_count++;
     return error;
 }
 
@@ -55,9 +55,9 @@ static void receive(struct buffer *request)
     struct backup_report report;
     assert_int_equal(backup_report_decode(buffer_bytes(request), &report), ERR_OK);
     buffer_free(request);
-    struct backup_event event = backup_event_of(&story.registry, &report, story.now);
-    if (backup_event_is_due(&story.registry, &event)) commit(event);
-    safe_points_note(&story.points, &story.registry, &event, story.now);
+    struct backup_event event = backup_event_of(&scenario.registry, &report, scenario.now);
+    if (backup_event_is_due(&scenario.registry, &event)) commit(event);
+    safe_points_note(&scenario.points, &scenario.registry, &event, scenario.now);
 }
 
 static void send_report(const struct backup_report *report)
@@ -73,10 +73,10 @@ static void send_report(const struct backup_report *report)
 static void restart(void)
 {
     struct buffer chunk = {0};
-    backup_registry_encode(&story.registry, &chunk);
-    assert_int_equal(backup_registry_decode(&story.registry, buffer_bytes(&chunk)), ERR_OK);
+    backup_registry_encode(&scenario.registry, &chunk);
+    assert_int_equal(backup_registry_decode(&scenario.registry, buffer_bytes(&chunk)), ERR_OK);
     buffer_free(&chunk);
-    story.points = (struct safe_points){0};
+    scenario.points = (struct safe_points){0};
 }
 
 /* Returns the diagnostics about backups of at least this level, separated by "; ". */
@@ -85,12 +85,12 @@ static const char *diagnose(enum diagnostic_level level)
     static char text[4096];
     struct member_report report = {0};
     struct cluster_state cluster = {.has_leader = true};
-    safe_points_report(&story.points, story.now, &report);
-    backup_status_compute(&story.registry, &report, 1, story.now.wall, &cluster.backups);
-    diagnostics_evaluate(&cluster, &story.diagnostics);
+    safe_points_report(&scenario.points, scenario.now, &report);
+    backup_status_compute(&scenario.registry, &report, 1, scenario.now.wall, &cluster.backups);
+    diagnostics_evaluate(&cluster, &scenario.diagnostics);
     text[0] = '\0';
-    for (uint32_t i = 0; i < story.diagnostics.count; i++) {
-        const struct diagnostic *diagnostic = &story.diagnostics.items[i];
+    for (uint32_t i = 0; i < scenario.diagnostics.count; i++) {
+        const struct diagnostic *diagnostic = &scenario.diagnostics.items[i];
         if (diagnostic->level < level || (!strstr(diagnostic->what, "archive") && !strstr(diagnostic->what, "backup")))
             continue;
         snprintf(text + strlen(text), sizeof text - strlen(text), "%s%s", text[0] != '\0' ? "; " : "",
@@ -98,21 +98,21 @@ static const char *diagnose(enum diagnostic_level level)
     }
     return text;
 }
-#define assert_says(text) assert_string_equal(diagnose(DIAGNOSTIC_NOTE), text)
+#define assert_diagnostics(text) assert_string_equal(diagnose(DIAGNOSTIC_NOTE), text)
 #define assert_warns(text) assert_string_equal(diagnose(DIAGNOSTIC_WARNING), text)
 
 static void test_a_healthy_archiver_seldom_writes_to_the_log(void **state)
 {
     (void)state;
-    assert_says("Nobody has made a backup of this cluster");
+    assert_diagnostics("Nobody has made a backup of this cluster");
     for (int i = 0; i < 300; i++, pass(2)) {
         WRITER(SAFE, "a", .safe_age_ms = 1000);
         OTHER(SAFE, "a");
-        assert_says("The archive has all changes up to 1 s ago (a)");
+        assert_diagnostics("The archive has all changes up to 1 s ago (a)");
         restart();
         assert_warns("");
     }
-    assert_int_equal(story.entry_count, 600 / BACKUP_HEARTBEAT_S);
+    assert_int_equal(scenario.entry_count, 600 / BACKUP_HEARTBEAT_S);
 }
 
 static void test_a_dead_archive_warns_until_it_is_forgotten(void **state)
@@ -131,7 +131,7 @@ static void test_a_dead_archive_warns_until_it_is_forgotten(void **state)
     struct backup_event forget = {BACKUP_EVENT_FORGET_TARGET, .target = bytes_of_string("dead")};
     assert_int_equal(commit(forget), ERR_OK);
     assert_int_equal(commit(forget), ERR_NOT_FOUND);
-    assert_says("The archive has all changes up to 0 s ago (good)");
+    assert_diagnostics("The archive has all changes up to 0 s ago (good)");
 }
 
 static void test_a_good_archive_does_not_hide_an_old_backup(void **state)
@@ -146,7 +146,7 @@ static void test_a_good_archive_does_not_hide_an_old_backup(void **state)
     assert_warns("");
 }
 
-static void test_only_the_writer_ends_its_trouble(void **state)
+static void test_only_the_writer_clears_its_problem(void **state)
 {
     (void)state;
     WRITER(SAFE, "a");
@@ -155,7 +155,7 @@ static void test_only_the_writer_ends_its_trouble(void **state)
     OTHER(SAFE, "a");
     OTHER(DRILL_PASSED, "a");
     assert_warns("The archive can't restore this cluster (a)");
-    assert_non_null(strstr(story.diagnostics.items[1].why, "it is%0A%1Bgone"));
+    assert_non_null(strstr(scenario.diagnostics.items[1].why, "it is%0A%1Bgone"));
 
     WRITER(SAFE, "a", "the clock is implausible");
     assert_warns("The archiver reports a problem with the archive (a)");
@@ -165,7 +165,7 @@ static void test_only_the_writer_ends_its_trouble(void **state)
     assert_warns("");
 }
 
-static void test_a_writer_does_not_hide_a_standbys_trouble(void **state)
+static void test_a_writer_does_not_hide_a_standbys_problem(void **state)
 {
     (void)state;
     for (int i = 0; i < 60; i++, pass(2)) {
@@ -173,7 +173,7 @@ static void test_a_writer_does_not_hide_a_standbys_trouble(void **state)
         WRITER(SAFE, "a");
         assert_warns("The archiver reports a problem with the archive (a)");
     }
-    assert_in_range(story.entry_count, 2, 20);
+    assert_in_range(scenario.entry_count, 2, 20);
     pass(BACKUP_STANDBY_PROBLEM_S);
     WRITER(SAFE, "a");
     assert_warns("");
@@ -192,7 +192,7 @@ static void test_a_standby_with_its_own_name_for_the_target_raises_no_alarm(void
     assert_warns("The archive lacks the changes of the last 10 min (b:/share)");
 }
 
-static void test_the_first_copy(void **state)
+static void test_the_first_base_backup(void **state)
 {
     (void)state;
     WRITER(VERIFYING, "a");
@@ -220,10 +220,10 @@ static void test_the_interval_counts(void **state)
 static void test_a_clock_that_was_ahead_silences_nothing(void **state)
 {
     (void)state;
-    story.now.wall += 365 * DAY_S * TIME_NS_PER_S;
+    scenario.now.wall += 365 * DAY_S * TIME_NS_PER_S;
     WRITER(SAFE, "a");
     commit((struct backup_event){.kind = BACKUP_EVENT_BACKUP_MADE});
-    story.now.wall -= 365 * DAY_S * TIME_NS_PER_S;
+    scenario.now.wall -= 365 * DAY_S * TIME_NS_PER_S;
     pass(120);
     assert_warns("The archive lacks the changes of the last 2 min (a); The last backup is dated in the future");
     restart();
@@ -240,7 +240,7 @@ static void test_drills(void **state)
     (void)state;
     commit((struct backup_event){.kind = BACKUP_EVENT_BACKUP_MADE});
     OTHER(DRILL_FAILED, "a", "3 keys differ");
-    assert_says("The last restore drill of the archive failed (a)");
+    assert_diagnostics("The last restore drill of the archive failed (a)");
     WRITER(SAFE, "a");
     restart();
     assert_warns("The last restore drill of the archive failed (a)");
@@ -255,7 +255,7 @@ static void test_a_full_registry_evicts_nothing(void **state)
     (void)state;
     WRITER(UNRESTORABLE, "first");
     for (unsigned i = 0; i < 100; i++) WRITER(SAFE, .target = {'t', (char)('0' + i / 10), (char)('0' + i % 10)});
-    assert_int_equal(story.entry_count, BACKUP_REGISTRY_TARGETS_MAX + 1);
+    assert_int_equal(scenario.entry_count, BACKUP_REGISTRY_TARGETS_MAX + 1);
     restart();
     assert_warns("The archive can't restore this cluster (first); "
                  "An archive isn't monitored, since the cluster remembers at most 16");
@@ -270,11 +270,11 @@ static void test_an_archiver_of_release_0_4_is_upgraded(void **state)
     struct buffer request = {0};
     protobuf_append_number(&request, 1000, 3 + 2);
     receive(&request);
-    assert_says("The archive has all changes up to 3 s ago (unnamed)");
+    assert_diagnostics("The archive has all changes up to 3 s ago (unnamed)");
     pass(600);
     assert_warns("The archive lacks the changes of the last 10 min (unnamed)");
     WRITER(SAFE, "a");
-    assert_says("The archive has all changes up to 0 s ago (a)");
+    assert_diagnostics("The archive has all changes up to 0 s ago (a)");
 }
 
 int main(void)
@@ -283,10 +283,10 @@ int main(void)
         cmocka_unit_test_setup(test_a_healthy_archiver_seldom_writes_to_the_log, begin),
         cmocka_unit_test_setup(test_a_dead_archive_warns_until_it_is_forgotten, begin),
         cmocka_unit_test_setup(test_a_good_archive_does_not_hide_an_old_backup, begin),
-        cmocka_unit_test_setup(test_only_the_writer_ends_its_trouble, begin),
-        cmocka_unit_test_setup(test_a_writer_does_not_hide_a_standbys_trouble, begin),
+        cmocka_unit_test_setup(test_only_the_writer_clears_its_problem, begin),
+        cmocka_unit_test_setup(test_a_writer_does_not_hide_a_standbys_problem, begin),
         cmocka_unit_test_setup(test_a_standby_with_its_own_name_for_the_target_raises_no_alarm, begin),
-        cmocka_unit_test_setup(test_the_first_copy, begin),
+        cmocka_unit_test_setup(test_the_first_base_backup, begin),
         cmocka_unit_test_setup(test_the_interval_counts, begin),
         cmocka_unit_test_setup(test_a_clock_that_was_ahead_silences_nothing, begin),
         cmocka_unit_test_setup(test_drills, begin),

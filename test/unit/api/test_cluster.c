@@ -69,7 +69,7 @@ static int teardown(void **state)
 /* `expected` ends before the number of bytes in memory of node-1, and `rest` begins after it. */
 static void assert_cluster(const char *expected, const char *rest)
 {
-    fixture_ask(&fixture, "GET /v1/cluster", NULL);
+    fixture_request(&fixture, "GET /v1/cluster", NULL);
     assert_int_equal(fixture_status(&fixture), 200);
     char begin[2048] = "";
     size_t size = strlen(expected);
@@ -142,9 +142,9 @@ static void test_follower_without_leader(void **state)
 }
 
 /* Requests the cluster's status, and returns a numeric field of the member at `index`, or -1 if it is missing. */
-static json_int_t shown(size_t index, const char *name)
+static json_int_t member_field(size_t index, const char *name)
 {
-    fixture_ask(&fixture, "GET /v1/cluster", NULL);
+    fixture_request(&fixture, "GET /v1/cluster", NULL);
     json_t *object = json_loads(fixture_body(&fixture), 0, NULL);
     json_t *value = json_object_get(json_array_get(json_object_get(object, "members"), index), name);
     json_int_t number = value != NULL ? json_integer_value(value) : -1;
@@ -159,8 +159,8 @@ static void test_follower_shows_the_view_of_the_leader(void **state)
     fixture.host.log.raft.role = RAFT_FOLLOWER;
     fixture.host.log.raft.leader = 0x22;
     fixture.host.log.raft.commit = fixture.host.log.raft.durable_index = 50100;
-    assert_int_equal(shown(0, "entries_behind"), -1);
-    assert_int_equal(shown(1, "round_trip_us"), -1); /* was measured when this member led */
+    assert_int_equal(member_field(0, "entries_behind"), -1);
+    assert_int_equal(member_field(1, "round_trip_us"), -1); /* was measured when this member led */
 
     struct member_report report = {.durable_index = 100, .progress = {{0x22, 0, 0}, {0x11, 3, 400}, {0x33, 70, 900}}};
     struct buffer encoded = {0};
@@ -168,39 +168,39 @@ static void test_follower_shows_the_view_of_the_leader(void **state)
     fixture.host.member.peers[0].report = buffer_bytes(&encoded);
     static const json_int_t behind[] = {3, 0, 70}, round_trips[] = {400, -1, 900};
     for (size_t i = 0; i < 3; i++) {
-        assert_int_equal(shown(i, "entries_behind"), behind[i]);
-        assert_int_equal(shown(i, "round_trip_us"), round_trips[i]);
+        assert_int_equal(member_field(i, "entries_behind"), behind[i]);
+        assert_int_equal(member_field(i, "round_trip_us"), round_trips[i]);
     }
-    fixture_ask(&fixture, "GET /v1/findings", NULL);
+    fixture_request(&fixture, "GET /v1/findings", NULL);
     assert_int_equal(fixture_status(&fixture), 200);
     assert_null(strstr(fixture_body(&fixture), "entries behind"));
     buffer_free(&encoded);
 }
 
-static void test_disk_room(void **state)
+static void test_disk_headroom(void **state)
 {
     (void)state;
-    assert_int_equal(shown(0, "disk_free_bytes"), -1);
+    assert_int_equal(member_field(0, "disk_free_bytes"), -1);
     struct member_config config = {.segment_bytes = 100, .snapshot_log_bytes_min = 5000, .log_tail_bytes = 2000};
     fixture.host.member_config = &config;
     fixture.host.member.log_bytes = 1000;
     fixture.host.disk_space = (struct disk_space){.is_known = true, .is_shared = true, .log_free_bytes = 70};
-    json_int_t data = shown(0, "data_bytes");
+    json_int_t data = member_field(0, "data_bytes");
     assert_true(data > 0);
-    assert_int_equal(shown(0, "disk_free_bytes"), 70);
-    assert_int_equal(shown(0, "disk_needed_bytes"), 6100 + 2 * data);
+    assert_int_equal(member_field(0, "disk_free_bytes"), 70);
+    assert_int_equal(member_field(0, "disk_needed_bytes"), 6100 + 2 * data);
     /* Existing files need no further space. */
     fixture.host.member.log_bytes = 9000;
     fixture.host.member.snapshot_bytes = (uint64_t)data;
-    assert_int_equal(shown(0, "disk_needed_bytes"), 100 + data);
+    assert_int_equal(member_field(0, "disk_needed_bytes"), 100 + data);
     /* With two disks, the one with less headroom counts. */
     fixture.host.disk_space.is_shared = false;
     fixture.host.disk_space.snapshot_free_bytes = (uint64_t)data;
-    assert_int_equal(shown(0, "disk_free_bytes"), 70);
-    assert_int_equal(shown(0, "disk_needed_bytes"), 100);
+    assert_int_equal(member_field(0, "disk_free_bytes"), 70);
+    assert_int_equal(member_field(0, "disk_needed_bytes"), 100);
     fixture.host.disk_space.log_free_bytes = 101;
-    assert_int_equal(shown(0, "disk_free_bytes"), data);
-    assert_int_equal(shown(0, "disk_needed_bytes"), data);
+    assert_int_equal(member_field(0, "disk_free_bytes"), data);
+    assert_int_equal(member_field(0, "disk_needed_bytes"), data);
 }
 
 static void test_names_are_escaped(void **state)
@@ -209,7 +209,7 @@ static void test_names_are_escaped(void **state)
     fixture.members.count = 1;
     strcpy(fixture.members.items[0].node_id, "a\"b\\\n\xff");
     fixture.host.node_id = "\"";
-    fixture_ask(&fixture, "GET /v1/cluster", NULL);
+    fixture_request(&fixture, "GET /v1/cluster", NULL);
     json_t *object = json_loads(fixture_body(&fixture), 0, NULL);
     assert_non_null(object);
     assert_string_equal(json_string_value(json_object_get(object, "node_id")), "\"");
@@ -225,7 +225,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_leader, setup, teardown),
         cmocka_unit_test_setup_teardown(test_follower_without_leader, setup, teardown),
         cmocka_unit_test_setup_teardown(test_follower_shows_the_view_of_the_leader, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_disk_room, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_disk_headroom, setup, teardown),
         cmocka_unit_test_setup_teardown(test_names_are_escaped, setup, teardown),
     };
     return cmocka_run_group_tests_name("cluster", tests, NULL, NULL);

@@ -43,7 +43,7 @@ static int close_fixture(void **state)
 
 /* ---- the log's part ---- */
 
-static struct kv_result carry_out(const struct awaited_request *awaited_request)
+static struct kv_result execute(const struct awaited_request *awaited_request)
 {
     if (awaited_request->wait == API_PROPOSE) return fixture_apply(&fixture, awaited_request->command);
     assert_int_equal(awaited_request->wait, API_READ);
@@ -59,8 +59,8 @@ static void settle(void)
         for (uint32_t i = 0; i < CALLS; i++) {
             struct fake_carrier *call = &calls[i];
             if (call->first_request == call->request_count) continue;
-            struct kv_result result = carry_out(&call->requests[call->first_request]);
-            fake_carrier_answer(call, &result);
+            struct kv_result result = execute(&call->requests[call->first_request]);
+            fake_carrier_complete(call, &result);
             busy = true;
         }
     }
@@ -84,14 +84,14 @@ static void expire(uint64_t lease)
 }
 
 /* Closes the call as if its client had disconnected, and applies the resulting cleanup commands. */
-static void hang_up(struct fake_carrier *call)
+static void disconnect(struct fake_carrier *call)
 {
-    uint32_t asked = call->request_count;
+    uint32_t requested = call->request_count;
     etcd_stream_free(call->stream);
     call->stream = NULL;
     for (; call->first_request < call->request_count; call->first_request++) {
         const struct awaited_request *awaited_request = &call->requests[call->first_request];
-        if (call->first_request >= asked) carry_out(awaited_request);
+        if (call->first_request >= requested) execute(awaited_request);
         if (awaited_request->command != NULL) entry_unref(awaited_request->command);
     }
     settle();
@@ -127,7 +127,7 @@ static void campaign(struct fake_carrier *call, uint64_t lease, const char *valu
 }
 
 /* Makes a unary call, and discards the response. */
-static void do_at_once(const char *path, struct buffer *message, enum grpc_status status, const char *text)
+static void call_unary(const char *path, struct buffer *message, enum grpc_status status, const char *text)
 {
     struct etcd_call call = {.method = NULL};
     struct buffer out = {0};
@@ -135,7 +135,7 @@ static void do_at_once(const char *path, struct buffer *message, enum grpc_statu
         etcd_begin(&fixture.api, &call, etcd_method_of(bytes_of_string(path)), buffer_bytes(message), &out);
     if (wait != API_DONE) {
         struct kv_result result =
-            carry_out(&(struct awaited_request){.wait = wait, .command = call.awaited_request.command});
+            execute(&(struct awaited_request){.wait = wait, .command = call.awaited_request.command});
         etcd_finish(&call, &result, &out);
     }
     assert_string_equal(call.text, text);
@@ -150,7 +150,7 @@ static void unlock(const char *key)
 {
     struct buffer message = {0};
     protobuf_append_bytes(&message, 1, bytes_of_string(key));
-    do_at_once("/v3lockpb.Lock/Unlock", &message, GRPC_OK, "");
+    call_unary("/v3lockpb.Lock/Unlock", &message, GRPC_OK, "");
 }
 
 static struct buffer leader_message(const char *key, store_revision created, uint64_t lease)
@@ -238,9 +238,9 @@ static void test_three_campaign(void **state)
     struct buffer proclaimed = leader_message("throne/a1", created, 0xa1),
                   resigned = leader_message("throne/a1", created, 0xa1);
     protobuf_append_bytes(&proclaimed, 2, bytes_of_string("still first"));
-    do_at_once("/v3electionpb.Election/Proclaim", &proclaimed, GRPC_OK, "");
+    call_unary("/v3electionpb.Election/Proclaim", &proclaimed, GRPC_OK, "");
     assert_observed("still first");
-    do_at_once("/v3electionpb.Election/Resign", &resigned, GRPC_OK, "");
+    call_unary("/v3electionpb.Election/Resign", &resigned, GRPC_OK, "");
     store_revision next = assert_elected(second, "throne/a2", 0xa2);
     assert_true(next > created);
     assert_observed("second");
@@ -248,7 +248,7 @@ static void test_three_campaign(void **state)
 
     /* A candidate that has resigned can't change the leader's value. */
     proclaimed = leader_message("throne/a1", created, 0xa1);
-    do_at_once("/v3electionpb.Election/Proclaim", &proclaimed, GRPC_UNKNOWN, "election: not leader");
+    call_unary("/v3electionpb.Election/Proclaim", &proclaimed, GRPC_UNKNOWN, "election: not leader");
 
     expire(0xa2);
     assert_true(assert_elected(third, "throne/a3", 0xa3) > next);
@@ -257,7 +257,7 @@ static void test_three_campaign(void **state)
     assert_waits(observer); /* there is no leader */
     struct buffer name = {0};
     protobuf_append_bytes(&name, 1, bytes_of_string("throne"));
-    do_at_once("/v3electionpb.Election/Leader", &name, GRPC_UNKNOWN, "election: no leader");
+    call_unary("/v3electionpb.Election/Leader", &name, GRPC_UNKNOWN, "election: no leader");
 }
 
 /* If a candidate that already waits calls again, its key gets the new value. */
@@ -294,7 +294,7 @@ static void test_a_large_value(void **state)
 
 /* ---- locks ---- */
 
-static void test_each_in_turn(void **state)
+static void test_waiters_get_the_lock_in_order(void **state)
 {
     (void)state;
     for (uint64_t lease = 1; lease <= 3; lease++) grant(lease);
@@ -348,16 +348,17 @@ static void test_leaders_within_names(void **state)
     assert_observed("cersei");
 }
 
-static bool is_place_of_door(struct bytes key)
+static bool is_waiter_key_of_door(struct bytes key)
 {
     size_t at = key.size > 5 && key.data[5] == '-' ? 6 : 5;
-    bool is_place = key.size > at && memcmp(key.data, "door/", 5) == 0;
-    for (size_t i = at; i < key.size; i++) is_place = is_place && strchr("0123456789abcdef", key.data[i]) != NULL;
-    return is_place;
+    bool is_waiter_key = key.size > at && memcmp(key.data, "door/", 5) == 0;
+    for (size_t i = at; i < key.size; i++)
+        is_waiter_key = is_waiter_key && strchr("0123456789abcdef", key.data[i]) != NULL;
+    return is_waiter_key;
 }
 
 /* The queue is found correctly among any other keys, written in any order. */
-static void test_places_among_other_keys(void **state)
+static void test_waiter_keys_among_other_keys(void **state)
 {
     (void)state;
     static const char *const parts[] = {"0", "a", "c/", "f", "x", "/", "-", "a/b", ".", "~"};
@@ -379,39 +380,39 @@ static void test_places_among_other_keys(void **state)
         buffer_free(&key);
 
         store_revision before = 1 + (store_revision)random_below(&random, (uint64_t)store_current_revision(store) + 1);
-        const struct store_record *first_place = NULL, *last_place = NULL, *record;
+        const struct store_record *first_waiter = NULL, *last_waiter = NULL, *record;
         struct store_cursor cursor;
         store_cursor_open(&cursor, bytes_of_string("d"), bytes_of(NULL, 0), 0);
         while (!cursor.done) {
-            if (store_cursor_next(store, &cursor, &record, 1) == 0 || !is_place_of_door(store_record_key(record)))
+            if (store_cursor_next(store, &cursor, &record, 1) == 0 || !is_waiter_key_of_door(store_record_key(record)))
                 continue;
             store_revision created = store_record_create_revision(record);
-            if (first_place == NULL || created < store_record_create_revision(first_place)) first_place = record;
-            bool is_later = last_place == NULL || created > store_record_create_revision(last_place);
-            if (created < before && is_later) last_place = record;
+            if (first_waiter == NULL || created < store_record_create_revision(first_waiter)) first_waiter = record;
+            bool is_later = last_waiter == NULL || created > store_record_create_revision(last_waiter);
+            if (created < before && is_later) last_waiter = record;
         }
         store_cursor_close(&cursor);
-        assert_ptr_equal(wait_queue_first(store, prefix), first_place);
-        assert_ptr_equal(wait_queue_before(store, prefix, before), last_place);
+        assert_ptr_equal(wait_queue_first(store, prefix), first_waiter);
+        assert_ptr_equal(wait_queue_before(store, prefix, before), last_waiter);
     }
 }
 
 /* The next waiter must not get the lock just because the waiter ahead of it cancels. */
-static void test_gives_up_while_it_waits(void **state)
+static void test_a_waiter_cancels(void **state)
 {
     (void)state;
     for (uint64_t lease = 1; lease <= 3; lease++) grant(lease);
     lock(first, 1);
     lock(second, 2);
     lock(third, 3);
-    hang_up(second);
+    disconnect(second);
     assert_int_equal(keys(), 2);
     assert_waits(third);
     unlock("door/1");
     assert_locked(third, "door/3");
 }
 
-static void test_the_end_of_the_own_lease(void **state)
+static void test_a_waiters_lease_expires(void **state)
 {
     (void)state;
     grant(1);
@@ -426,7 +427,7 @@ static void test_the_end_of_the_own_lease(void **state)
 }
 
 /* A client of etcd's package concurrency uses the same keys directly. */
-static void test_beside_who_uses_keys(void **state)
+static void test_alongside_clients_that_use_keys_directly(void **state)
 {
     (void)state;
     grant(2);
@@ -451,7 +452,7 @@ static void test_not_confirmed(void **state)
     settle();
     assert_failed(second, "etcdserver: request timed out");
     fixture.error = ERR_OK;
-    hang_up(second);
+    disconnect(second);
     assert_int_equal(keys(), 0);
 }
 
@@ -467,34 +468,34 @@ static void test_without_a_lease(void **state)
     assert_locked(first, key);
     lock(second, 0);
     assert_int_equal(store_lease_count(fixture_store(&fixture)), 2);
-    hang_up(second);
+    disconnect(second);
     assert_int_equal(store_lease_count(fixture_store(&fixture)), 1);
-    hang_up(first); /* it has its response, so it keeps the lock */
+    disconnect(first); /* it has its response, so it keeps the lock */
     assert_int_equal(keys(), 1);
 }
 
 /* The client disconnects, or the call times out, before the call knows whether its key was created. */
-static void test_gone_before_it_had_a_place(void **state)
+static void test_disconnect_before_the_key_is_confirmed(void **state)
 {
     (void)state;
     grant(1);
     call_with(first, "/v3lockpb.Lock/Lock", "door", 1, "");
-    carry_out(&first->requests[0]); /* the key is created, but the response comes too late */
-    hang_up(first);
+    execute(&first->requests[0]); /* the key is created, but the response comes too late */
+    disconnect(first);
     assert_int_equal(keys(), 0);
 
     /* The same happens while the session holds the lock from an earlier call. The session's key must stay. */
     lock(second, 1);
     assert_locked(second, "door/1");
     call_with(third, "/v3lockpb.Lock/Lock", "door", 1, "");
-    carry_out(&third->requests[0]);
-    hang_up(third);
+    execute(&third->requests[0]);
+    disconnect(third);
     assert_int_equal(keys(), 1);
 }
 
 /* A client's node is partitioned, so the client retries on another node with the same lease. The first node notices
    late. */
-static void test_another_call_has_the_place(void **state)
+static void test_another_call_owns_the_key(void **state)
 {
     (void)state;
     grant(1);
@@ -503,7 +504,7 @@ static void test_another_call_has_the_place(void **state)
     lock(second, 2);
     assert_waits(second);
     lock(third, 2);
-    hang_up(second);
+    disconnect(second);
     assert_int_equal(keys(), 2);
     assert_waits(third);
     unlock("door/1");
@@ -512,11 +513,11 @@ static void test_another_call_has_the_place(void **state)
     /* The same happens when the first call doesn't know whether it created the key. */
     grant(3);
     call_with(observer, "/v3lockpb.Lock/Lock", "door", 3, "");
-    carry_out(&observer->requests[0]);
+    execute(&observer->requests[0]);
     call_with(second, "/v3lockpb.Lock/Lock", "door", 3, "");
-    struct kv_result entered = carry_out(&second->requests[0]);
-    fake_carrier_answer(second, &entered);
-    hang_up(observer);
+    struct kv_result entered = execute(&second->requests[0]);
+    fake_carrier_complete(second, &entered);
+    disconnect(observer);
     assert_int_equal(keys(), 2);
     assert_waits(second);
 }
@@ -532,7 +533,7 @@ static void test_a_lost_role(void **state)
     lock(second, 2);
     assert_locked(first, "door/1");
     assert_waits(second);
-    second->stream->caller = fixture_switch_users_on(&fixture);
+    second->stream->caller = fixture_enable_auth(&fixture);
     fixture_change_users(&fixture, &(struct users_change){.kind = ROLE_DELETE, .name = bytes_of_string("all")});
     assert_int_equal(store_lease_revoke(fixture_store(&fixture), 1, NULL), ERR_OK);
     settle();
@@ -553,17 +554,17 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_three_campaign, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_campaigns_again, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_a_large_value, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_each_in_turn, open_fixture, close_fixture),
+        cmocka_unit_test_setup_teardown(test_waiters_get_the_lock_in_order, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_names_within_names, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_leaders_within_names, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_places_among_other_keys, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_gives_up_while_it_waits, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_the_end_of_the_own_lease, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_beside_who_uses_keys, open_fixture, close_fixture),
+        cmocka_unit_test_setup_teardown(test_waiter_keys_among_other_keys, open_fixture, close_fixture),
+        cmocka_unit_test_setup_teardown(test_a_waiter_cancels, open_fixture, close_fixture),
+        cmocka_unit_test_setup_teardown(test_a_waiters_lease_expires, open_fixture, close_fixture),
+        cmocka_unit_test_setup_teardown(test_alongside_clients_that_use_keys_directly, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_not_confirmed, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_without_a_lease, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_gone_before_it_had_a_place, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_another_call_has_the_place, open_fixture, close_fixture),
+        cmocka_unit_test_setup_teardown(test_disconnect_before_the_key_is_confirmed, open_fixture, close_fixture),
+        cmocka_unit_test_setup_teardown(test_another_call_owns_the_key, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_a_lost_role, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_a_negative_lease, open_fixture, close_fixture),
     };

@@ -54,7 +54,7 @@ static void a_name_ends_at_the_first_colon(void **state)
     buffer_free(&out);
 }
 
-static void tokens_say_what_was_written(void **state)
+static void jwts_survive_a_round_trip(void **state)
 {
     (void)state;
     struct buffer token = {0};
@@ -90,7 +90,7 @@ static bool is_read(const char *header, const char *claims, struct jwt *jwt)
     return good;
 }
 
-static void tokens_of_others_are_read(void **state)
+static void jwts_of_other_issuers_are_read(void **state)
 {
     (void)state;
     struct jwt jwt;
@@ -103,7 +103,7 @@ static void tokens_of_others_are_read(void **state)
     jwt_free(&jwt);
 }
 
-static void half_a_token_is_none(void **state)
+static void an_incomplete_jwt_is_rejected(void **state)
 {
     (void)state;
     static const struct {
@@ -151,8 +151,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(headers_name_a_scheme_or_none), cmocka_unit_test(a_name_ends_at_the_first_colon),
-        cmocka_unit_test(tokens_say_what_was_written),   cmocka_unit_test(tokens_of_others_are_read),
-        cmocka_unit_test(half_a_token_is_none),
+        cmocka_unit_test(jwts_survive_a_round_trip),     cmocka_unit_test(jwts_of_other_issuers_are_read),
+        cmocka_unit_test(an_incomplete_jwt_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -44,7 +44,7 @@ static void lose(struct scene *scene, uint32_t member)
     scene->cluster.members[member].entries_behind = UINT64_MAX;
 }
 
-static void assert_finds(struct scene *scene, const char *sentence, enum diagnostic_level level, const char *first)
+static void assert_diagnostic(struct scene *scene, const char *sentence, enum diagnostic_level level, const char *first)
 {
     diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
     assert_string_equal(scene->diagnostics.sentence, sentence);
@@ -59,14 +59,14 @@ static void test_a_witness(void **state)
     struct scene *scene = scene_new(3);
     scene->members[2].witness = true;
     scene->reports[2].exposed_ports = scene->reports[2].unguarded_ports = 1;
-    assert_finds(scene, "Both data members serve, and the witness votes.", DIAGNOSTIC_NOTE, "");
+    assert_diagnostic(scene, "Both data members serve, and the witness votes.", DIAGNOSTIC_NOTE, "");
     lose(scene, 1);
     scene->reports[0].is_recovering = 1;
-    assert_finds(scene, "Nothing is written. The cluster waits for node-2.", DIAGNOSTIC_BAD, "The quorum is lost");
+    assert_diagnostic(scene, "Nothing is written. The cluster waits for node-2.", DIAGNOSTIC_BAD, "The quorum is lost");
     assert_string_equal(scene->diagnostics.items[1].what, "node-1 is recovering, and doesn't vote");
     lose(scene, 0);
-    assert_finds(scene, "Nothing is written. The cluster waits for 1 of these: node-1, node-2.", DIAGNOSTIC_BAD,
-                 "The quorum is lost");
+    assert_diagnostic(scene, "Nothing is written. The cluster waits for 1 of these: node-1, node-2.", DIAGNOSTIC_BAD,
+                      "The quorum is lost");
     assert_string_equal(scene->diagnostics.items[1].what, "node-1 can't be reached");
 }
 
@@ -76,33 +76,33 @@ static void test_admission_by_address_is_a_warning_only_if_other_machines_can_us
     static const char what[] = "The cluster admits new nodes by their address";
     struct scene *scene = scene_new(3);
     scene->cluster.trusts_addresses = true;
-    assert_finds(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, what);
+    assert_diagnostic(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, what);
     scene->reports[1].unguarded_ports = 2;
-    assert_finds(scene, "All 3 members serve.", DIAGNOSTIC_WARNING, what);
+    assert_diagnostic(scene, "All 3 members serve.", DIAGNOSTIC_WARNING, what);
 }
 
-static void test_sentences(void **state)
+static void test_messages(void **state)
 {
     (void)state;
     struct scene *scene = scene_new(3);
-    assert_finds(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, "");
+    assert_diagnostic(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, "");
     lose(scene, 2);
-    assert_finds(scene, "2 of 3 members serve. The cluster can't lose another one.", DIAGNOSTIC_WARNING,
-                 "node-3 can't be reached");
+    assert_diagnostic(scene, "2 of 3 members serve. The cluster can't lose another one.", DIAGNOSTIC_WARNING,
+                      "node-3 can't be reached");
     lose(scene, 1);
-    assert_finds(scene, "Only 1 of 3 members is up. The cluster serves again once 1 more is back.", DIAGNOSTIC_BAD,
-                 "The quorum is lost");
+    assert_diagnostic(scene, "Only 1 of 3 members is up. The cluster serves again once 1 more is back.", DIAGNOSTIC_BAD,
+                      "The quorum is lost");
     assert_string_equal(scene->diagnostics.items[0].command, "coracle recover");
     assert_string_equal(scene->diagnostics.items[1].what, "node-2 can't be reached");
     scene = scene_new(5);
     lose(scene, 0);
-    assert_finds(scene, "4 of 5 members serve. The cluster can lose 1 more.", DIAGNOSTIC_WARNING,
-                 "node-1 can't be reached");
+    assert_diagnostic(scene, "4 of 5 members serve. The cluster can lose 1 more.", DIAGNOSTIC_WARNING,
+                      "node-1 can't be reached");
     scene = scene_new(1);
-    assert_finds(scene, "The only member serves.", DIAGNOSTIC_NOTE, "The cluster can't lose any member");
+    assert_diagnostic(scene, "The only member serves.", DIAGNOSTIC_NOTE, "The cluster can't lose any member");
     scene->cluster.has_leader = false;
-    assert_finds(scene, "The members are electing a leader. Until then, nothing is written.", DIAGNOSTIC_BAD,
-                 "The cluster can't lose any member");
+    assert_diagnostic(scene, "The members are electing a leader. Until then, nothing is written.", DIAGNOSTIC_BAD,
+                      "The cluster can't lose any member");
 }
 
 static void test_one_problem_each(void **state)
@@ -150,27 +150,28 @@ static void test_limits(void **state)
     struct scene *scene = scene_new(1);
     scene->reports[0].quota_bytes = 1000;
     scene->reports[0].quota_used_bytes = 900;
-    assert_finds(scene, "The only member serves.", DIAGNOSTIC_WARNING, "node-1 has used 90 % of its quota");
+    assert_diagnostic(scene, "The only member serves.", DIAGNOSTIC_WARNING, "node-1 has used 90 % of its quota");
     scene->cluster.is_over_quota = true;
-    assert_finds(scene, "The only member serves. Writes are refused.", DIAGNOSTIC_BAD,
-                 "The quota was used up, so puts are refused");
+    assert_diagnostic(scene, "The only member serves. Writes are refused.", DIAGNOSTIC_BAD,
+                      "The quota was used up, so puts are refused");
     scene = scene_new(3);
     scene->reports[1].disk_free_bytes = scene->reports[1].disk_needed_bytes = 300500000;
-    assert_finds(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, "");
+    assert_diagnostic(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, "");
     scene->reports[1].disk_free_bytes = 0;
-    assert_finds(scene, "All 3 members serve.", DIAGNOSTIC_WARNING,
-                 "The disk of node-2 has 0 MB free, and the member needs 301 MB");
+    assert_diagnostic(scene, "All 3 members serve.", DIAGNOSTIC_WARNING,
+                      "The disk of node-2 has 0 MB free, and the member needs 301 MB");
     scene = scene_new(1);
     scene->reports[0].open_files_max = 1024;
     scene->reports[0].open_files = 1000;
-    assert_finds(scene, "The only member serves.", DIAGNOSTIC_WARNING, "node-1 has 1000 open files, and may have 1024");
+    assert_diagnostic(scene, "The only member serves.", DIAGNOSTIC_WARNING,
+                      "node-1 has 1000 open files, and may have 1024");
     scene = scene_new(3);
     scene->cluster.report_interval_ms = 15000;
     scene->reports[1].clock_ms = NOW_MS - 14000;
-    assert_finds(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, "");
+    assert_diagnostic(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, "");
     scene = scene_new(2);
     scene->cluster.members[1].version = "0.5.0";
-    assert_finds(scene, "All 2 members serve.", DIAGNOSTIC_NOTE, "The members run 0.4.0 and 0.5.0");
+    assert_diagnostic(scene, "All 2 members serve.", DIAGNOSTIC_NOTE, "The members run 0.4.0 and 0.5.0");
 }
 
 /* The most severe diagnostics come first. If there are too many, the least severe are omitted. */
@@ -220,7 +221,7 @@ static void test_reports(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_sentences),
+        cmocka_unit_test(test_messages),
         cmocka_unit_test(test_admission_by_address_is_a_warning_only_if_other_machines_can_use_it),
         cmocka_unit_test(test_one_problem_each),
         cmocka_unit_test(test_limits),

@@ -39,7 +39,7 @@ static void end(void)
 }
 
 /* Checks that members can decode the command. A member exits if it can't decode a command in its log. */
-static void assert_understood(const struct entry *entry)
+static void assert_decodable(const struct entry *entry)
 {
     struct arena arena = {.chunks = NULL};
     struct command command;
@@ -56,7 +56,7 @@ static enum api_wait send(const char *path, struct buffer *message)
     enum api_wait wait = etcd_begin(&fixture.api, &call, method, buffer_bytes(message), &response);
     assert_int_equal(call.awaited_request.command != NULL, wait == API_PROPOSE);
     if (call.awaited_request.command != NULL) {
-        assert_understood(call.awaited_request.command);
+        assert_decodable(call.awaited_request.command);
         entry_unref(call.awaited_request.command);
         call.awaited_request.command = NULL;
     }
@@ -136,7 +136,7 @@ static void test_keys_too_long_for_the_log(void **state)
 /* The response of a transaction has a size limit. Counts and changes without returned values don't add to it. A
    transaction that changes something is rejected if either branch would exceed the limit, because the branch isn't
    known in advance. In a transaction that only reads, only the branch that is read counts. */
-static void test_answers_too_large(void **state)
+static void test_responses_too_large(void **state)
 {
     (void)state;
     begin();
@@ -288,7 +288,7 @@ static void test_unknown_compares(void **state)
 }
 
 /* Limits on operations, duplicate keys and empty keys. */
-static void test_what_a_transaction_must_not_hold(void **state)
+static void test_invalid_transactions(void **state)
 {
     (void)state;
     begin();
@@ -357,7 +357,7 @@ static void test_transactions_that_need_no_quorum(void **state)
 }
 
 /* The client got this revision from a member that is ahead of this one, or the revision doesn't exist. */
-static void test_transactions_at_a_revision_that_is_still_to_come(void **state)
+static void test_transactions_at_a_future_revision(void **state)
 {
     (void)state;
     begin();
@@ -379,14 +379,14 @@ static void test_transactions_at_a_revision_that_is_still_to_come(void **state)
     end();
 }
 
-static enum api_wait go_on(void)
+static enum api_wait resume_call(void)
 {
     return etcd_finish(&call, &(struct kv_result){.error = ERR_OK}, &response);
 }
 
 /* A request that visits many keys is deferred to a later loop iteration, because hundreds of others may have arrived or
    become ready in the same one. */
-static void test_long_ones_take_turns(void **state)
+static void test_expensive_requests_are_deferred(void **state)
 {
     (void)state;
     begin();
@@ -403,9 +403,9 @@ static void test_long_ones_take_turns(void **state)
         append_op(&message, SUCCESS, OP_RANGE, &part);
         buffer_free(&part);
         assert_int_equal(send("/etcdserverpb.KV/Txn", &message), serializable ? API_YIELD : API_READ);
-        if (!serializable) assert_int_equal(go_on(), API_YIELD);
+        if (!serializable) assert_int_equal(resume_call(), API_YIELD);
         assert_int_equal(response.size, 0);
-        assert_int_equal(go_on(), API_DONE);
+        assert_int_equal(resume_call(), API_DONE);
         assert_int_equal(call.status, GRPC_OK);
         assert_true(response.size > ETCD_INLINE_KEYS_MAX);
     }
@@ -421,18 +421,19 @@ static void test_long_ones_take_turns(void **state)
         } else {
             assert_int_equal(send("/etcdserverpb.KV/DeleteRange", &delete), API_YIELD);
         }
-        assert_int_equal(go_on(), API_PROPOSE);
-        assert_understood(call.awaited_request.command);
+        assert_int_equal(resume_call(), API_PROPOSE);
+        assert_decodable(call.awaited_request.command);
         entry_unref(call.awaited_request.command);
         call.awaited_request.command = NULL;
     }
     /* The same as JSON, from the request to the response. */
-    fixture_ask(&fixture, "POST /v3/kv/txn",
-                "{\"success\":[{\"requestRange\":{\"key\":\"AA==\",\"rangeEnd\":\"AA==\"}}]}");
+    fixture_request(&fixture, "POST /v3/kv/txn",
+                    "{\"success\":[{\"requestRange\":{\"key\":\"AA==\",\"rangeEnd\":\"AA==\"}}]}");
     assert_int_equal(fixture.wait, API_READ);
     assert_non_null(strstr(fixture_body(&fixture), "\"count\":\"4097\""));
-    fixture_ask(&fixture, "POST /v3/kv/txn",
-                "{\"success\":[{\"requestDeleteRange\":{\"key\":\"AA==\",\"rangeEnd\":\"AA==\",\"prevKv\":true}}]}");
+    fixture_request(
+        &fixture, "POST /v3/kv/txn",
+        "{\"success\":[{\"requestDeleteRange\":{\"key\":\"AA==\",\"rangeEnd\":\"AA==\",\"prevKv\":true}}]}");
     assert_int_equal(fixture.wait, API_YIELD);
     assert_non_null(strstr(fixture_body(&fixture), "\"deleted\":\"4097\""));
     end();
@@ -444,7 +445,7 @@ static void test_a_physical_compaction_waits_for_the_memory(void **state)
     begin();
     for (int physical = 0; physical <= 1; physical++) {
         for (int i = 0; i < 5000; i++) fixture_put(&fixture, bytes_of_string("a"), bytes_of_string("1"));
-        fixture_turn(&fixture);
+        fixture_end_iteration(&fixture);
         struct buffer message = {.data = NULL};
         protobuf_append_number(&message, 1, 1);
         protobuf_append_number(&message, 2, (uint64_t)physical);
@@ -452,13 +453,13 @@ static void test_a_physical_compaction_waits_for_the_memory(void **state)
         struct entry *compact = command_compact(store_current_revision(fixture_store(&fixture)));
         assert_int_equal(fixture_apply(&fixture, compact).error, ERR_OK);
         entry_unref(compact);
-        int turns = 0;
-        for (; go_on() == API_YIELD; turns++) {
+        int iterations = 0;
+        for (; resume_call() == API_YIELD; iterations++) {
             assert_true(kv_is_compacting(fixture.kv));
             assert_int_equal(response.size, 0);
-            fixture_turn(&fixture);
+            fixture_end_iteration(&fixture);
         }
-        assert_int_equal(turns > 1, physical);
+        assert_int_equal(iterations > 1, physical);
         assert_int_equal(call.status, GRPC_OK);
         assert_true(response.size > 0);
     }
@@ -466,7 +467,7 @@ static void test_a_physical_compaction_waits_for_the_memory(void **state)
 }
 
 /* etcd 3.4 returns the lease, and clients use it to see who holds a lock. */
-static void test_keys_only_ranges_tell_the_lease(void **state)
+static void test_keys_only_ranges_return_the_lease(void **state)
 {
     (void)state;
     begin();
@@ -475,10 +476,10 @@ static void test_keys_only_ranges_tell_the_lease(void **state)
     store_begin(store);
     store_put(store, bytes_of_string("a"), bytes_of_string("1"), 77, NULL);
     store_end(store);
-    fixture_ask(&fixture, "POST /v3/kv/range", "{\"key\":\"YQ==\",\"keys_only\":true}");
+    fixture_request(&fixture, "POST /v3/kv/range", "{\"key\":\"YQ==\",\"keys_only\":true}");
     assert_non_null(strstr(fixture_body(&fixture), "\"version\":\"1\",\"lease\":\"77\"}]"));
-    fixture_ask(&fixture, "POST /v3/kv/txn",
-                "{\"success\":[{\"request_range\":{\"key\":\"YQ==\",\"keys_only\":true}}]}");
+    fixture_request(&fixture, "POST /v3/kv/txn",
+                    "{\"success\":[{\"request_range\":{\"key\":\"YQ==\",\"keys_only\":true}}]}");
     assert_non_null(strstr(fixture_body(&fixture), "\"version\":\"1\",\"lease\":\"77\"}]"));
     end();
 }
@@ -488,22 +489,22 @@ static void test_json(void **state)
     (void)state;
     begin();
     fixture_put(&fixture, bytes_of_string("a"), bytes_of_string("1"));
-    fixture_ask(&fixture, "POST /v3/kv/range", "{\"key\":\"YQ==\"}");
+    fixture_request(&fixture, "POST /v3/kv/range", "{\"key\":\"YQ==\"}");
     assert_int_equal(fixture.wait, API_READ);
     assert_non_null(strstr(fixture_body(&fixture),
                            "\"kvs\":[{\"key\":\"YQ==\",\"create_revision\":\"2\",\"mod_revision\":\"2\","
                            "\"version\":\"1\",\"value\":\"MQ==\"}],\"count\":\"1\""));
-    fixture_ask(&fixture, "POST /v3/kv/put", "{\"key\":\"Yg==\",\"value\":\"Mg==\"}");
+    fixture_request(&fixture, "POST /v3/kv/put", "{\"key\":\"Yg==\",\"value\":\"Mg==\"}");
     assert_int_equal(fixture.proposed, COMMAND_PUT);
     assert_int_equal(fixture_status(&fixture), 200);
-    fixture_ask(&fixture, "POST /v3/kv/put", "{\"value\":\"Mg==\"}");
+    fixture_request(&fixture, "POST /v3/kv/put", "{\"value\":\"Mg==\"}");
     assert_int_equal(fixture_status(&fixture), 400);
     assert_non_null(strstr(fixture_body(&fixture), "etcdserver: key is not provided"));
-    fixture_ask(&fixture, "POST /v3/kv/put", "{\"key\":7}");
+    fixture_request(&fixture, "POST /v3/kv/put", "{\"key\":7}");
     assert_int_equal(fixture_status(&fixture), 400);
-    fixture_ask(&fixture, "POST /v3/kv/nothing", "{}");
+    fixture_request(&fixture, "POST /v3/kv/nothing", "{}");
     assert_int_equal(fixture_status(&fixture), 404);
-    fixture_ask(&fixture, "GET /v3/kv/put", NULL);
+    fixture_request(&fixture, "GET /v3/kv/put", NULL);
     assert_int_equal(fixture_status(&fixture), 501);
     end();
 }
@@ -538,7 +539,7 @@ static void assert_unknown(const char *path, const char *text)
     buffer_free(&out);
 }
 
-static void test_methods_that_there_are_not(void **state)
+static void test_unknown_methods(void **state)
 {
     (void)state;
     assert_unknown("/etcdserverpb.KV/Nothing", "unknown method Nothing for service etcdserverpb.KV");
@@ -555,20 +556,20 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_keys_too_long_for_the_log),
-        cmocka_unit_test(test_answers_too_large),
+        cmocka_unit_test(test_responses_too_large),
         cmocka_unit_test(test_requests_too_large),
         cmocka_unit_test(test_a_conditional_write_takes_the_largest_value),
         cmocka_unit_test(test_many_small_operations),
         cmocka_unit_test(test_unknown_compares),
-        cmocka_unit_test(test_what_a_transaction_must_not_hold),
+        cmocka_unit_test(test_invalid_transactions),
         cmocka_unit_test(test_transactions_that_need_no_quorum),
-        cmocka_unit_test(test_transactions_at_a_revision_that_is_still_to_come),
-        cmocka_unit_test(test_long_ones_take_turns),
+        cmocka_unit_test(test_transactions_at_a_future_revision),
+        cmocka_unit_test(test_expensive_requests_are_deferred),
         cmocka_unit_test(test_a_physical_compaction_waits_for_the_memory),
-        cmocka_unit_test(test_keys_only_ranges_tell_the_lease),
+        cmocka_unit_test(test_keys_only_ranges_return_the_lease),
         cmocka_unit_test(test_json),
         cmocka_unit_test(test_every_method_begins),
-        cmocka_unit_test(test_methods_that_there_are_not),
+        cmocka_unit_test(test_unknown_methods),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

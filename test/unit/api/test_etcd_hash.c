@@ -27,7 +27,7 @@ static void put(int number, size_t value_bytes)
     fixture_put(&fixture, bytes_of_string(key), bytes_of(value, value_bytes));
 }
 
-static void ask(const char *path, store_revision revision)
+static void request_hash(const char *path, store_revision revision)
 {
     struct buffer message = {0};
     protobuf_append_number(&message, 1, (uint64_t)revision);
@@ -35,23 +35,23 @@ static void ask(const char *path, store_revision revision)
     fake_carrier_send(&carrier, &message);
 }
 
-static void change_the_store(unsigned turn)
+static void change_the_store(unsigned iteration)
 {
     struct store *store = fixture_store(&fixture);
-    for (int i = 0; i < 50; i++) put((int)turn * 997 + i * 31, 7);
+    for (int i = 0; i < 50; i++) put((int)iteration * 997 + i * 31, 7);
     store_compact(store, store_current_revision(store));
     while (store_compact_step(store, 1000)) continue;
 }
 
 /* Returns the hash, and the number of iterations it took in *iterations. If `among_changes` is true, the store changes
    in each iteration. */
-static uint32_t hash_at(const char *path, store_revision revision, bool among_changes, unsigned *turns)
+static uint32_t hash_at(const char *path, store_revision revision, bool among_changes, unsigned *iterations)
 {
-    ask(path, revision);
-    for (*turns = 0; !carrier.finished; ++*turns) {
-        if (among_changes) change_the_store(*turns);
+    request_hash(path, revision);
+    for (*iterations = 0; !carrier.finished; ++*iterations) {
+        if (among_changes) change_the_store(*iterations);
         assert_int_equal(carrier.requests[carrier.first_request].wait, API_YIELD);
-        fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_OK});
+        fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
     }
     assert_int_equal(carrier.status, GRPC_OK);
     assert_false(fixture_has_view(&fixture)); /* even though the client hasn't read the response */
@@ -62,29 +62,29 @@ static uint32_t hash_at(const char *path, store_revision revision, bool among_ch
     return hash;
 }
 
-static void test_one_revision_in_slices(void **state)
+static void test_one_revision_in_steps(void **state)
 {
     (void)state;
-    unsigned turns;
+    unsigned iterations;
     fixture_open(&fixture);
     for (int i = 0; i < KEYS; i++) put(i, 20);
     store_revision revision = store_current_revision(fixture_store(&fixture));
-    uint32_t hash = hash_at(HASH, 0, false, &turns);
-    assert_true(turns >= KEYS / 5000);
+    uint32_t hash = hash_at(HASH, 0, false, &iterations);
+    assert_true(iterations >= KEYS / 5000);
     put(1, 7);
-    assert_int_equal(hash_at(HASH_KV, revision, true, &turns), hash);
-    assert_int_not_equal(hash_at(HASH_KV, 0, true, &turns), hash);
+    assert_int_equal(hash_at(HASH_KV, revision, true, &iterations), hash);
+    assert_int_not_equal(hash_at(HASH_KV, 0, true, &iterations), hash);
     fixture_close(&fixture);
 }
 
-static void test_nothing_has_a_hash(void **state)
+static void test_an_empty_store_has_a_hash(void **state)
 {
     (void)state;
-    unsigned turns;
+    unsigned iterations;
     fixture_open(&fixture);
-    uint32_t hash = hash_at(HASH, 0, false, &turns);
+    uint32_t hash = hash_at(HASH, 0, false, &iterations);
     assert_int_not_equal(hash, 0);
-    assert_int_equal(hash_at(HASH_KV, 0, false, &turns), hash);
+    assert_int_equal(hash_at(HASH_KV, 0, false, &iterations), hash);
     fixture_close(&fixture);
 }
 
@@ -93,13 +93,13 @@ static void test_large_values(void **state)
 {
     (void)state;
     fixture_open(&fixture);
-    unsigned turns;
+    unsigned iterations;
     put(1, 20);
-    hash_at(HASH, 0, false, &turns);
-    assert_int_equal(turns, 0);
+    hash_at(HASH, 0, false, &iterations);
+    assert_int_equal(iterations, 0);
     for (int i = 0; i < 40; i++) put(i, sizeof value);
-    hash_at(HASH, 0, false, &turns);
-    assert_true(turns >= 8);
+    hash_at(HASH, 0, false, &iterations);
+    assert_true(iterations >= 8);
     fixture_close(&fixture);
 }
 
@@ -112,20 +112,20 @@ static void assert_failed(const char *text)
     fake_carrier_close(&carrier);
 }
 
-static void test_revisions_that_are_not_there(void **state)
+static void test_unavailable_revisions(void **state)
 {
     (void)state;
     fixture_open(&fixture);
     for (int i = 0; i < KEYS; i++) put(i, 20);
-    ask(HASH_KV, KEYS + 2);
+    request_hash(HASH_KV, KEYS + 2);
     assert_failed("etcdserver: mvcc: required revision is a future revision");
     store_compact(fixture_store(&fixture), 9);
-    ask(HASH_KV, 8);
+    request_hash(HASH_KV, 8);
     assert_failed("etcdserver: mvcc: required revision has been compacted");
     /* A hash never waits for the client, but can still lose its view if the node is slow. */
-    ask(HASH_KV, KEYS + 1);
+    request_hash(HASH_KV, KEYS + 1);
     fixture_lose_views(&fixture);
-    fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_OK});
+    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
     assert_failed("etcdserver: mvcc: required revision has been compacted");
     fixture_close(&fixture);
 }
@@ -133,10 +133,10 @@ static void test_revisions_that_are_not_there(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_one_revision_in_slices),
-        cmocka_unit_test(test_nothing_has_a_hash),
+        cmocka_unit_test(test_one_revision_in_steps),
+        cmocka_unit_test(test_an_empty_store_has_a_hash),
         cmocka_unit_test(test_large_values),
-        cmocka_unit_test(test_revisions_that_are_not_there),
+        cmocka_unit_test(test_unavailable_revisions),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

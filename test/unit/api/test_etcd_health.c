@@ -32,7 +32,7 @@ static int close_watch(void **state)
     return 0;
 }
 
-static void ask(const char *service)
+static void watch_service(const char *service)
 {
     struct buffer message = {0};
     protobuf_append_bytes(&message, 1, bytes_of_string(service));
@@ -40,30 +40,30 @@ static void ask(const char *service)
 }
 
 /* Returns the status that was sent, or 0 if there was none. */
-static int told(void)
+static int sent_status(void)
 {
     const ProtobufCMessage *response = fake_carrier_take(&carrier);
     return response == NULL ? 0 : (int)((const Grpc__Health__V1__HealthCheckResponse *)response)->status;
 }
 
-static void test_each_change_is_told_once(void **state)
+static void test_each_change_is_sent_once(void **state)
 {
     (void)state;
-    ask("");
-    assert_int_equal(told(), SERVING);
+    watch_service("");
+    assert_int_equal(sent_status(), SERVING);
     etcd_stream_half_closed(carrier.stream);
     etcd_stream_tick(carrier.stream, 1);
-    assert_int_equal(told(), 0);
+    assert_int_equal(sent_status(), 0);
     fixture.host.log.diverged = true;
     etcd_stream_tick(carrier.stream, 2);
     etcd_stream_tick(carrier.stream, 3);
-    assert_int_equal(told(), NOT_SERVING);
-    assert_int_equal(told(), 0);
+    assert_int_equal(sent_status(), NOT_SERVING);
+    assert_int_equal(sent_status(), 0);
     fixture.host.log.diverged = false;
     etcd_stream_tick(carrier.stream, 4);
-    assert_int_equal(told(), SERVING);
-    ask(""); /* only a call's first request counts */
-    assert_int_equal(told(), 0);
+    assert_int_equal(sent_status(), SERVING);
+    watch_service(""); /* only a call's first request counts */
+    assert_int_equal(sent_status(), 0);
     assert_false(carrier.finished);
 }
 
@@ -72,24 +72,24 @@ static void test_an_election_is_no_reason_not_to_serve(void **state)
 {
     (void)state;
     fixture.host.log.raft.leader = 0;
-    ask("");
-    assert_int_equal(told(), SERVING);
+    watch_service("");
+    assert_int_equal(sent_status(), SERVING);
     fixture.api.host->shutting_down = true;
     etcd_stream_tick(carrier.stream, 1);
-    assert_int_equal(told(), NOT_SERVING);
+    assert_int_equal(sent_status(), NOT_SERVING);
 }
 
-static void test_a_service_that_there_is_not(void **state)
+static void test_an_unknown_service(void **state)
 {
     (void)state;
-    ask("etcdserverpb.KV");
-    assert_int_equal(told(), SERVICE_UNKNOWN);
+    watch_service("etcdserverpb.KV");
+    assert_int_equal(sent_status(), SERVICE_UNKNOWN);
     etcd_stream_tick(carrier.stream, 1);
-    assert_int_equal(told(), 0);
+    assert_int_equal(sent_status(), 0);
     assert_false(carrier.finished);
 }
 
-static void test_asked_nothing(void **state)
+static void test_no_request(void **state)
 {
     (void)state;
     etcd_stream_half_closed(carrier.stream);
@@ -118,10 +118,10 @@ static void test_list(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_each_change_is_told_once, open_watch, close_watch),
+        cmocka_unit_test_setup_teardown(test_each_change_is_sent_once, open_watch, close_watch),
         cmocka_unit_test_setup_teardown(test_an_election_is_no_reason_not_to_serve, open_watch, close_watch),
-        cmocka_unit_test_setup_teardown(test_a_service_that_there_is_not, open_watch, close_watch),
-        cmocka_unit_test_setup_teardown(test_asked_nothing, open_watch, close_watch),
+        cmocka_unit_test_setup_teardown(test_an_unknown_service, open_watch, close_watch),
+        cmocka_unit_test_setup_teardown(test_no_request, open_watch, close_watch),
         cmocka_unit_test_setup_teardown(test_list, open_watch, close_watch),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

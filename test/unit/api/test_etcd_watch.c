@@ -58,28 +58,28 @@ static void put(const char *key, const char *value)
 
 /* ---- what the client sends ---- */
 
-struct wish {
+struct create_options {
     const char *key;
     store_revision start_revision;
     int64_t id;
     bool fragments, notifies;
 };
 
-static void create(struct fake_carrier *carrier, struct wish wish)
+static void create(struct fake_carrier *carrier, struct create_options create_options)
 {
     struct buffer request = {0}, message = {0};
-    protobuf_append_bytes(&request, 1, bytes_of_string(wish.key));
+    protobuf_append_bytes(&request, 1, bytes_of_string(create_options.key));
     protobuf_append_bytes(&request, 2, bytes_of("\0", 1)); /* and every key after it */
-    protobuf_append_number(&request, 3, (uint64_t)wish.start_revision);
-    protobuf_append_number(&request, 4, wish.notifies);
-    protobuf_append_number(&request, 7, (uint64_t)wish.id);
-    protobuf_append_number(&request, 8, wish.fragments);
+    protobuf_append_number(&request, 3, (uint64_t)create_options.start_revision);
+    protobuf_append_number(&request, 4, create_options.notifies);
+    protobuf_append_number(&request, 7, (uint64_t)create_options.id);
+    protobuf_append_number(&request, 8, create_options.fragments);
     protobuf_append_bytes_present(&message, 1, buffer_bytes(&request));
     buffer_free(&request);
     fake_carrier_send(carrier, &message);
 }
 
-static void ask_for_progress(struct fake_carrier *carrier)
+static void request_progress(struct fake_carrier *carrier)
 {
     struct buffer message = {0};
     protobuf_append_bytes_present(&message, 3, bytes_of(NULL, 0));
@@ -126,11 +126,11 @@ static const char *next(struct fake_carrier *carrier)
 static void test_two_streams(void **state)
 {
     (void)state;
-    put("a", "1");                                      /* this is revision 2 */
-    create(&first, (struct wish){.key = "a"});          /* watcher 0, from the current revision on */
-    create(&first, (struct wish){.key = "b", .id = 1}); /* watcher 1 */
-    create(&first, (struct wish){.key = "a"});          /* 1 is taken, so this is watcher 2 */
-    create(&second, (struct wish){.key = "a", .start_revision = 2});
+    put("a", "1");                                                /* this is revision 2 */
+    create(&first, (struct create_options){.key = "a"});          /* watcher 0, from the current revision on */
+    create(&first, (struct create_options){.key = "b", .id = 1}); /* watcher 1 */
+    create(&first, (struct create_options){.key = "a"});          /* 1 is taken, so this is watcher 2 */
+    create(&second, (struct create_options){.key = "a", .start_revision = 2});
     assert_string_equal(next(&first), "created 0");
     assert_string_equal(next(&first), "created 1");
     assert_string_equal(next(&first), "created 2");
@@ -152,8 +152,8 @@ static void test_slow_client(void **state)
     (void)state;
     static char value[50000];
     memset(value, 'v', sizeof value - 1);
-    create(&first, (struct wish){.key = "a"});
-    create(&second, (struct wish){.key = "a"});
+    create(&first, (struct create_options){.key = "a"});
+    create(&second, (struct create_options){.key = "a"});
     for (char key[2] = "a"; key[0] <= 'z'; key[0]++) {
         put(key, value);
         pump();
@@ -167,8 +167,8 @@ static void test_slow_client(void **state)
 
     assert_string_equal(next(&first), "created 0");
     char expected = 'a';
-    for (unsigned turns = 0; expected <= 'z'; turns++) {
-        assert_true(turns < 30);
+    for (unsigned iterations = 0; expected <= 'z'; iterations++) {
+        assert_true(iterations < 30);
         for (const Etcdserverpb__WatchResponse *response; (response = take(&first)) != NULL;) {
             for (size_t i = 0; i < response->n_events; i++) {
                 assert_int_equal(response->events[i]->kv->key.data[0], expected++);
@@ -184,8 +184,8 @@ static void test_fragments(void **state)
 {
     (void)state;
     fixture.host.value_bytes_max = 1000;
-    create(&first, (struct wish){.key = "a", .fragments = true});
-    create(&second, (struct wish){.key = "a"});
+    create(&first, (struct create_options){.key = "a", .fragments = true});
+    create(&second, (struct create_options){.key = "a"});
     next(&first);
     next(&second);
     static const uint16_t sizes[] = {300, 300, 300, 300, 2000, 10};
@@ -211,51 +211,51 @@ static void test_fragments(void **state)
     assert_int_equal(take(&second)->n_events, ARRAY_COUNT(sizes)); /* responses are only fragmented on request */
 }
 
-static void test_asked_for_progress(void **state)
+static void test_progress_requests(void **state)
 {
     (void)state;
-    ask_for_progress(&first); /* there is no watcher to report on */
-    create(&first, (struct wish){.key = "a"});
-    create(&first, (struct wish){.key = "a", .start_revision = 3});
+    request_progress(&first); /* there is no watcher to report on */
+    create(&first, (struct create_options){.key = "a"});
+    create(&first, (struct create_options){.key = "a", .start_revision = 3});
     next(&first);
     next(&first);
-    ask_for_progress(&first); /* one of the watchers hasn't begun */
+    request_progress(&first); /* one of the watchers hasn't begun */
     assert_string_equal(next(&first), "nothing");
     put("0", "nobody watches this");
     put("0", "nor this");
     pump();
-    ask_for_progress(&first);
+    request_progress(&first);
     assert_string_equal(next(&first), "-1: progress to 3");
-    create(&first, (struct wish){.key = "a", .start_revision = 2});
+    create(&first, (struct create_options){.key = "a", .start_revision = 2});
     next(&first);
-    ask_for_progress(&first); /* the watcher hasn't caught up with the history */
+    request_progress(&first); /* the watcher hasn't caught up with the history */
     assert_string_equal(next(&first), "nothing");
     pump();
-    ask_for_progress(&first);
+    request_progress(&first);
     assert_string_equal(next(&first), "-1: progress to 3");
 }
 
 /* Events that were applied in this iteration are sent at its end, so a progress report must not include them before. */
-static void test_progress_amid_a_turn(void **state)
+static void test_progress_within_an_iteration(void **state)
 {
     (void)state;
-    create(&first, (struct wish){.key = "a"});
+    create(&first, (struct create_options){.key = "a"});
     next(&first);
     put("a", "1");
-    ask_for_progress(&first);
+    request_progress(&first);
     assert_string_equal(next(&first), "-1: progress to 1");
     pump();
     assert_string_equal(next(&first), "0: a=1");
-    ask_for_progress(&first);
+    request_progress(&first);
     assert_string_equal(next(&first), "-1: progress to 2");
 }
 
 /* If the changes are too large for one call of pump, only some watchers have received them. */
-static void test_progress_amid_a_batch(void **state)
+static void test_progress_within_a_batch(void **state)
 {
     (void)state;
-    create(&first, (struct wish){.key = "a"});
-    create(&second, (struct wish){.key = "a"});
+    create(&first, (struct create_options){.key = "a"});
+    create(&second, (struct create_options){.key = "a"});
     next(&first), next(&second);
     struct buffer value = {0};
     while (value.size <= ETCD_WATCH_PUMP_BYTES_MAX) buffer_append_byte(&value, 'v');
@@ -265,19 +265,19 @@ static void test_progress_amid_a_batch(void **state)
     assert_true(etcd_watch_pump(&fixture.api));
     struct fake_carrier *served = first.first_message < first.message_count ? &first : &second;
     assert_int_equal(take(served)->n_events, 1);
-    ask_for_progress(served);
+    request_progress(served);
     assert_string_equal(next(served), "nothing");
     while (etcd_watch_pump(&fixture.api)) continue;
-    ask_for_progress(served);
+    request_progress(served);
     assert_string_equal(next(served), "-1: progress to 2");
 }
 
-static void test_told_of_progress(void **state)
+static void test_progress_notifications(void **state)
 {
     (void)state;
-    create(&first, (struct wish){.key = "a", .notifies = true});
-    create(&first, (struct wish){.key = "b"});
-    create(&first, (struct wish){.key = "c", .notifies = true});
+    create(&first, (struct create_options){.key = "a", .notifies = true});
+    create(&first, (struct create_options){.key = "b"});
+    create(&first, (struct create_options){.key = "c", .notifies = true});
     for (int i = 0; i < 3; i++) next(&first);
     etcd_stream_tick(first.stream, MINUTE);
     etcd_stream_tick(first.stream, 10 * MINUTE);
@@ -298,7 +298,7 @@ static void test_compacted(void **state)
     (void)state;
     static char value[ETCD_STREAM_WAITING_BYTES_MAX];
     memset(value, 'v', sizeof value - 1);
-    create(&first, (struct wish){.key = "a", .id = 7});
+    create(&first, (struct create_options){.key = "a", .id = 7});
     put("a", value);
     pump();
     assert_true(first.held);
@@ -310,23 +310,23 @@ static void test_compacted(void **state)
     pump();
     assert_string_equal(next(&first), "cancelled 7, compacted to 5");
     /* The watcher is gone, so another one may take its ID. */
-    create(&first, (struct wish){.key = "a", .id = 7, .start_revision = 5});
+    create(&first, (struct create_options){.key = "a", .id = 7, .start_revision = 5});
     assert_string_equal(next(&first), "created 7");
     pump();
     assert_string_equal(next(&first), "7: a=missed a=missed a=missed");
 }
 
 /* The client disconnects while its events are being sent. Another call has ended, but isn't closed yet. */
-static void test_ended_amid_a_turn(void **state)
+static void test_closed_within_an_iteration(void **state)
 {
     (void)state;
     struct watch_registry *registry = kv_watch_registry(fixture.kv);
     static struct fake_carrier third;
     fake_carrier_open(&third, &fixture.api, WATCH);
     for (int i = 0; i < 3; i++) {
-        create(&third, (struct wish){.key = "a"});
-        create(&second, (struct wish){.key = "a"});
-        create(&first, (struct wish){.key = "a"});
+        create(&third, (struct create_options){.key = "a"});
+        create(&second, (struct create_options){.key = "a"});
+        create(&first, (struct create_options){.key = "a"});
     }
     for (int i = 0; i < 3; i++) next(&first);
     etcd_stream_finish(second.stream, GRPC_DEADLINE_EXCEEDED, "");
@@ -357,9 +357,9 @@ static void test_many_events(void **state)
         store_put(store, bytes_of_string(key), bytes_of_string("v"), 0, NULL);
     }
     store_end(store);
-    create(&first, (struct wish){.key = "a"});
-    create(&second, (struct wish){.key = "a"});
-    create(&second, (struct wish){.key = "a"});
+    create(&first, (struct create_options){.key = "a"});
+    create(&second, (struct create_options){.key = "a"});
+    create(&second, (struct create_options){.key = "a"});
     next(&first), next(&second), next(&second);
     store_begin(store);
     assert_int_equal(store_delete_range(store, bytes_of_string("a"), bytes_of(NULL, 0)), KEYS);
@@ -397,8 +397,8 @@ static void test_too_large_events(void **state)
     memset(value, 'v', sizeof value - 1);
     put("a", value);
     put("b", value);
-    create(&first, (struct wish){.key = "a"});
-    create(&second, (struct wish){.key = "b"});
+    create(&first, (struct create_options){.key = "a"});
+    create(&second, (struct create_options){.key = "b"});
     next(&first), next(&second);
     struct store *store = fixture_store(&fixture);
     store_begin(store);
@@ -409,7 +409,7 @@ static void test_too_large_events(void **state)
     assert_string_equal(next(&first), "cancelled 0, compacted to 5");
     assert_int_equal(take(&second)->n_events, 1);
     put("a", "small");
-    create(&first, (struct wish){.key = "a", .start_revision = 5});
+    create(&first, (struct create_options){.key = "a", .start_revision = 5});
     next(&first);
     pump();
     assert_string_equal(next(&first), "1: a=small");
@@ -420,16 +420,16 @@ static void test_too_large_events(void **state)
 static void test_permissions_of_a_token(void **state)
 {
     (void)state;
-    first.stream->caller = fixture_switch_users_on(&fixture);
+    first.stream->caller = fixture_enable_auth(&fixture);
     first.stream->caller.token_revision = kv_users(fixture.kv)->revision;
-    create(&first, (struct wish){.key = "a"});
+    create(&first, (struct create_options){.key = "a"});
     assert_string_equal(next(&first), "created 0");
 
     fixture_change_users(&fixture, &(struct users_change){.kind = ROLE_ADD, .name = bytes_of_string("other")});
     put("a", "1");
     pump();
     assert_string_equal(next(&first), "0: a=1");
-    create(&first, (struct wish){.key = "a"});
+    create(&first, (struct create_options){.key = "a"});
     assert_non_null(strstr(next(&first), "revision of auth store is old"));
 
     fixture_change_users(&fixture, &(struct users_change){.kind = ROLE_DELETE, .name = bytes_of_string("all")});
@@ -446,19 +446,19 @@ static void test_a_new_role(void **state)
 {
     (void)state;
     struct bytes ann = bytes_of_string("ann"), all = bytes_of_string("all");
-    first.stream->caller = fixture_switch_users_on(&fixture);
+    first.stream->caller = fixture_enable_auth(&fixture);
     fixture_change_users(&fixture, &(struct users_change){.kind = USER_REVOKE, .name = ann, .role = all});
-    create(&first, (struct wish){.key = "a"});
+    create(&first, (struct create_options){.key = "a"});
     assert_true(first.held);
     assert_string_equal(next(&first), "nothing");
     fixture_change_users(&fixture, &(struct users_change){.kind = USER_GRANT, .name = ann, .role = all});
-    fake_carrier_answer(&first, &(struct kv_result){.error = ERR_OK});
+    fake_carrier_complete(&first, &(struct kv_result){.error = ERR_OK});
     assert_false(first.held);
     assert_string_equal(next(&first), "created 0");
 
     fixture_change_users(&fixture, &(struct users_change){.kind = USER_REVOKE, .name = ann, .role = all});
-    create(&first, (struct wish){.key = "a"});
-    fake_carrier_answer(&first, &(struct kv_result){.error = ERR_OK});
+    create(&first, (struct create_options){.key = "a"});
+    fake_carrier_complete(&first, &(struct kv_result){.error = ERR_OK});
     assert_non_null(strstr(next(&first), "permission denied"));
     assert_false(first.held);
 }
@@ -468,8 +468,8 @@ static void test_authentication_is_switched_on(void **state)
 {
     (void)state;
     first.stream->caller = (struct caller){.unchecked = true};
-    for (int i = 0; i < 3; i++) create(&first, (struct wish){.key = "a"});
-    fixture_switch_users_on(&fixture);
+    for (int i = 0; i < 3; i++) create(&first, (struct create_options){.key = "a"});
+    fixture_enable_auth(&fixture);
     put("a", "1");
     pump();
     assert_true(first.finished);
@@ -483,9 +483,9 @@ static void test_too_many(void **state)
     (void)state;
     fixture.host.watch_memory_max = watch_memory_bytes(kv_watch_registry(fixture.kv)) + 30000;
     unsigned made = 0;
-    while (strncmp((create(&first, (struct wish){.key = "a"}), next(&first)), "created -1", 10) != 0) made++;
+    while (strncmp((create(&first, (struct create_options){.key = "a"}), next(&first)), "created -1", 10) != 0) made++;
     assert_in_range(made, 100, 600);
-    create(&first, (struct wish){.key = "a"});
+    create(&first, (struct create_options){.key = "a"});
     assert_string_equal(next(&first), "created -1, cancelled: etcdserver: too many requests");
 }
 
@@ -498,7 +498,8 @@ static void test_greedy_client(void **state)
     fixture.host.watch_memory_max = 60000;
     for (uint64_t i = 0; i < 2; i++) {
         carriers[i]->stream->caller = (struct caller){.origin = CALLER_ORIGIN_BIT + i};
-        while (strncmp((create(carriers[i], (struct wish){.key = "a"}), next(carriers[i])), "created -1", 10) != 0) {
+        while (strncmp((create(carriers[i], (struct create_options){.key = "a"}), next(carriers[i])), "created -1",
+                       10) != 0) {
             made[i]++;
         }
     }
@@ -513,12 +514,12 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_two_streams, open_calls, close_calls),
         cmocka_unit_test_setup_teardown(test_slow_client, open_calls, close_calls),
         cmocka_unit_test_setup_teardown(test_fragments, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_asked_for_progress, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_progress_amid_a_turn, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_progress_amid_a_batch, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_told_of_progress, open_calls, close_calls),
+        cmocka_unit_test_setup_teardown(test_progress_requests, open_calls, close_calls),
+        cmocka_unit_test_setup_teardown(test_progress_within_an_iteration, open_calls, close_calls),
+        cmocka_unit_test_setup_teardown(test_progress_within_a_batch, open_calls, close_calls),
+        cmocka_unit_test_setup_teardown(test_progress_notifications, open_calls, close_calls),
         cmocka_unit_test_setup_teardown(test_compacted, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_ended_amid_a_turn, open_calls, close_calls),
+        cmocka_unit_test_setup_teardown(test_closed_within_an_iteration, open_calls, close_calls),
         cmocka_unit_test_setup_teardown(test_many_events, open_calls, close_calls),
         cmocka_unit_test_setup_teardown(test_too_large_events, open_calls, close_calls),
         cmocka_unit_test_setup_teardown(test_permissions_of_a_token, open_calls, close_calls),

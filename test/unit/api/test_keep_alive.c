@@ -47,7 +47,7 @@ static void assert_next(uint64_t lease, int64_t ttl, store_revision revision)
     assert_int_equal(response->header->revision, revision);
 }
 
-static void test_answers_in_order(void **state)
+static void test_responses_in_order(void **state)
 {
     (void)state;
     renew(7);
@@ -61,7 +61,7 @@ static void test_answers_in_order(void **state)
        revocation. */
     struct awaited_request first = carrier.requests[0];
     carrier.first_request = 1;
-    fake_carrier_answer(&carrier, &(struct kv_result){.ttl_s = 60});
+    fake_carrier_complete(&carrier, &(struct kv_result){.ttl_s = 60});
     assert_null(fake_carrier_take(&carrier));
     etcd_stream_result(carrier.stream, first.tag, &(struct kv_result){.error = ERR_LEASE_NOT_FOUND});
     assert_next(7, 0, 1); /* the store's revision when the renewal was requested */
@@ -75,31 +75,31 @@ static void test_too_many_wait(void **state)
     uint32_t sent = 0;
     while (!carrier.held) renew(++sent);
     assert_int_equal(carrier.request_count, sent);
-    fake_carrier_answer(&carrier, &(struct kv_result){.ttl_s = 1});
+    fake_carrier_complete(&carrier, &(struct kv_result){.ttl_s = 1});
     assert_false(carrier.held);
     assert_next(1, 1, 1);
     renew(++sent);
     assert_true(carrier.held);
 }
 
-static void renew_and_answer(void)
+static void renew_and_complete(void)
 {
     renew(1);
-    fake_carrier_answer(&carrier, &(struct kv_result){.ttl_s = 1});
+    fake_carrier_complete(&carrier, &(struct kv_result){.ttl_s = 1});
 }
 
 /* The client keeps renewing, but reads no response. */
-static void test_answers_wait(void **state)
+static void test_responses_wait(void **state)
 {
     (void)state;
     carrier.sent_bytes = ETCD_STREAM_WAITING_BYTES_MAX - 100; /* from earlier responses */
     for (uint32_t sent = 0; !carrier.held; sent++) {
         assert_true(sent < 100);
-        renew_and_answer();
+        renew_and_complete();
     }
     fake_carrier_read(&carrier);
     assert_false(carrier.held);
-    renew_and_answer();
+    renew_and_complete();
     assert_false(carrier.held);
     /* The stream is also paused if the client doesn't read the responses to other calls on the connection. */
     etcd_stream_full(carrier.stream);
@@ -108,13 +108,13 @@ static void test_answers_wait(void **state)
     assert_false(carrier.held);
 }
 
-static void test_ends_after_the_last_answer(void **state)
+static void test_ends_after_the_last_response(void **state)
 {
     (void)state;
     renew(7);
     etcd_stream_half_closed(carrier.stream);
     assert_false(carrier.finished);
-    fake_carrier_answer(&carrier, &(struct kv_result){.ttl_s = 5});
+    fake_carrier_complete(&carrier, &(struct kv_result){.ttl_s = 5});
     assert_next(7, 5, 1);
     assert_true(carrier.finished);
     assert_int_equal(carrier.status, GRPC_OK);
@@ -124,7 +124,7 @@ static void test_without_a_leader(void **state)
 {
     (void)state;
     renew(7);
-    fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_TIMEOUT});
+    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_TIMEOUT});
     assert_true(carrier.finished);
     assert_int_equal(carrier.status, GRPC_UNAVAILABLE);
     assert_string_equal(carrier.text, "etcdserver: request timed out");
@@ -133,10 +133,10 @@ static void test_without_a_leader(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_answers_in_order, open_call, close_call),
+        cmocka_unit_test_setup_teardown(test_responses_in_order, open_call, close_call),
         cmocka_unit_test_setup_teardown(test_too_many_wait, open_call, close_call),
-        cmocka_unit_test_setup_teardown(test_answers_wait, open_call, close_call),
-        cmocka_unit_test_setup_teardown(test_ends_after_the_last_answer, open_call, close_call),
+        cmocka_unit_test_setup_teardown(test_responses_wait, open_call, close_call),
+        cmocka_unit_test_setup_teardown(test_ends_after_the_last_response, open_call, close_call),
         cmocka_unit_test_setup_teardown(test_without_a_leader, open_call, close_call),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

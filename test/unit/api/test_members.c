@@ -36,9 +36,9 @@ static int teardown(void **state)
 /* ---- requests and responses ---- */
 
 /* Sends a request, and returns the response's object. The caller frees it with json_decref. */
-static json_t *ask(const char *line, const char *body, int status)
+static json_t *request_json(const char *line, const char *body, int status)
 {
-    fixture_ask(&fixture, line, body);
+    fixture_request(&fixture, line, body);
     if (fixture_status(&fixture) != status) fail_msg("%s: %s", line, fixture_body(&fixture));
     json_t *object = json_loads(fixture_body(&fixture), JSON_REJECT_DUPLICATES, NULL);
     assert_non_null(object);
@@ -53,7 +53,7 @@ static const char *text_of(const json_t *object, const char *name)
 
 static void assert_rejected(const char *line, const char *body, enum error error, const char *message)
 {
-    json_t *object = ask(line, body, error_http_status(error));
+    json_t *object = request_json(line, body, error_http_status(error));
     const json_t *problem = json_object_get(object, "error");
     assert_string_equal(text_of(problem, "code"), error_code(error));
     if (strstr(text_of(problem, "message"), message) == NULL) fail_msg("%s: %s", line, text_of(problem, "message"));
@@ -74,17 +74,17 @@ static const json_t *member_of(const json_t *object, const char *id)
 /* Adds a member, and copies its ID. */
 static void add(const char *body, char id[static 17])
 {
-    json_t *object = ask("POST " MEMBERS, body, 200);
+    json_t *object = request_json("POST " MEMBERS, body, 200);
     snprintf(id, 17, "%s", text_of(object, "member_id"));
     assert_non_null(member_of(object, id));
     json_decref(object);
 }
 
-static json_t *ask_about(const char *method, const char *id, const char *rest, const char *body, int status)
+static json_t *request_for_member(const char *method, const char *id, const char *rest, const char *body, int status)
 {
     char line[128];
     snprintf(line, sizeof line, "%s " MEMBERS "/%s%s", method, id, rest);
-    return ask(line, body, status);
+    return request_json(line, body, status);
 }
 
 /* ---- REST ---- */
@@ -95,7 +95,7 @@ static void test_a_member_is_added_moved_and_removed(void **state)
     char id[17];
     add("{\"peer_urls\":[\"http://10.0.0.4:6666\"]}", id);
 
-    json_t *object = ask("GET " MEMBERS, NULL, 200);
+    json_t *object = request_json("GET " MEMBERS, NULL, 200);
     assert_null(json_object_get(object, "member_id"));
     assert_int_equal(json_array_size(json_object_get(object, "members")), 2);
     const json_t *member = member_of(object, id);
@@ -105,25 +105,25 @@ static void test_a_member_is_added_moved_and_removed(void **state)
     assert_true(json_is_false(json_object_get(member, "learner")));
     json_decref(object);
 
-    object = ask_about("PUT", id, "", "{\"peer_urls\":[\"10.0.0.5:6667\"]}", 200);
+    object = request_for_member("PUT", id, "", "{\"peer_urls\":[\"10.0.0.5:6667\"]}", 200);
     assert_string_equal(text_of(object, "member_id"), id);
     assert_string_equal(text_of(member_of(object, id), "rpc_address"), "10.0.0.5:6667");
     json_decref(object);
 
-    object = ask_about("DELETE", id, "", NULL, 200);
+    object = request_for_member("DELETE", id, "", NULL, 200);
     assert_string_equal(text_of(object, "member_id"), id);
     assert_null(member_of(object, id));
     json_decref(object);
-    object = ask_about("DELETE", id, "", NULL, 404);
+    object = request_for_member("DELETE", id, "", NULL, 404);
     json_decref(object);
 }
 
-static void test_a_successor_has_the_address_of_whom_it_replaces(void **state)
+static void test_a_successor_inherits_the_address(void **state)
 {
     (void)state;
     char id[17];
     add("{\"replaces\":\"node-1\"}", id);
-    json_t *object = ask("GET " MEMBERS, NULL, 200);
+    json_t *object = request_json("GET " MEMBERS, NULL, 200);
     assert_string_equal(text_of(member_of(object, id), "rpc_address"), "10.0.0.1:6666");
     const json_t *old = json_array_get(json_object_get(object, "members"), 0);
     assert_string_equal(text_of(member_of(object, id), "replaces"), text_of(old, "member_id"));
@@ -135,7 +135,7 @@ static void test_a_successor_may_have_another_address(void **state)
     (void)state;
     char id[17];
     add("{\"replaces\":\"node-1\",\"peer_urls\":[\"10.0.0.4:6666\"]}", id);
-    json_t *object = ask("GET " MEMBERS, NULL, 200);
+    json_t *object = request_json("GET " MEMBERS, NULL, 200);
     assert_string_equal(text_of(member_of(object, id), "rpc_address"), "10.0.0.4:6666");
     json_decref(object);
 }
@@ -145,7 +145,7 @@ static void test_promoting(void **state)
     (void)state;
     char id[17], line[128];
     add("{\"peer_urls\":[\"10.0.0.4:1\"],\"learner\":true}", id);
-    json_t *object = ask("GET " MEMBERS, NULL, 200);
+    json_t *object = request_json("GET " MEMBERS, NULL, 200);
     assert_true(json_is_true(json_object_get(member_of(object, id), "learner")));
     assert_null(json_object_get(member_of(object, id), "joining"));
     json_decref(object);
@@ -156,7 +156,7 @@ static void test_promoting(void **state)
                     "max-learners");
 }
 
-static void test_who_keeps_an_upgrade_from_being_finished(void **state)
+static void test_members_that_block_an_upgrade(void **state)
 {
     (void)state;
     char id[17];
@@ -179,13 +179,13 @@ static void test_an_upgrade_is_finished(void **state)
     assert_rejected("POST /v1/cluster/upgrade", "{\"release\":\"new\"}", ERR_BAD_REQUEST, "a release like");
     assert_rejected("POST /v1/cluster/upgrade", "{\"version\":\"0.4\"}", ERR_BAD_REQUEST, "release");
     fixture.host.version = "0.0.9";
-    json_t *object = ask("POST /v1/cluster/upgrade", NULL, 200);
+    json_t *object = request_json("POST /v1/cluster/upgrade", NULL, 200);
     assert_string_equal(text_of(object, "cluster_release"), "0.0");
     json_decref(object);
-    json_decref(ask("GET /v1/cluster/upgrade", NULL, 405));
+    json_decref(request_json("GET /v1/cluster/upgrade", NULL, 405));
 }
 
-static void test_requests_that_make_no_sense(void **state)
+static void test_invalid_requests(void **state)
 {
     (void)state;
     static const struct {
@@ -229,7 +229,7 @@ static void test_requests_that_make_no_sense(void **state)
 static void test_etcd_adds_updates_and_removes(void **state)
 {
     (void)state;
-    json_t *object = ask("POST /v3/cluster/member/add", "{\"peerURLs\":[\"http://10.0.0.4:2380\"]}", 200);
+    json_t *object = request_json("POST /v3/cluster/member/add", "{\"peerURLs\":[\"http://10.0.0.4:2380\"]}", 200);
     const json_t *added = json_object_get(object, "member");
     char id[32], body[128];
     snprintf(id, sizeof id, "%s", text_of(added, "ID"));
@@ -243,16 +243,16 @@ static void test_etcd_adds_updates_and_removes(void **state)
     json_decref(object);
 
     snprintf(body, sizeof body, "{\"ID\":\"%s\",\"peerURLs\":[\"http://a:1\",\"http://b:2\"]}", id);
-    object = ask("POST /v3/cluster/member/update", body, 200);
+    object = request_json("POST /v3/cluster/member/update", body, 200);
     added = json_array_get(json_object_get(object, "members"), 1);
     assert_int_equal(json_array_size(json_object_get(added, "peerURLs")), 2);
     json_decref(object);
 
     snprintf(body, sizeof body, "{\"ID\":\"%s\"}", id);
-    object = ask("POST /v3/cluster/member/remove", body, 200);
+    object = request_json("POST /v3/cluster/member/remove", body, 200);
     assert_int_equal(json_array_size(json_object_get(object, "members")), 1);
     json_decref(object);
-    object = ask("POST /v3/cluster/member/remove", body, 404);
+    object = request_json("POST /v3/cluster/member/remove", body, 404);
     assert_string_equal(text_of(object, "message"), "etcdserver: member not found");
     json_decref(object);
 }
@@ -261,7 +261,8 @@ static void test_etcd_lists(void **state)
 {
     (void)state;
     for (unsigned linearizable = 0; linearizable <= 1; linearizable++) {
-        json_t *object = ask("POST /v3/cluster/member/list", linearizable ? "{\"linearizable\":true}" : "{}", 200);
+        json_t *object =
+            request_json("POST /v3/cluster/member/list", linearizable ? "{\"linearizable\":true}" : "{}", 200);
         assert_int_equal(fixture.wait, linearizable ? API_READ : API_DONE);
         assert_null(json_object_get(json_object_get(object, "header"), "revision"));
         const json_t *member = json_array_get(json_object_get(object, "members"), 0);
@@ -274,7 +275,7 @@ static void assert_etcd_rejects(const char *method, const char *body, int status
 {
     char line[64];
     snprintf(line, sizeof line, "POST /v3/cluster/member/%s", method);
-    fixture_ask(&fixture, line, body);
+    fixture_request(&fixture, line, body);
     json_t *object = json_loads(fixture_body(&fixture), 0, NULL);
     assert_string_equal(text_of(object, "message"), message);
     assert_int_equal(json_integer_value(json_object_get(object, "code")), status);
@@ -318,7 +319,7 @@ static void test_learners_reject_most(void **state)
     (void)state;
     static const struct {
         const char *path, *body;
-        bool answered;
+        bool responded;
     } cases[] = {
         {"/v3/maintenance/status", "{}", true},
         {"/v3/kv/range", "{\"key\":\"YQ==\",\"serializable\":true}", true},
@@ -333,8 +334,8 @@ static void test_learners_reject_most(void **state)
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         char line[64];
         snprintf(line, sizeof line, "POST %s", cases[i].path);
-        json_t *object = ask(line, cases[i].body, cases[i].answered ? 200 : 400);
-        if (!cases[i].answered)
+        json_t *object = request_json(line, cases[i].body, cases[i].responded ? 200 : 400);
+        if (!cases[i].responded)
             assert_string_equal(text_of(object, "message"), "etcdserver: rpc not supported for learner");
         assert_int_equal(json_is_true(json_object_get(object, "isLearner")), i == 0);
         json_decref(object);
@@ -346,12 +347,12 @@ int main(void)
     json_object_seed(1);
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_a_member_is_added_moved_and_removed, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_successor_has_the_address_of_whom_it_replaces, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_successor_inherits_the_address, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_successor_may_have_another_address, setup, teardown),
         cmocka_unit_test_setup_teardown(test_promoting, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_who_keeps_an_upgrade_from_being_finished, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_members_that_block_an_upgrade, setup, teardown),
         cmocka_unit_test_setup_teardown(test_an_upgrade_is_finished, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_requests_that_make_no_sense, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_invalid_requests, setup, teardown),
         cmocka_unit_test_setup_teardown(test_etcd_adds_updates_and_removes, setup, teardown),
         cmocka_unit_test_setup_teardown(test_etcd_lists, setup, teardown),
         cmocka_unit_test_setup_teardown(test_etcd_errors, setup, teardown),

@@ -30,7 +30,7 @@ static int teardown(void **state)
 
 static const char *metrics(void)
 {
-    fixture_ask(&fixture, "GET /metrics", NULL);
+    fixture_request(&fixture, "GET /metrics", NULL);
     assert_int_equal(fixture_status(&fixture), 200);
     assert_non_null(
         strstr((const char *)fixture.out.data, "\r\nContent-Type: text/plain; version=0.0.4; charset=utf-8\r\n"));
@@ -108,7 +108,7 @@ static void test_format(void **state)
 }
 
 /* A node that waits for the other members hasn't started its log yet. */
-static void test_without_a_replica(void **state)
+static void test_before_the_log_starts(void **state)
 {
     (void)state;
     fixture.api.kv = NULL;
@@ -348,10 +348,10 @@ static void test_calls(void **state)
 static void test_calls_as_json(void **state)
 {
     (void)state;
-    fixture_ask(&fixture, "POST /v3/kv/put", "{\"key\":\"YQ==\"}");
-    fixture_ask(&fixture, "POST /v3/kv/put", "{}");
+    fixture_request(&fixture, "POST /v3/kv/put", "{\"key\":\"YQ==\"}");
+    fixture_request(&fixture, "POST /v3/kv/put", "{}");
     fixture.error = ERR_QUOTA;
-    fixture_ask(&fixture, "POST /v3/kv/put", "{\"key\":\"YQ==\"}");
+    fixture_request(&fixture, "POST /v3/kv/put", "{\"key\":\"YQ==\"}");
     fixture.error = ERR_OK;
     const char *text = metrics();
     assert_line(text, "grpc_server_started_total{" PUT "} 3");
@@ -412,7 +412,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_format, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_without_a_replica, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_before_the_log_starts, setup, teardown),
         cmocka_unit_test_setup_teardown(test_names_of_etcd, setup, teardown),
         cmocka_unit_test_setup_teardown(test_values, setup, teardown),
         cmocka_unit_test_setup_teardown(test_history_is_in_use, setup, teardown),

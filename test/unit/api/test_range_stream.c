@@ -79,7 +79,7 @@ static struct buffer request_of(const uint64_t *numbers)
 }
 
 /* Returns the complete response as etcd_append_response writes it in one call. */
-static struct buffer answer_of(struct range_request request)
+static struct buffer response_of(struct range_request request)
 {
     request.key = request.range_end = bytes_of("\0", 1);
     struct range_result found;
@@ -101,7 +101,7 @@ static void run_to_the_end(void)
         change_the_store();
         if (carrier.first_request < carrier.request_count) {
             assert_int_equal(carrier.requests[carrier.first_request].wait, API_YIELD);
-            fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_OK});
+            fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
         } else {
             assert_true(carrier.marked);
             fake_carrier_read(&carrier);
@@ -119,7 +119,7 @@ static void assert_same_bytes(const struct buffer *got, struct buffer *expected)
 
 enum { LIMIT = 3, REVISION = 4, ORDER = 5, TARGET = 6, SERIALIZABLE = 7, KEYS_ONLY = 8, COUNT_ONLY = 9, MOD_MIN = 10 };
 
-static void test_large_answers_are_the_same_in_parts(void **state)
+static void test_large_responses_are_the_same_in_parts(void **state)
 {
     (void)state;
     static const struct {
@@ -138,7 +138,7 @@ static void test_large_answers_are_the_same_in_parts(void **state)
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         begin();
-        struct buffer request = request_of(cases[i].numbers), expected = answer_of(cases[i].request);
+        struct buffer request = request_of(cases[i].numbers), expected = response_of(cases[i].request);
         /* The unary call notices that the range is too large, before and after a read barrier. */
         struct etcd_call call = {.method = NULL};
         struct buffer out = {0};
@@ -170,9 +170,9 @@ static void test_a_lost_role(void **state)
     begin();
     struct buffer request = request_of(NULL);
     fake_carrier_open(&carrier, &fixture.api, RANGE_STREAM);
-    carrier.stream->caller = fixture_switch_users_on(&fixture);
+    carrier.stream->caller = fixture_enable_auth(&fixture);
     fake_carrier_send(&carrier, &request);
-    while (!carrier.marked) fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_OK});
+    while (!carrier.marked) fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
     fake_carrier_read(&carrier);
     assert_false(carrier.finished);
     fixture_change_users(&fixture, &(struct users_change){.kind = ROLE_DELETE, .name = bytes_of_string("all")});
@@ -192,7 +192,7 @@ static void test_large_values(void **state)
     fixture_open(&fixture);
     for (int i = 0; i < 8; i++) put(i, 'v', i == 3 ? 400000 : 200000);
     struct buffer request = request_of((uint64_t[]){SERIALIZABLE, 1, 0}), out = {0};
-    struct buffer expected = answer_of((struct range_request){.limit = 0});
+    struct buffer expected = response_of((struct range_request){.limit = 0});
     struct etcd_call call = {.method = NULL};
     const struct etcd_method *method = etcd_method_of(bytes_of_string(RANGE));
     assert_int_equal(etcd_begin(&fixture.api, &call, method, buffer_bytes(&request), &out), API_STREAM);
@@ -225,11 +225,11 @@ static void test_range_stream(void **state)
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         begin();
-        struct buffer request = request_of(cases[i].numbers), expected = answer_of(cases[i].request), joined = {0};
+        struct buffer request = request_of(cases[i].numbers), expected = response_of(cases[i].request), joined = {0};
         fake_carrier_open(&carrier, &fixture.api, RANGE_STREAM);
         fake_carrier_send(&carrier, &request);
         assert_int_equal(carrier.requests[0].wait, API_READ);
-        fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_OK});
+        fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
         run_to_the_end();
         assert_int_equal(carrier.status, GRPC_OK);
         assert_true(carrier.message_count > (cases[i].request.limit == 5000 ? 3 : 0));
@@ -262,7 +262,7 @@ static void test_range_stream(void **state)
     }
 }
 
-static void ask(const char *path, const uint64_t *numbers)
+static void begin_call(const char *path, const uint64_t *numbers)
 {
     struct buffer request = request_of(numbers);
     fake_carrier_open(&carrier, &fixture.api, path);
@@ -278,15 +278,15 @@ static void assert_failed(enum grpc_status status, const char *text)
 }
 
 /* The client got this revision from a member that is ahead of this one. */
-static void test_a_revision_that_is_still_to_come(void **state)
+static void test_a_future_revision(void **state)
 {
     (void)state;
     fixture_open(&fixture);
     put(1, 'a', 10);
-    ask(RANGE_STREAM, (uint64_t[]){SERIALIZABLE, 1, REVISION, 3, 0});
+    begin_call(RANGE_STREAM, (uint64_t[]){SERIALIZABLE, 1, REVISION, 3, 0});
     assert_int_equal(carrier.requests[0].wait, API_READ);
     put(2, 'b', 10);
-    fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_OK});
+    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
     fake_carrier_read(&carrier);
     assert_true(carrier.finished);
     assert_int_equal(carrier.status, GRPC_OK);
@@ -301,33 +301,33 @@ static void test_what_is_rejected(void **state)
 {
     (void)state;
     begin();
-    ask(RANGE_STREAM, (uint64_t[]){ORDER, 2, 0});
+    begin_call(RANGE_STREAM, (uint64_t[]){ORDER, 2, 0});
     assert_failed(GRPC_UNIMPLEMENTED, "RangeStream does not support custom sort orders");
-    ask(RANGE_STREAM, (uint64_t[]){MOD_MIN, 2, 0});
+    begin_call(RANGE_STREAM, (uint64_t[]){MOD_MIN, 2, 0});
     assert_failed(GRPC_UNIMPLEMENTED, "RangeStream does not support revision filters");
-    ask(RANGE_STREAM, (uint64_t[]){ORDER, 5, 0});
+    begin_call(RANGE_STREAM, (uint64_t[]){ORDER, 5, 0});
     assert_failed(GRPC_INVALID_ARGUMENT, "etcdserver: invalid sort option");
-    ask(RANGE_STREAM, (uint64_t[]){SERIALIZABLE, 1, REVISION, 2 * KEYS, 0});
-    fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_OK});
+    begin_call(RANGE_STREAM, (uint64_t[]){SERIALIZABLE, 1, REVISION, 2 * KEYS, 0});
+    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
     assert_failed(GRPC_OUT_OF_RANGE, "etcdserver: mvcc: required revision is a future revision");
     store_compact(fixture_store(&fixture), 9);
-    ask(RANGE_STREAM, (uint64_t[]){SERIALIZABLE, 1, REVISION, 8, 0});
+    begin_call(RANGE_STREAM, (uint64_t[]){SERIALIZABLE, 1, REVISION, 8, 0});
     assert_failed(GRPC_OUT_OF_RANGE, "etcdserver: mvcc: required revision has been compacted");
-    ask(RANGE_STREAM, NULL);
-    fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_NO_LEADER});
+    begin_call(RANGE_STREAM, NULL);
+    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_NO_LEADER});
     assert_failed(GRPC_UNAVAILABLE, "etcdserver: no leader");
     end();
 }
 
 /* A client that is too slow loses its view of the revision, at any point of the call. A client that disconnects leaks
    nothing. */
-static void test_slow_clients_and_those_that_go(void **state)
+static void test_slow_and_disconnecting_clients(void **state)
 {
     (void)state;
     static const uint64_t sorted[] = {ORDER, 2, 0};
     begin();
     for (int kind = 0; kind < 8; kind++) {
-        ask(RANGE, kind & 1 ? sorted : NULL); /* the call waits for a loop iteration, or for the client */
+        begin_call(RANGE, kind & 1 ? sorted : NULL); /* the call waits for a loop iteration, or for the client */
         assert_true(fixture_has_view(&fixture));
         assert_true(carrier.kept_bytes > 0 && !carrier.finished);
         if (kind & 2) {
@@ -338,7 +338,7 @@ static void test_slow_clients_and_those_that_go(void **state)
         if (kind & 4) {
             etcd_stream_tick(carrier.stream, 1);
         } else if (carrier.request_count > 0) {
-            fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_OK});
+            fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
         } else {
             fake_carrier_read(&carrier);
         }
@@ -351,13 +351,13 @@ static void test_slow_clients_and_those_that_go(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_large_answers_are_the_same_in_parts),
+        cmocka_unit_test(test_large_responses_are_the_same_in_parts),
         cmocka_unit_test(test_large_values),
         cmocka_unit_test(test_a_lost_role),
         cmocka_unit_test(test_range_stream),
-        cmocka_unit_test(test_a_revision_that_is_still_to_come),
+        cmocka_unit_test(test_a_future_revision),
         cmocka_unit_test(test_what_is_rejected),
-        cmocka_unit_test(test_slow_clients_and_those_that_go),
+        cmocka_unit_test(test_slow_and_disconnecting_clients),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -29,9 +29,9 @@ static int teardown(void **state)
     return 0;
 }
 
-static void assert_answer(const char *line, const char *body, int status, const char *expected_body)
+static void assert_response(const char *line, const char *body, int status, const char *expected_body)
 {
-    const char *response = fixture_ask(&fixture, line, body);
+    const char *response = fixture_request(&fixture, line, body);
     if (fixture_status(&fixture) != status || strcmp(fixture_body(&fixture), expected_body) != 0) {
         fail_msg("%s %s\ngave %s\nnot %d %s", line, body != NULL ? body : "", response, status, expected_body);
     }
@@ -40,7 +40,7 @@ static void assert_answer(const char *line, const char *body, int status, const 
 /* Checks the error's code, and a part of its message. */
 static void assert_error(const char *line, const char *body, int status, const char *code, const char *part)
 {
-    const char *response = fixture_ask(&fixture, line, body);
+    const char *response = fixture_request(&fixture, line, body);
     struct buffer begin = {0};
     buffer_append_format(&begin, "{\"error\":{\"code\":\"%s\",\"message\":\"", code);
     const char *got = fixture_body(&fixture);
@@ -64,32 +64,32 @@ static void assert_stored(struct bytes key, struct bytes value)
 static void test_put_get_delete(void **state)
 {
     (void)state;
-    assert_answer("POST /v1/data", "{\"k\":\"a\",\"v\":\"1\"}", 200, "{\"revision\":2}");
+    assert_response("POST /v1/data", "{\"k\":\"a\",\"v\":\"1\"}", 200, "{\"revision\":2}");
     assert_int_equal(fixture.wait, API_PROPOSE);
     assert_int_equal(fixture.proposed, COMMAND_PUT);
-    assert_answer("GET /v1/data/a", NULL, 200, "{\"k\":\"a\",\"v\":\"1\"}");
+    assert_response("GET /v1/data/a", NULL, 200, "{\"k\":\"a\",\"v\":\"1\"}");
     assert_int_equal(fixture.wait, API_READ);
-    assert_answer("POST /v1/data", "{\"v\":\"2\",\"k\":\"a\"}", 200, "{\"revision\":3}");
-    assert_answer("GET /v1/data/a", NULL, 200, "{\"k\":\"a\",\"v\":\"2\"}");
-    assert_answer("DELETE /v1/data/a", NULL, 200, "{\"deleted\":true,\"revision\":4}");
+    assert_response("POST /v1/data", "{\"v\":\"2\",\"k\":\"a\"}", 200, "{\"revision\":3}");
+    assert_response("GET /v1/data/a", NULL, 200, "{\"k\":\"a\",\"v\":\"2\"}");
+    assert_response("DELETE /v1/data/a", NULL, 200, "{\"deleted\":true,\"revision\":4}");
     assert_int_equal(fixture.proposed, COMMAND_DELETE);
-    assert_answer("DELETE /v1/data/a", NULL, 200, "{\"deleted\":false,\"revision\":4}");
+    assert_response("DELETE /v1/data/a", NULL, 200, "{\"deleted\":false,\"revision\":4}");
     assert_error("GET /v1/data/a", NULL, 404, "not_found", "no such key");
 }
 
-static void test_whole_answers(void **state)
+static void test_complete_responses(void **state)
 {
     (void)state;
     assert_string_equal(
-        fixture_ask(&fixture, "POST /v1/data", "{\"k\":\"a\",\"v\":\"1\"}"),
+        fixture_request(&fixture, "POST /v1/data", "{\"k\":\"a\",\"v\":\"1\"}"),
         "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 15\r\n\r\n{\"revision\":2}");
-    assert_string_equal(fixture_ask(&fixture, "GET /v1/data/a", NULL),
+    assert_string_equal(fixture_request(&fixture, "GET /v1/data/a", NULL),
                         "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 18\r\nETag: \"2\"\r\n"
                         "Cache-Control: no-store\r\n\r\n{\"k\":\"a\",\"v\":\"1\"}");
-    assert_string_equal(fixture_ask(&fixture, "HEAD /v1/data/a", NULL),
+    assert_string_equal(fixture_request(&fixture, "HEAD /v1/data/a", NULL),
                         "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 18\r\nETag: \"2\"\r\n"
                         "Cache-Control: no-store\r\n\r\n");
-    assert_string_equal(fixture_ask(&fixture, "HEAD /v1/data/b", NULL),
+    assert_string_equal(fixture_request(&fixture, "HEAD /v1/data/b", NULL),
                         "HTTP/1.1 404 Not Found\r\nContent-Type: application/json\r\nContent-Length: 64\r\n\r\n");
     assert_string_equal(
         fixture_send(&fixture, bytes_of_string("GET /v1/data/a HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")),
@@ -128,12 +128,12 @@ static void test_keys_in_paths(void **state)
         buffer_append_byte(&line, 0);
         buffer_append_format(&expected, "{\"k\":\"%s\",\"v\":\"x\"}", samples[i].shown);
         buffer_append_byte(&expected, 0);
-        assert_answer((const char *)line.data, NULL, 200, (const char *)expected.data);
+        assert_response((const char *)line.data, NULL, 200, (const char *)expected.data);
         buffer_free(&line);
         buffer_free(&expected);
     }
     fixture_put(&fixture, bytes_of_string("q"), bytes_of_string("y"));
-    assert_answer("GET /v1/data/q?", NULL, 200, "{\"k\":\"q\",\"v\":\"y\"}");
+    assert_response("GET /v1/data/q?", NULL, 200, "{\"k\":\"q\",\"v\":\"y\"}");
     assert_error("GET /v1/data/", NULL, 400, "empty_key", "empty");
     assert_error("DELETE /v1/data/", NULL, 400, "empty_key", "empty");
     assert_error("GET /v1/data/?revision=1", NULL, 400, "empty_key", "empty");
@@ -145,38 +145,38 @@ static void test_keys_in_paths(void **state)
 static void test_key_with_nul(void **state)
 {
     (void)state;
-    assert_answer("POST /v1/data", "{\"k\":\"a\\u0000b\",\"v\":\"\\u0000\"}", 200, "{\"revision\":2}");
+    assert_response("POST /v1/data", "{\"k\":\"a\\u0000b\",\"v\":\"\\u0000\"}", 200, "{\"revision\":2}");
     assert_stored(bytes_of("a\0b", 3), bytes_of("\0", 1));
-    assert_answer("GET /v1/data/a%00b", NULL, 200, "{\"k\":\"a\\u0000b\",\"v\":\"\\u0000\"}");
-    assert_answer("DELETE /v1/data/a%00b", NULL, 200, "{\"deleted\":true,\"revision\":3}");
+    assert_response("GET /v1/data/a%00b", NULL, 200, "{\"k\":\"a\\u0000b\",\"v\":\"\\u0000\"}");
+    assert_response("DELETE /v1/data/a%00b", NULL, 200, "{\"deleted\":true,\"revision\":3}");
 }
 
 static void test_binary(void **state)
 {
     (void)state;
-    assert_answer("POST /v1/data", "{\"k\":\"a\",\"v_base64\":\"/wA=\"}", 200, "{\"revision\":2}");
+    assert_response("POST /v1/data", "{\"k\":\"a\",\"v_base64\":\"/wA=\"}", 200, "{\"revision\":2}");
     assert_stored(bytes_of_string("a"), bytes_of("\xff\0", 2));
-    assert_answer("GET /v1/data/a", NULL, 200, "{\"k\":\"a\",\"v_base64\":\"/wA=\"}");
-    assert_answer("POST /v1/data", "{\"k\":\"a\",\"v_base64\":\"\"}", 200, "{\"revision\":3}");
-    assert_answer("GET /v1/data/a", NULL, 200, "{\"k\":\"a\",\"v\":\"\"}");
-    assert_answer("POST /v1/data", "{\"k\":\"a\",\"v_base64\":\"aGk=\"}", 200, "{\"revision\":4}");
-    assert_answer("GET /v1/data/a", NULL, 200, "{\"k\":\"a\",\"v\":\"hi\"}");
-    assert_answer("POST /v1/data", "{\"k_base64\":\"/w==\",\"v\":\"x\"}", 200, "{\"revision\":5}");
-    assert_answer("GET /v1/data/%ff", NULL, 200, "{\"k_base64\":\"/w==\",\"v\":\"x\"}");
-    assert_answer("POST /v1/data", "{\"k_base64\":\"/w==\",\"v_base64\":\"gA\\u003d=\"}", 200, "{\"revision\":6}");
-    assert_answer("GET /v1/data/%ff", NULL, 200, "{\"k_base64\":\"/w==\",\"v_base64\":\"gA==\"}");
+    assert_response("GET /v1/data/a", NULL, 200, "{\"k\":\"a\",\"v_base64\":\"/wA=\"}");
+    assert_response("POST /v1/data", "{\"k\":\"a\",\"v_base64\":\"\"}", 200, "{\"revision\":3}");
+    assert_response("GET /v1/data/a", NULL, 200, "{\"k\":\"a\",\"v\":\"\"}");
+    assert_response("POST /v1/data", "{\"k\":\"a\",\"v_base64\":\"aGk=\"}", 200, "{\"revision\":4}");
+    assert_response("GET /v1/data/a", NULL, 200, "{\"k\":\"a\",\"v\":\"hi\"}");
+    assert_response("POST /v1/data", "{\"k_base64\":\"/w==\",\"v\":\"x\"}", 200, "{\"revision\":5}");
+    assert_response("GET /v1/data/%ff", NULL, 200, "{\"k_base64\":\"/w==\",\"v\":\"x\"}");
+    assert_response("POST /v1/data", "{\"k_base64\":\"/w==\",\"v_base64\":\"gA\\u003d=\"}", 200, "{\"revision\":6}");
+    assert_response("GET /v1/data/%ff", NULL, 200, "{\"k_base64\":\"/w==\",\"v_base64\":\"gA==\"}");
 }
 
 static void test_put_escapes(void **state)
 {
     (void)state;
-    assert_answer("POST /v1/data", "{\"k\":\"\\u0061\",\"v\":\"\\\"\\\\\\/\\b\\f\\n\\r\\t\\u00e4\\ud83d\\ude00\"}", 200,
-                  "{\"revision\":2}");
+    assert_response("POST /v1/data", "{\"k\":\"\\u0061\",\"v\":\"\\\"\\\\\\/\\b\\f\\n\\r\\t\\u00e4\\ud83d\\ude00\"}",
+                    200, "{\"revision\":2}");
     assert_stored(bytes_of_string("a"), bytes_of_string("\"\\/\b\f\n\r\t\xc3\xa4\xf0\x9f\x98\x80"));
-    assert_answer("GET /v1/data/a", NULL, 200,
-                  "{\"k\":\"a\",\"v\":\"\\\"\\\\/\\b\\f\\n\\r\\t\xc3\xa4\xf0\x9f\x98\x80\"}");
-    assert_answer("POST /v1/data", " {\n\"k\" : \"a\" , \"v\":\"\" }\r\n", 200, "{\"revision\":3}");
-    assert_answer("GET /v1/data/a", NULL, 200, "{\"k\":\"a\",\"v\":\"\"}");
+    assert_response("GET /v1/data/a", NULL, 200,
+                    "{\"k\":\"a\",\"v\":\"\\\"\\\\/\\b\\f\\n\\r\\t\xc3\xa4\xf0\x9f\x98\x80\"}");
+    assert_response("POST /v1/data", " {\n\"k\" : \"a\" , \"v\":\"\" }\r\n", 200, "{\"revision\":3}");
+    assert_response("GET /v1/data/a", NULL, 200, "{\"k\":\"a\",\"v\":\"\"}");
 }
 
 static void test_bad_bodies(void **state)
@@ -295,7 +295,7 @@ static void test_every_error(void **state)
     for (int error = ERR_OK + 1; error < ERROR_COUNT; error++) {
         for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
             fixture.error = (enum error)error;
-            const char *response = fixture_ask(&fixture, lines[i], i == 2 ? "{\"k\":\"a\",\"v\":\"1\"}" : NULL);
+            const char *response = fixture_request(&fixture, lines[i], i == 2 ? "{\"k\":\"a\",\"v\":\"1\"}" : NULL);
             int status = error_http_status(fixture.error);
             assert_int_equal(fixture_status(&fixture), status);
             assert_int_equal(strstr(response, "\r\nRetry-After: 1\r\n") != NULL, status == 503 || status == 429);
@@ -436,7 +436,7 @@ int main(void)
     json_object_seed(1);
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_put_get_delete, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_whole_answers, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_complete_responses, setup, teardown),
         cmocka_unit_test_setup_teardown(test_keys_in_paths, setup, teardown),
         cmocka_unit_test_setup_teardown(test_key_with_nul, setup, teardown),
         cmocka_unit_test_setup_teardown(test_binary, setup, teardown),

@@ -30,7 +30,7 @@ static int teardown(void **state)
 }
 
 /* `line` may be followed by header lines. */
-static void assert_answer(const char *line, const char *body, int status, const char *expected_body)
+static void assert_response(const char *line, const char *body, int status, const char *expected_body)
 {
     struct buffer request = {0};
     const char *headers = strstr(line, "\r\n");
@@ -50,7 +50,7 @@ static void assert_answer(const char *line, const char *body, int status, const 
 /* Puts a key with a TTL, and returns the lease that the put created. */
 static uint64_t put_for(const char *line, const char *body, const char *expected_begin)
 {
-    const char *got = strchr(fixture_ask(&fixture, line, body), '{');
+    const char *got = strchr(fixture_request(&fixture, line, body), '{');
     assert_int_equal(fixture_status(&fixture), 200);
     assert_memory_equal(got, expected_begin, strlen(expected_begin));
     return strtoull(got + strlen(expected_begin), NULL, 10);
@@ -59,39 +59,39 @@ static uint64_t put_for(const char *line, const char *body, const char *expected
 static void test_raw_bodies(void **state)
 {
     (void)state;
-    assert_answer("PUT /v1/data/a/b", "{\"any\": text}\n", 200, "{\"revision\":2}");
-    assert_answer("GET /v1/data/a/b", "", 200, "{\"k\":\"a/b\",\"v\":\"{\\\"any\\\": text}\\n\"}");
-    assert_answer("GET /v1/data/a/b\r\nAccept: application/octet-stream", "", 200, "{\"any\": text}\n");
+    assert_response("PUT /v1/data/a/b", "{\"any\": text}\n", 200, "{\"revision\":2}");
+    assert_response("GET /v1/data/a/b", "", 200, "{\"k\":\"a/b\",\"v\":\"{\\\"any\\\": text}\\n\"}");
+    assert_response("GET /v1/data/a/b\r\nAccept: application/octet-stream", "", 200, "{\"any\": text}\n");
     assert_non_null(strstr((const char *)fixture.out.data, "Content-Type: application/octet-stream\r\n"));
-    assert_answer("PUT /v1/data/a/b", "", 200, "{\"revision\":3}");
-    assert_answer("GET /v1/data/a/b", "", 200, "{\"k\":\"a/b\",\"v\":\"\"}");
-    assert_answer("GET /v1/data/a/b?revision=2\r\nAccept: application/octet-stream", "", 200, "{\"any\": text}\n");
-    assert_answer("GET /v1/data/a/b?revision=9", "", 400, "future_revision");
-    assert_answer("PUT /v1/data/", "x", 400, "empty_key");
+    assert_response("PUT /v1/data/a/b", "", 200, "{\"revision\":3}");
+    assert_response("GET /v1/data/a/b", "", 200, "{\"k\":\"a/b\",\"v\":\"\"}");
+    assert_response("GET /v1/data/a/b?revision=2\r\nAccept: application/octet-stream", "", 200, "{\"any\": text}\n");
+    assert_response("GET /v1/data/a/b?revision=9", "", 400, "future_revision");
+    assert_response("PUT /v1/data/", "x", 400, "empty_key");
     fixture.host.value_bytes_max = 3;
-    assert_answer("PUT /v1/data/a", "four", 413, "the value has 4 bytes; the limit is 3");
+    assert_response("PUT /v1/data/a", "four", 413, "the value has 4 bytes; the limit is 3");
 }
 
 static void test_compare_and_set(void **state)
 {
     (void)state;
-    assert_answer("PUT /v1/data/a\r\nIf-Match: *", "0", 412, "precondition_failed");
-    assert_answer("PUT /v1/data/a\r\nIf-None-Match: *", "1", 200, "{\"revision\":2}");
-    assert_answer("PUT /v1/data/a\r\nIf-None-Match: *", "2", 412, "precondition_failed");
-    assert_non_null(strstr(fixture_ask(&fixture, "GET /v1/data/a", NULL), "\r\nETag: \"2\"\r\n"));
-    assert_answer("PUT /v1/data/a\r\nIf-Match: \"2\"", "3", 200, "{\"revision\":3}");
-    assert_answer("PUT /v1/data/a\r\nIf-Match: \"2\"", "4", 412, "precondition_failed");
-    assert_answer("PUT /v1/data/a\r\nIf-None-Match: \"3\"", "4", 412, "precondition_failed");
-    assert_answer("DELETE /v1/data/a\r\nIf-Match: \"2\"", "", 412, "precondition_failed");
-    assert_answer("GET /v1/data/a", "", 200, "{\"k\":\"a\",\"v\":\"3\"}");
-    assert_answer("DELETE /v1/data/a\r\nIf-Match: W/\"3\"", "", 200, "{\"deleted\":true,\"revision\":4}");
-    assert_answer("DELETE /v1/data/a\r\nIf-None-Match: \"3\"", "", 200, "{\"deleted\":false,\"revision\":4}");
+    assert_response("PUT /v1/data/a\r\nIf-Match: *", "0", 412, "precondition_failed");
+    assert_response("PUT /v1/data/a\r\nIf-None-Match: *", "1", 200, "{\"revision\":2}");
+    assert_response("PUT /v1/data/a\r\nIf-None-Match: *", "2", 412, "precondition_failed");
+    assert_non_null(strstr(fixture_request(&fixture, "GET /v1/data/a", NULL), "\r\nETag: \"2\"\r\n"));
+    assert_response("PUT /v1/data/a\r\nIf-Match: \"2\"", "3", 200, "{\"revision\":3}");
+    assert_response("PUT /v1/data/a\r\nIf-Match: \"2\"", "4", 412, "precondition_failed");
+    assert_response("PUT /v1/data/a\r\nIf-None-Match: \"3\"", "4", 412, "precondition_failed");
+    assert_response("DELETE /v1/data/a\r\nIf-Match: \"2\"", "", 412, "precondition_failed");
+    assert_response("GET /v1/data/a", "", 200, "{\"k\":\"a\",\"v\":\"3\"}");
+    assert_response("DELETE /v1/data/a\r\nIf-Match: W/\"3\"", "", 200, "{\"deleted\":true,\"revision\":4}");
+    assert_response("DELETE /v1/data/a\r\nIf-None-Match: \"3\"", "", 200, "{\"deleted\":false,\"revision\":4}");
     static const char *const bad[] = {"\"x\"", "", "\"2\", \"3\"", "\"0\"", "\"-1\"", "\"99999999999999999999\"", "\""};
     for (size_t i = 0; i < ARRAY_COUNT(bad); i++) {
         struct buffer line = {0};
         buffer_append_format(&line, "PUT /v1/data/a\r\nIf-Match: %s", bad[i]);
         buffer_append_byte(&line, 0);
-        assert_answer((const char *)line.data, "x", 400, "If-Match must be * or one ETag");
+        assert_response((const char *)line.data, "x", 400, "If-Match must be * or one ETag");
         buffer_free(&line);
     }
     assert_int_equal(store_key_count(fixture_store(&fixture)), 0);
@@ -102,46 +102,46 @@ static void test_options_with_the_key_in_the_body(void **state)
 {
     (void)state;
     const char *body = "{\"k\":\"a\",\"v\":\"1\"}";
-    assert_answer("POST /v1/data\r\nIf-Match: *", body, 412, "precondition_failed");
-    assert_answer("POST /v1/data\r\nIf-None-Match: *", body, 200, "{\"revision\":2}");
-    assert_answer("POST /v1/data\r\nIf-None-Match: *", "{\"k\":\"a\",\"v\":\"2\"}", 412, "precondition_failed");
-    assert_answer("GET /v1/data/a", "", 200, body);
-    assert_answer("POST /v1/data\r\nIf-Match: \"2\"", "{\"k\":\"a\",\"v_base64\":\"Mw==\"}", 200, "{\"revision\":3}");
-    assert_answer("GET /v1/data/a", "", 200, "{\"k\":\"a\",\"v\":\"3\"}");
+    assert_response("POST /v1/data\r\nIf-Match: *", body, 412, "precondition_failed");
+    assert_response("POST /v1/data\r\nIf-None-Match: *", body, 200, "{\"revision\":2}");
+    assert_response("POST /v1/data\r\nIf-None-Match: *", "{\"k\":\"a\",\"v\":\"2\"}", 412, "precondition_failed");
+    assert_response("GET /v1/data/a", "", 200, body);
+    assert_response("POST /v1/data\r\nIf-Match: \"2\"", "{\"k\":\"a\",\"v_base64\":\"Mw==\"}", 200, "{\"revision\":3}");
+    assert_response("GET /v1/data/a", "", 200, "{\"k\":\"a\",\"v\":\"3\"}");
     uint64_t lease = put_for("POST /v1/data?ttl=30", body, "{\"revision\":4,\"ttl\":30,\"lease\":\"");
     assert_int_equal(store_lease_find(fixture_store(&fixture), lease)->key_count, 1);
-    assert_answer("POST /v1/data", body, 200, "{\"revision\":5}");
+    assert_response("POST /v1/data", body, 200, "{\"revision\":5}");
     assert_int_equal(store_lease_count(fixture_store(&fixture)), 0);
-    assert_answer("POST /v1/data\r\nIf-None-Match: x", body, 400, "If-None-Match must be * or one ETag");
-    assert_answer("POST /v1/data?ttl=0", body, 400, "must be a number from 1 to 9000000000");
+    assert_response("POST /v1/data\r\nIf-None-Match: x", body, 400, "If-None-Match must be * or one ETag");
+    assert_response("POST /v1/data?ttl=0", body, 400, "must be a number from 1 to 9000000000");
 }
 
 static void test_conditional_gets(void **state)
 {
     (void)state;
     fixture_put(&fixture, bytes_of_string("a"), bytes_of_string("1"));
-    assert_answer("GET /v1/data/a\r\nIf-None-Match: \"2\"", "", 304, "");
+    assert_response("GET /v1/data/a\r\nIf-None-Match: \"2\"", "", 304, "");
     assert_non_null(
         strstr((const char *)fixture.out.data, "\r\nContent-Length: 18\r\nETag: \"2\"\r\nCache-Control: no-store\r\n"));
-    assert_answer("GET /v1/data/a\r\nIf-None-Match: \"1\"", "", 200, "{\"k\":\"a\",\"v\":\"1\"}");
-    assert_answer("GET /v1/data/a\r\nIf-Match: \"1\"", "", 412, "precondition_failed");
+    assert_response("GET /v1/data/a\r\nIf-None-Match: \"1\"", "", 200, "{\"k\":\"a\",\"v\":\"1\"}");
+    assert_response("GET /v1/data/a\r\nIf-Match: \"1\"", "", 412, "precondition_failed");
     /* Lists of tags, and tags that a proxy has changed. */
-    assert_answer("GET /v1/data/a\r\nIf-None-Match: \"1\", W/\"2\",\"x\"", "", 304, "");
-    assert_answer("GET /v1/data/a\r\nIf-None-Match: \"1\"\r\nIf-None-Match: \"2\"", "", 304, "");
-    assert_answer("GET /v1/data/a\r\nIf-None-Match: *", "", 304, "");
+    assert_response("GET /v1/data/a\r\nIf-None-Match: \"1\", W/\"2\",\"x\"", "", 304, "");
+    assert_response("GET /v1/data/a\r\nIf-None-Match: \"1\"\r\nIf-None-Match: \"2\"", "", 304, "");
+    assert_response("GET /v1/data/a\r\nIf-None-Match: *", "", 304, "");
     static const char *const others[] = {
         "\"1\", \"3\"", "\"2-gzip\"", "\"abc\"", "\"1,2,3\"", "\"", "", "\"99999999999999999999\""};
     for (size_t i = 0; i < ARRAY_COUNT(others); i++) {
         struct buffer line = {0};
         buffer_append_format(&line, "GET /v1/data/a\r\nIf-None-Match: %s", others[i]);
         buffer_append_byte(&line, 0);
-        assert_answer((const char *)line.data, "", 200, "{\"k\":\"a\",\"v\":\"1\"}");
+        assert_response((const char *)line.data, "", 200, "{\"k\":\"a\",\"v\":\"1\"}");
         buffer_free(&line);
     }
-    assert_answer("GET /v1/data/a\r\nIf-Match: \"abc\"", "", 412, "precondition_failed");
-    assert_answer("GET /v1/data/a\r\nIf-Match: \"1\", \"2\"", "", 200, "{\"k\":\"a\",\"v\":\"1\"}");
+    assert_response("GET /v1/data/a\r\nIf-Match: \"abc\"", "", 412, "precondition_failed");
+    assert_response("GET /v1/data/a\r\nIf-Match: \"1\", \"2\"", "", 200, "{\"k\":\"a\",\"v\":\"1\"}");
     /* A request's conditions don't apply to the next request. */
-    assert_answer("GET /v1/data/a", "", 200, "{\"k\":\"a\",\"v\":\"1\"}");
+    assert_response("GET /v1/data/a", "", 200, "{\"k\":\"a\",\"v\":\"1\"}");
 }
 
 static void test_keys_that_expire(void **state)
@@ -155,18 +155,18 @@ static void test_keys_that_expire(void **state)
     struct entry *revoke = command_lease_revoke(lease);
     assert_int_equal(fixture_apply(&fixture, revoke).error, ERR_OK);
     entry_unref(revoke);
-    assert_answer("GET /v1/data/a", "", 404, "not_found");
+    assert_response("GET /v1/data/a", "", 404, "not_found");
     /* A condition that doesn't hold leaves no lease behind. */
-    assert_answer("PUT /v1/data/b?ttl=30\r\nIf-None-Match: *", "2", 412, "precondition_failed");
+    assert_response("PUT /v1/data/b?ttl=30\r\nIf-None-Match: *", "2", 412, "precondition_failed");
     assert_int_equal(store_lease_count(store), 1);
-    assert_answer("PUT /v1/data/b", "3", 200, "{\"revision\":5}"); /* the key is now permanent */
+    assert_response("PUT /v1/data/b", "3", 200, "{\"revision\":5}"); /* the key is now permanent */
     assert_int_equal(store_lease_count(store), 0);
     static const char *const bad[] = {"0", "-1", "x", "", "9000000001", "1.5"};
     for (size_t i = 0; i < ARRAY_COUNT(bad); i++) {
         struct buffer line = {0};
         buffer_append_format(&line, "PUT /v1/data/a?ttl=%s", bad[i]);
         buffer_append_byte(&line, 0);
-        assert_answer((const char *)line.data, "x", 400, "must be a number from 1 to 9000000000");
+        assert_response((const char *)line.data, "x", 400, "must be a number from 1 to 9000000000");
         buffer_free(&line);
     }
 }
@@ -176,24 +176,24 @@ static void test_leases_go_with_their_keys(void **state)
 {
     (void)state;
     const struct store *store = fixture_store(&fixture);
-    for (int i = 0; i < 5; i++) fixture_ask(&fixture, "PUT /v1/data/a?ttl=30", "1");
+    for (int i = 0; i < 5; i++) fixture_request(&fixture, "PUT /v1/data/a?ttl=30", "1");
     assert_int_equal(store_lease_count(store), 1);
     struct buffer put = {0};
     buffer_append_format(&put, "{\"key\":\"Yg==\",\"lease\":\"%llu\"}",
                          (unsigned long long)store_lease_at(store, 0)->id);
     buffer_append_byte(&put, 0);
-    fixture_ask(&fixture, "POST /v3/kv/put", (const char *)put.data);
+    fixture_request(&fixture, "POST /v3/kv/put", (const char *)put.data);
     buffer_free(&put);
-    fixture_ask(&fixture, "DELETE /v1/data/a", NULL);
+    fixture_request(&fixture, "DELETE /v1/data/a", NULL);
     assert_int_equal(store_lease_count(store), 1);
-    fixture_ask(&fixture, "DELETE /v1/data/b", NULL);
+    fixture_request(&fixture, "DELETE /v1/data/b", NULL);
     assert_int_equal(store_lease_count(store), 0);
     /* A lease that a client created belongs to the client. */
-    fixture_ask(&fixture, "POST /v3/lease/grant", "{\"ID\":\"9\",\"TTL\":\"30\"}");
-    fixture_ask(&fixture, "POST /v3/kv/put", "{\"key\":\"YQ==\",\"lease\":\"9\"}");
+    fixture_request(&fixture, "POST /v3/lease/grant", "{\"ID\":\"9\",\"TTL\":\"30\"}");
+    fixture_request(&fixture, "POST /v3/kv/put", "{\"key\":\"YQ==\",\"lease\":\"9\"}");
     assert_int_equal(store_lease_find(store, 9)->key_count, 1);
-    fixture_ask(&fixture, "PUT /v1/data/a?ttl=30", "1");
-    fixture_ask(&fixture, "DELETE /v1/data/a", NULL);
+    fixture_request(&fixture, "PUT /v1/data/a?ttl=30", "1");
+    fixture_request(&fixture, "DELETE /v1/data/a", NULL);
     assert_int_equal(store_lease_count(store), 1);
 }
 
@@ -203,9 +203,9 @@ static void test_every_error_of_a_write(void **state)
     (void)state;
     for (int error = ERR_OK + 1; error < ERROR_COUNT; error++) {
         fixture.error = (enum error)error;
-        assert_answer("PUT /v1/data/a?ttl=30", "1", error_http_status(fixture.error), error_code(fixture.error));
-        assert_answer("DELETE /v1/data/a\r\nIf-Match: *", "", error_http_status(fixture.error),
-                      error_code(fixture.error));
+        assert_response("PUT /v1/data/a?ttl=30", "1", error_http_status(fixture.error), error_code(fixture.error));
+        assert_response("DELETE /v1/data/a\r\nIf-Match: *", "", error_http_status(fixture.error),
+                        error_code(fixture.error));
     }
 }
 
@@ -215,10 +215,10 @@ static void test_leases_of_rejected_puts(void **state)
     (void)state;
     fixture.failing = COMMAND_TXN;
     fixture.error = ERR_DENIED;
-    assert_answer("PUT /v1/data/a?ttl=30", "1", 403, "permission_denied");
+    assert_response("PUT /v1/data/a?ttl=30", "1", 403, "permission_denied");
     assert_int_equal(store_lease_count(fixture_store(&fixture)), 0);
     fixture.error = ERR_TIMEOUT;
-    assert_answer("PUT /v1/data/a?ttl=30", "1", 504, "timeout");
+    assert_response("PUT /v1/data/a?ttl=30", "1", 504, "timeout");
     assert_int_equal(store_lease_count(fixture_store(&fixture)), 1);
 }
 
@@ -231,32 +231,32 @@ static void test_pages_of_one_revision(void **state)
     for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
         fixture_put(&fixture, bytes_of_string(keys[i]), bytes_of_string("x"));
     }
-    assert_answer("GET /v1/data?prefix=b/&limit=2", "", 200,
-                  "{\"revision\":7,\"data\":[{\"k\":\"b/1\",\"v\":\"x\",\"revision\":4},"
-                  "{\"k\":\"b/2 +&\",\"v\":\"x\",\"revision\":5}],"
-                  "\"next\":\"/v1/data?revision=7&limit=2&prefix=b/&after=b/2%20%2B%26\"}");
+    assert_response("GET /v1/data?prefix=b/&limit=2", "", 200,
+                    "{\"revision\":7,\"data\":[{\"k\":\"b/1\",\"v\":\"x\",\"revision\":4},"
+                    "{\"k\":\"b/2 +&\",\"v\":\"x\",\"revision\":5}],"
+                    "\"next\":\"/v1/data?revision=7&limit=2&prefix=b/&after=b/2%20%2B%26\"}");
     /* Later pages don't show later changes. */
     fixture_put(&fixture, bytes_of_string("b/3"), bytes_of_string("later"));
     fixture_put(&fixture, bytes_of_string("b/4"), bytes_of_string("later"));
-    assert_answer("GET /v1/data?revision=7&limit=2&prefix=b/&after=b/2%20%2B%26", "", 200,
-                  "{\"revision\":7,\"data\":[{\"k\":\"b/3\",\"v\":\"x\",\"revision\":6}]}");
-    assert_answer("GET /v1/data?keys_only=true&limit=1", "", 200,
-                  "{\"revision\":9,\"data\":[{\"k\":\"a\",\"v_bytes\":1,\"revision\":2}],"
-                  "\"next\":\"/v1/data?revision=9&limit=1&keys_only=true&after=a\"}");
-    assert_answer("GET /v1/data?prefix=nothing", "", 200, "{\"revision\":9,\"data\":[]}");
-    assert_answer("GET /v1/data?prefix=b&after=a&limit=1&keys_only=true&revision=3", "", 200,
-                  "{\"revision\":3,\"data\":[{\"k\":\"b\",\"v_bytes\":1,\"revision\":3}]}");
-    assert_answer("GET /v1/data?limit=0", "", 400, "must be a number from 1 to 10000");
-    assert_answer("GET /v1/data?keys_only=yes", "", 400, "must be true or false");
-    assert_answer("GET /v1/data?prefix=%zz", "", 400, "hexadecimal");
-    assert_answer("GET /v1/data?revision=99", "", 400, "future_revision");
+    assert_response("GET /v1/data?revision=7&limit=2&prefix=b/&after=b/2%20%2B%26", "", 200,
+                    "{\"revision\":7,\"data\":[{\"k\":\"b/3\",\"v\":\"x\",\"revision\":6}]}");
+    assert_response("GET /v1/data?keys_only=true&limit=1", "", 200,
+                    "{\"revision\":9,\"data\":[{\"k\":\"a\",\"v_bytes\":1,\"revision\":2}],"
+                    "\"next\":\"/v1/data?revision=9&limit=1&keys_only=true&after=a\"}");
+    assert_response("GET /v1/data?prefix=nothing", "", 200, "{\"revision\":9,\"data\":[]}");
+    assert_response("GET /v1/data?prefix=b&after=a&limit=1&keys_only=true&revision=3", "", 200,
+                    "{\"revision\":3,\"data\":[{\"k\":\"b\",\"v_bytes\":1,\"revision\":3}]}");
+    assert_response("GET /v1/data?limit=0", "", 400, "must be a number from 1 to 10000");
+    assert_response("GET /v1/data?keys_only=yes", "", 400, "must be true or false");
+    assert_response("GET /v1/data?prefix=%zz", "", 400, "hexadecimal");
+    assert_response("GET /v1/data?revision=99", "", 400, "future_revision");
     assert_int_equal(store_compact(fixture_store(&fixture), 8), ERR_OK);
-    assert_answer("GET /v1/data?revision=7", "", 410, "compacted");
+    assert_response("GET /v1/data?revision=7", "", 410, "compacted");
 }
 
 /* Following `next` returns each key once, whatever the size of the keys. Paging also terminates for the highest
    possible prefix. */
-static void test_walking_through_pages(void **state)
+static void test_paging(void **state)
 {
     (void)state;
     struct buffer value = {0}, line = {0};
@@ -270,7 +270,7 @@ static void test_walking_through_pages(void **state)
     size_t count = 0, pages = 0;
     while (line.size > 0) {
         buffer_append_byte(&line, 0);
-        fixture_ask(&fixture, (const char *)line.data, NULL);
+        fixture_request(&fixture, (const char *)line.data, NULL);
         assert_int_equal(fixture_status(&fixture), 200);
         assert_true(fixture.out.size < 2u << 20);
         json_t *page = json_loads(fixture_body(&fixture), 0, NULL);
@@ -310,7 +310,7 @@ static void test_one_level_of_a_tree(void **state)
         buffer_append_format(&line, "GET /v1/data?prefix=r/&separator=/&keys_only=true&limit=%d", limit);
         while (line.size > 0) {
             buffer_append_byte(&line, 0);
-            fixture_ask(&fixture, (const char *)line.data, NULL);
+            fixture_request(&fixture, (const char *)line.data, NULL);
             const char *body = strstr(fixture_body(&fixture), "[") + 1;
             buffer_append_format(&found, "%s%.*s", found.size > 0 ? "," : "", (int)(strstr(body, "]") - body), body);
             json_t *page = json_loads(fixture_body(&fixture), 0, NULL);
@@ -327,42 +327,42 @@ static void test_one_level_of_a_tree(void **state)
         buffer_free(&found);
     }
     buffer_free(&all);
-    assert_answer("GET /v1/data?separator=/&keys_only=true", "", 200,
-                  "{\"revision\":11,\"data\":[{\"k\":\"a\",\"v_bytes\":1,\"revision\":2},{\"k\":\"r\",\"v_bytes\":1,"
-                  "\"revision\":3},"
-                  "{\"k\":\"r/\",\"folder\":true},{\"k\":\"r0\",\"v_bytes\":1,\"revision\":11}]}");
+    assert_response("GET /v1/data?separator=/&keys_only=true", "", 200,
+                    "{\"revision\":11,\"data\":[{\"k\":\"a\",\"v_bytes\":1,\"revision\":2},{\"k\":\"r\",\"v_bytes\":1,"
+                    "\"revision\":3},"
+                    "{\"k\":\"r/\",\"folder\":true},{\"k\":\"r0\",\"v_bytes\":1,\"revision\":11}]}");
     /* An older revision lists the keys of that time. */
-    assert_answer(
+    assert_response(
         "GET /v1/data?prefix=r/&separator=/&revision=5&keys_only=true", "", 200,
         "{\"revision\":5,\"data\":[{\"k\":\"r/\",\"v_bytes\":1,\"revision\":4},{\"k\":\"r/a/\",\"folder\":true}]}");
 }
 
 /* No key can follow the keys of a prefix that consists of 0xff bytes. A separator may have several bytes. */
-static void test_folders_that_arent_text(void **state)
+static void test_binary_prefixes(void **state)
 {
     (void)state;
     fixture_put(&fixture, bytes_of("\xff\xff\x01", 3), bytes_of_string("x"));
     fixture_put(&fixture, bytes_of_string("a::b::c"), bytes_of_string("x"));
     fixture_put(&fixture, bytes_of_string("a:b"), bytes_of_string("x"));
-    assert_answer("GET /v1/data?separator=%FF%ff&keys_only=true&after=b", "", 200,
-                  "{\"revision\":4,\"data\":[{\"k_base64\":\"//8=\",\"folder\":true}]}");
-    assert_answer("GET /v1/data?separator=%ff%ff&after=%ff%ff", "", 200, "{\"revision\":4,\"data\":[]}");
-    assert_answer(
+    assert_response("GET /v1/data?separator=%FF%ff&keys_only=true&after=b", "", 200,
+                    "{\"revision\":4,\"data\":[{\"k_base64\":\"//8=\",\"folder\":true}]}");
+    assert_response("GET /v1/data?separator=%ff%ff&after=%ff%ff", "", 200, "{\"revision\":4,\"data\":[]}");
+    assert_response(
         "GET /v1/data?separator=::&keys_only=true&limit=2", "", 200,
         "{\"revision\":4,\"data\":[{\"k\":\"a::\",\"folder\":true},{\"k\":\"a:b\",\"v_bytes\":1,\"revision\":4}],"
         "\"next\":\"/v1/data?revision=4&limit=2&keys_only=true&separator=%3A%3A&after=a%3Ab\"}");
 }
 
 /* A range end of one zero byte means all keys, but a prefix may begin with that byte. */
-static void test_a_folder_that_begins_with_a_zero(void **state)
+static void test_a_prefix_that_begins_with_a_zero(void **state)
 {
     (void)state;
     fixture_put(&fixture, bytes_of("\0/a", 3), bytes_of_string("x"));
     fixture_put(&fixture, bytes_of_string("b/1"), bytes_of_string("x"));
     fixture_put(&fixture, bytes_of_string("c"), bytes_of_string("x"));
-    assert_answer("GET /v1/data?separator=/&keys_only=true", "", 200,
-                  "{\"revision\":4,\"data\":[{\"k\":\"\\u0000/\",\"folder\":true},{\"k\":\"b/\",\"folder\":true},"
-                  "{\"k\":\"c\",\"v_bytes\":1,\"revision\":4}]}");
+    assert_response("GET /v1/data?separator=/&keys_only=true", "", 200,
+                    "{\"revision\":4,\"data\":[{\"k\":\"\\u0000/\",\"folder\":true},{\"k\":\"b/\",\"folder\":true},"
+                    "{\"k\":\"c\",\"v_bytes\":1,\"revision\":4}]}");
 }
 
 /* Searching for a long separator can compare most of it at every offset of a key. That must count as work, and end the
@@ -383,7 +383,7 @@ static void test_a_long_separator_ends_the_page_early(void **state)
     size_t listed = 0;
     while (line.size > 0) {
         uint64_t begun = work_done();
-        fixture_ask(&fixture, (const char *)line.data, NULL);
+        fixture_request(&fixture, (const char *)line.data, NULL);
         uint64_t work = work_done() - begun;
         assert_int_equal(fixture_status(&fixture), 200);
 
@@ -413,13 +413,13 @@ static void test_deleting_by_prefix(void **state)
         fixture_put(&fixture, bytes_of_string(keys[i]), bytes_of_string("x"));
     }
     /* A typo must not delete all keys, or cause a condition to be ignored. */
-    assert_answer("DELETE /v1/data", "", 400, "missing or empty");
-    assert_answer("DELETE /v1/data?prefix=", "", 400, "missing or empty");
-    assert_answer("DELETE /v1/data?perfix=b/", "", 400, "did you mean \\\"prefix\\\"?");
-    assert_answer("DELETE /v1/data?prefix=b/\r\nIf-Match: \"4\"", "", 400, "for one key");
+    assert_response("DELETE /v1/data", "", 400, "missing or empty");
+    assert_response("DELETE /v1/data?prefix=", "", 400, "missing or empty");
+    assert_response("DELETE /v1/data?perfix=b/", "", 400, "did you mean \\\"prefix\\\"?");
+    assert_response("DELETE /v1/data?prefix=b/\r\nIf-Match: \"4\"", "", 400, "for one key");
     assert_int_equal(store_key_count(fixture_store(&fixture)), 5);
-    assert_answer("DELETE /v1/data?prefix=b%2f", "", 200, "{\"deleted\":true,\"count\":2,\"revision\":7}");
-    assert_answer("DELETE /v1/data?prefix=b/", "", 200, "{\"deleted\":false,\"count\":0,\"revision\":7}");
+    assert_response("DELETE /v1/data?prefix=b%2f", "", 200, "{\"deleted\":true,\"count\":2,\"revision\":7}");
+    assert_response("DELETE /v1/data?prefix=b/", "", 200, "{\"deleted\":false,\"count\":0,\"revision\":7}");
     assert_int_equal(store_key_count(fixture_store(&fixture)), 3);
 }
 
@@ -428,22 +428,22 @@ static void test_deleting_by_prefix(void **state)
 static void test_transactions(void **state)
 {
     (void)state;
-    assert_answer("POST /v1/txn",
-                  "{\"if\":[{\"k\":\"a\",\"revision\":0}],\"then\":[{\"op\":\"put\",\"k\":\"a\",\"v\":\"1\"},"
-                  "{\"op\":\"put\",\"k_base64\":\"/w==\",\"v_base64\":\"/w==\"},{\"op\":\"get\",\"k\":\"a\"}]}",
-                  200,
-                  "{\"succeeded\":true,\"revision\":2,\"results\":[{\"revision\":2},{\"revision\":2},"
-                  "{\"k\":\"a\",\"v\":\"1\",\"revision\":2}]}");
-    assert_answer(
+    assert_response("POST /v1/txn",
+                    "{\"if\":[{\"k\":\"a\",\"revision\":0}],\"then\":[{\"op\":\"put\",\"k\":\"a\",\"v\":\"1\"},"
+                    "{\"op\":\"put\",\"k_base64\":\"/w==\",\"v_base64\":\"/w==\"},{\"op\":\"get\",\"k\":\"a\"}]}",
+                    200,
+                    "{\"succeeded\":true,\"revision\":2,\"results\":[{\"revision\":2},{\"revision\":2},"
+                    "{\"k\":\"a\",\"v\":\"1\",\"revision\":2}]}");
+    assert_response(
         "POST /v1/txn",
         "{\"if\":[{\"k\":\"a\",\"revision\":2},{\"k\":\"a\",\"v\":\"2\"}],\"then\":[{\"op\":\"delete\",\"k\":\"a\"}],"
         "\"else\":[{\"op\":\"get\",\"k\":\"b\"},{\"op\":\"delete\",\"k\":\"b\"}]}",
         200, "{\"succeeded\":false,\"revision\":2,\"results\":[null,{\"deleted\":false}]}");
-    assert_answer("POST /v1/txn",
-                  "{\"if\":[{\"k\":\"a\",\"v\":\"1\"},{\"k\":\"a\",\"revision\":2.0}],\"then\":[{\"op\":\"delete\","
-                  "\"k\":\"a\"}]}",
-                  200, "{\"succeeded\":true,\"revision\":3,\"results\":[{\"deleted\":true}]}");
-    assert_answer("POST /v1/txn", "{}", 200, "{\"succeeded\":true,\"revision\":3,\"results\":[]}");
+    assert_response("POST /v1/txn",
+                    "{\"if\":[{\"k\":\"a\",\"v\":\"1\"},{\"k\":\"a\",\"revision\":2.0}],\"then\":[{\"op\":\"delete\","
+                    "\"k\":\"a\"}]}",
+                    200, "{\"succeeded\":true,\"revision\":3,\"results\":[{\"deleted\":true}]}");
+    assert_response("POST /v1/txn", "{}", 200, "{\"succeeded\":true,\"revision\":3,\"results\":[]}");
 }
 
 static void test_bad_transactions(void **state)
@@ -474,7 +474,7 @@ static void test_bad_transactions(void **state)
         {"{\"then\":[{\"op\":\"put\",\"k\":\"a\",\"v_base64\":\"*\"}]}", "base64"},
     };
     for (size_t i = 0; i < ARRAY_COUNT(samples); i++) {
-        assert_answer("POST /v1/txn", samples[i].body, 400, samples[i].part);
+        assert_response("POST /v1/txn", samples[i].body, 400, samples[i].part);
         assert_int_equal(fixture.proposed, 0);
     }
     struct buffer body = {0};
@@ -484,12 +484,12 @@ static void test_bad_transactions(void **state)
     size_t largest = body.size;
     buffer_append_string(&body, "]}");
     buffer_append_byte(&body, 0);
-    fixture_ask(&fixture, "POST /v1/txn", (const char *)body.data);
+    fixture_request(&fixture, "POST /v1/txn", (const char *)body.data);
     assert_int_equal(fixture_status(&fixture), 200);
     body.size = largest;
     buffer_append_string(&body, ",{\"op\":\"get\",\"k\":\"a\"}]}");
     buffer_append_byte(&body, 0);
-    assert_answer("POST /v1/txn", (const char *)body.data, 400, "more than 128 items");
+    assert_response("POST /v1/txn", (const char *)body.data, 400, "more than 128 items");
     buffer_free(&body);
 }
 
@@ -498,10 +498,10 @@ static void test_a_command_from_before_users_were_known(void **state)
 {
     (void)state;
     fixture.error = ERR_ANONYMOUS;
-    assert_answer("PUT /v1/data/a", "1", 401, "no_user");
+    assert_response("PUT /v1/data/a", "1", 401, "no_user");
     fixture.call.awaited_request.caller.unchecked = true;
-    assert_answer("PUT /v1/data/a", "1", 503, "not_ready");
-    assert_answer("POST /v3/kv/put", "{\"key\":\"YQ==\"}", 503, "etcdserver: no leader");
+    assert_response("PUT /v1/data/a", "1", 503, "not_ready");
+    assert_response("POST /v3/kv/put", "{\"key\":\"YQ==\"}", 503, "etcdserver: no leader");
 }
 
 int main(void)
@@ -516,10 +516,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_every_error_of_a_write, setup, teardown),
         cmocka_unit_test_setup_teardown(test_leases_of_rejected_puts, setup, teardown),
         cmocka_unit_test_setup_teardown(test_pages_of_one_revision, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_walking_through_pages, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_paging, setup, teardown),
         cmocka_unit_test_setup_teardown(test_one_level_of_a_tree, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_folders_that_arent_text, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_folder_that_begins_with_a_zero, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_binary_prefixes, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_prefix_that_begins_with_a_zero, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_long_separator_ends_the_page_early, setup, teardown),
         cmocka_unit_test_setup_teardown(test_deleting_by_prefix, setup, teardown),
         cmocka_unit_test_setup_teardown(test_transactions, setup, teardown),

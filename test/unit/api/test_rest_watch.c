@@ -92,7 +92,7 @@ static int close_fixture(void **state)
     return 0;
 }
 
-static enum api_wait ask(const char *query, const char *last_event_id)
+static enum api_wait begin_watch(const char *query, const char *last_event_id)
 {
     api_stream_close(&fixture.call);
     struct http1_header header = {bytes_of_string("Last-Event-ID"), bytes_of_string(last_event_id)};
@@ -103,7 +103,7 @@ static enum api_wait ask(const char *query, const char *last_event_id)
 }
 
 /* Checks the text received since the last call. */
-static void assert_came(const char *expected)
+static void assert_received(const char *expected)
 {
     if (fixture.call.stream != NULL) pump();
     buffer_append_byte(&body, 0);
@@ -113,7 +113,7 @@ static void assert_came(const char *expected)
 
 static void assert_rejected(const char *query, const char *last_event_id, int status)
 {
-    assert_int_equal(ask(query, last_event_id), API_DONE);
+    assert_int_equal(begin_watch(query, last_event_id), API_DONE);
     buffer_append_byte(&fixture.out, 0);
     assert_int_equal(fixture_status(&fixture), status);
 }
@@ -127,62 +127,62 @@ static void test_changes_as_they_come(void **state)
 {
     (void)state;
     put("a/1", "before");
-    assert_int_equal(ask("prefix=a%2F", ""), API_STREAM);
+    assert_int_equal(begin_watch("prefix=a%2F", ""), API_STREAM);
     assert_string_equal(fixture.call.content_type, "text/event-stream");
-    assert_came(": watching\n\nid: 2\n\n");
+    assert_received(": watching\n\nid: 2\n\n");
     put("a/1", "one\ntwo");
     put("b", "nobody asked");
-    assert_came("event: put\ndata: {\"k\":\"a/1\",\"v\":\"one\\ntwo\",\"revision\":3}\nid: 3\n\n");
+    assert_received("event: put\ndata: {\"k\":\"a/1\",\"v\":\"one\\ntwo\",\"revision\":3}\nid: 3\n\n");
 
     /* Two changes in one revision: the ID comes with the second. */
     store_begin(fixture_store(&fixture));
     store_delete(fixture_store(&fixture), bytes_of_string("a/1"), NULL);
     store_put(fixture_store(&fixture), bytes_of_string("a/\xff"), bytes_of_string("\xfe"), 0, NULL);
     store_end(fixture_store(&fixture));
-    assert_came("event: delete\ndata: {\"k\":\"a/1\",\"revision\":5}\n\n"
-                "event: put\ndata: {\"k_base64\":\"YS//\",\"v_base64\":\"/g==\",\"revision\":5}\nid: 5\n\n");
+    assert_received("event: delete\ndata: {\"k\":\"a/1\",\"revision\":5}\n\n"
+                    "event: put\ndata: {\"k_base64\":\"YS//\",\"v_base64\":\"/g==\",\"revision\":5}\nid: 5\n\n");
 }
 
-static void test_going_on(void **state)
+static void test_resuming(void **state)
 {
     (void)state;
     put("a", "1");
     put("ab", "2");
     put("a", "3");
-    assert_int_equal(ask("key=a&from_revision=1", "2"), API_STREAM);
-    assert_came(": watching\n\nevent: put\ndata: {\"k\":\"a\",\"v\":\"3\",\"revision\":4}\nid: 4\n\n");
-    assert_int_equal(ask("key=a&from_revision=2", ""), API_STREAM);
-    assert_came(": watching\n\n"
-                "event: put\ndata: {\"k\":\"a\",\"v\":\"1\",\"revision\":2}\nid: 2\n\n"
-                "event: put\ndata: {\"k\":\"a\",\"v\":\"3\",\"revision\":4}\nid: 4\n\n");
+    assert_int_equal(begin_watch("key=a&from_revision=1", "2"), API_STREAM);
+    assert_received(": watching\n\nevent: put\ndata: {\"k\":\"a\",\"v\":\"3\",\"revision\":4}\nid: 4\n\n");
+    assert_int_equal(begin_watch("key=a&from_revision=2", ""), API_STREAM);
+    assert_received(": watching\n\n"
+                    "event: put\ndata: {\"k\":\"a\",\"v\":\"1\",\"revision\":2}\nid: 2\n\n"
+                    "event: put\ndata: {\"k\":\"a\",\"v\":\"3\",\"revision\":4}\nid: 4\n\n");
 }
 
 static void test_compacted(void **state)
 {
     (void)state;
     for (int i = 0; i < 5; i++) put("a", "1");
-    assert_int_equal(ask("", ""), API_STREAM);
+    assert_int_equal(begin_watch("", ""), API_STREAM);
     waiting_bytes = 1000000; /* the client doesn't read */
     put("a", "the last that is sent");
     pump();
     assert_true(marked);
     buffer_clear(&body);
     for (int i = 0; i < 5; i++) put("a", "missed");
-    assert_came("");
+    assert_received("");
     assert_int_equal(store_compact(fixture_store(&fixture), 10), ERR_OK);
     waiting_bytes = 0;
     api_stream_drained(&fixture.call);
-    assert_came("event: compacted\ndata: {\"revision\":10}\nid: 12\n\n");
+    assert_received("event: compacted\ndata: {\"revision\":10}\nid: 12\n\n");
     assert_true(finished);
     /* A client that was disconnected meanwhile gets the same event. Both can resume from it. */
     finished = false;
-    assert_int_equal(ask("from_revision=1", "7"), API_STREAM);
-    assert_came(": watching\n\nevent: compacted\ndata: {\"revision\":10}\nid: 12\n\n");
+    assert_int_equal(begin_watch("from_revision=1", "7"), API_STREAM);
+    assert_received(": watching\n\nevent: compacted\ndata: {\"revision\":10}\nid: 12\n\n");
     assert_true(finished);
     put("a", "new");
-    assert_int_equal(ask("", "12"), API_STREAM);
-    assert_came(": watching\n\nevent: put\ndata: {\"k\":\"a\",\"v\":\"new\",\"revision\":13}\nid: 13\n\n");
-    assert_int_equal(ask("", "9"), API_STREAM);
+    assert_int_equal(begin_watch("", "12"), API_STREAM);
+    assert_received(": watching\n\nevent: put\ndata: {\"k\":\"a\",\"v\":\"new\",\"revision\":13}\nid: 13\n\n");
+    assert_int_equal(begin_watch("", "9"), API_STREAM);
     /* A client that asks for a specific revision gets an error at once. */
     assert_rejected("from_revision=8", "", 410);
 }
@@ -192,52 +192,52 @@ static void test_too_large_events(void **state)
 {
     (void)state;
     fixture.host.watch_memory_max = 1000;
-    assert_int_equal(ask("", ""), API_STREAM);
-    assert_came(": watching\n\nid: 1\n\n");
+    assert_int_equal(begin_watch("", ""), API_STREAM);
+    assert_received(": watching\n\nid: 1\n\n");
     char value[500];
     memset(value, 'v', sizeof value - 1);
     value[sizeof value - 1] = '\0';
     put("a", value);
-    assert_came("event: compacted\ndata: {\"revision\":3}\nid: 2\n\n");
+    assert_received("event: compacted\ndata: {\"revision\":3}\nid: 2\n\n");
     assert_true(finished);
 }
 
 static void test_quiet(void **state)
 {
     (void)state;
-    assert_int_equal(ask("", ""), API_STREAM);
-    assert_came(": watching\n\nid: 1\n\n");
+    assert_int_equal(begin_watch("", ""), API_STREAM);
+    assert_received(": watching\n\nid: 1\n\n");
     for (int s = 1; s <= 15; s++) api_stream_tick(&fixture.call, s * TIME_NS_PER_S);
-    assert_came("");
+    assert_received("");
     api_stream_tick(&fixture.call, 16 * TIME_NS_PER_S);
-    assert_came("id: 1\n\n");
+    assert_received("id: 1\n\n");
     api_stream_tick(&fixture.call, 17 * TIME_NS_PER_S);
-    assert_came("");
+    assert_received("");
 }
 
 /* Changes to other keys are compacted while a watch has nothing to report. The watch can still be resumed. */
 static void test_quiet_while_others_write(void **state)
 {
     (void)state;
-    assert_int_equal(ask("key=mine", ""), API_STREAM);
-    assert_came(": watching\n\nid: 1\n\n");
+    assert_int_equal(begin_watch("key=mine", ""), API_STREAM);
+    assert_received(": watching\n\nid: 1\n\n");
     api_stream_tick(&fixture.call, TIME_NS_PER_S);
     for (int i = 0; i < 5; i++) put("another", "1");
-    assert_came("");
+    assert_received("");
     api_stream_tick(&fixture.call, 2 * TIME_NS_PER_S);
     api_stream_tick(&fixture.call, 17 * TIME_NS_PER_S);
-    assert_came("id: 6\n\n");
+    assert_received("id: 6\n\n");
     assert_int_equal(store_compact(fixture_store(&fixture), 6), ERR_OK);
     put("mine", "1");
-    assert_int_equal(ask("key=mine", "6"), API_STREAM);
-    assert_came(": watching\n\nevent: put\ndata: {\"k\":\"mine\",\"v\":\"1\",\"revision\":7}\nid: 7\n\n");
+    assert_int_equal(begin_watch("key=mine", "6"), API_STREAM);
+    assert_received(": watching\n\nevent: put\ndata: {\"k\":\"mine\",\"v\":\"1\",\"revision\":7}\nid: 7\n\n");
 }
 
 /* An ID means that all earlier events were sent, so a client that doesn't read gets none. */
 static void test_no_id_while_behind(void **state)
 {
     (void)state;
-    assert_int_equal(ask("", ""), API_STREAM);
+    assert_int_equal(begin_watch("", ""), API_STREAM);
     waiting_bytes = 1000000;
     put("a", "the last that is sent");
     pump();
@@ -245,7 +245,7 @@ static void test_no_id_while_behind(void **state)
     pump();
     buffer_clear(&body);
     for (int s = 1; s <= 17; s++) api_stream_tick(&fixture.call, s * TIME_NS_PER_S);
-    assert_came(":\n\n");
+    assert_received(":\n\n");
 }
 
 static void test_rejected(void **state)
@@ -265,7 +265,7 @@ static void test_rejected(void **state)
 }
 
 /* With any other status, a browser wouldn't reconnect. */
-static void test_a_browser_comes_back(void **state)
+static void test_a_browser_reconnects(void **state)
 {
     (void)state;
     struct buffer request = {0};
@@ -288,33 +288,33 @@ static void test_a_new_role(void **state)
     (void)state;
     const struct kv_result known = {.error = ERR_OK};
     struct bytes ann = bytes_of_string("ann"), all = bytes_of_string("all");
-    fixture.call.awaited_request.caller = fixture_switch_users_on(&fixture);
+    fixture.call.awaited_request.caller = fixture_enable_auth(&fixture);
     fixture_change_users(&fixture, &(struct users_change){.kind = USER_REVOKE, .name = ann, .role = all});
-    assert_int_equal(ask("prefix=", ""), API_READ);
+    assert_int_equal(begin_watch("prefix=", ""), API_READ);
     assert_int_equal(api_finish(&fixture.call, &known, &fixture.out), API_DONE);
     buffer_append_byte(&fixture.out, 0);
     assert_int_equal(fixture_status(&fixture), 403);
 
-    assert_int_equal(ask("prefix=a%2F", ""), API_READ);
+    assert_int_equal(begin_watch("prefix=a%2F", ""), API_READ);
     fixture_change_users(&fixture, &(struct users_change){.kind = USER_GRANT, .name = ann, .role = all});
     assert_int_equal(api_finish(&fixture.call, &known, &fixture.out), API_STREAM);
-    assert_came(": watching\n\nid: 1\n\n");
+    assert_received(": watching\n\nid: 1\n\n");
     put("b", "nobody asked");
     put("a/1", "one");
-    assert_came("event: put\ndata: {\"k\":\"a/1\",\"v\":\"one\",\"revision\":3}\nid: 3\n\n");
+    assert_received("event: put\ndata: {\"k\":\"a/1\",\"v\":\"one\",\"revision\":3}\nid: 3\n\n");
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_changes_as_they_come, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_going_on, open_fixture, close_fixture),
+        cmocka_unit_test_setup_teardown(test_resuming, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_compacted, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_too_large_events, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_quiet, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_quiet_while_others_write, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_no_id_while_behind, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_a_browser_comes_back, open_fixture, close_fixture),
+        cmocka_unit_test_setup_teardown(test_a_browser_reconnects, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_rejected, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_a_new_role, open_fixture, close_fixture),
     };

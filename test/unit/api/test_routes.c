@@ -57,11 +57,11 @@ static void test_unknown_paths(void **state)
         "GET /favicon.ico",
     };
     for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
-        const char *response = fixture_ask(&fixture, lines[i], "");
+        const char *response = fixture_request(&fixture, lines[i], "");
         if (fixture_status(&fixture) != 404 || strstr(response, "\"no_route\"") == NULL)
             fail_msg("%s: %s", lines[i], response);
     }
-    fixture_ask(&fixture, "POST /nowhere", "{}");
+    fixture_request(&fixture, "POST /nowhere", "{}");
     assert_int_equal(fixture_status(&fixture), 404);
 }
 
@@ -100,7 +100,7 @@ static void test_parameters(void **state)
         {"GET /v1/data?prefix=a&prefix=b", NULL},
     };
     for (size_t i = 0; i < ARRAY_COUNT(slips); i++) {
-        const char *response = fixture_ask(&fixture, slips[i].line, "{\"k\":\"a\",\"v\":\"1\"}");
+        const char *response = fixture_request(&fixture, slips[i].line, "{\"k\":\"a\",\"v\":\"1\"}");
         char hint[64];
         snprintf(hint, sizeof hint, "did you mean \\\"%s\\\"?", slips[i].meant != NULL ? slips[i].meant : "");
         if (fixture_status(&fixture) != 400 || (slips[i].meant != NULL && strstr(response, hint) == NULL)) {
@@ -114,7 +114,7 @@ static void test_parameters(void **state)
         "GET /v1/data/a?revision=1",  "GET /v1/data?prefix=tll=5", "POST /v3/kv/range?what=ever",
     };
     for (size_t i = 0; i < ARRAY_COUNT(good); i++) {
-        const char *response = fixture_ask(&fixture, good[i], "{\"key\":\"YQ==\"}");
+        const char *response = fixture_request(&fixture, good[i], "{\"key\":\"YQ==\"}");
         if (fixture_status(&fixture) == 400) fail_msg("%s: %s", good[i], response);
     }
 }
@@ -146,7 +146,7 @@ static void test_bad_methods(void **state)
             buffer_append_byte(&line, 0);
             buffer_append_format(&header, "\r\nAllow: %s\r\n", paths[i].allow);
             buffer_append_byte(&header, 0);
-            const char *response = fixture_ask(&fixture, (const char *)line.data, "");
+            const char *response = fixture_request(&fixture, (const char *)line.data, "");
             bool allowed = strstr(paths[i].allow, methods[j]) != NULL;
             assert_int_equal(fixture_status(&fixture) != 405, allowed);
             assert_int_equal(strstr(response, (const char *)header.data) == NULL, allowed);
@@ -258,21 +258,21 @@ static void test_head(void **state)
         struct buffer line = {0}, get = {0};
         buffer_append_format(&line, "GET %s", paths[i]);
         buffer_append_byte(&line, 0);
-        buffer_append_string(&get, fixture_ask(&fixture, (const char *)line.data, NULL));
+        buffer_append_string(&get, fixture_request(&fixture, (const char *)line.data, NULL));
         size_t body_bytes = strlen(fixture_body(&fixture));
         assert_true(body_bytes > 0);
         get.size -= body_bytes;
         buffer_clear(&line);
         buffer_append_format(&line, "HEAD %s", paths[i]);
         buffer_append_byte(&line, 0);
-        const char *head = fixture_ask(&fixture, (const char *)line.data, NULL);
+        const char *head = fixture_request(&fixture, (const char *)line.data, NULL);
         assert_true(bytes_equal(buffer_bytes(&get), bytes_of_string(head)));
         buffer_free(&line);
         buffer_free(&get);
     }
 }
 
-static void test_before_the_members_met(void **state)
+static void test_before_the_cluster_has_formed(void **state)
 {
     (void)state;
     fixture.api.kv = NULL;
@@ -286,7 +286,7 @@ static void test_before_the_members_met(void **state)
         {"GET /nothing", 404}, {"PUT /metrics", 405},
     };
     for (size_t i = 0; i < sizeof samples / sizeof samples[0]; i++) {
-        fixture_ask(&fixture, samples[i].line, "");
+        fixture_request(&fixture, samples[i].line, "");
         if (fixture_status(&fixture) != samples[i].status) {
             fail_msg("%s: %s", samples[i].line, (const char *)fixture.out.data);
         }
@@ -297,7 +297,7 @@ static void test_before_the_members_met(void **state)
 static void test_version(void **state)
 {
     (void)state;
-    fixture_ask(&fixture, "GET /version", NULL);
+    fixture_request(&fixture, "GET /version", NULL);
     assert_string_equal(
         fixture_body(&fixture),
         "{\"etcdserver\":\"3.7.3\",\"etcdcluster\":\"3.7.0\",\"storage\":\"3.7.0\",\"coracle\":\"1.2.3\"}");
@@ -334,17 +334,17 @@ static void test_key_memory(void **state)
     buffer_append_string(&line, "GET /v1/data/");
     for (int i = 0; i < 10000; i++) buffer_append_byte(&line, 'x');
     buffer_append_byte(&line, 0);
-    fixture_ask(&fixture, (const char *)line.data, NULL);
+    fixture_request(&fixture, (const char *)line.data, NULL);
     assert_true(fixture.call.key.capacity < 4097);
     buffer_free(&line);
-    fixture_ask(&fixture, "GET /v1/data/0123456789abcdef", NULL);
+    fixture_request(&fixture, "GET /v1/data/0123456789abcdef", NULL);
     const uint8_t *kept = fixture.call.key.data;
     assert_non_null(kept);
-    for (int i = 0; i < 10; i++) fixture_ask(&fixture, "GET /v1/data/fedcba9876543210", NULL);
+    for (int i = 0; i < 10; i++) fixture_request(&fixture, "GET /v1/data/fedcba9876543210", NULL);
     assert_ptr_equal(fixture.call.key.data, kept);
 }
 
-static void test_body_limit_has_room(void **state)
+static void test_body_limit_has_headroom(void **state)
 {
     (void)state;
     assert_true(api_body_bytes_max(0) > 65536 / 3 * 4);
@@ -361,11 +361,11 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_pages_of_other_origins, setup, teardown),
         cmocka_unit_test_setup_teardown(test_an_origin_without_a_host, setup, teardown),
         cmocka_unit_test_setup_teardown(test_head, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_before_the_members_met, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_before_the_cluster_has_formed, setup, teardown),
         cmocka_unit_test_setup_teardown(test_version, setup, teardown),
         cmocka_unit_test(test_reject),
         cmocka_unit_test_setup_teardown(test_key_memory, setup, teardown),
-        cmocka_unit_test(test_body_limit_has_room),
+        cmocka_unit_test(test_body_limit_has_headroom),
     };
     return cmocka_run_group_tests_name("routes", tests, NULL, NULL);
 }

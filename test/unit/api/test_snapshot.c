@@ -12,8 +12,8 @@
 #include "proto/etcd/rpc.pb-c.h"
 
 #define METHOD "/etcdserverpb.Maintenance/Snapshot"
-#define SLICE_BYTES 100000u /* deliberately not a round number */
-#define FILE_BYTES (20 * SLICE_BYTES + 77)
+#define READ_BYTES 100000u /* deliberately not a round number */
+#define FILE_BYTES (20 * READ_BYTES + 77)
 #define DIGEST "0123456789abcdef0123456789abcdef"
 
 /* A host with one file. Each byte of the file depends on its position. */
@@ -29,8 +29,8 @@ static struct fake_carrier carrier;
 static struct snapshot_download host;
 static enum error open_error;
 
-static enum error open_copy(void *user, struct api_snapshot_kind kind, api_snapshot_reader read, void *reader,
-                            struct snapshot_download **out)
+static enum error open_download(void *user, struct api_snapshot_kind kind, api_snapshot_reader read, void *reader,
+                                struct snapshot_download **out)
 {
     assert_false(kind.own_format);
     struct snapshot_download *copy = user;
@@ -46,13 +46,13 @@ static void read_next(struct snapshot_download *copy)
     copy->reading = true;
 }
 
-static void close_copy(struct snapshot_download *copy)
+static void close_download(struct snapshot_download *copy)
 {
     assert_false(copy->closed);
     copy->closed = true;
 }
 
-static const struct api_snapshots snapshots = {.open = open_copy, .next = read_next, .close = close_copy};
+static const struct api_snapshots snapshots = {.open = open_download, .next = read_next, .close = close_download};
 
 static uint8_t byte_at(uint64_t at)
 {
@@ -68,11 +68,11 @@ static void deliver(void)
         host.read(host.user, ERR_OK, bytes_of_string(DIGEST), 0);
         return;
     }
-    static uint8_t slice[SLICE_BYTES];
-    size_t size = FILE_BYTES - host.at < SLICE_BYTES ? FILE_BYTES - host.at : SLICE_BYTES;
-    for (size_t i = 0; i < size; i++) slice[i] = byte_at(host.at + i);
+    static uint8_t chunk[READ_BYTES];
+    size_t size = FILE_BYTES - host.at < READ_BYTES ? FILE_BYTES - host.at : READ_BYTES;
+    for (size_t i = 0; i < size; i++) chunk[i] = byte_at(host.at + i);
     host.at += size;
-    host.read(host.user, ERR_OK, bytes_of(slice, size), FILE_BYTES - host.at);
+    host.read(host.user, ERR_OK, bytes_of(chunk, size), FILE_BYTES - host.at);
 }
 
 static void begin(void)
@@ -103,7 +103,7 @@ static void test_pieces_for_a_slow_client(void **state)
 {
     (void)state;
     begin();
-    fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_OK});
+    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
     uint64_t at = 0;
     const Etcdserverpb__SnapshotResponse *piece;
     for (;;) {
@@ -134,7 +134,7 @@ static void test_pieces_for_a_slow_client(void **state)
 static uint32_t seconds_until_the_end(uint32_t pieces)
 {
     begin();
-    fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_OK});
+    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
     uint32_t seconds = 0;
     for (; !carrier.finished && seconds < 1000; seconds++) {
         for (uint32_t i = 0; i < pieces; i++) {
@@ -167,8 +167,8 @@ static void test_a_lost_role(void **state)
 {
     (void)state;
     begin();
-    carrier.stream->caller = fixture_switch_users_on(&fixture);
-    fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_OK});
+    carrier.stream->caller = fixture_enable_auth(&fixture);
+    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
     deliver();
     assert_false(carrier.finished);
     fixture_change_users(&fixture, &(struct users_change){.kind = ROLE_DELETE, .name = bytes_of_string("all")});
@@ -180,22 +180,22 @@ static void test_a_lost_role(void **state)
     assert_true(host.closed);
 }
 
-static void test_what_goes_wrong(void **state)
+static void test_failures(void **state)
 {
     (void)state;
     begin();
-    fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_NO_LEADER});
+    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_NO_LEADER});
     assert_string_equal(carrier.text, "etcdserver: no leader");
     end();
 
     begin();
     open_error = ERR_OVERLOADED;
-    fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_OK});
+    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
     assert_int_equal(carrier.status, GRPC_RESOURCE_EXHAUSTED);
     end();
 
     begin();
-    fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_OK});
+    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
     deliver();
     host.reading = false;
     host.read(host.user, ERR_CORRUPT_FILE, bytes_of(NULL, 0), 0);
@@ -205,7 +205,7 @@ static void test_what_goes_wrong(void **state)
 
     /* The client disconnects during a disk read. */
     begin();
-    fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_OK});
+    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
     end();
     assert_true(host.closed);
 }
@@ -216,7 +216,7 @@ int main(void)
         cmocka_unit_test(test_pieces_for_a_slow_client),
         cmocka_unit_test(test_a_client_that_is_too_slow),
         cmocka_unit_test(test_a_lost_role),
-        cmocka_unit_test(test_what_goes_wrong),
+        cmocka_unit_test(test_failures),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -69,7 +69,7 @@ static void test_no_json(void **state)
     }
 }
 
-static void test_an_answer(void **state)
+static void test_a_response(void **state)
 {
     (void)state;
     struct entry *grant = command_lease_grant(1, 60);
@@ -107,7 +107,7 @@ static void test_while_recovering(void **state)
 }
 
 /* The limit on JSON values applies to the sum of all requests in a body, even if each one is below it. */
-static void test_the_most_values_in_a_body(void **state)
+static void test_limit_on_values_in_a_body(void **state)
 {
     (void)state;
     struct buffer requests = {0};
@@ -124,7 +124,7 @@ static void test_the_most_values_in_a_body(void **state)
 }
 
 /* Only requests count toward the limit. The stream parses more of them whenever the client has caught up. */
-static void test_the_most_requests_in_a_body(void **state)
+static void test_limit_on_requests_in_a_body(void **state)
 {
     (void)state;
     struct buffer requests = {0};
@@ -151,11 +151,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_no_json, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_an_answer, open_fixture, close_fixture),
+        cmocka_unit_test_setup_teardown(test_a_response, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_no_body, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_while_recovering, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_the_most_values_in_a_body, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_the_most_requests_in_a_body, open_fixture, close_fixture),
+        cmocka_unit_test_setup_teardown(test_limit_on_values_in_a_body, open_fixture, close_fixture),
+        cmocka_unit_test_setup_teardown(test_limit_on_requests_in_a_body, open_fixture, close_fixture),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

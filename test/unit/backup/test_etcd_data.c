@@ -139,7 +139,7 @@ static void a_lost_log_is_noticed(void **state)
 }
 
 /* Otherwise the whole log would be applied to the database again. */
-static void a_database_says_what_it_has(void **state)
+static void a_database_must_record_its_applied_index(void **state)
 {
     (void)state;
     struct snapshot_summary summary;
@@ -220,7 +220,7 @@ int main(void)
         cmocka_unit_test(the_log_is_found_however_the_path_is_written),
         cmocka_unit_test(only_requests_of_the_v2_interface_are_skipped),
         cmocka_unit_test(a_lost_log_is_noticed),
-        cmocka_unit_test(a_database_says_what_it_has),
+        cmocka_unit_test(a_database_must_record_its_applied_index),
         cmocka_unit_test(a_password_without_a_hash_is_rejected),
         cmocka_unit_test(a_database_behind_its_snapshot_is_rejected),
     };

@@ -35,7 +35,7 @@ static void expire(uint64_t uptime_ms)
     retention_apply(&retention, uptime_ms, boundary != NULL ? boundary->first_file : 0, &catalog);
 }
 
-static void add_copy(uint64_t timeline, uint64_t uptime_ms)
+static void add_base_backup(uint64_t timeline, uint64_t uptime_ms)
 {
     catalog_add(&catalog, &(struct base_backup){.chain = 1,
                                                 .timeline = timeline,
@@ -47,7 +47,7 @@ static void add_copy(uint64_t timeline, uint64_t uptime_ms)
 static void run_days(uint64_t timeline, uint64_t first, uint64_t last)
 {
     for (uint64_t day = first; day <= last; day++) {
-        add_copy(timeline, day * DAY_MS);
+        add_base_backup(timeline, day * DAY_MS);
         expire(day * DAY_MS);
     }
 }
@@ -57,7 +57,7 @@ static bool keeps_changes_of(uint64_t day)
     return !catalog_is_obsolete(&catalog, archive_object_of(OBJECT_CHANGES, file_at(day * DAY_MS)));
 }
 
-static void assert_copies(const uint64_t *days, size_t count)
+static void assert_base_backups(const uint64_t *days, size_t count)
 {
     assert_int_equal(catalog.count, count);
     for (size_t i = 0; i < count; i++) assert_int_equal(catalog.backups[i].listed_uptime_ms, days[i] * DAY_MS);
@@ -67,18 +67,18 @@ static void seven_days_and_four_weeks_stay(void **state)
 {
     (void)state;
     run_days(1, 0, 100);
-    assert_copies((uint64_t[]){77, 84, 91, 93, 94, 95, 96, 97, 98, 99, 100}, 11);
+    assert_base_backups((uint64_t[]){77, 84, 91, 93, 94, 95, 96, 97, 98, 99, 100}, 11);
     assert_true(keeps_changes_of(93));
     assert_false(keeps_changes_of(92));
     assert_false(keeps_changes_of(91));
 }
 
-static void the_newest_copy_stays_for_ever(void **state)
+static void the_newest_base_backup_never_expires(void **state)
 {
     (void)state;
     run_days(1, 0, 3);
     expire(1000 * DAY_MS);
-    assert_copies((uint64_t[]){3}, 1);
+    assert_base_backups((uint64_t[]){3}, 1);
     assert_true(keeps_changes_of(3));
 }
 
@@ -90,7 +90,7 @@ static void nothing_expires_without_a_verified_boundary(void **state)
 
     const struct base_backup *earlier = retention_boundary(&retention, &catalog, 1000 * DAY_MS, file_at(3 * DAY_MS));
     assert_true(retention_apply(&retention, 1000 * DAY_MS, earlier->first_file, &catalog));
-    assert_copies((uint64_t[]){2, 3}, 2);
+    assert_base_backups((uint64_t[]){2, 3}, 2);
 }
 
 static void an_old_timeline_stays_until_it_is_released(void **state)
@@ -108,20 +108,20 @@ static void an_old_timeline_stays_until_it_is_released(void **state)
     assert_int_equal(catalog.count, 11);
 }
 
-static void a_copy_each_minute_costs_no_day_and_never_fills_the_catalog(void **state)
+static void frequent_base_backups_keep_all_days_and_never_fill_the_catalog(void **state)
 {
     (void)state;
     for (uint64_t now_ms = 0; now_ms <= 20 * DAY_MS; now_ms += MINUTE_MS) {
         const struct base_backup *newest = catalog_newest(&catalog);
         if (newest == NULL || now_ms - newest->listed_uptime_ms >= retention_backup_spacing_ms(&retention, &catalog))
-            add_copy(1, now_ms);
+            add_base_backup(1, now_ms);
         if (now_ms % (60 * MINUTE_MS) == 0) expire(now_ms);
         assert_true(catalog.count < CATALOG_BACKUPS_MAX);
         assert_true(keeps_changes_of(now_ms > 7 * DAY_MS ? now_ms / DAY_MS - 6 : 0));
     }
 }
 
-static void an_unlisted_copy_is_obsolete_only_after_a_later_one(void **state)
+static void an_unlisted_base_backup_is_obsolete_only_after_a_later_one(void **state)
 {
     (void)state;
     run_days(1, 0, 1);
@@ -132,7 +132,7 @@ static void an_unlisted_copy_is_obsolete_only_after_a_later_one(void **state)
     assert_false(catalog_is_obsolete(&catalog, base_backup_object(&catalog.backups[0])));
 }
 
-static void rules_that_cant_be_meant_are_rejected(void **state)
+static void invalid_rules_are_rejected(void **state)
 {
     (void)state;
     char problem[ERROR_TEXT_BYTES];
@@ -150,12 +150,12 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(seven_days_and_four_weeks_stay, use_defaults),
-        cmocka_unit_test_setup(the_newest_copy_stays_for_ever, use_defaults),
+        cmocka_unit_test_setup(the_newest_base_backup_never_expires, use_defaults),
         cmocka_unit_test_setup(nothing_expires_without_a_verified_boundary, use_defaults),
         cmocka_unit_test_setup(an_old_timeline_stays_until_it_is_released, use_defaults),
-        cmocka_unit_test_setup(a_copy_each_minute_costs_no_day_and_never_fills_the_catalog, use_defaults),
-        cmocka_unit_test_setup(an_unlisted_copy_is_obsolete_only_after_a_later_one, use_defaults),
-        cmocka_unit_test_setup(rules_that_cant_be_meant_are_rejected, use_defaults),
+        cmocka_unit_test_setup(frequent_base_backups_keep_all_days_and_never_fill_the_catalog, use_defaults),
+        cmocka_unit_test_setup(an_unlisted_base_backup_is_obsolete_only_after_a_later_one, use_defaults),
+        cmocka_unit_test_setup(invalid_rules_are_rejected, use_defaults),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

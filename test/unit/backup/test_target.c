@@ -119,7 +119,7 @@ static enum error write_to_file(struct storage_sink *sink, struct bytes piece, c
     return ERR_OK;
 }
 
-static void files_of_all_sizes_come_back(void **state)
+static void files_of_all_sizes_are_read_back(void **state)
 {
     (void)state;
     const size_t sizes[] = {0, 1, CHUNK_BYTES - 1, CHUNK_BYTES, CHUNK_BYTES + 1, sizeof content};
@@ -149,7 +149,7 @@ static void files_of_all_sizes_come_back(void **state)
     }
 }
 
-static void listings_are_sorted_and_leftovers_go(void **state)
+static void listings_are_sorted_and_leftovers_are_removed(void **state)
 {
     (void)state;
     struct target *target = open_with(NULL);
@@ -309,7 +309,7 @@ static void every_change_of_an_encrypted_file_is_corruption(void **state)
 }
 
 /* This file was generated with Python's `cryptography`, from the description in storage.h. */
-static void the_encrypted_format_stays(void **state)
+static void the_encrypted_format_is_stable(void **state)
 {
     (void)state;
     static const char stored[] = "CORAENC1thirty-two bytes that are a salt"
@@ -343,16 +343,17 @@ static void a_wrong_key_is_no_corruption(void **state)
     target_close(encrypted);
 }
 
-static void bad_places_and_keys_are_rejected(void **state)
+static void bad_locations_and_keys_are_rejected(void **state)
 {
     (void)state;
     struct target *target;
     struct target_options options = {0};
     write_file("key", bytes_of_string("a password\n"));
     assert_int_equal(target_open("missing", &options, &target, text), ERR_NO_FILE);
-    const char *places[] = {"", "key", "gs://bucket", "s3://", "s3:///a", "s3://b/../c", "s3://b/a?b", "s3://b/a//b"};
-    for (size_t i = 0; i < ARRAY_COUNT(places); i++) {
-        assert_int_equal(target_open(places[i], &options, &target, text), ERR_CONFIG);
+    const char *locations[] = {"",        "key",         "gs://bucket", "s3://",
+                               "s3:///a", "s3://b/../c", "s3://b/a?b",  "s3://b/a//b"};
+    for (size_t i = 0; i < ARRAY_COUNT(locations); i++) {
+        assert_int_equal(target_open(locations[i], &options, &target, text), ERR_CONFIG);
         assert_non_null(strstr(text, "s3://BUCKET/PREFIX"));
     }
     options.key_file = "key";
@@ -365,16 +366,16 @@ static void bad_places_and_keys_are_rejected(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(files_of_all_sizes_come_back),
-        TEST(listings_are_sorted_and_leftovers_go),
+        TEST(files_of_all_sizes_are_read_back),
+        TEST(listings_are_sorted_and_leftovers_are_removed),
         TEST(one_of_several_writers_wins),
         TEST(every_change_of_an_encrypted_file_is_corruption),
-        TEST(the_encrypted_format_stays),
+        TEST(the_encrypted_format_is_stable),
         TEST(a_wrong_key_is_no_corruption),
         TEST(a_pin_outlasts_a_swap_of_the_directory),
         TEST(each_read_of_a_batch_has_its_own_result),
         TEST(a_change_file_is_limited_to_its_listed_size),
-        TEST(bad_places_and_keys_are_rejected),
+        TEST(bad_locations_and_keys_are_rejected),
 
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

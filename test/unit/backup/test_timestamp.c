@@ -35,7 +35,7 @@ static void times_are_local_unless_they_name_a_zone(void **state)
     assert_int_equal(read_time("2026-07-01 02:00"), read_time("2026-07-01T00:00:00Z"));
 }
 
-static void a_time_that_is_still_to_come_is_yesterdays_only_if_that_is_nearer(void **state)
+static void a_future_time_of_day_means_yesterday_only_if_that_is_nearer(void **state)
 {
     (void)state;
     assert_int_equal(read_time("15:02:17"), NOW);
@@ -73,7 +73,7 @@ static void assert_rejected(const char *text, const char *now, const char *reaso
     buffer_free(&problem);
 }
 
-static void a_time_that_exists_twice_is_rejected_with_both(void **state)
+static void an_ambiguous_time_is_rejected_with_both_candidates(void **state)
 {
     (void)state;
     const char *both = "2026-10-25T02:30:00+02:00 for the first, or 2026-10-25T02:30:00+01:00 for the second";
@@ -136,9 +136,9 @@ int main(void)
     setenv("TZ", BERLIN, 1);
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(times_are_local_unless_they_name_a_zone),
-        cmocka_unit_test(a_time_that_is_still_to_come_is_yesterdays_only_if_that_is_nearer),
+        cmocka_unit_test(a_future_time_of_day_means_yesterday_only_if_that_is_nearer),
         cmocka_unit_test(times_that_do_not_exist_are_rejected),
-        cmocka_unit_test(a_time_that_exists_twice_is_rejected_with_both),
+        cmocka_unit_test(an_ambiguous_time_is_rejected_with_both_candidates),
         cmocka_unit_test(what_is_printed_reads_back_in_any_zone),
         cmocka_unit_test(a_zone_that_is_unknown_or_misleading_rejects_local_times),
     };

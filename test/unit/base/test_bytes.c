@@ -96,7 +96,7 @@ static void random_appends_and_consumes_match_a_model(void **state)
     buffer_free(&buffer);
 }
 
-static void reserve_gives_the_room_and_grows_geometrically(void **state)
+static void reserve_provides_capacity_and_grows_geometrically(void **state)
 {
     (void)state;
     struct buffer buffer = {0};
@@ -238,7 +238,7 @@ int main(void)
         cmocka_unit_test(compare_is_by_unsigned_bytes_and_prefix_first),
         cmocka_unit_test(numbers_are_little_endian_at_any_alignment),
         cmocka_unit_test(random_appends_and_consumes_match_a_model),
-        cmocka_unit_test(reserve_gives_the_room_and_grows_geometrically),
+        cmocka_unit_test(reserve_provides_capacity_and_grows_geometrically),
         cmocka_unit_test(format_matches_snprintf_at_every_length),
         cmocka_unit_test(decimals_match_snprintf),
         cmocka_unit_test(reader_returns_what_was_appended),

@@ -54,7 +54,7 @@ static void lines_below_the_level_are_dropped(void **state)
     logger_error(&logger_none, "nobody hears", "n=%d", 1);
 }
 
-static void long_fields_are_cut_at_the_limit(void **state)
+static void long_fields_are_truncated_at_the_limit(void **state)
 {
     (void)state;
     static char text[LOGGER_FIELDS_BYTES_MAX + 100];
@@ -80,7 +80,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(lines_arrive_with_level_event_and_fields),
         cmocka_unit_test(lines_below_the_level_are_dropped),
-        cmocka_unit_test(long_fields_are_cut_at_the_limit),
+        cmocka_unit_test(long_fields_are_truncated_at_the_limit),
         cmocka_unit_test(levels_have_names),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

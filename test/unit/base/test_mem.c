@@ -54,7 +54,7 @@ static void aligned_allocations_are_aligned(void **state)
     }
 }
 
-static void strings_are_copied_whole(void **state)
+static void strings_are_copied_completely(void **state)
 {
     (void)state;
     char original[] = "node-1";
@@ -150,7 +150,7 @@ static void allocate_more_than_there_is(void)
     mem_free(mem_alloc(SIZE_MAX / 2));
 }
 
-static void running_out_of_memory_ends_the_process(void **state)
+static void running_out_of_memory_aborts(void **state)
 {
     (void)state;
     assert_aborts(allocate_more_than_there_is, "out of memory");
@@ -162,10 +162,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(allocations_hold_what_is_put_there),
         cmocka_unit_test(aligned_allocations_are_aligned),
-        cmocka_unit_test(strings_are_copied_whole),
+        cmocka_unit_test(strings_are_copied_completely),
         cmocka_unit_test(broken_invariants_abort_with_their_text),
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
-        cmocka_unit_test(running_out_of_memory_ends_the_process),
+        cmocka_unit_test(running_out_of_memory_aborts),
 #endif
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -10,7 +10,7 @@
 
 #include "base/types.h"
 
-static void distance_counts_slips(void **state)
+static void distance_counts_typos(void **state)
 {
     (void)state;
     static const struct {
@@ -49,7 +49,7 @@ static const char *nearest_of(const char *name)
     return nearest.best;
 }
 
-static void a_slip_finds_its_name(void **state)
+static void a_typo_finds_its_name(void **state)
 {
     (void)state;
     assert_string_equal(nearest_of("perfix"), "prefix");
@@ -70,8 +70,8 @@ static void another_word_finds_none(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(distance_counts_slips),
-        cmocka_unit_test(a_slip_finds_its_name),
+        cmocka_unit_test(distance_counts_typos),
+        cmocka_unit_test(a_typo_finds_its_name),
         cmocka_unit_test(another_word_finds_none),
     };
     return cmocka_run_group_tests_name("nearest", tests, NULL, NULL);

@@ -82,7 +82,7 @@ static void release(struct reading *reading)
     buffer_free(&reading->help);
 }
 
-static void flags_may_stand_anywhere_and_in_both_ways(void **state)
+static void flags_are_accepted_anywhere_and_in_both_forms(void **state)
 {
     (void)state;
     static const char *const lines[] = {
@@ -174,7 +174,7 @@ static void mistakes_are_named(void **state)
     }
 }
 
-static void help_comes_whatever_else_is_there(void **state)
+static void help_takes_precedence(void **state)
 {
     (void)state;
     static const char *const lines[] = {"--help", "-h", "--nope --number=99 --help", "a b c -h"};
@@ -205,7 +205,7 @@ static void help_comes_whatever_else_is_there(void **state)
 
 /* As in `coracle lock NAME COMMAND …` and `coracle watch KEY -- COMMAND …`, the command's own words aren't read as
    flags. */
-static void a_command_keeps_its_words(void **state)
+static void a_command_keeps_its_arguments(void **state)
 {
     (void)state;
     static const struct {
@@ -248,12 +248,12 @@ static void a_command_keeps_its_words(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(flags_may_stand_anywhere_and_in_both_ways),
+        cmocka_unit_test(flags_are_accepted_anywhere_and_in_both_forms),
         cmocka_unit_test(defaults_stay),
         cmocka_unit_test(after_two_dashes_nothing_is_a_flag),
         cmocka_unit_test(mistakes_are_named),
-        cmocka_unit_test(a_command_keeps_its_words),
-        cmocka_unit_test(help_comes_whatever_else_is_there),
+        cmocka_unit_test(a_command_keeps_its_arguments),
+        cmocka_unit_test(help_takes_precedence),
     };
     return cmocka_run_group_tests_name("options", tests, NULL, NULL);
 }

@@ -10,7 +10,7 @@
 #define BUDGET 1200u
 
 /* Acquires as much as the owner may have, in small steps. Returns the owner's total. */
-static uint64_t take_all(struct shares *shares, uint64_t owner)
+static uint64_t acquire_all(struct shares *shares, uint64_t owner)
 {
     while (shares_allow(shares, owner, 1, BUDGET)) shares_charge(shares, owner, 1);
     return shares_of(shares, owner);
@@ -20,22 +20,22 @@ static void greedy_owners_leave_something(void **state)
 {
     (void)state;
     struct shares shares = {.taken = 0};
-    assert_int_equal(take_all(&shares, 7), BUDGET / 2);
+    assert_int_equal(acquire_all(&shares, 7), BUDGET / 2);
     for (uint64_t owner = 8; owner < 12; owner++) {
         uint64_t left = BUDGET - shares.taken;
-        assert_int_equal(take_all(&shares, owner), left / 2);
+        assert_int_equal(acquire_all(&shares, owner), left / 2);
     }
     assert_int_equal(shares_largest_owner(&shares), 7);
     /* The first owner releases half of the budget, and can't get all of it back. */
     shares_release(&shares, 7, BUDGET / 2);
     assert_int_equal(shares_of(&shares, 7), 0);
     assert_int_equal(shares_largest_owner(&shares), 8);
-    assert_in_range(take_all(&shares, 7), BUDGET / 5, BUDGET / 3);
+    assert_in_range(acquire_all(&shares, 7), BUDGET / 5, BUDGET / 3);
     shares_free(&shares);
 }
 
 /* A request that exceeds the remaining budget is granted if the owner holds nothing else. */
-static void one_thing_always_fits(void **state)
+static void an_owners_first_request_always_fits(void **state)
 {
     (void)state;
     struct shares shares = {.taken = 0};
@@ -48,7 +48,7 @@ static void one_thing_always_fits(void **state)
     shares_free(&shares);
 }
 
-static void nobody_in_particular_may_take_all(void **state)
+static void the_anonymous_owner_may_use_everything(void **state)
 {
     (void)state;
     struct shares shares = {.taken = 0};
@@ -81,8 +81,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(greedy_owners_leave_something),
-        cmocka_unit_test(one_thing_always_fits),
-        cmocka_unit_test(nobody_in_particular_may_take_all),
+        cmocka_unit_test(an_owners_first_request_always_fits),
+        cmocka_unit_test(the_anonymous_owner_may_use_everything),
         cmocka_unit_test(owners_come_and_go),
     };
     return cmocka_run_group_tests_name("shares", tests, NULL, NULL);

@@ -16,7 +16,7 @@ static int by_value(const void *a, const void *b, const void *user)
     return (*first < *second ? -1 : *first > *second) * *sign;
 }
 
-static void pointers_are_sorted_as_told(void **state)
+static void pointers_are_sorted_by_the_comparator(void **state)
 {
     (void)state;
     int values[] = {5, 3, 9, 3, 1}, up = 1, down = -1;
@@ -31,7 +31,7 @@ static void pointers_are_sorted_as_told(void **state)
 }
 
 /* Arrays of any length are sorted in steps of bounded length. */
-static void a_long_sort_goes_in_steps(void **state)
+static void a_long_sort_runs_in_steps(void **state)
 {
     (void)state;
     enum { POINTERS_MAX = 40000 };
@@ -75,8 +75,8 @@ static void numbers_are_sorted_with_their_sign(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(pointers_are_sorted_as_told),
-        cmocka_unit_test(a_long_sort_goes_in_steps),
+        cmocka_unit_test(pointers_are_sorted_by_the_comparator),
+        cmocka_unit_test(a_long_sort_runs_in_steps),
         cmocka_unit_test(numbers_are_sorted_with_their_sign),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

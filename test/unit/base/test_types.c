@@ -42,7 +42,7 @@ static void names_that_look_alike_have_different_identities(void **state)
     assert_true(name_hash("\xc3\xa9") != name_hash("\xc3\xaa"));
 }
 
-static void an_address_says_where_the_port_begins(void **state)
+static void an_address_is_split_at_its_port(void **state)
 {
     (void)state;
     char text[ADDRESS_TEXT_BYTES], longest[ADDRESS_BYTES_MAX + 1], small[12];
@@ -67,7 +67,7 @@ static void ipv6_addresses_are_known(void **state)
     for (size_t i = 0; i < ARRAY_COUNT(others); i++) assert_false(address_is_ipv6(others[i]));
 }
 
-static void a_machine_has_many_addresses(void **state)
+static void one_origin_has_many_addresses(void **state)
 {
     (void)state;
     assert_int_equal(address_origin("10.0.0.1:80"), address_origin("10.0.0.1:8080"));
@@ -97,9 +97,9 @@ int main(void)
         cmocka_unit_test(identity_is_fnv_1a_mixed),
         cmocka_unit_test(identity_never_changes),
         cmocka_unit_test(names_that_look_alike_have_different_identities),
-        cmocka_unit_test(an_address_says_where_the_port_begins),
+        cmocka_unit_test(an_address_is_split_at_its_port),
         cmocka_unit_test(ipv6_addresses_are_known),
-        cmocka_unit_test(a_machine_has_many_addresses),
+        cmocka_unit_test(one_origin_has_many_addresses),
         cmocka_unit_test(releases_are_numbers),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -42,7 +42,7 @@ static int read_words(const struct call *call, bool as_etcdctl, const char *line
     return good ? -1 : exit_code;
 }
 
-static void each_program_has_its_own_exit_codes(void **state)
+static void coracle_and_etcdctl_have_their_own_exit_codes(void **state)
 {
     (void)state;
     static const struct call call = {.usage = "test A [B]", .summary = "test"},
@@ -80,7 +80,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_usage_begins_with_the_name),
-        cmocka_unit_test(each_program_has_its_own_exit_codes),
+        cmocka_unit_test(coracle_and_etcdctl_have_their_own_exit_codes),
         cmocka_unit_test(every_row_is_complete),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -51,7 +51,7 @@ static void flags_name_a_user(void **state)
     expect(&options, "alice:a:b from FILE");
 }
 
-static void what_is_nearer_wins(void **state)
+static void flags_override_variables(void **state)
 {
     (void)state;
     struct credentials_options options = {0};
@@ -95,7 +95,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(flags_name_a_user),
-        cmocka_unit_test(what_is_nearer_wins),
+        cmocka_unit_test(flags_override_variables),
         cmocka_unit_test(contradictions_are_named),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -91,7 +91,7 @@ static void a_log_segment_as_text_and_json(void **state)
     fixture_free(&fixture);
 }
 
-static void entries_say_what_they_command(void **state)
+static void entries_show_their_commands(void **state)
 {
     (void)state;
     struct fixture fixture;
@@ -312,7 +312,7 @@ static void state_files_as_json(void **state)
 }
 
 /* Prints a file of each kind, an empty file and a text file as every kind. */
-static void a_file_of_another_kind_is_called_so(void **state)
+static void a_file_of_another_kind_is_identified(void **state)
 {
     (void)state;
     struct fixture fixture;
@@ -373,12 +373,12 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_log_segment_as_text_and_json),
-        cmocka_unit_test(entries_say_what_they_command),
+        cmocka_unit_test(entries_show_their_commands),
         cmocka_unit_test(a_corrupt_log_segment),
         cmocka_unit_test(a_spare_segment_and_an_owing_one),
         cmocka_unit_test(a_snapshot_as_text),
         cmocka_unit_test(state_files_as_json),
-        cmocka_unit_test(a_file_of_another_kind_is_called_so),
+        cmocka_unit_test(a_file_of_another_kind_is_identified),
         cmocka_unit_test(any_bytes_can_be_printed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-static void a_log_line_loses_its_keys(void **state)
+static void keys_are_redacted_from_log_lines(void **state)
 {
     (void)state;
     static const char *const lines[] = {
@@ -31,7 +31,7 @@ static void a_log_line_loses_its_keys(void **state)
     }
 }
 
-static void other_lines_stay(void **state)
+static void other_lines_are_unchanged(void **state)
 {
     (void)state;
     static const char line[] = "T WARN sync was slow file=/d/log/3 key=3\n";
@@ -44,8 +44,8 @@ static void other_lines_stay(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_log_line_loses_its_keys),
-        cmocka_unit_test(other_lines_stay),
+        cmocka_unit_test(keys_are_redacted_from_log_lines),
+        cmocka_unit_test(other_lines_are_unchanged),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

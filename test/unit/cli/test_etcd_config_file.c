@@ -93,7 +93,7 @@ static void test_json_is_yaml(void **state)
 }
 
 /* Keys that etcd doesn't know have no effect, as in etcd. */
-static void test_unknown_keys_are_told(void **state)
+static void test_unknown_keys_are_reported(void **state)
 {
     struct reading *reading = *state;
     assert_true(read_text(reading, "name: a\nexperimental-luck: true\nconfig-file: x\n"));
@@ -102,7 +102,7 @@ static void test_unknown_keys_are_told(void **state)
                         "e.yaml:3: config-file has no effect: etcd has no such key\n");
 }
 
-static void test_an_empty_file_says_nothing(void **state)
+static void test_an_empty_file_sets_nothing(void **state)
 {
     assert_true(read_text(*state, ""));
 }
@@ -141,8 +141,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_keys_of_all_kinds, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_json_is_yaml, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_unknown_keys_are_told, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_an_empty_file_says_nothing, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_unknown_keys_are_reported, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_an_empty_file_sets_nothing, set_up, tear_down),
         cmocka_unit_test(test_problems),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -53,7 +53,7 @@ static int run_cluster(const char *line)
     return cluster_command(count, words);
 }
 
-static void what_init_makes_a_node_accepts(void **state)
+static void nodes_accept_the_files_that_init_creates(void **state)
 {
     (void)state;
     assert_int_equal(run_cluster("init --cluster-size=3 --cluster-dir=a/b --node-prefix=node --api-port-start=7001 "
@@ -130,7 +130,7 @@ static void an_existing_cluster_is_left_alone(void **state)
     local_cluster_close(&cluster);
 }
 
-static void bad_arguments_make_nothing(void **state)
+static void bad_arguments_create_nothing(void **state)
 {
     (void)state;
     static const char *const lines[] = {
@@ -159,7 +159,7 @@ static void bad_arguments_make_nothing(void **state)
     assert_int_equal(access("fits/n-3/config.json", F_OK), 0);
 }
 
-static void a_pid_is_believed_only_of_a_node(void **state)
+static void a_pid_is_trusted_only_if_it_is_a_node(void **state)
 {
     (void)state;
     struct local_cluster cluster;
@@ -195,7 +195,7 @@ static void a_pid_is_believed_only_of_a_node(void **state)
     local_cluster_close(&cluster);
 }
 
-static void one_that_ignores_the_signal_is_killed(void **state)
+static void a_node_that_ignores_the_signal_is_killed(void **state)
 {
     (void)state;
     struct local_cluster cluster;
@@ -258,7 +258,7 @@ static void a_view_is_read(void **state)
     buffer_free(&json);
 }
 
-static void what_is_no_view_is_rejected(void **state)
+static void an_invalid_view_is_rejected(void **state)
 {
     (void)state;
     static const char *const texts[] = {"", "{}", "[]", "{\"members\":5}", "{\"members\":[", "null"};
@@ -284,14 +284,14 @@ static void what_is_no_view_is_rejected(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_init_makes_a_node_accepts),
+        cmocka_unit_test(nodes_accept_the_files_that_init_creates),
         cmocka_unit_test(a_secure_one_has_certificates_for_both_ports),
         cmocka_unit_test(an_existing_cluster_is_left_alone),
-        cmocka_unit_test(bad_arguments_make_nothing),
-        cmocka_unit_test(a_pid_is_believed_only_of_a_node),
-        cmocka_unit_test(one_that_ignores_the_signal_is_killed),
+        cmocka_unit_test(bad_arguments_create_nothing),
+        cmocka_unit_test(a_pid_is_trusted_only_if_it_is_a_node),
+        cmocka_unit_test(a_node_that_ignores_the_signal_is_killed),
         cmocka_unit_test(a_view_is_read),
-        cmocka_unit_test(what_is_no_view_is_rejected),
+        cmocka_unit_test(an_invalid_view_is_rejected),
     };
     return cmocka_run_group_tests_name("local_cluster", tests, enter_directory, leave_directory);
 }

@@ -35,15 +35,15 @@ static struct {
     int listener;
     char endpoint[64];
     const struct response *responses;
-    char asked[RESPONSES_MAX][512]; /* "POST /path {body}" */
-    uint32_t asked_count;
+    char requested[RESPONSES_MAX][512]; /* "POST /path {body}" */
+    uint32_t request_count;
     pthread_t thread;
 } node;
 
 /* Removes the join token's key from a request, since it is random. */
-static void cut_token(char *asked)
+static void redact_join_token(char *requested)
 {
-    char *token = strstr(asked, ",\"token_key\"");
+    char *token = strstr(requested, ",\"token_key\"");
     if (token != NULL) snprintf(token, 2, "}");
 }
 
@@ -51,20 +51,20 @@ static void response(void *user, struct http2_stream *stream, const struct http1
 {
     static const char *const methods[] = {
         [HTTP1_GET] = "GET", [HTTP1_POST] = "POST", [HTTP1_PUT] = "PUT", [HTTP1_DELETE] = "DELETE"};
-    const struct response *given = &node.responses[node.asked_count];
+    const struct response *given = &node.responses[node.request_count];
     struct bytes path = request->path, query = request->query, body = request->body;
     (void)user;
-    char *asked = node.asked[node.asked_count++];
-    snprintf(asked, sizeof node.asked[0], "%s %.*s%s%.*s%s%.*s", methods[request->method], (int)path.size,
+    char *requested = node.requested[node.request_count++];
+    snprintf(requested, sizeof node.requested[0], "%s %.*s%s%.*s%s%.*s", methods[request->method], (int)path.size,
              (const char *)path.data, query.size > 0 ? "?" : "", (int)query.size, (const char *)query.data,
              body.size > 0 ? " " : "", (int)body.size, (const char *)body.data);
-    cut_token(asked);
+    redact_join_token(requested);
     const struct http_response head = {
         .status = given->status, .content_type = "application/json", .body_bytes = strlen(given->body)};
     http2_respond(stream, &head, bytes_of_string(given->body));
 }
 
-static void answer_closed(void *user, struct http2_stream *stream, uint32_t error)
+static void respond_and_close(void *user, struct http2_stream *stream, uint32_t error)
 {
     (void)user, (void)stream, (void)error;
 }
@@ -72,9 +72,9 @@ static void answer_closed(void *user, struct http2_stream *stream, uint32_t erro
 /* Serves one connection at a time until all responses are sent. */
 static void *serve(void *unused)
 {
-    static const struct grpc_handler handler = {.http_request = response, .closed = answer_closed};
+    static const struct grpc_handler handler = {.http_request = response, .closed = respond_and_close};
     struct http2_limits limits = http2_limits_default();
-    while (node.responses[node.asked_count].status != 0) {
+    while (node.responses[node.request_count].status != 0) {
         int connection = accept(node.listener, NULL, NULL);
         struct http2 *grpc = grpc_new(&limits, &handler, NULL, 0);
         uint8_t text[4096];
@@ -134,7 +134,7 @@ static int run(const char *line, const struct response *responses)
     for (char *word = strtok(text, " "); word != NULL; word = strtok(NULL, " ")) words[count++] = word;
     words[count++] = node.endpoint;
     node.responses = responses;
-    node.asked_count = 0;
+    node.request_count = 0;
     assert_int_equal(pthread_create(&node.thread, NULL, serve, NULL), 0);
 
     FILE *files[] = {tmpfile(), tmpfile()};
@@ -167,7 +167,7 @@ static void each_command_is_one_request(void **state)
 {
     (void)state;
     static const struct {
-        const char *line, *asked, *printed;
+        const char *line, *requested, *printed;
     } cases[] = {
         {"add 10.0.0.4:6666", "POST /v1/cluster/members {\"peer_urls\":[\"10.0.0.4:6666\"]}",
          "added 0000000000000004; start its node within an hour, with --join=10.0.0.1:6666 --join-token=cjt1"},
@@ -191,7 +191,7 @@ static void each_command_is_one_request(void **state)
         assert_int_equal(
             run(cases[i].line, (struct response[]){adds ? now : done, adds ? done : (struct response){0}, {0}}),
             CLI_OK);
-        assert_string_equal(node.asked[adds], cases[i].asked);
+        assert_string_equal(node.requested[adds], cases[i].requested);
         assert_memory_equal(printed[0], cases[i].printed, strlen(cases[i].printed) + !adds); /* a token follows */
         assert_string_equal(printed[1], "");
     }
@@ -215,14 +215,14 @@ static void an_upgrade_is_finished_by_one_request(void **state)
                                           {0}};
     command = "upgrade";
     assert_int_equal(run("finish", good), CLI_OK);
-    assert_non_null(strstr(node.asked[0], "POST /v1/cluster/upgrade {\"release\":\"0."));
+    assert_non_null(strstr(node.requested[0], "POST /v1/cluster/upgrade {\"release\":\"0."));
     assert_string_equal(printed[0], "the cluster is at release 0.3\n");
     assert_int_equal(run("finish", bad), CLI_FAILED);
     assert_non_null(strstr(printed[1], "x is old"));
     command = "member";
 }
 
-static void the_list_says_what_each_does(void **state)
+static void the_list_shows_each_role(void **state)
 {
     (void)state;
     static const struct response responses[] = {
@@ -238,7 +238,7 @@ static void the_list_says_what_each_does(void **state)
                                                                                                                "e"))},
         {0}};
     assert_int_equal(run("list", responses), CLI_OK);
-    assert_string_equal(node.asked[0], "GET /v1/cluster/members");
+    assert_string_equal(node.requested[0], "GET /v1/cluster/members");
     assert_string_equal(printed[0], "ID                NAME    STATE        REACHABLE  PEER ADDRESS   CLIENT ADDRESS\n"
                                     "0000000000000001  node-1  leader       yes        10.0.0.1:6666  10.0.0.1:7777\n"
                                     "0000000000000002  node-2  voter        yes        10.0.0.2:6666  10.0.0.2:7777\n"
@@ -260,7 +260,7 @@ static void rejections_are_passed_on(void **state)
     assert_non_null(strstr(printed[0], "\"code\": \"last_voter\""));
 }
 
-static void wrong_arguments_ask_for_nothing(void **state)
+static void wrong_arguments_send_no_request(void **state)
 {
     (void)state;
     static const char *const lines[] = {"add",     "remove",  "remove a b", "update a",
@@ -289,9 +289,9 @@ static void a_replacement_is_followed_to_its_end(void **state)
                                                 {0}};
     assert_int_equal(run("replace node-3 --with=10.0.0.4:6666", responses), CLI_OK);
     assert_string_equal(
-        node.asked[1],
+        node.requested[1],
         "POST /v1/cluster/members {\"peer_urls\":[\"10.0.0.4:6666\"],\"replaces\":\"0000000000000003\"}");
-    assert_string_equal(node.asked[5], "GET /v1/cluster/members");
+    assert_string_equal(node.requested[5], "GET /v1/cluster/members");
     assert_string_equal(printed[1], "waiting for the new node: start it with --join and its --join-token\n"
                                     "the new member catches up\n"
                                     "the new member votes; the old one leaves\n"
@@ -306,18 +306,18 @@ static void a_replacement_that_has_begun_is_not_begun_again(void **state)
                                                 {200, MEMBERS(MEMBER("4", "node-3", ""))},
                                                 {0}};
     assert_int_equal(run("replace node-3", responses), CLI_OK);
-    assert_string_equal(node.asked[1], "GET /v1/cluster/members");
+    assert_string_equal(node.requested[1], "GET /v1/cluster/members");
     assert_string_equal(printed[1], "done: the old member has left\n");
     assert_int_equal(run("replace node-9", (struct response[]){{200, MEMBERS(OLD)}, {0}}), CLI_NOT_FOUND);
     assert_non_null(strstr(printed[1], "there is no member \"node-9\""));
 }
 
-static void a_replacement_can_go_on_by_itself(void **state)
+static void a_replacement_can_continue_in_the_background(void **state)
 {
     (void)state;
     static const struct response responses[] = {{200, MEMBERS(OLD)}, {200, MEMBERS(OLD "," SUCCESSOR("", ""))}, {0}};
     assert_int_equal(run("replace node-3 --detach", responses), CLI_OK);
-    assert_string_equal(node.asked[1], "POST /v1/cluster/members {\"replaces\":\"0000000000000003\"}");
+    assert_string_equal(node.requested[1], "POST /v1/cluster/members {\"replaces\":\"0000000000000003\"}");
 }
 
 int main(void)
@@ -326,12 +326,12 @@ int main(void)
         cmocka_unit_test(each_command_is_one_request),
         cmocka_unit_test(no_member_is_added_without_a_key_id_for_its_token),
         cmocka_unit_test(an_upgrade_is_finished_by_one_request),
-        cmocka_unit_test(the_list_says_what_each_does),
+        cmocka_unit_test(the_list_shows_each_role),
         cmocka_unit_test(rejections_are_passed_on),
-        cmocka_unit_test(wrong_arguments_ask_for_nothing),
+        cmocka_unit_test(wrong_arguments_send_no_request),
         cmocka_unit_test(a_replacement_is_followed_to_its_end),
         cmocka_unit_test(a_replacement_that_has_begun_is_not_begun_again),
-        cmocka_unit_test(a_replacement_can_go_on_by_itself),
+        cmocka_unit_test(a_replacement_can_continue_in_the_background),
     };
     return cmocka_run_group_tests_name("member", tests, open_node, close_node);
 }

@@ -205,7 +205,7 @@ static void make_snapshot_directory(const char *path)
     buffer_free(&file);
 }
 
-static enum error summarise(const char *path, struct snapshot_summary *summary)
+static enum error summarize(const char *path, struct snapshot_summary *summary)
 {
     char text[ERROR_TEXT_BYTES];
     enum error error = snapshot_file_read(path, NULL, NULL, summary, text);
@@ -225,7 +225,7 @@ static void a_backup_is_the_newest_snapshot(void **state)
     struct buffer expected = make_snapshot(0);
     struct buffer found = read_file("b1.snap");
     assert_true(bytes_equal(buffer_bytes(&expected), buffer_bytes(&found)));
-    assert_int_equal(summarise("b1.snap", &summary), ERR_OK);
+    assert_int_equal(summarize("b1.snap", &summary), ERR_OK);
     assert_int_equal(summary.key_count, 3);
     assert_int_equal(summary.chunk_count, 6);
     assert_int_equal(summary.size_bytes, expected.size);
@@ -235,7 +235,7 @@ static void a_backup_is_the_newest_snapshot(void **state)
     buffer_free(&found);
 }
 
-static void backup_says_when_there_is_nothing(void **state)
+static void backup_reports_a_missing_snapshot(void **state)
 {
     (void)state;
     assert_int_equal(mkdir("empty", 0700), 0);
@@ -251,7 +251,7 @@ static void backup_says_when_there_is_nothing(void **state)
 }
 
 /* A backup replaces only regular files. */
-static void what_is_no_file_is_left_alone(void **state)
+static void only_regular_files_are_replaced(void **state)
 {
     (void)state;
     struct stat status;
@@ -324,7 +324,7 @@ static void a_corrupt_snapshot_is_no_backup(void **state)
 }
 
 /* Clients of Maintenance.Snapshot save such copies, for example etcdctl. */
-static void a_saved_copy_is_as_good_as_a_backup(void **state)
+static void a_downloaded_snapshot_is_as_good_as_a_backup(void **state)
 {
     (void)state;
     struct buffer file = make_snapshot(0);
@@ -402,7 +402,7 @@ static void all_members_of_one_file_are_one_cluster(void **state)
     struct buffer second = read_file("ry/member/snapshot/snapshot-0000000000000001.snap");
     assert_true(bytes_equal(buffer_bytes(&first), buffer_bytes(&second)));
     struct snapshot_summary summary;
-    assert_int_equal(summarise("rx/member/snapshot/snapshot-0000000000000001.snap", &summary), ERR_OK);
+    assert_int_equal(summarize("rx/member/snapshot/snapshot-0000000000000001.snap", &summary), ERR_OK);
     assert_true(summary.header.cluster_id == x.cluster_id);
     assert_int_equal(summary.key_count, 3);
     assert_int_equal(summary.header.index, 40);
@@ -460,7 +460,7 @@ static void other_members_or_another_file_are_another_cluster(void **state)
     assert_true(one.cluster_id != with_history.cluster_id);
 }
 
-static bool take_sessions(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+static bool read_sessions(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
 {
     (void)header;
     struct buffer *out = user;
@@ -469,7 +469,7 @@ static bool take_sessions(void *user, const struct snapshot_header *header, cons
 }
 
 /* Otherwise each restore under other names would add sessions, and their number is limited. */
-static void the_old_members_sessions_are_over(void **state)
+static void the_old_members_sessions_are_dropped(void **state)
 {
     (void)state;
     struct buffer file = make_snapshot(0);
@@ -481,7 +481,7 @@ static void the_old_members_sessions_are_over(void **state)
     struct snapshot_summary summary;
     char text[ERROR_TEXT_BYTES];
     const char *restored = "s1/member/snapshot/snapshot-0000000000000001.snap";
-    assert_int_equal(snapshot_file_read(restored, take_sessions, &sessions, &summary, text), ERR_OK);
+    assert_int_equal(snapshot_file_read(restored, read_sessions, &sessions, &summary, text), ERR_OK);
     assert_int_equal(sessions.size, 16);
     assert_int_equal(get_u32(sessions.data), 1);
     assert_int_equal(get_u32(sessions.data + 4), 0);
@@ -510,7 +510,7 @@ static void existing_data_are_left_alone(void **state)
 }
 
 /* Blocks the creation of the last file, in a way that the earlier checks don't detect. */
-static void what_failed_half_way_can_be_repeated(void **state)
+static void a_failed_restore_can_be_repeated(void **state)
 {
     (void)state;
     struct buffer file = make_snapshot(0);
@@ -526,7 +526,7 @@ static void what_failed_half_way_can_be_repeated(void **state)
 }
 
 /* A power loss leaves the files of an incomplete restore. */
-static void what_was_killed_half_way_can_be_repeated(void **state)
+static void a_killed_restore_can_be_repeated(void **state)
 {
     (void)state;
     struct buffer file = make_snapshot(0);
@@ -551,7 +551,7 @@ static void a_node_that_joins_is_not_restored(void **state)
     assert_int_not_equal(access("joined", F_OK), 0);
 }
 
-static void a_disk_without_room_is_named_once(void **state)
+static void a_full_disk_is_reported_once(void **state)
 {
     (void)state;
     struct buffer file = make_snapshot(0);
@@ -601,19 +601,19 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_backup_is_the_newest_snapshot),
-        cmocka_unit_test(backup_says_when_there_is_nothing),
-        cmocka_unit_test(what_is_no_file_is_left_alone),
+        cmocka_unit_test(backup_reports_a_missing_snapshot),
+        cmocka_unit_test(only_regular_files_are_replaced),
         cmocka_unit_test(an_interrupted_command_leaves_no_file),
         cmocka_unit_test(a_corrupt_snapshot_is_no_backup),
-        cmocka_unit_test(a_saved_copy_is_as_good_as_a_backup),
+        cmocka_unit_test(a_downloaded_snapshot_is_as_good_as_a_backup),
         cmocka_unit_test(all_members_of_one_file_are_one_cluster),
         cmocka_unit_test(other_members_or_another_file_are_another_cluster),
-        cmocka_unit_test(the_old_members_sessions_are_over),
+        cmocka_unit_test(the_old_members_sessions_are_dropped),
         cmocka_unit_test(existing_data_are_left_alone),
-        cmocka_unit_test(what_failed_half_way_can_be_repeated),
-        cmocka_unit_test(what_was_killed_half_way_can_be_repeated),
+        cmocka_unit_test(a_failed_restore_can_be_repeated),
+        cmocka_unit_test(a_killed_restore_can_be_repeated),
         cmocka_unit_test(a_node_that_joins_is_not_restored),
-        cmocka_unit_test(a_disk_without_room_is_named_once),
+        cmocka_unit_test(a_full_disk_is_reported_once),
         cmocka_unit_test(a_bad_backup_restores_nothing),
     };
     return cmocka_run_group_tests_name("restore", tests, enter_directory, leave_directory);

@@ -5,4 +5,4 @@ client_tests = [
     'response_error',
     'response_text',
 ]
-test_support += files('script_net.c')
+test_support += files('client_fixture.c', 'script_net.c')

@@ -11,7 +11,7 @@
 
 #include "client/endpoints.h"
 
-static void each_endpoints_trouble_is_named(void **state)
+static void each_endpoints_error_is_reported(void **state)
 {
     (void)state;
     struct client_endpoint list[] = {{"a", 1}, {"b", 2}, {"c", 3}};
@@ -104,7 +104,7 @@ static void endpoints_are_a_list(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(each_endpoints_trouble_is_named),
+        cmocka_unit_test(each_endpoints_error_is_reported),
         cmocka_unit_test(endpoints_are_a_list),
     };
     return cmocka_run_group_tests_name("endpoints", tests, NULL, NULL);

@@ -44,7 +44,7 @@ static int64_t next(int64_t start, int64_t header_revision, int64_t event_revisi
     return client_watch_next(start, &response);
 }
 
-static void a_watch_goes_on_behind_what_it_saw(void **state)
+static void a_watch_resumes_after_its_last_event(void **state)
 {
     (void)state;
     /* A watch from the current revision on: the store is at revision 100. */
@@ -64,7 +64,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_prefix_ends_at_the_next_key_without_it),
-        cmocka_unit_test(a_watch_goes_on_behind_what_it_saw),
+        cmocka_unit_test(a_watch_resumes_after_its_last_event),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

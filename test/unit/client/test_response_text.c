@@ -20,12 +20,12 @@ static void expect(struct buffer *out, const char *text)
 
 static Etcdserverpb__ResponseHeader header(void)
 {
-    Etcdserverpb__ResponseHeader made = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-    made.cluster_id = 63;
-    made.member_id = UINT64_MAX; /* the largest possible ID */
-    made.revision = 9;
-    made.raft_term = 2;
-    return made;
+    Etcdserverpb__ResponseHeader built = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    built.cluster_id = 63;
+    built.member_id = UINT64_MAX; /* the largest possible ID */
+    built.revision = 9;
+    built.raft_term = 2;
+    return built;
 }
 
 static void keys_are_printed(void **state)
@@ -56,7 +56,7 @@ static void keys_are_printed(void **state)
            "\"Value\" : \"two \\\"words\\\"\\n\"\n\"Lease\" : 0000000000000123\n\"More\" : false\n\"Count\" : 1\n");
 }
 
-static void answers_about_leases_have_no_header(void **state)
+static void responses_about_leases_have_no_header(void **state)
 {
     (void)state;
     struct buffer out = {0};
@@ -102,7 +102,7 @@ static void members_have_an_empty_line_after_them(void **state)
 }
 
 /* A response without any fields can also be printed. */
-static void every_answer_can_be_empty(void **state)
+static void every_response_can_be_empty(void **state)
 {
     (void)state;
     for (unsigned method = 0; method < ETCD_METHOD_COUNT; method++) {
@@ -131,9 +131,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(keys_are_printed),
-        cmocka_unit_test(answers_about_leases_have_no_header),
+        cmocka_unit_test(responses_about_leases_have_no_header),
         cmocka_unit_test(members_have_an_empty_line_after_them),
-        cmocka_unit_test(every_answer_can_be_empty),
+        cmocka_unit_test(every_response_can_be_empty),
         cmocka_unit_test(quotes_are_those_of_go),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

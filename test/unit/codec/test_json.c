@@ -43,7 +43,7 @@ static void test_write_string(void **state)
 }
 
 /* A byte that needs an escape is found at each position of a machine word, next to any other byte. */
-static void test_write_every_place(void **state)
+static void test_write_every_position(void **state)
 {
     (void)state;
     static const uint8_t neighbours[] = {'a', ' ', '!', '#', '[', ']', 0x7f};
@@ -114,7 +114,7 @@ int main(void)
     json_object_seed(1);
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_write_string),
-        cmocka_unit_test(test_write_every_place),
+        cmocka_unit_test(test_write_every_position),
         cmocka_unit_test(test_append_format),
         cmocka_unit_test(test_write_then_jansson),
     };

@@ -18,10 +18,10 @@ static void test_varint_sizes(void **state)
         uint64_t power = (uint64_t)1 << bits;
         const uint64_t values[] = {power - 1, power, power + 1, UINT64_MAX - power};
         for (size_t i = 0; i < 4; i++) {
-            uint8_t room[PROTOBUF_VARINT_BYTES_MAX];
-            size_t written = (size_t)(protobuf_put_varint(room, values[i]) - room);
+            uint8_t storage[PROTOBUF_VARINT_BYTES_MAX];
+            size_t written = (size_t)(protobuf_put_varint(storage, values[i]) - storage);
             assert_int_equal(written, protobuf_varint_bytes(values[i]));
-            struct protobuf_reader reader = protobuf_reader_of(bytes_of(room, written));
+            struct protobuf_reader reader = protobuf_reader_of(bytes_of(storage, written));
             uint64_t read;
             assert_true(protobuf_next_packed(&reader, &read));
             assert_int_equal(read, values[i]);

@@ -12,8 +12,8 @@
 
 #define LITERAL(text) bytes_of(text, sizeof(text) - 1)
 
-static enum protobuf_verdict check_said(const ProtobufCMessageDescriptor *type, struct bytes message,
-                                        const char *expected)
+static enum protobuf_verdict check_message(const ProtobufCMessageDescriptor *type, struct bytes message,
+                                           const char *expected)
 {
     struct buffer problem = {0};
     enum protobuf_verdict verdict = protobuf_check(type, message, PROTOBUF_MEMORY_BYTES_MAX, NULL, &problem);
@@ -63,43 +63,43 @@ static void test_rejected(void **state)
     const ProtobufCMessageDescriptor *watch = &etcdserverpb__watch_create_request__descriptor;
     const ProtobufCMessageDescriptor *member = &etcdserverpb__member_add_request__descriptor;
 
-    assert_int_equal(check_said(put, LITERAL(""), ""), PROTOBUF_OK);
-    assert_int_equal(check_said(put, LITERAL("\x0a\x05k"), "malformed protobuf in a etcdserverpb.PutRequest"),
+    assert_int_equal(check_message(put, LITERAL(""), ""), PROTOBUF_OK);
+    assert_int_equal(check_message(put, LITERAL("\x0a\x05k"), "malformed protobuf in a etcdserverpb.PutRequest"),
                      PROTOBUF_MALFORMED);
     assert_int_equal(
-        check_said(txn, LITERAL("\x12\x04\x12\x02\x0a\x09"), "malformed protobuf in a etcdserverpb.PutRequest"),
+        check_message(txn, LITERAL("\x12\x04\x12\x02\x0a\x09"), "malformed protobuf in a etcdserverpb.PutRequest"),
         PROTOBUF_MALFORMED);
     assert_int_equal(
-        check_said(put, LITERAL("\x08\x01"), "the field key of a etcdserverpb.PutRequest has another wire type"),
+        check_message(put, LITERAL("\x08\x01"), "the field key of a etcdserverpb.PutRequest has another wire type"),
         PROTOBUF_MALFORMED);
-    assert_int_equal(
-        check_said(put, LITERAL("\x1a\x01\x01"), "the field lease of a etcdserverpb.PutRequest has another wire type"),
-        PROTOBUF_MALFORMED);
-    assert_int_equal(check_said(member, LITERAL("\x0a\x01\xff"),
-                                "the field peerURLs of a etcdserverpb.MemberAddRequest is not valid UTF-8"),
+    assert_int_equal(check_message(put, LITERAL("\x1a\x01\x01"),
+                                   "the field lease of a etcdserverpb.PutRequest has another wire type"),
                      PROTOBUF_MALFORMED);
-    assert_int_equal(check_said(member,
-                                LITERAL("\x0a\x03"
-                                        "a\0b"),
-                                "the field peerURLs of a etcdserverpb.MemberAddRequest has a zero byte in it"),
+    assert_int_equal(check_message(member, LITERAL("\x0a\x01\xff"),
+                                   "the field peerURLs of a etcdserverpb.MemberAddRequest is not valid UTF-8"),
+                     PROTOBUF_MALFORMED);
+    assert_int_equal(check_message(member,
+                                   LITERAL("\x0a\x03"
+                                           "a\0b"),
+                                   "the field peerURLs of a etcdserverpb.MemberAddRequest has a zero byte in it"),
                      PROTOBUF_MALFORMED);
     /* A repeated number may be packed or not. */
-    assert_int_equal(check_said(watch, LITERAL("\x2a\x02\x01\x00\x28\x01"), ""), PROTOBUF_OK);
-    assert_int_equal(check_said(watch, LITERAL("\x2a\x02\x01\x80"),
-                                "the field filters of a etcdserverpb.WatchCreateRequest has malformed numbers"),
+    assert_int_equal(check_message(watch, LITERAL("\x2a\x02\x01\x00\x28\x01"), ""), PROTOBUF_OK);
+    assert_int_equal(check_message(watch, LITERAL("\x2a\x02\x01\x80"),
+                                   "the field filters of a etcdserverpb.WatchCreateRequest has malformed numbers"),
                      PROTOBUF_MALFORMED);
     /* A singular submessage may appear only once, and a member of a repeated field any number of times. */
-    assert_int_equal(check_said(&etcdserverpb__put_response__descriptor, LITERAL("\x0a\x00\x0a\x00"),
-                                "the field header of a etcdserverpb.PutResponse comes twice"),
+    assert_int_equal(check_message(&etcdserverpb__put_response__descriptor, LITERAL("\x0a\x00\x0a\x00"),
+                                   "the field header of a etcdserverpb.PutResponse comes twice"),
                      PROTOBUF_MALFORMED);
-    assert_int_equal(check_said(txn, LITERAL("\x0a\x00\x12\x00\x0a\x00\x12\x00\x1a\x00"), ""), PROTOBUF_OK);
+    assert_int_equal(check_message(txn, LITERAL("\x0a\x00\x12\x00\x0a\x00\x12\x00\x1a\x00"), ""), PROTOBUF_OK);
 }
 
 /* Returns `count` nested transactions. Each is the only operation of the outer one, which adds two levels. The headers
    are written from the inside out, so the message is built from its end. */
-static struct bytes nested_transactions(size_t count, uint8_t *room, size_t capacity)
+static struct bytes nested_transactions(size_t count, uint8_t *storage, size_t capacity)
 {
-    uint8_t *begin = room + capacity;
+    uint8_t *begin = storage + capacity;
     size_t size = 0;
     for (size_t level = 1; level < count; level++) {
         for (int half = 0; half < 2; half++) {
@@ -117,12 +117,12 @@ static struct bytes nested_transactions(size_t count, uint8_t *room, size_t capa
 static void test_depth(void **state)
 {
     (void)state;
-    static uint8_t room[3u << 19];
+    static uint8_t storage[3u << 19];
     const ProtobufCMessageDescriptor *txn = &etcdserverpb__txn_request__descriptor;
 
     /* The maximum depth that etcd allows, with contents in the innermost transaction. */
-    struct bytes allowed = nested_transactions(128 + 1, room, sizeof room);
-    assert_int_equal(check_said(txn, allowed, ""), PROTOBUF_OK);
+    struct bytes allowed = nested_transactions(128 + 1, storage, sizeof storage);
+    assert_int_equal(check_message(txn, allowed, ""), PROTOBUF_OK);
     struct arena arena = {0};
     ProtobufCMessage *message;
     assert_int_equal(protobuf_unpack(txn, allowed, PROTOBUF_MEMORY_BYTES_MAX, &arena, &message, NULL), PROTOBUF_OK);
@@ -137,14 +137,15 @@ static void test_depth(void **state)
     arena_free(&arena);
 
     /* Exactly at the limit. */
-    assert_int_equal(check_said(txn, nested_transactions(PROTOBUF_DEPTH_MAX / 2, room, sizeof room), ""), PROTOBUF_OK);
-    assert_int_equal(check_said(txn, nested_transactions(PROTOBUF_DEPTH_MAX / 2 + 1, room, sizeof room),
-                                "the message nests deeper than 320 levels"),
+    assert_int_equal(check_message(txn, nested_transactions(PROTOBUF_DEPTH_MAX / 2, storage, sizeof storage), ""),
+                     PROTOBUF_OK);
+    assert_int_equal(check_message(txn, nested_transactions(PROTOBUF_DEPTH_MAX / 2 + 1, storage, sizeof storage),
+                                   "the message nests deeper than 320 levels"),
                      PROTOBUF_TOO_DEEP);
     /* The deepest message that fits into 1.5 MiB. */
-    struct bytes deepest = nested_transactions(190000, room, sizeof room);
+    struct bytes deepest = nested_transactions(190000, storage, sizeof storage);
     assert_true(deepest.size > 3u << 18);
-    assert_int_equal(check_said(txn, deepest, "the message nests deeper than 320 levels"), PROTOBUF_TOO_DEEP);
+    assert_int_equal(check_message(txn, deepest, "the message nests deeper than 320 levels"), PROTOBUF_TOO_DEEP);
 }
 
 /* The messages that would need the most memory are rejected, but not the ones that clients send. */

@@ -16,7 +16,7 @@
 #define PUT (&etcdserverpb__put_request__descriptor)
 #define TXN (&etcdserverpb__txn_request__descriptor)
 
-static void assert_round(const ProtobufCMessageDescriptor *type, const char *json, const char *expected)
+static void assert_round_trip(const ProtobufCMessageDescriptor *type, const char *json, const char *expected)
 {
     struct buffer message = {0}, out = {0}, problem = {0};
     buffer_append_string(&message, "before");
@@ -37,20 +37,20 @@ static void assert_round(const ProtobufCMessageDescriptor *type, const char *jso
     buffer_free(&problem);
 }
 
-static void test_rounds(void **state)
+static void test_round_trips(void **state)
 {
     (void)state;
-    assert_round(PUT, "{}", "{}");
-    assert_round(PUT, "{\"value\":\"dg\",\"key\":\"aw==\",\"lease\":7,\"x\":[{}]}",
-                 "{\"key\":\"aw==\",\"value\":\"dg==\",\"lease\":\"7\"}");
-    assert_round(TXN,
-                 "{\"failure\":[{},{\"requestRange\":{\"limit\":\"-1\",\"sortOrder\":\"ASCEND\"}}],"
-                 "\"compare\":[{\"version\":0},{\"rangeEnd\":\"AA\",\"result\":9}]}",
-                 "{\"compare\":[{\"version\":\"0\"},{\"result\":9,\"range_end\":\"AA==\"}],"
-                 "\"failure\":[{},{\"request_range\":{\"limit\":\"-1\",\"sort_order\":\"ASCEND\"}}]}");
-    assert_round(PUT, "{\"lease\":9007199254740993.0}", "{\"lease\":\"9007199254740993\"}");
-    assert_round(&etcdserverpb__member_remove_request__descriptor, "{\"ID\":18446744073709551615}",
-                 "{\"ID\":\"18446744073709551615\"}");
+    assert_round_trip(PUT, "{}", "{}");
+    assert_round_trip(PUT, "{\"value\":\"dg\",\"key\":\"aw==\",\"lease\":7,\"x\":[{}]}",
+                      "{\"key\":\"aw==\",\"value\":\"dg==\",\"lease\":\"7\"}");
+    assert_round_trip(TXN,
+                      "{\"failure\":[{},{\"requestRange\":{\"limit\":\"-1\",\"sortOrder\":\"ASCEND\"}}],"
+                      "\"compare\":[{\"version\":0},{\"rangeEnd\":\"AA\",\"result\":9}]}",
+                      "{\"compare\":[{\"version\":\"0\"},{\"result\":9,\"range_end\":\"AA==\"}],"
+                      "\"failure\":[{},{\"request_range\":{\"limit\":\"-1\",\"sort_order\":\"ASCEND\"}}]}");
+    assert_round_trip(PUT, "{\"lease\":9007199254740993.0}", "{\"lease\":\"9007199254740993\"}");
+    assert_round_trip(&etcdserverpb__member_remove_request__descriptor, "{\"ID\":18446744073709551615}",
+                      "{\"ID\":\"18446744073709551615\"}");
     /* Nested messages whose lengths take one, two and three bytes. */
     struct buffer json = {0};
     buffer_append_string(&json, "{\"success\":[{\"request_put\":{\"value\":\"");
@@ -59,7 +59,7 @@ static void test_rounds(void **state)
     for (int i = 0; i < 60; i++) buffer_append_string(&json, "AAAA");
     buffer_append_string(&json, "\"}},{\"request_delete_range\":{\"key\":\"AA==\"}}]}}]}");
     buffer_append_byte(&json, 0);
-    assert_round(TXN, (const char *)json.data, (const char *)json.data);
+    assert_round_trip(TXN, (const char *)json.data, (const char *)json.data);
     buffer_free(&json);
 }
 
@@ -94,7 +94,7 @@ static void assert_rejected(const ProtobufCMessageDescriptor *type, const char *
     buffer_free(&problem);
 }
 
-static void test_sentences(void **state)
+static void test_error_messages(void **state)
 {
     (void)state;
     assert_rejected(PUT, "[]", "an object is expected");
@@ -192,7 +192,7 @@ static void test_depth(void **state)
     struct buffer json = {0};
     append_nested(&json, 128, true);
     buffer_append_byte(&json, 0);
-    assert_round(TXN, (const char *)json.data, (const char *)json.data);
+    assert_round_trip(TXN, (const char *)json.data, (const char *)json.data);
 
     buffer_clear(&json);
     append_nested(&json, 60000, false);
@@ -247,8 +247,8 @@ static void test_kinds_of_fields(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_rounds),          cmocka_unit_test(test_parts),      cmocka_unit_test(test_any_order),
-        cmocka_unit_test(test_sentences),       cmocka_unit_test(test_used_bytes), cmocka_unit_test(test_depth),
+        cmocka_unit_test(test_round_trips),     cmocka_unit_test(test_parts),      cmocka_unit_test(test_any_order),
+        cmocka_unit_test(test_error_messages),  cmocka_unit_test(test_used_bytes), cmocka_unit_test(test_depth),
         cmocka_unit_test(test_kinds_of_fields),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

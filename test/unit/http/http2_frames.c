@@ -22,7 +22,7 @@ void frame_append(struct buffer *out, enum frame_type type, uint8_t flags, uint3
     if (payload.size > 0) buffer_append(out, payload.data, payload.size);
 }
 
-void frame_append_greeting(struct buffer *out)
+void frame_append_preface(struct buffer *out)
 {
     buffer_append_string(out, HTTP2_PREFACE);
     frame_append(out, FRAME_SETTINGS, 0, 0, (struct bytes){0});

@@ -30,7 +30,7 @@ enum frame_type {
 
 void frame_append(struct buffer *out, enum frame_type type, uint8_t flags, uint32_t stream, struct bytes payload);
 /* Appends the preface and an empty SETTINGS frame. */
-void frame_append_greeting(struct buffer *out);
+void frame_append_preface(struct buffer *out);
 void frame_append_setting(struct buffer *out, uint16_t id, uint32_t value);
 void frame_append_window_update(struct buffer *out, uint32_t stream, uint32_t increment);
 void frame_append_reset(struct buffer *out, uint32_t stream, uint32_t error);

@@ -9,4 +9,4 @@ http_tests = [
     'http2_client',
     'http2_oracle',
 ]
-test_support += files('http2_frames.c', 'grpc_rig.c')
+test_support += files('http2_frames.c', 'grpc_fixture.c')

@@ -87,7 +87,7 @@ static void test_timeouts(void **state)
     assert_timeout(" 1S", false, 0);
 }
 
-static void test_timeouts_there_and_back(void **state)
+static void test_timeout_round_trips(void **state)
 {
     (void)state;
     struct random random;
@@ -134,7 +134,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_random_messages_in_random_pieces),
         cmocka_unit_test(test_timeouts),
-        cmocka_unit_test(test_timeouts_there_and_back),
+        cmocka_unit_test(test_timeout_round_trips),
         cmocka_unit_test(test_texts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

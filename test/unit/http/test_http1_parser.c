@@ -76,13 +76,18 @@ static void assert_parses_as(struct bytes input, const char *expected, enum erro
 {
     struct random random;
     random_seed(&random, input.size);
-    for (int way = 0; way < 12; way++) {
+    for (int variant = 0; variant < 12; variant++) {
         struct buffer out = {0};
-        size_t piece = way == 0 ? input.size : way == 1 ? 1 : way == 2 ? 2 : way == 3 ? 3 : 1 + input.size / 3;
-        enum error error = feed_in_pieces(input, piece, way < 4 ? NULL : &random, &out);
+        size_t piece = variant == 0   ? input.size
+                       : variant == 1 ? 1
+                       : variant == 2 ? 2
+                       : variant == 3 ? 3
+                                      : 1 + input.size / 3;
+        enum error error = feed_in_pieces(input, piece, variant < 4 ? NULL : &random, &out);
         if (!bytes_equal(buffer_bytes(&out), bytes_of_string(expected)) || error != expected_error) {
-            fail_msg("way %d: %.*s\ngave\n%.*swith %s, not\n%swith %s", way, (int)input.size, (const char *)input.data,
-                     (int)out.size, (const char *)out.data, error_code(error), expected, error_code(expected_error));
+            fail_msg("way %d: %.*s\ngave\n%.*swith %s, not\n%swith %s", variant, (int)input.size,
+                     (const char *)input.data, (int)out.size, (const char *)out.data, error_code(error), expected,
+                     error_code(expected_error));
         }
         buffer_free(&out);
     }
@@ -98,7 +103,7 @@ struct script {
     {                                                                                                                  \
         input, sizeof(input) - 1, expected, error                                                                      \
     }
-#define TAKEN(input, expected) SCRIPT(input, expected, ERR_NOT_READY)
+#define ACCEPTED(input, expected) SCRIPT(input, expected, ERR_NOT_READY)
 #define REJECTED(input, error) SCRIPT(input, "", error)
 
 static void run_scripts(const struct script *scripts, size_t count)
@@ -116,29 +121,29 @@ static void test_request_lines(void **state)
 {
     (void)state;
     static const struct script scripts[] = {
-        TAKEN("", ""),
-        TAKEN("GET / HTTP/1.1\r\n" H "\r\n", "GET / Host=h\n"),
-        TAKEN("HEAD /a HTTP/1.1\r\n" H "\r\n", "HEAD /a Host=h\n"),
-        TAKEN("DELETE /a/b HTTP/1.1\r\n" H "\r\n", "DELETE /a/b Host=h\n"),
-        TAKEN("OPTIONS * HTTP/1.1\r\n" H "\r\n", "OPTIONS * Host=h\n"),
-        TAKEN("OPTIONS /x HTTP/1.1\r\n" H "\r\n", "OPTIONS /x Host=h\n"),
-        TAKEN("PATCH /a HTTP/1.1\r\n" H "\r\n", "OTHER /a Host=h\n"),
-        TAKEN("get /a HTTP/1.1\r\n" H "\r\n", "OTHER /a Host=h\n"),
-        TAKEN("GET /a?b=c&d HTTP/1.1\r\n" H "\r\n", "GET /a query=b=c&d Host=h\n"),
-        TAKEN("GET /a? HTTP/1.1\r\n" H "\r\n", "GET /a query= Host=h\n"),
-        TAKEN("GET /a?b?c HTTP/1.1\r\n" H "\r\n", "GET /a query=b?c Host=h\n"),
-        TAKEN("GET /%2f%zz//.. HTTP/1.1\r\n" H "\r\n", "GET /%2f%zz//.. Host=h\n"),
-        TAKEN("GET /\xc3\xa4\"<>{} HTTP/1.1\r\n" H "\r\n", "GET /\xc3\xa4\"<>{} Host=h\n"),
-        TAKEN("GET http://h:1/a?b HTTP/1.1\r\n" H "\r\n", "GET /a query=b Host=h\n"),
-        TAKEN("GET HTTPS://h HTTP/1.1\r\n" H "\r\n", "GET / Host=h\n"),
-        TAKEN("GET http://h?b HTTP/1.1\r\n" H "\r\n", "GET / query=b Host=h\n"),
-        TAKEN("GET / HTTP/1.0\r\n\r\n", "GET / close\n"),
-        TAKEN("\r\nGET / HTTP/1.1\r\n" H "\r\n", "GET / Host=h\n"),
-        TAKEN("GET / HTTP/1.1\r\n" H "\r\n\r\nGET /b HTTP/1.1\r\n" H "\r\n", "GET / Host=h\nGET /b Host=h\n"),
-        TAKEN("\r\n\r\nGET / HTTP/1.1\r\n" H "\r\n", "GET / Host=h\n"),
-        TAKEN(EMPTY_LINES_MAX "GET / HTTP/1.1\r\n" H "\r\n" EMPTY_LINES_MAX "GET /b HTTP/1.1\r\n" H "\r\n",
-              "GET / Host=h\nGET /b Host=h\n"),
-        TAKEN(EMPTY_LINES_MAX, ""),
+        ACCEPTED("", ""),
+        ACCEPTED("GET / HTTP/1.1\r\n" H "\r\n", "GET / Host=h\n"),
+        ACCEPTED("HEAD /a HTTP/1.1\r\n" H "\r\n", "HEAD /a Host=h\n"),
+        ACCEPTED("DELETE /a/b HTTP/1.1\r\n" H "\r\n", "DELETE /a/b Host=h\n"),
+        ACCEPTED("OPTIONS * HTTP/1.1\r\n" H "\r\n", "OPTIONS * Host=h\n"),
+        ACCEPTED("OPTIONS /x HTTP/1.1\r\n" H "\r\n", "OPTIONS /x Host=h\n"),
+        ACCEPTED("PATCH /a HTTP/1.1\r\n" H "\r\n", "OTHER /a Host=h\n"),
+        ACCEPTED("get /a HTTP/1.1\r\n" H "\r\n", "OTHER /a Host=h\n"),
+        ACCEPTED("GET /a?b=c&d HTTP/1.1\r\n" H "\r\n", "GET /a query=b=c&d Host=h\n"),
+        ACCEPTED("GET /a? HTTP/1.1\r\n" H "\r\n", "GET /a query= Host=h\n"),
+        ACCEPTED("GET /a?b?c HTTP/1.1\r\n" H "\r\n", "GET /a query=b?c Host=h\n"),
+        ACCEPTED("GET /%2f%zz//.. HTTP/1.1\r\n" H "\r\n", "GET /%2f%zz//.. Host=h\n"),
+        ACCEPTED("GET /\xc3\xa4\"<>{} HTTP/1.1\r\n" H "\r\n", "GET /\xc3\xa4\"<>{} Host=h\n"),
+        ACCEPTED("GET http://h:1/a?b HTTP/1.1\r\n" H "\r\n", "GET /a query=b Host=h\n"),
+        ACCEPTED("GET HTTPS://h HTTP/1.1\r\n" H "\r\n", "GET / Host=h\n"),
+        ACCEPTED("GET http://h?b HTTP/1.1\r\n" H "\r\n", "GET / query=b Host=h\n"),
+        ACCEPTED("GET / HTTP/1.0\r\n\r\n", "GET / close\n"),
+        ACCEPTED("\r\nGET / HTTP/1.1\r\n" H "\r\n", "GET / Host=h\n"),
+        ACCEPTED("GET / HTTP/1.1\r\n" H "\r\n\r\nGET /b HTTP/1.1\r\n" H "\r\n", "GET / Host=h\nGET /b Host=h\n"),
+        ACCEPTED("\r\n\r\nGET / HTTP/1.1\r\n" H "\r\n", "GET / Host=h\n"),
+        ACCEPTED(EMPTY_LINES_MAX "GET / HTTP/1.1\r\n" H "\r\n" EMPTY_LINES_MAX "GET /b HTTP/1.1\r\n" H "\r\n",
+                 "GET / Host=h\nGET /b Host=h\n"),
+        ACCEPTED(EMPTY_LINES_MAX, ""),
         REJECTED(EMPTY_LINES_MAX "\r\n", ERR_BAD_REQUEST),
         SCRIPT("GET / HTTP/1.1\r\n" H "\r\n" EMPTY_LINES_MAX "\r\nGET /b HTTP/1.1\r\n" H "\r\n", "GET / Host=h\n",
                ERR_BAD_REQUEST),
@@ -188,18 +193,18 @@ static void test_headers(void **state)
 {
     (void)state;
     static const struct script scripts[] = {
-        TAKEN("GET / HTTP/1.1\r\nHost:h\r\nA: b c \t\r\nX-Y_z.1!~: \t \r\nE:\r\n\r\n",
-              "GET / Host=h A=b c X-Y_z.1!~= E=\n"),
-        TAKEN("GET / HTTP/1.1\r\nhOST: h:80\r\nA: \xc3\xa4:\"\\\r\n\r\n", "GET / hOST=h:80 A=\xc3\xa4:\"\\\n"),
-        TAKEN("GET / HTTP/1.1\r\nHost: [::1]:7777\r\n\r\n", "GET / Host=[::1]:7777\n"),
-        TAKEN("GET / HTTP/1.1\r\nHost:\r\n\r\n", "GET / Host=\n"),
-        TAKEN("GET / HTTP/1.1\r\n" H "Connection: close\r\n\r\n", "GET / Host=h Connection=close close\n"),
-        TAKEN("GET / HTTP/1.1\r\n" H "Connection: a ,\tClose\r\n\r\n", "GET / Host=h Connection=a ,\tClose close\n"),
-        TAKEN("GET / HTTP/1.1\r\n" H "Connection: x\r\nConnection: close\r\n\r\n",
-              "GET / Host=h Connection=x Connection=close close\n"),
-        TAKEN("GET / HTTP/1.1\r\n" H "Connection: closed, keep-alive,\r\n\r\n",
-              "GET / Host=h Connection=closed, keep-alive,\n"),
-        TAKEN("GET / HTTP/1.0\r\nConnection: keep-alive\r\n\r\n", "GET / Connection=keep-alive close\n"),
+        ACCEPTED("GET / HTTP/1.1\r\nHost:h\r\nA: b c \t\r\nX-Y_z.1!~: \t \r\nE:\r\n\r\n",
+                 "GET / Host=h A=b c X-Y_z.1!~= E=\n"),
+        ACCEPTED("GET / HTTP/1.1\r\nhOST: h:80\r\nA: \xc3\xa4:\"\\\r\n\r\n", "GET / hOST=h:80 A=\xc3\xa4:\"\\\n"),
+        ACCEPTED("GET / HTTP/1.1\r\nHost: [::1]:7777\r\n\r\n", "GET / Host=[::1]:7777\n"),
+        ACCEPTED("GET / HTTP/1.1\r\nHost:\r\n\r\n", "GET / Host=\n"),
+        ACCEPTED("GET / HTTP/1.1\r\n" H "Connection: close\r\n\r\n", "GET / Host=h Connection=close close\n"),
+        ACCEPTED("GET / HTTP/1.1\r\n" H "Connection: a ,\tClose\r\n\r\n", "GET / Host=h Connection=a ,\tClose close\n"),
+        ACCEPTED("GET / HTTP/1.1\r\n" H "Connection: x\r\nConnection: close\r\n\r\n",
+                 "GET / Host=h Connection=x Connection=close close\n"),
+        ACCEPTED("GET / HTTP/1.1\r\n" H "Connection: closed, keep-alive,\r\n\r\n",
+                 "GET / Host=h Connection=closed, keep-alive,\n"),
+        ACCEPTED("GET / HTTP/1.0\r\nConnection: keep-alive\r\n\r\n", "GET / Connection=keep-alive close\n"),
         REJECTED("GET / HTTP/1.1\r\n\r\n", ERR_BAD_REQUEST), /* no Host */
         REJECTED("GET / HTTP/1.1\r\n" H H "\r\n", ERR_BAD_REQUEST),
         REJECTED("GET / HTTP/1.0\r\n" H H "\r\n", ERR_BAD_REQUEST),
@@ -231,12 +236,13 @@ static void test_content_length(void **state)
 {
     (void)state;
     static const struct script scripts[] = {
-        TAKEN("POST / HTTP/1.1\r\n" H "Content-Length: 3\r\n\r\nabc", "POST / Host=h Content-Length=3 body=abc\n"),
-        TAKEN("POST / HTTP/1.1\r\n" H "content-LENGTH:003\t\r\n\r\nabc", "POST / Host=h content-LENGTH=003 body=abc\n"),
-        TAKEN("POST / HTTP/1.1\r\n" H "Content-Length: 0\r\n\r\n", "POST / Host=h Content-Length=0\n"),
-        TAKEN("GET / HTTP/1.1\r\n" H "Content-Length: 2\r\n\r\n\r\n", "GET / Host=h Content-Length=2 body=\r\n\n"),
-        TAKEN("POST / HTTP/1.0\r\nContent-Length: 1\r\n\r\nx", "POST / Content-Length=1 close body=x\n"),
-        TAKEN("POST / HTTP/1.1\r\n" H "Content-Length: 4\r\n\r\nabc", ""), /* the length is larger than the body */
+        ACCEPTED("POST / HTTP/1.1\r\n" H "Content-Length: 3\r\n\r\nabc", "POST / Host=h Content-Length=3 body=abc\n"),
+        ACCEPTED("POST / HTTP/1.1\r\n" H "content-LENGTH:003\t\r\n\r\nabc",
+                 "POST / Host=h content-LENGTH=003 body=abc\n"),
+        ACCEPTED("POST / HTTP/1.1\r\n" H "Content-Length: 0\r\n\r\n", "POST / Host=h Content-Length=0\n"),
+        ACCEPTED("GET / HTTP/1.1\r\n" H "Content-Length: 2\r\n\r\n\r\n", "GET / Host=h Content-Length=2 body=\r\n\n"),
+        ACCEPTED("POST / HTTP/1.0\r\nContent-Length: 1\r\n\r\nx", "POST / Content-Length=1 close body=x\n"),
+        ACCEPTED("POST / HTTP/1.1\r\n" H "Content-Length: 4\r\n\r\nabc", ""), /* the length is larger than the body */
         SCRIPT("POST / HTTP/1.1\r\n" H "Content-Length: 2\r\n\r\n!!\x02 rest",
                "POST / Host=h Content-Length=2 body=!!\n", ERR_BAD_REQUEST), /* the body is larger than the length */
         REJECTED("POST / HTTP/1.1\r\n" H "Content-Length: 3\r\nContent-Length: 3\r\n\r\n", ERR_BAD_REQUEST),
@@ -256,10 +262,10 @@ static void test_content_length(void **state)
         REJECTED("POST / HTTP/1.1\r\n" H "Content-Length: 99999999999999999999999999999\r\n\r\n", ERR_TOO_LARGE),
         REJECTED("GET / HTTP/1.1\r\n" H "Content-Length: 1001\r\n\r\n", ERR_TOO_LARGE),
         /* Without a length, the body is empty, and the following bytes are the next request (RFC 9112 §6.3). */
-        TAKEN("POST / HTTP/1.1\r\n" H "\r\n", "POST / Host=h\n"),
-        TAKEN("PUT / HTTP/1.1\r\n" H "\r\n", "PUT / Host=h\n"),
-        TAKEN("POST / HTTP/1.0\r\n\r\n", "POST / close\n"),
-        TAKEN("POST /a HTTP/1.1\r\n" H "\r\nGET /b HTTP/1.1\r\n" H "\r\n", "POST /a Host=h\nGET /b Host=h\n"),
+        ACCEPTED("POST / HTTP/1.1\r\n" H "\r\n", "POST / Host=h\n"),
+        ACCEPTED("PUT / HTTP/1.1\r\n" H "\r\n", "PUT / Host=h\n"),
+        ACCEPTED("POST / HTTP/1.0\r\n\r\n", "POST / close\n"),
+        ACCEPTED("POST /a HTTP/1.1\r\n" H "\r\nGET /b HTTP/1.1\r\n" H "\r\n", "POST /a Host=h\nGET /b Host=h\n"),
         SCRIPT("POST / HTTP/1.1\r\n" H "\r\n{\"k\":\"a\"}", "POST / Host=h\n", ERR_BAD_REQUEST),
     };
     RUN(scripts);
@@ -272,20 +278,20 @@ static void test_chunked(void **state)
 {
     (void)state;
     static const struct script scripts[] = {
-        TAKEN(CHUNKED "0\r\n\r\n", CHUNKED_AS "\n"),
-        TAKEN(CHUNKED "3\r\nabc\r\n0\r\n\r\n", CHUNKED_AS " body=abc\n"),
-        TAKEN(CHUNKED "1\r\na\r\n2\r\nbc\r\n00\r\n\r\n", CHUNKED_AS " body=abc\n"),
-        TAKEN(CHUNKED "00000000000000A\r\n0123456789\r\n0\r\n\r\n", CHUNKED_AS " body=0123456789\n"),
-        TAKEN(CHUNKED "c\r\n\r\n0\r\n\r\n\r\n0\r\n\r\n0\r\n\r\n", CHUNKED_AS " body=\r\n0\r\n\r\n\r\n0\r\n\n"),
-        TAKEN(CHUNKED "1;a=b;c=\"d e\";f\r\nx\r\n0;last\r\n\r\n", CHUNKED_AS " body=x\n"),
-        TAKEN(CHUNKED "1\r\nx\r\n0\r\nTrailer: a\r\nDigest: 5\r\n\r\n", CHUNKED_AS " body=x\n"),
-        TAKEN("POST / HTTP/1.1\r\n" H "transfer-encoding:\tChunkeD \r\n\r\n1\r\nx\r\n0\r\n\r\n",
-              "POST / Host=h transfer-encoding=ChunkeD body=x\n"),
-        TAKEN("GET / HTTP/1.1\r\n" H "Transfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n",
-              "GET / Host=h Transfer-Encoding=chunked body=x\n"),
-        TAKEN(CHUNKED "1\r\nx\r\n0\r\n\r\nGET /b HTTP/1.1\r\n" H "\r\n", CHUNKED_AS " body=x\nGET /b Host=h\n"),
-        TAKEN(CHUNKED "5\r\nabc", ""),
-        TAKEN(CHUNKED "1\r\nx\r\n0\r\n", ""),
+        ACCEPTED(CHUNKED "0\r\n\r\n", CHUNKED_AS "\n"),
+        ACCEPTED(CHUNKED "3\r\nabc\r\n0\r\n\r\n", CHUNKED_AS " body=abc\n"),
+        ACCEPTED(CHUNKED "1\r\na\r\n2\r\nbc\r\n00\r\n\r\n", CHUNKED_AS " body=abc\n"),
+        ACCEPTED(CHUNKED "00000000000000A\r\n0123456789\r\n0\r\n\r\n", CHUNKED_AS " body=0123456789\n"),
+        ACCEPTED(CHUNKED "c\r\n\r\n0\r\n\r\n\r\n0\r\n\r\n0\r\n\r\n", CHUNKED_AS " body=\r\n0\r\n\r\n\r\n0\r\n\n"),
+        ACCEPTED(CHUNKED "1;a=b;c=\"d e\";f\r\nx\r\n0;last\r\n\r\n", CHUNKED_AS " body=x\n"),
+        ACCEPTED(CHUNKED "1\r\nx\r\n0\r\nTrailer: a\r\nDigest: 5\r\n\r\n", CHUNKED_AS " body=x\n"),
+        ACCEPTED("POST / HTTP/1.1\r\n" H "transfer-encoding:\tChunkeD \r\n\r\n1\r\nx\r\n0\r\n\r\n",
+                 "POST / Host=h transfer-encoding=ChunkeD body=x\n"),
+        ACCEPTED("GET / HTTP/1.1\r\n" H "Transfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n",
+                 "GET / Host=h Transfer-Encoding=chunked body=x\n"),
+        ACCEPTED(CHUNKED "1\r\nx\r\n0\r\n\r\nGET /b HTTP/1.1\r\n" H "\r\n", CHUNKED_AS " body=x\nGET /b Host=h\n"),
+        ACCEPTED(CHUNKED "5\r\nabc", ""),
+        ACCEPTED(CHUNKED "1\r\nx\r\n0\r\n", ""),
         REJECTED(CHUNKED "\r\n", ERR_BAD_REQUEST),
         REJECTED(CHUNKED "g\r\n", ERR_BAD_REQUEST),
         REJECTED(CHUNKED "0x1\r\nx\r\n", ERR_BAD_REQUEST),
@@ -355,10 +361,10 @@ static void test_smuggling(void **state)
         REJECTED(CHUNKED "1;a b\r\n", ERR_BAD_REQUEST),
         REJECTED(CHUNKED "1;\r\n", ERR_BAD_REQUEST),
         /* A name that only looks similar is another header, so the body is empty. */
-        TAKEN("POST / HTTP/1.1\r\n" H "Content_Length: 5\r\n\r\n", "POST / Host=h Content_Length=5\n"),
+        ACCEPTED("POST / HTTP/1.1\r\n" H "Content_Length: 5\r\n\r\n", "POST / Host=h Content_Length=5\n"),
         /* The body of a GET isn't parsed as the next request. */
-        TAKEN("GET / HTTP/1.1\r\n" H "Content-Length: 37\r\n\r\nGET /admin HTTP/1.1\r\nHost: internal\r\n",
-              "GET / Host=h Content-Length=37 body=GET /admin HTTP/1.1\r\nHost: internal\r\n\n"),
+        ACCEPTED("GET / HTTP/1.1\r\n" H "Content-Length: 37\r\n\r\nGET /admin HTTP/1.1\r\nHost: internal\r\n",
+                 "GET / Host=h Content-Length=37 body=GET /admin HTTP/1.1\r\nHost: internal\r\n\n"),
     };
     RUN(scripts);
 }
@@ -367,10 +373,10 @@ static void test_pipelined(void **state)
 {
     (void)state;
     static const struct script scripts[] = {
-        TAKEN("GET /1 HTTP/1.1\r\n" H "\r\nPOST /2 HTTP/1.1\r\n" H "Content-Length: 2\r\n\r\nab" CHUNKED
-              "1\r\nx\r\n0\r\nT: t\r\n\r\nDELETE /4 HTTP/1.1\r\n" H "\r\n\r\nGET /5 HTTP/1.1\r\n" H "\r\n",
-              "GET /1 Host=h\nPOST /2 Host=h Content-Length=2 body=ab\n" CHUNKED_AS
-              " body=x\nDELETE /4 Host=h\nGET /5 Host=h\n"),
+        ACCEPTED("GET /1 HTTP/1.1\r\n" H "\r\nPOST /2 HTTP/1.1\r\n" H "Content-Length: 2\r\n\r\nab" CHUNKED
+                 "1\r\nx\r\n0\r\nT: t\r\n\r\nDELETE /4 HTTP/1.1\r\n" H "\r\n\r\nGET /5 HTTP/1.1\r\n" H "\r\n",
+                 "GET /1 Host=h\nPOST /2 Host=h Content-Length=2 body=ab\n" CHUNKED_AS
+                 " body=x\nDELETE /4 Host=h\nGET /5 Host=h\n"),
         SCRIPT("GET /1 HTTP/1.1\r\n" H "\r\nbad\r\nGET /3 HTTP/1.1\r\n" H "\r\n", "GET /1 Host=h\n", ERR_BAD_REQUEST),
     };
     RUN(scripts);
@@ -393,13 +399,13 @@ static void assert_ends(struct bytes input, size_t request_count, enum error exp
 {
     struct random random;
     random_seed(&random, 5);
-    for (int way = 0; way < 3; way++) {
+    for (int variant = 0; variant < 3; variant++) {
         struct buffer out = {0};
         enum error error = feed_in_pieces(input,
-                                          way == 0   ? input.size
-                                          : way == 1 ? 1
-                                                     : 700,
-                                          way == 2 ? &random : NULL, &out);
+                                          variant == 0   ? input.size
+                                          : variant == 1 ? 1
+                                                         : 700,
+                                          variant == 2 ? &random : NULL, &out);
         size_t count = 0;
         for (size_t i = 0; i < out.size; i++) count += out.data[i] == '\n';
         assert_int_equal(error, expected);
@@ -781,10 +787,10 @@ static void test_random_streams(void **state)
         }
         struct buffer whole = {0};
         enum error expected = feed_in_pieces(buffer_bytes(&stream), stream.size, NULL, &whole);
-        for (int way = 0; way < 3; way++) {
+        for (int variant = 0; variant < 3; variant++) {
             struct buffer pieces = {0};
             enum error error =
-                feed_in_pieces(buffer_bytes(&stream), way == 0 ? 1 : 30, way == 0 ? NULL : &random, &pieces);
+                feed_in_pieces(buffer_bytes(&stream), variant == 0 ? 1 : 30, variant == 0 ? NULL : &random, &pieces);
             assert_int_equal(error, expected);
             assert_true(bytes_equal(buffer_bytes(&whole), buffer_bytes(&pieces)));
             buffer_free(&pieces);

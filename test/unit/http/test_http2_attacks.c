@@ -12,115 +12,115 @@
 #include <cmocka.h>
 
 #include "base/work.h"
-#include "grpc_rig.h"
+#include "grpc_fixture.h"
 
-static void begin(struct grpc_rig *rig)
+static void begin(struct grpc_fixture *fixture)
 {
-    rig_begin(rig, NULL);
-    rig_greet(rig);
-    rig->quiet = true;
+    grpc_fixture_init(fixture, NULL);
+    exchange_prefaces(fixture);
+    fixture->quiet = true;
 }
 
-static bool done(const struct grpc_rig *rig)
+static bool done(const struct grpc_fixture *fixture)
 {
-    return http2_done(rig->grpc);
+    return http2_done(fixture->grpc);
 }
 
-static void assert_sent_away(struct grpc_rig *rig, const char *why)
+static void assert_goaway(struct grpc_fixture *fixture, const char *why)
 {
     struct buffer text = {0};
-    buffer_append(&text, rig->sent.data, rig->sent.size);
+    buffer_append(&text, fixture->sent.data, fixture->sent.size);
     buffer_append_byte(&text, 0);
     struct buffer wanted = {0};
     buffer_append_format(&wanted, " 11 %s\n", why);
     buffer_append_byte(&wanted, 0);
     const char *found = strstr((const char *)text.data, (const char *)wanted.data);
     if (found == NULL) fail_msg("no GOAWAY with %s in:\n%.2000s", why, (const char *)text.data);
-    assert_true(done(rig));
+    assert_true(done(fixture));
     /* The connection ignores all further frames. */
-    rig_clear(rig);
-    frame_append_call(&rig->in, 99999, "/t/Unary", NULL);
-    rig_turn(rig);
-    rig_expect_sent(rig, "");
-    rig_expect_events(rig, "");
+    clear_records(fixture);
+    frame_append_call(&fixture->in, 99999, "/t/Unary", NULL);
+    run_server(fixture);
+    expect_sent(fixture, "");
+    expect_events(fixture, "");
     buffer_free(&text);
     buffer_free(&wanted);
 }
 
-static void assert_goes_on(struct grpc_rig *rig)
+static void assert_still_open(struct grpc_fixture *fixture)
 {
-    assert_false(done(rig));
-    assert_false(rig_sent(rig, "GOAWAY"));
+    assert_false(done(fixture));
+    assert_false(was_sent(fixture, "GOAWAY"));
 }
 
 /* CVE-2023-44487: requests that are reset at once cost the server much work, and the client almost nothing. */
 static void test_rapid_reset(void **state)
 {
     (void)state;
-    struct grpc_rig rig;
-    begin(&rig);
+    struct grpc_fixture fixture;
+    begin(&fixture);
     size_t fed = 0;
-    for (uint32_t i = 0; i < 5000 && !done(&rig); i++, fed++) {
-        frame_append_call(&rig.in, 2 * i + 1, "/t/Silent", NULL);
-        frame_append_reset(&rig.in, 2 * i + 1, NGHTTP2_CANCEL);
-        rig_turn(&rig);
+    for (uint32_t i = 0; i < 5000 && !done(&fixture); i++, fed++) {
+        frame_append_call(&fixture.in, 2 * i + 1, "/t/Silent", NULL);
+        frame_append_reset(&fixture.in, 2 * i + 1, NGHTTP2_CANCEL);
+        run_server(&fixture);
     }
     assert_in_range(fed, 500, 1000);
-    assert_sent_away(&rig, "too_many_resets");
-    rig_end(&rig);
+    assert_goaway(&fixture, "too_many_resets");
+    grpc_fixture_free(&fixture);
 
     /* The same within one iteration. The server doesn't wait for the next iteration to react. */
-    begin(&rig);
+    begin(&fixture);
     for (uint32_t i = 0; i < 5000; i++) {
-        frame_append_call(&rig.in, 2 * i + 1, "/t/Silent", NULL);
-        frame_append_reset(&rig.in, 2 * i + 1, NGHTTP2_CANCEL);
+        frame_append_call(&fixture.in, 2 * i + 1, "/t/Silent", NULL);
+        frame_append_reset(&fixture.in, 2 * i + 1, NGHTTP2_CANCEL);
     }
-    rig_turn(&rig);
-    assert_sent_away(&rig, "too_many_resets");
-    rig_end(&rig);
+    run_server(&fixture);
+    assert_goaway(&fixture, "too_many_resets");
+    grpc_fixture_free(&fixture);
 }
 
 /* If a client cancels 50 calls per second for an hour, the client or the server is slow. This isn't an attack. */
 static void test_many_timeouts_are_no_rapid_reset(void **state)
 {
     (void)state;
-    struct grpc_rig rig;
-    begin(&rig);
+    struct grpc_fixture fixture;
+    begin(&fixture);
     uint32_t stream = 1;
     for (int second = 0; second < 600; second++) {
         for (int i = 0; i < 50; i++, stream += 2) {
-            frame_append_call(&rig.in, stream, "/t/Silent", NULL);
-            frame_append_reset(&rig.in, stream, NGHTTP2_CANCEL);
+            frame_append_call(&fixture.in, stream, "/t/Silent", NULL);
+            frame_append_reset(&fixture.in, stream, NGHTTP2_CANCEL);
         }
-        rig.now += TIME_NS_PER_S;
-        rig_turn(&rig);
+        fixture.now += TIME_NS_PER_S;
+        run_server(&fixture);
     }
-    assert_goes_on(&rig);
-    rig_end(&rig);
+    assert_still_open(&fixture);
+    grpc_fixture_free(&fixture);
 }
 
 /* CVE-2025-8671: frames that make the server reset the request, again and again. */
 static void test_made_you_reset(void **state)
 {
     (void)state;
-    struct grpc_rig rig;
-    begin(&rig);
+    struct grpc_fixture fixture;
+    begin(&fixture);
     for (uint32_t i = 0; i < 5000; i++) {
-        frame_append_call(&rig.in, 2 * i + 1, "/t/Silent", NULL);
-        frame_append_window_update(&rig.in, 2 * i + 1, INT32_MAX); /* exceeds 2^31 - 1 in total */
-        rig_turn(&rig);
-        if (i == 0 && RIG_STREAM_ERRORS_MAY_BE_FATAL && done(&rig)) {
-            assert_true(rig_sent(&rig, "GOAWAY 1 3"));
-            rig_end(&rig);
+        frame_append_call(&fixture.in, 2 * i + 1, "/t/Silent", NULL);
+        frame_append_window_update(&fixture.in, 2 * i + 1, INT32_MAX); /* exceeds 2^31 - 1 in total */
+        run_server(&fixture);
+        if (i == 0 && STREAM_ERRORS_MAY_BE_FATAL && done(&fixture)) {
+            assert_true(was_sent(&fixture, "GOAWAY 1 3"));
+            grpc_fixture_free(&fixture);
             return;
         }
         if (i == 10) {
-            assert_true(rig_sent(&rig, "RST_STREAM 1 3"));
-            assert_goes_on(&rig);
+            assert_true(was_sent(&fixture, "RST_STREAM 1 3"));
+            assert_still_open(&fixture);
         }
     }
-    assert_sent_away(&rig, "too_many_resets");
-    rig_end(&rig);
+    assert_goaway(&fixture, "too_many_resets");
+    grpc_fixture_free(&fixture);
 }
 
 /* CVE-2024-27316 and others: a header block that never ends. */
@@ -128,21 +128,21 @@ static void test_continuation_flood(void **state)
 {
     (void)state;
     for (size_t size = 0; size <= 100; size += 100) {
-        struct grpc_rig rig;
-        begin(&rig);
+        struct grpc_fixture fixture;
+        begin(&fixture);
         struct buffer block = {0};
         field_append(&block, ":method", "GET");
-        frame_append(&rig.in, FRAME_HEADERS, 0, 1, buffer_bytes(&block));
+        frame_append(&fixture.in, FRAME_HEADERS, 0, 1, buffer_bytes(&block));
         buffer_clear(&block);
         while (block.size < size) field_append(&block, "x", "y");
-        size_t before = http2_memory_bytes(rig.grpc);
-        for (int i = 0; i < 10000; i++) frame_append(&rig.in, FRAME_CONTINUATION, 0, 1, buffer_bytes(&block));
-        rig_turn(&rig);
-        assert_true(done(&rig));
-        assert_true(rig_sent(&rig, "GOAWAY 1 11 "));
-        assert_true(http2_memory_bytes(rig.grpc) < before + 64 * 1024);
+        size_t before = http2_memory_bytes(fixture.grpc);
+        for (int i = 0; i < 10000; i++) frame_append(&fixture.in, FRAME_CONTINUATION, 0, 1, buffer_bytes(&block));
+        run_server(&fixture);
+        assert_true(done(&fixture));
+        assert_true(was_sent(&fixture, "GOAWAY 1 11 "));
+        assert_true(http2_memory_bytes(fixture.grpc) < before + 64 * 1024);
         buffer_free(&block);
-        rig_end(&rig);
+        grpc_fixture_free(&fixture);
     }
 }
 
@@ -150,8 +150,8 @@ static void test_continuation_flood(void **state)
 static void test_a_few_continuations(void **state)
 {
     (void)state;
-    struct grpc_rig rig;
-    begin(&rig);
+    struct grpc_fixture fixture;
+    begin(&fixture);
     struct buffer block = {0};
     field_append(&block, ":method", "GET");
     field_append(&block, ":scheme", "http");
@@ -160,28 +160,28 @@ static void test_a_few_continuations(void **state)
     for (size_t i = 0; i < 8; i++) {
         struct bytes part = bytes_of(block.data + i * 5, i < 7 ? 5 : block.size - 35);
         uint8_t flags = (uint8_t)((i == 0 ? FLAG_END_STREAM : 0) | (i == 7 ? FLAG_END_HEADERS : 0));
-        frame_append(&rig.in, i == 0 ? FRAME_HEADERS : FRAME_CONTINUATION, flags, 1, part);
+        frame_append(&fixture.in, i == 0 ? FRAME_HEADERS : FRAME_CONTINUATION, flags, 1, part);
     }
-    rig_turn(&rig);
-    rig_expect_events(&rig, "http 1 method=0 /health query= body=0 host=node\nhttp_closed 1 0\n");
-    assert_goes_on(&rig);
+    run_server(&fixture);
+    expect_events(&fixture, "http 1 method=0 /health query= body=0 host=node\nhttp_closed 1 0\n");
+    assert_still_open(&fixture);
     buffer_free(&block);
-    rig_end(&rig);
+    grpc_fixture_free(&fixture);
 }
 
 /* CVE-2019-9515. */
 static void test_settings_flood(void **state)
 {
     (void)state;
-    struct grpc_rig rig;
-    begin(&rig);
-    for (int i = 0; i < 100; i++) frame_append_setting(&rig.in, 4, 65535);
-    rig_turn(&rig);
-    assert_goes_on(&rig);
-    for (int i = 0; i < 1000; i++) frame_append_setting(&rig.in, 4, 65535);
-    rig_turn(&rig);
-    assert_sent_away(&rig, "too_many_frames");
-    rig_end(&rig);
+    struct grpc_fixture fixture;
+    begin(&fixture);
+    for (int i = 0; i < 100; i++) frame_append_setting(&fixture.in, 4, 65535);
+    run_server(&fixture);
+    assert_still_open(&fixture);
+    for (int i = 0; i < 1000; i++) frame_append_setting(&fixture.in, 4, 65535);
+    run_server(&fixture);
+    assert_goaway(&fixture, "too_many_frames");
+    grpc_fixture_free(&fixture);
 }
 
 /* One frame tries to change the window of all streams thousands of times. */
@@ -189,31 +189,31 @@ static void test_many_settings_in_a_frame(void **state)
 {
     (void)state;
     enum { STREAMS = 1000, SETTINGS = 2700 };
-    struct grpc_rig rig;
-    begin(&rig);
-    for (uint32_t i = 0; i < STREAMS; i++) frame_append_call(&rig.in, 2 * i + 1, "/t/Silent", NULL);
-    rig_turn(&rig);
+    struct grpc_fixture fixture;
+    begin(&fixture);
+    for (uint32_t i = 0; i < STREAMS; i++) frame_append_call(&fixture.in, 2 * i + 1, "/t/Silent", NULL);
+    run_server(&fixture);
     uint8_t settings[6 * SETTINGS] = {0};
     for (size_t i = 0; i < SETTINGS; i++) {
         settings[6 * i + 1] = 4;
         settings[6 * i + 4] = (uint8_t)(i % 2 + 1);
     }
-    frame_append(&rig.in, FRAME_SETTINGS, 0, 0, bytes_of(settings, sizeof settings));
-    rig_turn(&rig);
-    assert_true(rig_sent(&rig, "GOAWAY 1999 11 "));
-    assert_true(done(&rig));
-    rig_end(&rig);
+    frame_append(&fixture.in, FRAME_SETTINGS, 0, 0, bytes_of(settings, sizeof settings));
+    run_server(&fixture);
+    assert_true(was_sent(&fixture, "GOAWAY 1999 11 "));
+    assert_true(done(&fixture));
+    grpc_fixture_free(&fixture);
 
     /* In frames of their own, each change is charged for all streams. */
-    begin(&rig);
-    for (uint32_t i = 0; i < STREAMS; i++) frame_append_call(&rig.in, 2 * i + 1, "/t/Silent", NULL);
-    rig_turn(&rig);
+    begin(&fixture);
+    for (uint32_t i = 0; i < STREAMS; i++) frame_append_call(&fixture.in, 2 * i + 1, "/t/Silent", NULL);
+    run_server(&fixture);
     uint64_t before = work_done();
-    for (uint32_t i = 0; i < SETTINGS; i++) frame_append_setting(&rig.in, 4, i);
-    rig_turn(&rig);
+    for (uint32_t i = 0; i < SETTINGS; i++) frame_append_setting(&fixture.in, 4, i);
+    run_server(&fixture);
     assert_in_range(work_done() - before, 50 * STREAMS * WORK_KEY_VISIT, 100 * STREAMS * WORK_KEY_VISIT);
-    assert_sent_away(&rig, "too_many_frames");
-    rig_end(&rig);
+    assert_goaway(&fixture, "too_many_frames");
+    grpc_fixture_free(&fixture);
 }
 
 /* CVE-2019-9512, and grpc-go's limit for keepalive pings. */
@@ -221,66 +221,66 @@ static void test_ping_flood(void **state)
 {
     (void)state;
     static const struct bytes payload = {(const uint8_t *)"12345678", 8};
-    struct grpc_rig rig;
-    begin(&rig);
-    for (int i = 0; i < 3; i++) frame_append(&rig.in, FRAME_PING, 0, 0, payload);
-    rig_turn(&rig);
-    rig_expect_sent(&rig, "PING ACK 3132333435363738\nPING ACK 3132333435363738\nPING ACK 3132333435363738\n");
-    assert_false(done(&rig));
-    frame_append(&rig.in, FRAME_PING, 0, 0, payload);
-    rig_turn(&rig);
-    assert_sent_away(&rig, "too_many_pings");
-    rig_end(&rig);
+    struct grpc_fixture fixture;
+    begin(&fixture);
+    for (int i = 0; i < 3; i++) frame_append(&fixture.in, FRAME_PING, 0, 0, payload);
+    run_server(&fixture);
+    expect_sent(&fixture, "PING ACK 3132333435363738\nPING ACK 3132333435363738\nPING ACK 3132333435363738\n");
+    assert_false(done(&fixture));
+    frame_append(&fixture.in, FRAME_PING, 0, 0, payload);
+    run_server(&fixture);
+    assert_goaway(&fixture, "too_many_pings");
+    grpc_fixture_free(&fixture);
 }
 
 static void test_keepalive_pings(void **state)
 {
     (void)state;
     static const struct bytes payload = {(const uint8_t *)"12345678", 8};
-    struct grpc_rig rig;
-    begin(&rig);
+    struct grpc_fixture fixture;
+    begin(&fixture);
     /* Pings at the highest allowed rate, for hours and without any call. */
     for (int i = 0; i < 2000; i++) {
-        rig.now += 5 * TIME_NS_PER_S;
-        frame_append(&rig.in, FRAME_PING, 0, 0, payload);
-        rig_turn(&rig);
+        fixture.now += 5 * TIME_NS_PER_S;
+        frame_append(&fixture.in, FRAME_PING, 0, 0, payload);
+        run_server(&fixture);
     }
-    assert_goes_on(&rig);
+    assert_still_open(&fixture);
     /* After each response, a ping may come at any time, because clients use it to measure their bandwidth. */
     for (uint32_t i = 0; i < 1000; i++) {
-        frame_append_call(&rig.in, 2 * i + 1, "/t/Unary", NULL);
-        frame_append_message(&rig.in, 2 * i + 1, bytes_of_string("a"), true);
-        rig_turn(&rig);
-        frame_append(&rig.in, FRAME_PING, 0, 0, payload);
-        rig_turn(&rig);
+        frame_append_call(&fixture.in, 2 * i + 1, "/t/Unary", NULL);
+        frame_append_message(&fixture.in, 2 * i + 1, bytes_of_string("a"), true);
+        run_server(&fixture);
+        frame_append(&fixture.in, FRAME_PING, 0, 0, payload);
+        run_server(&fixture);
     }
-    assert_goes_on(&rig);
+    assert_still_open(&fixture);
     /* Pings that come slightly too often. */
     for (int i = 0; i < 4; i++) {
-        rig.now += 5 * TIME_NS_PER_S - 1;
-        frame_append(&rig.in, FRAME_PING, 0, 0, payload);
-        rig_turn(&rig);
+        fixture.now += 5 * TIME_NS_PER_S - 1;
+        frame_append(&fixture.in, FRAME_PING, 0, 0, payload);
+        run_server(&fixture);
     }
-    assert_sent_away(&rig, "too_many_pings");
-    rig_end(&rig);
+    assert_goaway(&fixture, "too_many_pings");
+    grpc_fixture_free(&fixture);
 }
 
 /* CVE-2019-9518: empty frames, and other frames that have no effect. */
 static void flood(enum frame_type type, struct bytes payload, uint32_t stream)
 {
-    struct grpc_rig rig;
-    begin(&rig);
-    frame_append_call(&rig.in, 1, "/t/Silent", NULL);
-    for (int i = 0; i < 100; i++) frame_append(&rig.in, type, 0, stream, payload);
-    rig_turn(&rig);
-    assert_goes_on(&rig);
-    for (int i = 0; i < 11000; i++) frame_append(&rig.in, type, 0, stream, payload);
-    rig_turn(&rig);
-    assert_sent_away(&rig, "too_many_frames");
-    rig_end(&rig);
+    struct grpc_fixture fixture;
+    begin(&fixture);
+    frame_append_call(&fixture.in, 1, "/t/Silent", NULL);
+    for (int i = 0; i < 100; i++) frame_append(&fixture.in, type, 0, stream, payload);
+    run_server(&fixture);
+    assert_still_open(&fixture);
+    for (int i = 0; i < 11000; i++) frame_append(&fixture.in, type, 0, stream, payload);
+    run_server(&fixture);
+    assert_goaway(&fixture, "too_many_frames");
+    grpc_fixture_free(&fixture);
 }
 
-static void test_frames_that_bring_nothing(void **state)
+static void test_frames_without_effect(void **state)
 {
     (void)state;
     flood(FRAME_DATA, (struct bytes){0}, 1);
@@ -293,68 +293,68 @@ static void test_frames_that_bring_nothing(void **state)
 static void test_unknown_frames(void **state)
 {
     (void)state;
-    struct grpc_rig rig;
-    begin(&rig);
-    size_t before = http2_memory_bytes(rig.grpc);
-    for (int i = 0; i < 50000; i++) frame_append(&rig.in, (enum frame_type)0x42, 0xff, 0, bytes_of("abc", 3));
-    rig_turn(&rig);
-    rig_expect_sent(&rig, "");
-    assert_int_equal(http2_memory_bytes(rig.grpc), before);
-    assert_goes_on(&rig);
-    rig_end(&rig);
+    struct grpc_fixture fixture;
+    begin(&fixture);
+    size_t before = http2_memory_bytes(fixture.grpc);
+    for (int i = 0; i < 50000; i++) frame_append(&fixture.in, (enum frame_type)0x42, 0xff, 0, bytes_of("abc", 3));
+    run_server(&fixture);
+    expect_sent(&fixture, "");
+    assert_int_equal(http2_memory_bytes(fixture.grpc), before);
+    assert_still_open(&fixture);
+    grpc_fixture_free(&fixture);
 }
 
 /* Feeds `in` with the budget of one step, which must end before the last byte, and then feeds the rest. */
-static void assert_flood_is_interrupted(struct grpc_rig *rig)
+static void assert_flood_is_interrupted(struct grpc_fixture *fixture)
 {
-    size_t taken = http2_feed(rig->grpc, buffer_bytes(&rig->in), work_done() + WORK_STEP_MAX, rig->now);
-    assert_in_range(taken, 1, rig->in.size / 2);
-    buffer_consume(&rig->in, taken);
-    rig_turn(rig);
-    assert_goes_on(rig);
+    size_t taken = http2_feed(fixture->grpc, buffer_bytes(&fixture->in), work_done() + WORK_STEP_MAX, fixture->now);
+    assert_in_range(taken, 1, fixture->in.size / 2);
+    buffer_consume(&fixture->in, taken);
+    run_server(fixture);
+    assert_still_open(fixture);
 }
 
 /* These frames reach no handler, and most of them no callback of nghttp2. They must not delay other clients. */
 static void test_ignored_frames_count_as_work(void **state)
 {
     (void)state;
-    struct grpc_rig rig;
-    begin(&rig);
-    frame_append_call(&rig.in, 1, "/t/Silent", NULL);
-    frame_append_call(&rig.in, 3, "/t/Silent", NULL);
-    frame_append_reset(&rig.in, 3, NGHTTP2_CANCEL);
-    rig_turn(&rig);
+    struct grpc_fixture fixture;
+    begin(&fixture);
+    frame_append_call(&fixture.in, 1, "/t/Silent", NULL);
+    frame_append_call(&fixture.in, 3, "/t/Silent", NULL);
+    frame_append_reset(&fixture.in, 3, NGHTTP2_CANCEL);
+    run_server(&fixture);
 
-    for (int i = 0; i < 30000; i++) frame_append(&rig.in, (enum frame_type)0x42, 0, 0, (struct bytes){0});
-    assert_flood_is_interrupted(&rig);
-    for (int i = 0; i < 30000; i++) frame_append(&rig.in, FRAME_DATA, 0, 3, (struct bytes){0});
-    assert_flood_is_interrupted(&rig);
-    for (int i = 0; i < 30000; i++) frame_append(&rig.in, FRAME_DATA, NGHTTP2_FLAG_PADDED, 1, bytes_of("\0", 1));
-    assert_flood_is_interrupted(&rig);
+    for (int i = 0; i < 30000; i++) frame_append(&fixture.in, (enum frame_type)0x42, 0, 0, (struct bytes){0});
+    assert_flood_is_interrupted(&fixture);
+    for (int i = 0; i < 30000; i++) frame_append(&fixture.in, FRAME_DATA, 0, 3, (struct bytes){0});
+    assert_flood_is_interrupted(&fixture);
+    for (int i = 0; i < 30000; i++) frame_append(&fixture.in, FRAME_DATA, NGHTTP2_FLAG_PADDED, 1, bytes_of("\0", 1));
+    assert_flood_is_interrupted(&fixture);
 
     /* The header blocks of a closed stream are decoded all the same. Each two bytes add a field to the table. */
     struct buffer block = {0};
     while (block.size < 16000) buffer_append(&block, "\x41\0", 2);
     for (int i = 0; i < 16; i++) {
-        frame_append(&rig.in, FRAME_HEADERS, 0, 3, (struct bytes){0});
-        frame_append(&rig.in, FRAME_CONTINUATION, FLAG_END_HEADERS, 3, buffer_bytes(&block));
+        frame_append(&fixture.in, FRAME_HEADERS, 0, 3, (struct bytes){0});
+        frame_append(&fixture.in, FRAME_CONTINUATION, FLAG_END_HEADERS, 3, buffer_bytes(&block));
     }
-    assert_flood_is_interrupted(&rig);
+    assert_flood_is_interrupted(&fixture);
     buffer_free(&block);
-    rig_end(&rig);
+    grpc_fixture_free(&fixture);
 }
 
 /* Each frame looks up its stream. If the IDs collide in nghttp2's table, a lookup scans all streams, several times. */
 static void test_frames_cost_more_with_many_streams(void **state)
 {
     (void)state;
-    struct grpc_rig rig;
-    begin(&rig);
-    for (uint32_t i = 0; i < 1000; i++) frame_append_call(&rig.in, 2 * i + 1, "/t/Silent", NULL);
-    rig_turn(&rig);
-    for (int i = 0; i < 1000; i++) frame_append(&rig.in, FRAME_DATA, NGHTTP2_FLAG_PADDED, 1, bytes_of("\0", 1));
-    assert_flood_is_interrupted(&rig);
-    rig_end(&rig);
+    struct grpc_fixture fixture;
+    begin(&fixture);
+    for (uint32_t i = 0; i < 1000; i++) frame_append_call(&fixture.in, 2 * i + 1, "/t/Silent", NULL);
+    run_server(&fixture);
+    for (int i = 0; i < 1000; i++) frame_append(&fixture.in, FRAME_DATA, NGHTTP2_FLAG_PADDED, 1, bytes_of("\0", 1));
+    assert_flood_is_interrupted(&fixture);
+    grpc_fixture_free(&fixture);
 }
 
 /* A client uploads many bodies, and then ends them all in one packet. Each END_STREAM may make the handler parse a
@@ -362,19 +362,21 @@ static void test_frames_cost_more_with_many_streams(void **state)
 static void test_ends_of_bodies_respect_the_work_budget(void **state)
 {
     (void)state;
-    struct grpc_rig rig;
-    begin(&rig);
-    for (uint32_t id = 1; id <= 5; id += 2) frame_append_request(&rig.in, id, "POST", "/wait", NULL, false);
-    rig_turn(&rig);
+    struct grpc_fixture fixture;
+    begin(&fixture);
+    for (uint32_t id = 1; id <= 5; id += 2) frame_append_request(&fixture.in, id, "POST", "/wait", NULL, false);
+    run_server(&fixture);
 
-    for (uint32_t id = 1; id <= 5; id += 2) frame_append(&rig.in, FRAME_DATA, FLAG_END_STREAM, id, (struct bytes){0});
-    assert_int_equal(http2_feed(rig.grpc, buffer_bytes(&rig.in), work_done(), rig.now), rig.in.size / 3);
-    rig_expect_events(&rig, "http 1 method=2 /wait query= body=0 host=node\n");
-    rig_end(&rig);
+    for (uint32_t id = 1; id <= 5; id += 2)
+        frame_append(&fixture.in, FRAME_DATA, FLAG_END_STREAM, id, (struct bytes){0});
+    assert_int_equal(http2_feed(fixture.grpc, buffer_bytes(&fixture.in), work_done(), fixture.now),
+                     fixture.in.size / 3);
+    expect_events(&fixture, "http 1 method=2 /wait query= body=0 host=node\n");
+    grpc_fixture_free(&fixture);
 }
 
 /* Appends 1,000 requests that repeat a field of 4,000 bytes from HPACK's table. */
-static void append_repeated_field(struct grpc_rig *rig, const char *name, const char *prefix, int repeat_count)
+static void append_repeated_field(struct grpc_fixture *fixture, const char *name, const char *prefix, int repeat_count)
 {
     struct buffer value = {0}, block = {0};
     buffer_append_string(&value, prefix);
@@ -386,7 +388,7 @@ static void append_repeated_field(struct grpc_rig *rig, const char *name, const 
         if (i == 0) field_append_bytes(&block, name, buffer_bytes(&value));
         if (i == 0) block.data[at] = 0x40; /* with indexing */
         for (int k = 0; k < repeat_count; k++) buffer_append_byte(&block, 0x80 + 62);
-        frame_append(&rig->in, FRAME_HEADERS, FLAG_END_HEADERS | FLAG_END_STREAM, 2 * i + 1, buffer_bytes(&block));
+        frame_append(&fixture->in, FRAME_HEADERS, FLAG_END_HEADERS | FLAG_END_STREAM, 2 * i + 1, buffer_bytes(&block));
     }
     buffer_free(&value);
     buffer_free(&block);
@@ -396,21 +398,21 @@ static void append_repeated_field(struct grpc_rig *rig, const char *name, const 
 static void test_repeated_fields_count_as_work(void **state)
 {
     (void)state;
-    struct grpc_rig rig;
-    begin(&rig);
-    append_repeated_field(&rig, "x", "", 14);
-    http2_feed(rig.grpc, buffer_bytes(&rig.in), work_done() + WORK_STEP_MAX, rig.now);
-    assert_in_range(http2_stream_count(rig.grpc), 1, 20);
-    rig_end(&rig);
+    struct grpc_fixture fixture;
+    begin(&fixture);
+    append_repeated_field(&fixture, "x", "", 14);
+    http2_feed(fixture.grpc, buffer_bytes(&fixture.in), work_done() + WORK_STEP_MAX, fixture.now);
+    assert_in_range(http2_stream_count(fixture.grpc), 1, 20);
+    grpc_fixture_free(&fixture);
 
-    begin(&rig);
-    append_repeated_field(&rig, "content-type", "application/grpcx", 1);
-    http2_feed(rig.grpc, buffer_bytes(&rig.in), work_done() + WORK_STEP_MAX, rig.now);
-    assert_in_range(http2_stream_count(rig.grpc), 1, 20);
-    rig_end(&rig);
+    begin(&fixture);
+    append_repeated_field(&fixture, "content-type", "application/grpcx", 1);
+    http2_feed(fixture.grpc, buffer_bytes(&fixture.in), work_done() + WORK_STEP_MAX, fixture.now);
+    assert_in_range(http2_stream_count(fixture.grpc), 1, 20);
+    grpc_fixture_free(&fixture);
 }
 
-static void append_large_request(struct grpc_rig *rig, uint32_t stream, size_t path_bytes, size_t value_bytes)
+static void append_large_request(struct grpc_fixture *fixture, uint32_t stream, size_t path_bytes, size_t value_bytes)
 {
     static uint8_t value[HTTP2_HEADER_LIST_BYTES_MAX];
     memset(value, '/', sizeof value);
@@ -423,7 +425,7 @@ static void append_large_request(struct grpc_rig *rig, uint32_t stream, size_t p
     for (size_t at = 0; at < block.size; at += 16384) {
         size_t size = block.size - at < 16384 ? block.size - at : 16384;
         uint8_t flags = (uint8_t)((at == 0 ? FLAG_END_STREAM : 0) | (at + size == block.size ? FLAG_END_HEADERS : 0));
-        frame_append(&rig->in, at == 0 ? FRAME_HEADERS : FRAME_CONTINUATION, flags, stream,
+        frame_append(&fixture->in, at == 0 ? FRAME_HEADERS : FRAME_CONTINUATION, flags, stream,
                      bytes_of(block.data + at, size));
     }
     buffer_free(&block);
@@ -432,33 +434,33 @@ static void append_large_request(struct grpc_rig *rig, uint32_t stream, size_t p
 static void test_large_headers(void **state)
 {
     (void)state;
-    struct grpc_rig rig;
-    begin(&rig);
-    append_large_request(&rig, 1, 1, HTTP2_HEADER_LIST_BYTES_MAX - 1000);
-    append_large_request(&rig, 3, 1, HTTP2_HEADER_LIST_BYTES_MAX);
-    append_large_request(&rig, 5, HTTP2_HEADER_LIST_BYTES_MAX / 2, HTTP2_HEADER_LIST_BYTES_MAX / 2);
-    rig_turn(&rig);
-    assert_true(rig_sent(&rig, "HEADERS 1 :status=200"));
-    assert_true(rig_sent(&rig, "HEADERS 3 END_STREAM :status=431"));
-    assert_true(rig_sent(&rig, "HEADERS 5 END_STREAM :status=431"));
-    assert_goes_on(&rig);
+    struct grpc_fixture fixture;
+    begin(&fixture);
+    append_large_request(&fixture, 1, 1, HTTP2_HEADER_LIST_BYTES_MAX - 1000);
+    append_large_request(&fixture, 3, 1, HTTP2_HEADER_LIST_BYTES_MAX);
+    append_large_request(&fixture, 5, HTTP2_HEADER_LIST_BYTES_MAX / 2, HTTP2_HEADER_LIST_BYTES_MAX / 2);
+    run_server(&fixture);
+    assert_true(was_sent(&fixture, "HEADERS 1 :status=200"));
+    assert_true(was_sent(&fixture, "HEADERS 3 END_STREAM :status=431"));
+    assert_true(was_sent(&fixture, "HEADERS 5 END_STREAM :status=431"));
+    assert_still_open(&fixture);
     struct buffer lines = {0};
     for (int i = 0; i < 101; i++) buffer_append_format(&lines, "x%d: y\n", i);
     buffer_append_byte(&lines, 0);
-    frame_append_request(&rig.in, 7, "GET", "/health", (const char *)lines.data, true);
-    rig_turn(&rig);
-    assert_true(rig_sent(&rig, "HEADERS 7 END_STREAM :status=431"));
-    assert_goes_on(&rig);
+    frame_append_request(&fixture.in, 7, "GET", "/health", (const char *)lines.data, true);
+    run_server(&fixture);
+    assert_true(was_sent(&fixture, "HEADERS 7 END_STREAM :status=431"));
+    assert_still_open(&fixture);
     buffer_free(&lines);
-    rig_end(&rig);
+    grpc_fixture_free(&fixture);
 }
 
 /* A field of 4,000 bytes goes into the dynamic table. Then each byte of the block repeats this field. */
 static void test_hpack_bomb(void **state)
 {
     (void)state;
-    struct grpc_rig rig;
-    begin(&rig);
+    struct grpc_fixture fixture;
+    begin(&fixture);
     static char value[4001];
     memset(value, 'x', sizeof value - 1);
     struct buffer block = {0};
@@ -469,50 +471,50 @@ static void test_hpack_bomb(void **state)
     field_append(&block, "x", value);
     block.data[at] = 0x40; /* with indexing */
     for (int i = 0; i < 10000; i++) buffer_append_byte(&block, 0x80 + 62);
-    frame_append(&rig.in, FRAME_HEADERS, FLAG_END_HEADERS | FLAG_END_STREAM, 1, buffer_bytes(&block));
-    size_t before = http2_memory_bytes(rig.grpc);
-    rig_turn(&rig);
-    assert_true(http2_memory_bytes(rig.grpc) < before + 128 * 1024);
-    assert_sent_away(&rig, "too_large_headers");
+    frame_append(&fixture.in, FRAME_HEADERS, FLAG_END_HEADERS | FLAG_END_STREAM, 1, buffer_bytes(&block));
+    size_t before = http2_memory_bytes(fixture.grpc);
+    run_server(&fixture);
+    assert_true(http2_memory_bytes(fixture.grpc) < before + 128 * 1024);
+    assert_goaway(&fixture, "too_large_headers");
     buffer_free(&block);
-    rig_end(&rig);
+    grpc_fixture_free(&fixture);
 }
 
 /* CVE-2019-9517 and similar: a response whose window stays closed must not stay in memory forever. */
-static void test_stalled_answer(void **state)
+static void test_stalled_response(void **state)
 {
     (void)state;
     static uint8_t large[1000000];
-    struct grpc_rig rig;
-    rig_begin(&rig, NULL);
-    frame_append_greeting(&rig.in);
-    frame_append_setting(&rig.in, 4, 0);
-    for (uint32_t stream = 1; stream <= 3; stream += 2) frame_append_call(&rig.in, stream, "/t/Stream", NULL);
-    rig_turn(&rig);
-    size_t before = http2_memory_bytes(rig.grpc);
+    struct grpc_fixture fixture;
+    grpc_fixture_init(&fixture, NULL);
+    frame_append_preface(&fixture.in);
+    frame_append_setting(&fixture.in, 4, 0);
+    for (uint32_t stream = 1; stream <= 3; stream += 2) frame_append_call(&fixture.in, stream, "/t/Stream", NULL);
+    run_server(&fixture);
+    size_t before = http2_memory_bytes(fixture.grpc);
     for (int32_t stream = 1; stream <= 3; stream += 2) {
-        grpc_send(http2_lookup(rig.grpc, stream), bytes_of(large, sizeof large));
+        grpc_send(http2_lookup(fixture.grpc, stream), bytes_of(large, sizeof large));
     }
-    assert_true(http2_memory_bytes(rig.grpc) > before + 2 * sizeof large);
-    rig.now += 50 * TIME_NS_PER_S;
-    frame_append_window_update(&rig.in, 1, 1000); /* the first response makes progress */
-    frame_append_window_update(&rig.in, 3, 10);   /* the second one only seems to */
-    rig_turn(&rig);
-    rig_clear(&rig);
-    rig.now += 20 * TIME_NS_PER_S;
-    http2_sweep(rig.grpc, rig.now);
+    assert_true(http2_memory_bytes(fixture.grpc) > before + 2 * sizeof large);
+    fixture.now += 50 * TIME_NS_PER_S;
+    frame_append_window_update(&fixture.in, 1, 1000); /* the first response makes progress */
+    frame_append_window_update(&fixture.in, 3, 10);   /* the second one only seems to */
+    run_server(&fixture);
+    clear_records(&fixture);
+    fixture.now += 20 * TIME_NS_PER_S;
+    http2_sweep(fixture.grpc, fixture.now);
     /* The memory is freed at once, because the socket may not accept bytes either. */
-    assert_true(http2_memory_bytes(rig.grpc) < before + sizeof large + 10000);
-    rig_turn(&rig);
-    rig_expect_sent(&rig, "RST_STREAM 3 8\n");
-    rig_expect_events(&rig, "closed 3 8\n");
-    rig.now += 50 * TIME_NS_PER_S;
-    http2_sweep(rig.grpc, rig.now);
-    rig_turn(&rig);
-    rig_expect_events(&rig, "closed 1 8\n");
-    assert_true(http2_memory_bytes(rig.grpc) < before + 10000);
-    assert_false(done(&rig));
-    rig_end(&rig);
+    assert_true(http2_memory_bytes(fixture.grpc) < before + sizeof large + 10000);
+    run_server(&fixture);
+    expect_sent(&fixture, "RST_STREAM 3 8\n");
+    expect_events(&fixture, "closed 3 8\n");
+    fixture.now += 50 * TIME_NS_PER_S;
+    http2_sweep(fixture.grpc, fixture.now);
+    run_server(&fixture);
+    expect_events(&fixture, "closed 1 8\n");
+    assert_true(http2_memory_bytes(fixture.grpc) < before + 10000);
+    assert_false(done(&fixture));
+    grpc_fixture_free(&fixture);
 }
 
 /* A response waits, and the client sends window updates of one byte. Each costs the server a frame of ten bytes. */
@@ -520,37 +522,37 @@ static void test_tiny_windows(void **state)
 {
     (void)state;
     static uint8_t large[1000000];
-    struct grpc_rig rig;
-    rig_begin(&rig, NULL);
-    frame_append_greeting(&rig.in);
-    frame_append_setting(&rig.in, 4, 1);
-    frame_append_call(&rig.in, 1, "/t/Stream", NULL);
-    rig_turn(&rig);
-    rig.quiet = true;
-    grpc_send(http2_lookup(rig.grpc, 1), bytes_of(large, sizeof large));
+    struct grpc_fixture fixture;
+    grpc_fixture_init(&fixture, NULL);
+    frame_append_preface(&fixture.in);
+    frame_append_setting(&fixture.in, 4, 1);
+    frame_append_call(&fixture.in, 1, "/t/Stream", NULL);
+    run_server(&fixture);
+    fixture.quiet = true;
+    grpc_send(http2_lookup(fixture.grpc, 1), bytes_of(large, sizeof large));
     int fed = 0;
-    for (; fed < 20000 && !done(&rig); fed++) {
-        frame_append_window_update(&rig.in, 1, 1);
-        rig_turn(&rig);
+    for (; fed < 20000 && !done(&fixture); fed++) {
+        frame_append_window_update(&fixture.in, 1, 1);
+        run_server(&fixture);
     }
     assert_in_range(fed, 5000, 10000);
-    assert_sent_away(&rig, "too_many_frames");
-    rig_end(&rig);
+    assert_goaway(&fixture, "too_many_frames");
+    grpc_fixture_free(&fixture);
 
     /* The same with SETTINGS that change the window of all streams. */
-    rig_begin(&rig, NULL);
-    rig_greet(&rig);
-    rig.quiet = true;
-    frame_append_call(&rig.in, 1, "/t/Stream", NULL);
-    rig_turn(&rig);
-    grpc_send(http2_lookup(rig.grpc, 1), bytes_of(large, sizeof large));
+    grpc_fixture_init(&fixture, NULL);
+    exchange_prefaces(&fixture);
+    fixture.quiet = true;
+    frame_append_call(&fixture.in, 1, "/t/Stream", NULL);
+    run_server(&fixture);
+    grpc_send(http2_lookup(fixture.grpc, 1), bytes_of(large, sizeof large));
     for (uint32_t i = 0; i < 1000; i++) {
-        frame_append_setting(&rig.in, 4, 65536 + i);
-        rig_feed(&rig);
+        frame_append_setting(&fixture.in, 4, 65536 + i);
+        feed_server(&fixture);
     }
-    rig_turn(&rig);
-    assert_sent_away(&rig, "too_many_frames");
-    rig_end(&rig);
+    run_server(&fixture);
+    assert_goaway(&fixture, "too_many_frames");
+    grpc_fixture_free(&fixture);
 }
 
 /* A client that updates its window often, but reads the data, is served. */
@@ -558,89 +560,89 @@ static void test_a_busy_reader(void **state)
 {
     (void)state;
     static uint8_t part[1000];
-    struct grpc_rig rig;
-    rig_begin(&rig, NULL);
-    rig_greet(&rig);
-    rig.quiet = true;
-    frame_append_call(&rig.in, 1, "/t/Stream", NULL);
-    rig_turn(&rig);
+    struct grpc_fixture fixture;
+    grpc_fixture_init(&fixture, NULL);
+    exchange_prefaces(&fixture);
+    fixture.quiet = true;
+    frame_append_call(&fixture.in, 1, "/t/Stream", NULL);
+    run_server(&fixture);
     for (int i = 0; i < 50000; i++) {
-        grpc_send(http2_lookup(rig.grpc, 1), bytes_of(part, sizeof part - 5));
-        frame_append_window_update(&rig.in, 0, sizeof part);
-        frame_append_window_update(&rig.in, 1, sizeof part);
-        rig_turn(&rig);
-        buffer_clear(&rig.sent);
+        grpc_send(http2_lookup(fixture.grpc, 1), bytes_of(part, sizeof part - 5));
+        frame_append_window_update(&fixture.in, 0, sizeof part);
+        frame_append_window_update(&fixture.in, 1, sizeof part);
+        run_server(&fixture);
+        buffer_clear(&fixture.sent);
     }
-    assert_goes_on(&rig);
-    assert_int_equal(http2_stream_waiting_bytes(http2_lookup(rig.grpc, 1)), 0);
-    rig_end(&rig);
+    assert_still_open(&fixture);
+    assert_int_equal(http2_stream_waiting_bytes(http2_lookup(fixture.grpc, 1)), 0);
+    grpc_fixture_free(&fixture);
 }
 
 /* The three forms of Slowloris. */
 static void test_slow_requests(void **state)
 {
     (void)state;
-    struct grpc_rig rig;
-    rig_begin(&rig, NULL);
-    rig.now += 11 * TIME_NS_PER_S;
-    http2_sweep(rig.grpc, rig.now); /* the client never sent its preface */
-    rig_turn(&rig);
-    assert_true(rig_sent(&rig, "GOAWAY 0 0 too_slow"));
-    assert_true(done(&rig));
-    rig_end(&rig);
+    struct grpc_fixture fixture;
+    grpc_fixture_init(&fixture, NULL);
+    fixture.now += 11 * TIME_NS_PER_S;
+    http2_sweep(fixture.grpc, fixture.now); /* the client never sent its preface */
+    run_server(&fixture);
+    assert_true(was_sent(&fixture, "GOAWAY 0 0 too_slow"));
+    assert_true(done(&fixture));
+    grpc_fixture_free(&fixture);
 
-    rig_begin(&rig, NULL);
-    rig_greet(&rig);
+    grpc_fixture_init(&fixture, NULL);
+    exchange_prefaces(&fixture);
     struct buffer block = {0};
     field_append(&block, ":method", "GET");
-    frame_append(&rig.in, FRAME_HEADERS, 0, 1, buffer_bytes(&block));
-    rig_turn(&rig);
-    rig.now += 11 * TIME_NS_PER_S;
-    http2_sweep(rig.grpc, rig.now); /* a header block that never ends */
-    rig_turn(&rig);
-    assert_true(done(&rig));
+    frame_append(&fixture.in, FRAME_HEADERS, 0, 1, buffer_bytes(&block));
+    run_server(&fixture);
+    fixture.now += 11 * TIME_NS_PER_S;
+    http2_sweep(fixture.grpc, fixture.now); /* a header block that never ends */
+    run_server(&fixture);
+    assert_true(done(&fixture));
     buffer_free(&block);
-    rig_end(&rig);
+    grpc_fixture_free(&fixture);
 
-    rig_begin(&rig, NULL);
-    rig_greet(&rig);
-    frame_append_call(&rig.in, 1, "/t/Echo", NULL);
-    frame_append(&rig.in, FRAME_DATA, 0, 1, bytes_of("\0\0\0\0\5ab", 7));
-    frame_append_call(&rig.in, 3, "/t/Echo", NULL);
-    frame_append_message(&rig.in, 3, bytes_of_string("whole"), false);
-    frame_append_request(&rig.in, 5, "POST", "/v1/data", NULL, false);
-    rig_turn(&rig);
-    rig_clear(&rig);
-    rig.now += 9 * TIME_NS_PER_S;
-    http2_sweep(rig.grpc, rig.now);
-    rig_turn(&rig);
-    rig_expect_sent(&rig, "");
-    rig.now += 2 * TIME_NS_PER_S;
-    http2_sweep(rig.grpc, rig.now); /* bodies that never end; an idle stream between messages isn't affected */
-    rig_turn(&rig);
-    rig_expect_sent(&rig, "RST_STREAM 1 8\nRST_STREAM 5 8\n");
-    rig_expect_events(&rig, "closed 1 8\n");
-    assert_non_null(http2_lookup(rig.grpc, 3));
-    assert_int_equal(http2_stream_count(rig.grpc), 1);
-    rig_end(&rig);
+    grpc_fixture_init(&fixture, NULL);
+    exchange_prefaces(&fixture);
+    frame_append_call(&fixture.in, 1, "/t/Echo", NULL);
+    frame_append(&fixture.in, FRAME_DATA, 0, 1, bytes_of("\0\0\0\0\5ab", 7));
+    frame_append_call(&fixture.in, 3, "/t/Echo", NULL);
+    frame_append_message(&fixture.in, 3, bytes_of_string("whole"), false);
+    frame_append_request(&fixture.in, 5, "POST", "/v1/data", NULL, false);
+    run_server(&fixture);
+    clear_records(&fixture);
+    fixture.now += 9 * TIME_NS_PER_S;
+    http2_sweep(fixture.grpc, fixture.now);
+    run_server(&fixture);
+    expect_sent(&fixture, "");
+    fixture.now += 2 * TIME_NS_PER_S;
+    http2_sweep(fixture.grpc, fixture.now); /* bodies that never end; an idle stream between messages isn't affected */
+    run_server(&fixture);
+    expect_sent(&fixture, "RST_STREAM 1 8\nRST_STREAM 5 8\n");
+    expect_events(&fixture, "closed 1 8\n");
+    assert_non_null(http2_lookup(fixture.grpc, 3));
+    assert_int_equal(http2_stream_count(fixture.grpc), 1);
+    grpc_fixture_free(&fixture);
 }
 
 /* Frames needn't end where messages do. A stream that always has an incomplete message isn't slow for that reason. */
 static void test_each_message_has_its_own_timeout(void **state)
 {
     (void)state;
-    struct grpc_rig rig;
-    begin(&rig);
-    frame_append_call(&rig.in, 1, "/t/Silent", NULL);
-    frame_append(&rig.in, FRAME_DATA, 0, 1, bytes_of("\0\0\0\0\1", 5));
+    struct grpc_fixture fixture;
+    begin(&fixture);
+    frame_append_call(&fixture.in, 1, "/t/Silent", NULL);
+    frame_append(&fixture.in, FRAME_DATA, 0, 1, bytes_of("\0\0\0\0\1", 5));
     for (int second = 0; second < 60; second++) {
-        frame_append(&rig.in, FRAME_DATA, 0, 1, bytes_of("x\0\0\0\0\1", 6));
-        rig_turn(&rig);
-        rig.now += TIME_NS_PER_S;
-        http2_sweep(rig.grpc, rig.now);
+        frame_append(&fixture.in, FRAME_DATA, 0, 1, bytes_of("x\0\0\0\0\1", 6));
+        run_server(&fixture);
+        fixture.now += TIME_NS_PER_S;
+        http2_sweep(fixture.grpc, fixture.now);
     }
-    assert_non_null(http2_lookup(rig.grpc, 1));
-    rig_end(&rig);
+    assert_non_null(http2_lookup(fixture.grpc, 1));
+    grpc_fixture_free(&fixture);
 }
 
 /* A client sends as many incomplete messages as it can. Memory is limited for the whole connection, and the other calls
@@ -649,74 +651,74 @@ static void test_many_incomplete_messages(void **state)
 {
     (void)state;
     static uint8_t part[16384] = {0, 0, 0x10, 0, 0}; /* the beginning of a message of 1 MiB */
-    struct grpc_rig rig;
-    begin(&rig);
+    struct grpc_fixture fixture;
+    begin(&fixture);
     size_t memory_max = 0;
     for (uint32_t i = 0; i < 1000; i++) {
-        frame_append_call(&rig.in, 2 * i + 1, "/t/Echo", NULL);
-        frame_append(&rig.in, FRAME_DATA, 0, 2 * i + 1, bytes_of(part, sizeof part));
-        rig_turn(&rig);
-        if (http2_memory_bytes(rig.grpc) > memory_max) memory_max = http2_memory_bytes(rig.grpc);
-        assert_true(rig.grpc->buffered_bytes <= 4096 * 1024);
+        frame_append_call(&fixture.in, 2 * i + 1, "/t/Echo", NULL);
+        frame_append(&fixture.in, FRAME_DATA, 0, 2 * i + 1, bytes_of(part, sizeof part));
+        run_server(&fixture);
+        if (http2_memory_bytes(fixture.grpc) > memory_max) memory_max = http2_memory_bytes(fixture.grpc);
+        assert_true(fixture.grpc->buffered_bytes <= 4096 * 1024);
     }
     assert_in_range(memory_max, 4096 * 1024, 5120 * 1024);
-    assert_true(rig_sent(&rig, "HEADERS 1001 END_STREAM :status=200 content-type=application/grpc grpc-status=8"));
-    assert_goes_on(&rig);
-    rig_end(&rig);
+    assert_true(was_sent(&fixture, "HEADERS 1001 END_STREAM :status=200 content-type=application/grpc grpc-status=8"));
+    assert_still_open(&fixture);
+    grpc_fixture_free(&fixture);
 }
 
 /* A client opens as many streams as it can, and none of them ever ends. */
 static void test_many_streams(void **state)
 {
     (void)state;
-    struct grpc_rig rig;
-    begin(&rig);
-    size_t before = http2_memory_bytes(rig.grpc);
+    struct grpc_fixture fixture;
+    begin(&fixture);
+    size_t before = http2_memory_bytes(fixture.grpc);
     for (uint32_t i = 0; i < 1000; i++) {
-        frame_append_call(&rig.in, 2 * i + 1, "/t/Silent", NULL);
-        frame_append_message(&rig.in, 2 * i + 1, bytes_of_string("x"), false);
+        frame_append_call(&fixture.in, 2 * i + 1, "/t/Silent", NULL);
+        frame_append_message(&fixture.in, 2 * i + 1, bytes_of_string("x"), false);
     }
-    rig_turn(&rig);
-    assert_int_equal(http2_stream_count(rig.grpc), 1000);
-    assert_in_range(http2_memory_bytes(rig.grpc) - before, 1, 1500 * 1000);
-    assert_goes_on(&rig);
-    frame_append_call(&rig.in, 2001, "/t/Silent", NULL);
-    rig_turn(&rig);
-    assert_int_equal(http2_stream_count(rig.grpc), 1000);
-    rig_end(&rig);
+    run_server(&fixture);
+    assert_int_equal(http2_stream_count(fixture.grpc), 1000);
+    assert_in_range(http2_memory_bytes(fixture.grpc) - before, 1, 1500 * 1000);
+    assert_still_open(&fixture);
+    frame_append_call(&fixture.in, 2001, "/t/Silent", NULL);
+    run_server(&fixture);
+    assert_int_equal(http2_stream_count(fixture.grpc), 1000);
+    grpc_fixture_free(&fixture);
 }
 
 static void test_no_preface(void **state)
 {
     (void)state;
-    struct grpc_rig rig;
-    rig_begin(&rig, NULL);
-    buffer_append_string(&rig.in, "GET / HTTP/1.1\r\nHost: node\r\n\r\n");
-    rig_turn(&rig);
-    rig_expect_sent(&rig, ""); /* the peer doesn't speak HTTP/2 (RFC 9113 §3.4) */
-    assert_true(done(&rig));
-    rig_end(&rig);
+    struct grpc_fixture fixture;
+    grpc_fixture_init(&fixture, NULL);
+    buffer_append_string(&fixture.in, "GET / HTTP/1.1\r\nHost: node\r\n\r\n");
+    run_server(&fixture);
+    expect_sent(&fixture, ""); /* the peer doesn't speak HTTP/2 (RFC 9113 §3.4) */
+    assert_true(done(&fixture));
+    grpc_fixture_free(&fixture);
 }
 
 /* Calls at full speed, with everything else that clients send, while no time passes. */
 static void test_honest_work_is_never_an_attack(void **state)
 {
     (void)state;
-    struct grpc_rig rig;
-    begin(&rig);
+    struct grpc_fixture fixture;
+    begin(&fixture);
     uint32_t stream = 1;
     for (int i = 0; i < 30000; i++, stream += 2) {
-        frame_append_call(&rig.in, stream, i % 10 == 0 ? "/t/Silent" : "/t/Unary", NULL);
-        frame_append_message(&rig.in, stream, bytes_of_string("hello"), true);
-        if (i % 10 == 0) frame_append_reset(&rig.in, stream, NGHTTP2_CANCEL);
-        frame_append_window_update(&rig.in, 0, 10);
+        frame_append_call(&fixture.in, stream, i % 10 == 0 ? "/t/Silent" : "/t/Unary", NULL);
+        frame_append_message(&fixture.in, stream, bytes_of_string("hello"), true);
+        if (i % 10 == 0) frame_append_reset(&fixture.in, stream, NGHTTP2_CANCEL);
+        frame_append_window_update(&fixture.in, 0, 10);
         if (i % 100 == 0) {
-            rig_turn(&rig);
-            assert_goes_on(&rig);
-            rig_clear(&rig);
+            run_server(&fixture);
+            assert_still_open(&fixture);
+            clear_records(&fixture);
         }
     }
-    rig_end(&rig);
+    grpc_fixture_free(&fixture);
 }
 
 int main(void)
@@ -731,7 +733,7 @@ int main(void)
         cmocka_unit_test(test_many_settings_in_a_frame),
         cmocka_unit_test(test_ping_flood),
         cmocka_unit_test(test_keepalive_pings),
-        cmocka_unit_test(test_frames_that_bring_nothing),
+        cmocka_unit_test(test_frames_without_effect),
         cmocka_unit_test(test_unknown_frames),
         cmocka_unit_test(test_ignored_frames_count_as_work),
         cmocka_unit_test(test_frames_cost_more_with_many_streams),
@@ -739,7 +741,7 @@ int main(void)
         cmocka_unit_test(test_repeated_fields_count_as_work),
         cmocka_unit_test(test_large_headers),
         cmocka_unit_test(test_hpack_bomb),
-        cmocka_unit_test(test_stalled_answer),
+        cmocka_unit_test(test_stalled_response),
         cmocka_unit_test(test_tiny_windows),
         cmocka_unit_test(test_a_busy_reader),
         cmocka_unit_test(test_slow_requests),

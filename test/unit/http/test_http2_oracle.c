@@ -20,7 +20,7 @@
 #include "base/check.h"
 #include "base/random.h"
 #include "base/types.h"
-#include "grpc_rig.h"
+#include "grpc_fixture.h"
 
 #define CONNECTIONS 3000
 #define STEPS_MAX 40
@@ -28,34 +28,34 @@
 
 /* ---- the events that both servers record ---- */
 
-struct witness {
-    struct buffer story;
+struct recorder {
+    struct buffer trace;
     bool rejected;        /* our server found a request malformed */
     struct buffer fields; /* fields of the block that nghttp2 is receiving */
-    struct bytes method, path, authority;
+    struct bytes method, path, host;
     size_t body_bytes[2 * STEPS_MAX]; /* indexed by half the stream ID */
 };
 
-static void tell_request(struct witness *witness, int32_t number, struct bytes method, struct bytes path)
+static void record_request(struct recorder *recorder, int32_t number, struct bytes method, struct bytes path)
 {
-    buffer_append_format(&witness->story, "request %d %.*s %.*s\n", number, (int)method.size, (const char *)method.data,
-                         (int)path.size, (const char *)path.data);
+    buffer_append_format(&recorder->trace, "request %d %.*s %.*s\n", number, (int)method.size,
+                         (const char *)method.data, (int)path.size, (const char *)path.data);
 }
 
-static size_t *body_of(struct witness *witness, int32_t number)
+static size_t *body_of(struct recorder *recorder, int32_t number)
 {
-    return &witness->body_bytes[number / 2];
+    return &recorder->body_bytes[number / 2];
 }
 
 /* Records a body's size only at its end, because a server may or may not report bytes beyond content-length before it
    rejects the request. */
-static void tell_end(struct witness *witness, int32_t number)
+static void record_end(struct recorder *recorder, int32_t number)
 {
-    buffer_append_format(&witness->story, "end %d after %zu\n", number, *body_of(witness, number));
-    *body_of(witness, number) = 0;
+    buffer_append_format(&recorder->trace, "end %d after %zu\n", number, *body_of(recorder, number));
+    *body_of(recorder, number) = 0;
 }
 
-static void tell_field(struct buffer *out, struct bytes name, struct bytes value)
+static void record_field(struct buffer *out, struct bytes name, struct bytes value)
 {
     buffer_append_format(out, "  %.*s: %.*s\n", (int)name.size, (const char *)name.data, (int)value.size,
                          (const char *)value.data);
@@ -65,24 +65,24 @@ static void tell_field(struct buffer *out, struct bytes name, struct bytes value
 
 static void on_request(void *user, struct http2_stream *stream, const struct http2_request *request)
 {
-    struct witness *witness = user;
-    tell_request(witness, stream->id, request->method, request->path);
+    struct recorder *recorder = user;
+    record_request(recorder, stream->id, request->method, request->path);
     for (uint32_t i = 0; i < request->header_count; i++) {
-        tell_field(&witness->story, request->headers[i].name, request->headers[i].value);
+        record_field(&recorder->trace, request->headers[i].name, request->headers[i].value);
     }
 }
 
 static void on_data(void *user, struct http2_stream *stream, struct bytes data)
 {
-    struct witness *witness = user;
-    *body_of(witness, stream->id) += data.size;
+    struct recorder *recorder = user;
+    *body_of(recorder, stream->id) += data.size;
     http2_stream_consume(stream, data.size);
 }
 
 static void on_end(void *user, struct http2_stream *stream)
 {
-    struct witness *witness = user;
-    tell_end(witness, stream->id);
+    struct recorder *recorder = user;
+    record_end(recorder, stream->id);
 }
 
 static void on_drained(void *user, struct http2_stream *stream)
@@ -92,15 +92,15 @@ static void on_drained(void *user, struct http2_stream *stream)
 
 static void on_closed(void *user, struct http2_stream *stream, uint32_t error)
 {
-    struct witness *witness = user;
-    witness->rejected |= error == NGHTTP2_PROTOCOL_ERROR;
-    buffer_append_format(&witness->story, "closed %d\n", stream->id);
+    struct recorder *recorder = user;
+    recorder->rejected |= error == NGHTTP2_PROTOCOL_ERROR;
+    buffer_append_format(&recorder->trace, "closed %d\n", stream->id);
 }
 
 static void on_rejected(void *user, enum error error)
 {
     (void)error;
-    ((struct witness *)user)->rejected = true;
+    ((struct recorder *)user)->rejected = true;
 }
 
 static const struct http2_handler handler = {.request = on_request,
@@ -115,40 +115,40 @@ static const struct http2_handler handler = {.request = on_request,
 static int their_begin(nghttp2_session *session, const nghttp2_frame *frame, void *user)
 {
     (void)session, (void)frame;
-    struct witness *witness = user;
-    buffer_clear(&witness->fields);
-    witness->method = witness->path = witness->authority = (struct bytes){0};
+    struct recorder *recorder = user;
+    buffer_clear(&recorder->fields);
+    recorder->method = recorder->path = recorder->host = (struct bytes){0};
     return 0;
 }
 
 /* Copies a text from nghttp2's table or buffers, so that it stays valid while its request is compared. */
 static struct bytes keep(struct bytes text)
 {
-    static uint8_t room[1 << 16];
+    static uint8_t storage[1 << 16];
     static size_t at;
-    if (at + text.size > sizeof room) at = 0;
-    memcpy(room + at, text.data, text.size);
+    if (at + text.size > sizeof storage) at = 0;
+    memcpy(storage + at, text.data, text.size);
     at += text.size;
-    return bytes_of(room + at - text.size, text.size);
+    return bytes_of(storage + at - text.size, text.size);
 }
 
 static int their_header(nghttp2_session *session, const nghttp2_frame *frame, const uint8_t *name, size_t name_size,
                         const uint8_t *value, size_t value_size, uint8_t flags, void *user)
 {
     (void)session, (void)flags;
-    struct witness *witness = user;
+    struct recorder *recorder = user;
     struct bytes its_name = bytes_of(name, name_size), its_value = bytes_of(value, value_size);
     if (frame->headers.cat != NGHTTP2_HCAT_REQUEST) return 0;
     if (bytes_equal(its_name, bytes_of_string(":method"))) {
-        witness->method = keep(its_value);
+        recorder->method = keep(its_value);
     } else if (bytes_equal(its_name, bytes_of_string(":path"))) {
-        witness->path = keep(its_value);
+        recorder->path = keep(its_value);
     } else if (bytes_equal(its_name, bytes_of_string(":authority"))) {
-        witness->authority = keep(its_value);
+        recorder->host = keep(its_value);
     } else if (bytes_equal(its_name, bytes_of_string("host"))) {
-        if (witness->authority.size == 0) witness->authority = keep(its_value); /* RFC 9113 §8.3.1 */
+        if (recorder->host.size == 0) recorder->host = keep(its_value); /* RFC 9113 §8.3.1 */
     } else if (name[0] != ':') {
-        tell_field(&witness->fields, its_name, its_value);
+        record_field(&recorder->fields, its_name, its_value);
     }
     return 0;
 }
@@ -162,18 +162,18 @@ static int their_invalid_header(nghttp2_session *session, const nghttp2_frame *f
 
 static int their_frame(nghttp2_session *session, const nghttp2_frame *frame, void *user)
 {
-    struct witness *witness = user;
+    struct recorder *recorder = user;
     /* CONNECT has no path, and isn't passed to the handler. */
-    if (frame->hd.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST && witness->path.size > 0) {
-        nghttp2_session_set_stream_user_data(session, frame->hd.stream_id, witness);
-        tell_request(witness, frame->hd.stream_id, witness->method, witness->path);
-        buffer_append(&witness->story, witness->fields.data, witness->fields.size);
-        tell_field(&witness->story, bytes_of_string("host"), witness->authority);
+    if (frame->hd.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST && recorder->path.size > 0) {
+        nghttp2_session_set_stream_user_data(session, frame->hd.stream_id, recorder);
+        record_request(recorder, frame->hd.stream_id, recorder->method, recorder->path);
+        buffer_append(&recorder->trace, recorder->fields.data, recorder->fields.size);
+        record_field(&recorder->trace, bytes_of_string("host"), recorder->host);
     }
     bool may_end = frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA;
     bool told = nghttp2_session_get_stream_user_data(session, frame->hd.stream_id) != NULL;
     if (may_end && told && (frame->hd.flags & NGHTTP2_FLAG_END_STREAM)) {
-        tell_end(witness, frame->hd.stream_id);
+        record_end(recorder, frame->hd.stream_id);
     }
     return 0;
 }
@@ -182,21 +182,21 @@ static int their_data(nghttp2_session *session, uint8_t flags, int32_t number, c
                       void *user)
 {
     (void)session, (void)flags, (void)data;
-    struct witness *witness = user;
-    *body_of(witness, number) += size;
+    struct recorder *recorder = user;
+    *body_of(recorder, number) += size;
     return 0;
 }
 
 static int their_close(nghttp2_session *session, int32_t number, uint32_t error, void *user)
 {
     (void)error;
-    struct witness *witness = user;
+    struct recorder *recorder = user;
     if (nghttp2_session_get_stream_user_data(session, number) == NULL) return 0; /* the request was rejected */
-    buffer_append_format(&witness->story, "closed %d\n", number);
+    buffer_append_format(&recorder->trace, "closed %d\n", number);
     return 0;
 }
 
-static nghttp2_session *their_session(struct witness *witness)
+static nghttp2_session *their_session(struct recorder *recorder)
 {
     nghttp2_session_callbacks *callbacks;
     CHECK(nghttp2_session_callbacks_new(&callbacks) == 0);
@@ -207,7 +207,7 @@ static nghttp2_session *their_session(struct witness *witness)
     nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, their_data);
     nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, their_close);
     nghttp2_session *session;
-    CHECK(nghttp2_session_server_new(&session, callbacks, witness) == 0);
+    CHECK(nghttp2_session_server_new(&session, callbacks, recorder) == 0);
     nghttp2_session_callbacks_del(callbacks);
     CHECK(nghttp2_submit_settings(session, NGHTTP2_FLAG_NONE, NULL, 0) == 0);
     return session;
@@ -429,7 +429,7 @@ static bool feed_ours(struct http2 *http2, struct bytes bytes)
 
 static void compare(uint64_t seed)
 {
-    struct witness ours = {0}, theirs = {0};
+    struct recorder ours = {0}, theirs = {0};
     struct http2_limits limits = http2_limits_default();
     struct http2 *http2 = http2_server_new(&limits, &handler, &ours, 0);
     nghttp2_session *session = their_session(&theirs);
@@ -437,20 +437,20 @@ static void compare(uint64_t seed)
     random_seed(&client.random, seed);
     CHECK(nghttp2_hd_deflate_new(&client.deflater, 4096) == 0);
     struct buffer out = {0};
-    frame_append_greeting(&out);
+    frame_append_preface(&out);
     bool on = true;
     for (int i = 0; i < STEPS_MAX && on; i++) {
         ours.rejected = false;
         on = feed_ours(http2, buffer_bytes(&out));
         bool they = feed_theirs(session, buffer_bytes(&out));
-        if (RIG_STREAM_ERRORS_MAY_BE_FATAL && !they && ours.rejected) break;
-        if (on != they || !bytes_equal(buffer_bytes(&ours.story), buffer_bytes(&theirs.story))) {
+        if (STREAM_ERRORS_MAY_BE_FATAL && !they && ours.rejected) break;
+        if (on != they || !bytes_equal(buffer_bytes(&ours.trace), buffer_bytes(&theirs.trace))) {
             struct buffer hex = {0};
             for (size_t at = 0; at < out.size; at++) buffer_append_format(&hex, " %02x", out.data[at]);
             fail_msg("seed %llu, step %d:%.*s\nours %s:\n%.*s\nnghttp2's %s:\n%.*s", (unsigned long long)seed, i,
-                     (int)hex.size, (char *)hex.data, on ? "goes on" : "ends", (int)ours.story.size,
-                     (char *)ours.story.data, they ? "goes on" : "ends", (int)theirs.story.size,
-                     (char *)theirs.story.data);
+                     (int)hex.size, (char *)hex.data, on ? "goes on" : "ends", (int)ours.trace.size,
+                     (char *)ours.trace.data, they ? "goes on" : "ends", (int)theirs.trace.size,
+                     (char *)theirs.trace.data);
         }
         buffer_clear(&out);
         step(&client, &out);
@@ -459,8 +459,8 @@ static void compare(uint64_t seed)
     http2_free(http2);
     nghttp2_hd_deflate_del(client.deflater);
     buffer_free(&out);
-    buffer_free(&ours.story);
-    buffer_free(&theirs.story);
+    buffer_free(&ours.trace);
+    buffer_free(&theirs.trace);
     buffer_free(&theirs.fields);
 }
 

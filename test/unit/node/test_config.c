@@ -137,7 +137,7 @@ static void settings_of_the_members_are_understood(void **state)
 
 /* Container engines keep the quotes in an environment file. Windows editors add a byte order mark and CRLF line
    endings. */
-static void what_is_around_a_value_by_mistake_is_removed(void **state)
+static void stray_quotes_and_whitespace_are_removed(void **state)
 {
     (void)state;
     struct config config;
@@ -218,7 +218,7 @@ static void a_kubernetes_service_link_is_no_port(void **state)
     config_free(&config);
 }
 
-static void flags_take_their_values_in_both_ways(void **state)
+static void flags_accept_values_in_both_forms(void **state)
 {
     (void)state;
     struct config config;
@@ -564,7 +564,7 @@ static void paths_that_cant_be_used_are_named(void **state)
     config_free(&config);
 }
 
-static void a_path_that_is_taken_is_not_blamed_for_what_stands_there(void **state)
+static void a_duplicate_path_is_not_blamed_for_the_existing_file(void **state)
 {
     (void)state;
     struct config config;
@@ -636,11 +636,11 @@ int main(void)
         cmocka_unit_test(the_specified_launch_line_is_understood),
         cmocka_unit_test(settings_of_the_members_are_understood),
         cmocka_unit_test(flag_beats_environment_beats_file_beats_default),
-        cmocka_unit_test(what_is_around_a_value_by_mistake_is_removed),
+        cmocka_unit_test(stray_quotes_and_whitespace_are_removed),
         cmocka_unit_test(the_original_images_variables_are_read),
         cmocka_unit_test(an_empty_variable_is_not_set),
         cmocka_unit_test(a_kubernetes_service_link_is_no_port),
-        cmocka_unit_test(flags_take_their_values_in_both_ways),
+        cmocka_unit_test(flags_accept_values_in_both_forms),
         cmocka_unit_test(every_setting_has_a_flag_a_variable_and_a_field),
         cmocka_unit_test(bad_input_is_named_by_field),
         cmocka_unit_test(broken_json_is_named_with_its_line),
@@ -650,7 +650,7 @@ int main(void)
         cmocka_unit_test(a_directory_gets_our_file_inside),
         cmocka_unit_test(paths_that_can_be_used_are_left_as_they_were),
         cmocka_unit_test(paths_that_cant_be_used_are_named),
-        cmocka_unit_test(a_path_that_is_taken_is_not_blamed_for_what_stands_there),
+        cmocka_unit_test(a_duplicate_path_is_not_blamed_for_the_existing_file),
         cmocka_unit_test(printing_shows_value_and_origin),
         cmocka_unit_test(help_names_every_flag),
         cmocka_unit_test(asking_for_help_needs_nothing_else),

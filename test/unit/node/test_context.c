@@ -22,7 +22,7 @@
 #include "own_directory.h"
 
 /* Finds a free port, and returns the socket that holds it. The caller closes the socket. */
-static int take_port(uint16_t *port)
+static int reserve_port(uint16_t *port)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     int fd = socket(AF_INET, SOCK_STREAM, 0);
@@ -78,8 +78,8 @@ static bool destroy(struct node *node)
 
 static void free_ports(uint16_t *first, uint16_t *second)
 {
-    int a = take_port(first);
-    int b = take_port(second);
+    int a = reserve_port(first);
+    int b = reserve_port(second);
     close(a);
     close(b);
 }
@@ -145,13 +145,13 @@ static pid_t signal_when_it_runs(uint16_t api_port)
         .sin_family = AF_INET, .sin_port = htons(api_port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     char response[1];
     int fd = socket(AF_INET, SOCK_STREAM, 0);
-    bool answered = connect(fd, (struct sockaddr *)&address, sizeof address) == 0 &&
-                    write(fd, request, sizeof request - 1) > 0 && read(fd, response, 1) == 1;
-    kill(node, answered ? SIGTERM : SIGABRT);
+    bool responded = connect(fd, (struct sockaddr *)&address, sizeof address) == 0 &&
+                     write(fd, request, sizeof request - 1) > 0 && read(fd, response, 1) == 1;
+    kill(node, responded ? SIGTERM : SIGABRT);
     _exit(0);
 }
 
-static void a_signal_ends_the_run_in_order(void **state)
+static void a_signal_shuts_down_gracefully(void **state)
 {
     (void)state;
     struct node node;
@@ -193,8 +193,8 @@ static void a_port_in_use_is_named(void **state)
     struct node node;
     uint16_t used;
     uint16_t rpc;
-    int holder = take_port(&used);
-    int other = take_port(&rpc);
+    int holder = reserve_port(&used);
+    int other = reserve_port(&rpc);
     close(other);
     configure(&node, "port", used, rpc);
     assert_false(start(&node));
@@ -236,7 +236,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_configuration_reaches_the_server),
         cmocka_unit_test(a_node_starts_and_stops_without_having_run),
-        cmocka_unit_test(a_signal_ends_the_run_in_order),
+        cmocka_unit_test(a_signal_shuts_down_gracefully),
         cmocka_unit_test(a_second_node_on_the_same_data_is_rejected),
         cmocka_unit_test(a_port_in_use_is_named),
         cmocka_unit_test(data_of_another_node_are_rejected),

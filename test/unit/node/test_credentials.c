@@ -96,7 +96,7 @@ static void a_token_is_read_back_with_whitespace_around_it(void **state)
     }
 }
 
-static void a_cut_or_mistyped_token_is_rejected(void **state)
+static void a_truncated_or_mistyped_token_is_rejected(void **state)
 {
     (void)state;
     struct join_token token = token_of(3);
@@ -145,7 +145,7 @@ int main(void)
         cmocka_unit_test(whitespace_around_a_secret_is_ignored),
         cmocka_unit_test(a_short_secret_is_rejected),
         cmocka_unit_test(a_token_is_read_back_with_whitespace_around_it),
-        cmocka_unit_test(a_cut_or_mistyped_token_is_rejected),
+        cmocka_unit_test(a_truncated_or_mistyped_token_is_rejected),
         cmocka_unit_test(a_token_names_only_valid_members),
         cmocka_unit_test(a_token_of_0_4_may_stay_in_the_settings_of_a_member),
     };

@@ -121,7 +121,7 @@ static void sockets_are_addresses(void **state)
     assert_false(member_socket_parse(bytes_of(text, longest + 1), &url));
 }
 
-static void loopback_is_recognised(void **state)
+static void loopback_is_recognized(void **state)
 {
     (void)state;
     assert_true(join_host_is_loopback("localhost"));
@@ -435,7 +435,7 @@ static void the_listening_address_follows_the_members_entry(void **state)
 {
     (void)state;
     static const struct {
-        const char *rpc, *api, *asked, *expected; /* expected is NULL for any address */
+        const char *rpc, *api, *requested, *expected; /* expected is NULL for any address */
     } cases[] = {
         {"localhost:1", "localhost:2", NULL, "127.0.0.1"},
         {"127.0.0.1:1", "localhost:2", NULL, "127.0.0.1"},
@@ -450,13 +450,14 @@ static void the_listening_address_follows_the_members_entry(void **state)
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         char text[256];
-        char asked[64];
+        char requested[64];
         snprintf(text, sizeof text, "[{\"node_id\":\"n\",\"rpc_url\":\"%s\",\"api_url\":\"%s\"}]", cases[i].rpc,
                  cases[i].api);
         own_directory_write("c.json", text);
-        snprintf(asked, sizeof asked, "--listen-host=%s", cases[i].asked != NULL ? cases[i].asked : "");
+        snprintf(requested, sizeof requested, "--listen-host=%s", cases[i].requested != NULL ? cases[i].requested : "");
         struct resolved resolved;
-        char **arguments = ARGUMENTS("--id=n", "--cluster-config-path=c.json", cases[i].asked != NULL ? asked : NULL);
+        char **arguments =
+            ARGUMENTS("--id=n", "--cluster-config-path=c.json", cases[i].requested != NULL ? requested : NULL);
         assert_true(resolve(&resolved, arguments));
         if (cases[i].expected != NULL) {
             assert_string_equal(resolved.listen_host, cases[i].expected);
@@ -484,7 +485,7 @@ static void ports_left_at_their_defaults_are_the_files(void **state)
 }
 
 /* So all hosts of a cluster can have the same settings. */
-static void a_node_is_called_like_its_machine(void **state)
+static void a_node_is_named_after_its_host(void **state)
 {
     (void)state;
     struct resolved resolved;
@@ -617,7 +618,7 @@ static void a_port_of_the_file_may_collide_with_one_given(void **state)
 
 /* ---- joining an existing cluster ---- */
 
-static void a_new_node_asks_the_members_that_it_is_given(void **state)
+static void a_joining_node_contacts_the_given_members(void **state)
 {
     (void)state;
     struct resolved resolved;
@@ -681,7 +682,7 @@ static void addresses_with_https_need_a_certificate(void **state)
     release(&resolved);
 }
 
-static void members_to_join_that_are_none_are_explained(void **state)
+static void invalid_join_addresses_are_explained(void **state)
 {
     (void)state;
     static const char *const bad[] = {
@@ -748,7 +749,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(addresses_are_host_and_port),
         cmocka_unit_test(sockets_are_addresses),
-        cmocka_unit_test(loopback_is_recognised),
+        cmocka_unit_test(loopback_is_recognized),
         cmocka_unit_test(a_cluster_file_names_the_members),
         cmocka_unit_test(bad_cluster_files_are_explained),
         cmocka_unit_test(a_cluster_file_that_is_no_json_is_named),
@@ -760,15 +761,15 @@ int main(void)
         cmocka_unit_test(without_a_cluster_a_node_is_alone_on_loopback),
         cmocka_unit_test(the_listening_address_follows_the_members_entry),
         cmocka_unit_test(ports_left_at_their_defaults_are_the_files),
-        cmocka_unit_test(a_node_is_called_like_its_machine),
+        cmocka_unit_test(a_node_is_named_after_its_host),
         cmocka_unit_test(an_even_number_of_members_is_warned_of),
         cmocka_unit_test(problems_of_settings_and_cluster_come_together),
         cmocka_unit_test(problems_of_both_files_of_a_pod_come_together),
         cmocka_unit_test(a_port_of_the_file_may_collide_with_one_given),
-        cmocka_unit_test(a_new_node_asks_the_members_that_it_is_given),
+        cmocka_unit_test(a_joining_node_contacts_the_given_members),
         cmocka_unit_test(a_new_node_has_the_address_that_reaches_a_member),
         cmocka_unit_test(addresses_with_https_need_a_certificate),
-        cmocka_unit_test(members_to_join_that_are_none_are_explained),
+        cmocka_unit_test(invalid_join_addresses_are_explained),
         cmocka_unit_test(a_further_pod_joins_the_first_ones),
     };
     return cmocka_run_group_tests_name("join", tests, own_directory_enter, own_directory_leave);

@@ -15,22 +15,22 @@
 #include "node/lifecycle.h"
 
 /* Three components that record their calls, and fail on demand. */
-struct world {
+struct fixture {
     char trace[128];
     const char *failing; /* actions that fail, such as "+b -a" */
 };
 
-static void note(struct world *world, const char *action)
+static void note(struct fixture *fixture, const char *action)
 {
-    size_t used = strlen(world->trace);
-    snprintf(world->trace + used, sizeof world->trace - used, "%s ", action);
+    size_t used = strlen(fixture->trace);
+    snprintf(fixture->trace + used, sizeof fixture->trace - used, "%s ", action);
 }
 
 static enum error act(void *user, char *text, const char *action)
 {
-    struct world *world = user;
-    note(world, action);
-    if (strstr(world->failing, action) == NULL) return ERR_OK;
+    struct fixture *fixture = user;
+    note(fixture, action);
+    if (strstr(fixture->failing, action) == NULL) return ERR_OK;
     if (action[1] != 'c') snprintf(text, ERROR_TEXT_BYTES, "%s went wrong", action);
     return action[0] == '+' ? ERR_IO : ERR_NETWORK;
 }
@@ -93,21 +93,21 @@ static const struct {
      ERR_NETWORK},
 };
 
-static void parts_start_in_order_and_stop_in_reverse(void **state)
+static void components_start_in_order_and_stop_in_reverse(void **state)
 {
     (void)state;
     for (size_t i = 0; i < ARRAY_COUNT(stories); i++) {
-        struct world world = {.failing = stories[i].failing};
+        struct fixture fixture = {.failing = stories[i].failing};
         struct lifecycle lifecycle = {
-            .components = components, .component_count = ARRAY_COUNT(components), .user = &world};
+            .components = components, .component_count = ARRAY_COUNT(components), .user = &fixture};
         struct lifecycle_error error = {0};
         struct log_lines lines = {.logger.write = keep_line};
         assert_int_equal(lifecycle_start(&lifecycle, &error), stories[i].starts);
-        note(&world, "|");
+        note(&fixture, "|");
         assert_int_equal(lifecycle_stop(&lifecycle, &error), stories[i].stops);
         /* The second time, nothing is left to stop. */
         assert_true(lifecycle_stop(&lifecycle, &error));
-        assert_string_equal(world.trace, stories[i].trace);
+        assert_string_equal(fixture.trace, stories[i].trace);
         lifecycle_error_log(&error, 0, &lines.logger);
         buffer_append_byte(&lines.text, '\0');
         assert_string_equal((char *)lines.text.data, stories[i].errors);
@@ -116,32 +116,33 @@ static void parts_start_in_order_and_stop_in_reverse(void **state)
     }
 }
 
-static void a_part_without_a_stop_is_passed_over(void **state)
+static void a_component_without_a_stop_is_skipped(void **state)
 {
     (void)state;
     static const struct lifecycle_component two[] = {{"part a", start_a, NULL}, {"part b", start_b, stop_b}};
-    struct world world = {.failing = ""};
-    struct lifecycle lifecycle = {.components = two, .component_count = 2, .user = &world};
+    struct fixture fixture = {.failing = ""};
+    struct lifecycle lifecycle = {.components = two, .component_count = 2, .user = &fixture};
     struct lifecycle_error error = {0};
     assert_true(lifecycle_start(&lifecycle, &error));
     assert_true(lifecycle_stop(&lifecycle, &error));
-    assert_string_equal(world.trace, "+a +b -b ");
+    assert_string_equal(fixture.trace, "+a +b -b ");
 }
 
 static void it_starts_again_after_it_stopped(void **state)
 {
     (void)state;
-    struct world world = {.failing = "+b"};
-    struct lifecycle lifecycle = {.components = components, .component_count = ARRAY_COUNT(components), .user = &world};
+    struct fixture fixture = {.failing = "+b"};
+    struct lifecycle lifecycle = {
+        .components = components, .component_count = ARRAY_COUNT(components), .user = &fixture};
     struct lifecycle_error error = {0};
     assert_false(lifecycle_start(&lifecycle, &error));
-    world = (struct world){.failing = ""};
+    fixture = (struct fixture){.failing = ""};
     assert_true(lifecycle_start(&lifecycle, &error));
     assert_true(lifecycle_stop(&lifecycle, &error));
-    assert_string_equal(world.trace, "+a +b +c -c -b -a ");
+    assert_string_equal(fixture.trace, "+a +b +c -c -b -a ");
 }
 
-static void a_long_text_is_cut_and_too_many_failures_are_dropped(void **state)
+static void a_long_text_is_truncated_and_excess_failures_are_dropped(void **state)
 {
     (void)state;
     struct lifecycle_error error = {0};
@@ -162,10 +163,10 @@ static void a_long_text_is_cut_and_too_many_failures_are_dropped(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(parts_start_in_order_and_stop_in_reverse),
-        cmocka_unit_test(a_part_without_a_stop_is_passed_over),
+        cmocka_unit_test(components_start_in_order_and_stop_in_reverse),
+        cmocka_unit_test(a_component_without_a_stop_is_skipped),
         cmocka_unit_test(it_starts_again_after_it_stopped),
-        cmocka_unit_test(a_long_text_is_cut_and_too_many_failures_are_dropped),
+        cmocka_unit_test(a_long_text_is_truncated_and_excess_failures_are_dropped),
     };
     return cmocka_run_group_tests_name("lifecycle", tests, NULL, NULL);
 }

@@ -96,7 +96,7 @@ static void hardly_any_memory_is_worth_a_warning(void **state)
     assert_int_equal(warnings, 1);
 }
 
-static void a_witness_is_content_with_a_small_machine(void **state)
+static void a_witness_needs_little_memory(void **state)
 {
     (void)state;
     char witness[] = "--witness";
@@ -109,12 +109,9 @@ static void a_witness_is_content_with_a_small_machine(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_small_machine_gets_a_small_quota),
-        cmocka_unit_test(a_large_machine_has_the_defaults),
-        cmocka_unit_test(a_quota_that_does_not_fit_is_lowered),
-        cmocka_unit_test(what_is_set_for_others_stays),
-        cmocka_unit_test(hardly_any_memory_is_worth_a_warning),
-        cmocka_unit_test(a_witness_is_content_with_a_small_machine),
+        cmocka_unit_test(a_small_machine_gets_a_small_quota),   cmocka_unit_test(a_large_machine_has_the_defaults),
+        cmocka_unit_test(a_quota_that_does_not_fit_is_lowered), cmocka_unit_test(what_is_set_for_others_stays),
+        cmocka_unit_test(hardly_any_memory_is_worth_a_warning), cmocka_unit_test(a_witness_needs_little_memory),
     };
     return cmocka_run_group_tests(tests, own_directory_enter, own_directory_leave);
 }

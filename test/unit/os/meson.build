@@ -16,4 +16,4 @@ os_tests = [
     'process',
     'tls',
 ]
-test_support += files('net_harness.c', 'tls_files.c')
+test_support += files('net_harness.c', 'tls_files.c', 'tls_fixture.c')

@@ -34,7 +34,7 @@ static void received(void *user, struct bytes bytes)
     assert_non_null(end->stream);
     assert_in_range(bytes.size, 1, NET_RECEIVE_BYTES);
     end->received_count += bytes.size;
-    test.received_at_turn = test.turns;
+    test.received_at_iteration = test.iterations;
     if (end->keep) buffer_append(&end->received, bytes.data, bytes.size);
     if (end->on_received != NULL) end->on_received(end, bytes);
 }
@@ -131,19 +131,19 @@ const struct net_listener_handler listener_handler = {.accepted = accepted};
 static void iteration_end(void *user)
 {
     (void)user;
-    test.turns++;
+    test.iterations++;
     if (test.on_iteration_end != NULL) test.on_iteration_end();
     if (test.until != NULL && test.until()) loop_stop(os_loop_port(test.loop));
 }
 
 /* Conditions may become true without an event of the loop, so a timer checks them regularly. */
-static void look_again(void *user)
+static void recheck_condition(void *user)
 {
     (void)user;
     loop_set_timer(os_loop_port(test.loop), loop_now(os_loop_port(test.loop)) + 2 * TIME_NS_PER_MS);
 }
 
-const struct loop_handler loop_handler = {.timer = look_again, .iteration_end = iteration_end};
+const struct loop_handler loop_handler = {.timer = recheck_condition, .iteration_end = iteration_end};
 
 static void count_warning(struct logger *logger, enum logger_level level, const char *event, const char *fields)
 {
@@ -163,7 +163,7 @@ static void run_loop(void)
 void run_until(bool (*until)(void))
 {
     test.until = until;
-    look_again(NULL);
+    recheck_condition(NULL);
     run_loop();
     loop_set_timer(os_loop_port(test.loop), TIME_NS_NEVER);
 }
@@ -174,17 +174,17 @@ void run_events_until(bool (*until)(void))
     run_loop();
 }
 
-static int turns_left;
+static int iterations_left;
 
-static bool turns_are_over(void)
+static bool iterations_are_over(void)
 {
-    return turns_left-- == 0;
+    return iterations_left-- == 0;
 }
 
-void run_turns(int count)
+void run_iterations(int count)
 {
-    turns_left = count;
-    run_until(turns_are_over);
+    iterations_left = count;
+    run_until(iterations_are_over);
 }
 
 static bool secured, is_peer_port;
@@ -194,9 +194,9 @@ int net_test_use_tls(void **state)
     (void)state;
     secured = true;
     tls_files_begin();
-    struct certificate_pair authority = tls_files_authority("ca");
-    tls_files_certificate("both", &authority, "localhost,127.0.0.1", CERTIFICATE_SERVER | CERTIFICATE_CLIENT);
-    certificate_pair_free(&authority);
+    struct certificate_pair ca = tls_files_ca("ca");
+    tls_files_certificate("both", &ca, "localhost,127.0.0.1", CERTIFICATE_SERVER | CERTIFICATE_CLIENT);
+    certificate_pair_free(&ca);
     return 0;
 }
 
@@ -343,7 +343,7 @@ size_t read_plain(int fd, uint8_t *out, size_t size_max, ssize_t *last)
         if (*last > 0) {
             total += (size_t)*last;
         } else if (*last < 0 && (errno == EAGAIN || errno == EWOULDBLOCK)) {
-            run_turns(1);
+            run_iterations(1);
         } else {
             return total;
         }

@@ -58,8 +58,8 @@ extern struct test {
 
     bool (*until)(void);
     void (*on_iteration_end)(void);
-    int turns;
-    int received_at_turn; /* the value of `iterations` when bytes last arrived */
+    int iterations;
+    int received_at_iteration; /* the value of `iterations` when bytes last arrived */
 
     struct logger logger;
     int warnings;
@@ -92,7 +92,7 @@ void run_until(bool (*until)(void));
 
 /* Does the same as run_until, but only the network wakes the loop. */
 void run_events_until(bool (*until)(void));
-void run_turns(int count);
+void run_iterations(int count);
 
 /* Connects the next free end of test.clients. */
 struct end *connect_to(const char *host, uint16_t port);

@@ -14,7 +14,7 @@ static struct os_passwords *passwords;
 static struct {
     enum error error;
     char hash[PASSWORD_HASH_BYTES];
-    unsigned place; /* position among all completed requests */
+    unsigned position; /* position among all completed requests */
 } results[2 * PASSWORDS_WAITING_MAX];
 static unsigned done_count, expected;
 
@@ -40,12 +40,12 @@ static void on_done(void *user, uint64_t number, enum error error, const char *h
 {
     assert_ptr_equal(user, &done_count);
     results[number].error = error;
-    results[number].place = done_count;
+    results[number].position = done_count;
     snprintf(results[number].hash, sizeof results[number].hash, "%s", hash);
     if (++done_count == expected) loop_stop(os_loop_port(loop));
 }
 
-static enum error ask_from(uint64_t origin, uint64_t number, const char *password, const char *hash)
+static enum error submit_from(uint64_t origin, uint64_t number, const char *password, const char *hash)
 {
     const struct password_request question = {.password = bytes_of_string(password),
                                               .hash = bytes_of_string(hash),
@@ -58,7 +58,7 @@ static enum error ask_from(uint64_t origin, uint64_t number, const char *passwor
 
 static enum error submit(uint64_t number, const char *password, const char *hash)
 {
-    return ask_from(0, number, password, hash);
+    return submit_from(0, number, password, hash);
 }
 
 static void wait_for(unsigned count)
@@ -67,7 +67,7 @@ static void wait_for(unsigned count)
     os_loop_run(loop);
 }
 
-static void a_hash_fits_its_password_alone(void **state)
+static void a_hash_matches_only_its_password(void **state)
 {
     (void)state;
     assert_int_equal(submit(0, "secret", ""), ERR_OK);
@@ -89,7 +89,7 @@ static void a_hash_fits_its_password_alone(void **state)
 }
 
 /* The test vector of the first free implementation of bcrypt, which other implementations also use. */
-static void hashes_of_other_programs_are_understood(void **state)
+static void hashes_of_other_implementations_are_understood(void **state)
 {
     (void)state;
     const char *hash = "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";
@@ -108,7 +108,7 @@ static unsigned guess(uint64_t origin_min, uint64_t origin_count, const char *ha
     done_count = 0;
     for (int i = 0; i < 2; i++) {
         if (i > 0) wait_for(10);
-        while (ask_from(origin_min + taken % origin_count, taken, "guess", hash) == ERR_OK) taken++;
+        while (submit_from(origin_min + taken % origin_count, taken, "guess", hash) == ERR_OK) taken++;
     }
     assert_in_range(taken, PASSWORDS_WAITING_MAX, ARRAY_COUNT(results) - 3);
     return taken;
@@ -120,7 +120,7 @@ static bool has_overtaken(unsigned login, unsigned guesses)
 {
     unsigned count = 0;
     for (unsigned i = 0; i < guesses; i++) {
-        count += results[i].place > results[login].place && results[i].error == ERR_BAD_PASSWORD;
+        count += results[i].position > results[login].position && results[i].error == ERR_BAD_PASSWORD;
     }
     return count > PASSWORDS_WAITING_MAX * 3 / 4;
 }
@@ -141,7 +141,7 @@ static void guesses_delay_no_other_user(void **state)
     /* Guesses come from many hosts, for users who don't exist, and then from alice's own host. */
     for (int i = 0; i < 2; i++) {
         unsigned taken = i == 0 ? guess(100, 5000, "*") : guess(7, 1, bobs);
-        assert_int_equal(ask_from(7, taken, "mistyped", alices), ERR_OK); /* a correct password would be cached */
+        assert_int_equal(submit_from(7, taken, "mistyped", alices), ERR_OK); /* a correct password would be cached */
         wait_for(taken + 1 - done_count);
         assert_int_equal(results[taken].error, ERR_BAD_PASSWORD);
         assert_true(has_overtaken(taken, taken));
@@ -154,7 +154,7 @@ static void guesses_at_a_user_do_not_delay_her_on_another_machine(void **state)
     char alices[PASSWORD_HASH_BYTES];
     make_hash("alice's", alices);
     unsigned taken = guess(100, 1, alices);
-    assert_int_equal(ask_from(7, taken, "alice's", alices), ERR_OK);
+    assert_int_equal(submit_from(7, taken, "alice's", alices), ERR_OK);
     wait_for(taken + 1 - done_count);
     assert_int_equal(results[taken].error, ERR_OK);
     assert_true(has_overtaken(taken, taken));
@@ -163,7 +163,7 @@ static void guesses_at_a_user_do_not_delay_her_on_another_machine(void **state)
 
 /* Without the password cache, this request would complete last, because the same host has guessed this user's
    password. */
-static void a_password_that_was_right_is_answered_at_once(void **state)
+static void a_correct_password_is_cached(void **state)
 {
     (void)state;
     char alices[PASSWORD_HASH_BYTES], newer[PASSWORD_HASH_BYTES];
@@ -180,7 +180,7 @@ static void a_password_that_was_right_is_answered_at_once(void **state)
     assert_int_equal(results[200].error, ERR_OK);
     assert_int_equal(results[201].error, ERR_OK);
     assert_int_equal(results[202].error, ERR_BAD_PASSWORD);
-    assert_true(results[200].place < results[199].place);
+    assert_true(results[200].position < results[199].position);
 }
 
 /* An impatient client sends the same password again and again. */
@@ -195,7 +195,7 @@ static void a_password_that_waits_twice_is_hashed_once(void **state)
     wait_for(201);
     for (unsigned i = 1; i < 200; i++) assert_int_equal(results[i].error, ERR_BAD_PASSWORD);
     assert_int_equal(results[200].error, ERR_OK);
-    assert_true(results[200].place < results[150].place);
+    assert_true(results[200].position < results[150].position);
 }
 
 static void long_passwords_are_compared_as_bcrypt_does(void **state)
@@ -221,11 +221,11 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, finish)
     const struct CMUnitTest tests[] = {
-        TEST(a_hash_fits_its_password_alone),
-        TEST(hashes_of_other_programs_are_understood),
+        TEST(a_hash_matches_only_its_password),
+        TEST(hashes_of_other_implementations_are_understood),
         TEST(guesses_delay_no_other_user),
         TEST(guesses_at_a_user_do_not_delay_her_on_another_machine),
-        TEST(a_password_that_was_right_is_answered_at_once),
+        TEST(a_correct_password_is_cached),
         TEST(a_password_that_waits_twice_is_hashed_once),
         TEST(long_passwords_are_compared_as_bcrypt_does),
     };

@@ -68,16 +68,16 @@ static struct certificate_request request_of(const char *common_name, unsigned u
                                         .days = 365};
 }
 
-static struct certificate_pair make(const struct certificate_request *request, const struct certificate_pair *authority)
+static struct certificate_pair make(const struct certificate_request *request, const struct certificate_pair *ca)
 {
     struct certificate_pair pair;
     text[0] = '\0';
-    enum error error = certificate_create(request, authority, &pair, text);
+    enum error error = certificate_create(request, ca, &pair, text);
     if (error != ERR_OK) fail_msg("%s", text);
     return pair;
 }
 
-static struct certificate_pair make_authority(const char *name)
+static struct certificate_pair make_ca(const char *name)
 {
     struct certificate_request request = request_of(name, CERTIFICATE_CA, NULL, 0);
     request.days = 3650;
@@ -107,13 +107,13 @@ static int verify(const struct certificate *certificate, const struct certificat
 
 /* ---- the uses of a new certificate ---- */
 
-static void an_authority_signs_for_servers_and_clients(void **state)
+static void a_ca_signs_for_servers_and_clients(void **state)
 {
     (void)state;
     static const char *const hosts[] = {"node-1.example.org", "10.0.0.1", "::1"};
-    struct certificate_pair authority = make_authority("harbour"), other = make_authority("harbour");
+    struct certificate_pair ca = make_ca("harbour"), other = make_ca("harbour");
     struct certificate_request request = request_of("node-1", CERTIFICATE_SERVER | CERTIFICATE_CLIENT, hosts, 3);
-    struct certificate_pair node = make(&request, &authority);
+    struct certificate_pair node = make(&request, &ca);
 
     assert_string_equal(node.certificate->subject, "CN=node-1,O=Boats");
     assert_string_equal(node.certificate->issuer, "CN=harbour,O=Boats");
@@ -121,11 +121,11 @@ static void an_authority_signs_for_servers_and_clients(void **state)
     assert_int_equal(node.certificate->host_count, 3);
     for (size_t i = 0; i < 3; i++) assert_string_equal(node.certificate->hosts[i], hosts[i]);
     assert_int_equal(node.certificate->uses, CERTIFICATE_SERVER | CERTIFICATE_CLIENT);
-    assert_int_equal(authority.certificate->uses, CERTIFICATE_CA);
+    assert_int_equal(ca.certificate->uses, CERTIFICATE_CA);
     assert_false(node.certificate->is_self_signed);
-    assert_true(authority.certificate->is_self_signed);
+    assert_true(ca.certificate->is_self_signed);
 
-    const struct certificate *trusted = authority.certificate;
+    const struct certificate *trusted = ca.certificate;
     assert_int_equal(verify(node.certificate, trusted, X509_PURPOSE_SSL_SERVER, hosts[0], NOW), X509_V_OK);
     assert_int_equal(verify(node.certificate, trusted, X509_PURPOSE_SSL_CLIENT, NULL, NOW), X509_V_OK);
     assert_int_equal(verify(node.certificate, trusted, X509_PURPOSE_SSL_SERVER, "node-2.example.org", NOW),
@@ -135,18 +135,18 @@ static void an_authority_signs_for_servers_and_clients(void **state)
     assert_false(certificate_is_signed_by(node.certificate, other.certificate));
     assert_int_not_equal(verify(node.certificate, other.certificate, X509_PURPOSE_SSL_SERVER, NULL, NOW), X509_V_OK);
     certificate_pair_free(&node);
-    certificate_pair_free(&authority);
+    certificate_pair_free(&ca);
     certificate_pair_free(&other);
 }
 
 static void a_client_cannot_pretend_to_be_a_server(void **state)
 {
     (void)state;
-    struct certificate_pair authority = make_authority("harbour");
+    struct certificate_pair ca = make_ca("harbour");
     struct certificate_request client = request_of("alice", CERTIFICATE_CLIENT, NULL, 0);
     struct certificate_request server = request_of("shop", CERTIFICATE_SERVER, NULL, 0);
-    struct certificate_pair alice = make(&client, &authority), shop = make(&server, &authority);
-    const struct certificate *trusted = authority.certificate;
+    struct certificate_pair alice = make(&client, &ca), shop = make(&server, &ca);
+    const struct certificate *trusted = ca.certificate;
     assert_int_equal(alice.certificate->uses, CERTIFICATE_CLIENT);
     assert_int_equal(shop.certificate->uses, CERTIFICATE_SERVER);
     assert_int_equal(verify(alice.certificate, trusted, X509_PURPOSE_SSL_CLIENT, NULL, NOW), X509_V_OK);
@@ -160,7 +160,7 @@ static void a_client_cannot_pretend_to_be_a_server(void **state)
     assert_string_equal(text, "CN=alice,O=Boats is no certificate authority, so it can't sign");
     certificate_pair_free(&alice);
     certificate_pair_free(&shop);
-    certificate_pair_free(&authority);
+    certificate_pair_free(&ca);
 }
 
 static void a_self_signed_certificate_is_trusted_by_itself_alone(void **state)
@@ -181,10 +181,10 @@ static void a_self_signed_certificate_is_trusted_by_itself_alone(void **state)
 static void it_is_valid_a_little_before_it_was_made(void **state)
 {
     (void)state;
-    struct certificate_pair authority = make_authority("harbour");
+    struct certificate_pair ca = make_ca("harbour");
     struct certificate_request request = request_of("node-1", CERTIFICATE_SERVER, NULL, 0);
-    struct certificate_pair node = make(&request, &authority);
-    const struct certificate *trusted = authority.certificate;
+    struct certificate_pair node = make(&request, &ca);
+    const struct certificate *trusted = ca.certificate;
     assert_int_equal(node.certificate->begin_s, NOW - CERTIFICATE_CLOCK_SKEW_S);
     assert_int_equal(node.certificate->end_s, NOW + 365 * DAY_S);
     assert_int_equal(verify(node.certificate, trusted, X509_PURPOSE_SSL_SERVER, NULL, NOW - 3500), X509_V_OK);
@@ -195,15 +195,15 @@ static void it_is_valid_a_little_before_it_was_made(void **state)
     certificate_pair_free(&node);
 
     /* A certificate never outlives its CA, because that could surprise its owner. */
-    request.now_s = authority.certificate->end_s - 5 * DAY_S;
-    node = make(&request, &authority);
-    assert_int_equal(node.certificate->end_s, authority.certificate->end_s);
+    request.now_s = ca.certificate->end_s - 5 * DAY_S;
+    node = make(&request, &ca);
+    assert_int_equal(node.certificate->end_s, ca.certificate->end_s);
     certificate_pair_free(&node);
-    request.now_s = authority.certificate->end_s;
-    assert_int_equal(certificate_create(&request, &authority, &node, text), ERR_CONFIG);
+    request.now_s = ca.certificate->end_s;
+    assert_int_equal(certificate_create(&request, &ca, &node, text), ERR_CONFIG);
     assert_string_equal(text,
                         "the authority CN=harbour,O=Boats ended on 2036-12-29 00:00 UTC; renew its certificate first");
-    certificate_pair_free(&authority);
+    certificate_pair_free(&ca);
 }
 
 static void dates_beyond_2050_have_another_form(void **state)
@@ -211,56 +211,55 @@ static void dates_beyond_2050_have_another_form(void **state)
     (void)state;
     struct certificate_request request = request_of("harbour", CERTIFICATE_CA, NULL, 0);
     request.days = CERTIFICATE_DAYS_MAX;
-    struct certificate_pair authority = make(&request, NULL);
+    struct certificate_pair ca = make(&request, NULL);
     char date[CERTIFICATE_DATE_BYTES];
-    certificate_format_date(authority.certificate->end_s, date);
+    certificate_format_date(ca.certificate->end_s, date);
     assert_string_equal(date, "2126-12-08 00:00 UTC");
-    certificate_pair_free(&authority);
+    certificate_pair_free(&ca);
 }
 
 static void a_renewed_certificate_keeps_its_key(void **state)
 {
     (void)state;
-    struct certificate_pair authority = make_authority("harbour");
+    struct certificate_pair ca = make_ca("harbour");
     struct certificate_request request = request_of("harbour", CERTIFICATE_CA, NULL, 0);
-    request.key = authority.key;
+    request.key = ca.key;
     request.now_s = NOW + 3000 * (int64_t)DAY_S;
     struct certificate_pair renewed = make(&request, NULL);
-    assert_true(certificate_has_key(renewed.certificate, authority.key));
+    assert_true(certificate_has_key(renewed.certificate, ca.key));
     assert_int_not_equal(ASN1_INTEGER_cmp(X509_get0_serialNumber(renewed.certificate->x509),
-                                          X509_get0_serialNumber(authority.certificate->x509)),
+                                          X509_get0_serialNumber(ca.certificate->x509)),
                          0);
     /* The renewed CA also verifies certificates that the old one signed. */
     struct certificate_request client = request_of("alice", CERTIFICATE_CLIENT, NULL, 0);
     client.days = 3650;
-    struct certificate_pair alice = make(&client, &authority);
+    struct certificate_pair alice = make(&client, &ca);
     /* A client's certificate can be renewed without its private key. */
     client.key = certificate_public_key(alice.certificate);
-    struct certificate_pair later = make(&client, &authority);
+    struct certificate_pair later = make(&client, &ca);
     assert_true(certificate_has_key(later.certificate, alice.key));
     certificate_pair_free(&later);
     assert_int_equal(verify(alice.certificate, renewed.certificate, X509_PURPOSE_SSL_CLIENT, NULL, request.now_s),
                      X509_V_OK);
     certificate_pair_free(&alice);
     certificate_pair_free(&renewed);
-    certificate_pair_free(&authority);
+    certificate_pair_free(&ca);
 }
 
-static void authorities_with_other_keys_can_sign(void **state)
+static void cas_with_other_key_types_can_sign(void **state)
 {
     (void)state;
     EVP_PKEY *keys[] = {EVP_RSA_gen(2048), EVP_EC_gen("P-384"), EVP_PKEY_Q_keygen(NULL, NULL, "ED25519")};
     for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
         struct certificate_request request = request_of("harbour", CERTIFICATE_CA, NULL, 0);
         request.key = keys[i];
-        struct certificate_pair authority = make(&request, NULL);
+        struct certificate_pair ca = make(&request, NULL);
         struct certificate_request client = request_of("alice", CERTIFICATE_CLIENT, NULL, 0);
-        struct certificate_pair alice = make(&client, &authority);
-        assert_int_equal(verify(alice.certificate, authority.certificate, X509_PURPOSE_SSL_CLIENT, NULL, NOW),
-                         X509_V_OK);
+        struct certificate_pair alice = make(&client, &ca);
+        assert_int_equal(verify(alice.certificate, ca.certificate, X509_PURPOSE_SSL_CLIENT, NULL, NOW), X509_V_OK);
         assert_false(certificate_has_key(alice.certificate, keys[i]));
         certificate_pair_free(&alice);
-        certificate_pair_free(&authority);
+        certificate_pair_free(&ca);
         EVP_PKEY_free(keys[i]);
     }
 }
@@ -268,27 +267,27 @@ static void authorities_with_other_keys_can_sign(void **state)
 static void weak_keys_and_signatures_are_noticed(void **state)
 {
     (void)state;
-    struct certificate_pair authority = make_authority("harbour");
+    struct certificate_pair ca = make_ca("harbour");
     struct certificate_request client = request_of("alice", CERTIFICATE_CLIENT, NULL, 0);
-    struct certificate_pair alice = make(&client, &authority);
+    struct certificate_pair alice = make(&client, &ca);
     assert_false(alice.certificate->is_weak);
     certificate_pair_free(&alice);
     client.key = EVP_RSA_gen(1024);
-    alice = make(&client, &authority);
+    alice = make(&client, &ca);
     assert_true(alice.certificate->is_weak);
     EVP_PKEY_free(client.key);
     certificate_pair_free(&alice);
 
     client.key = NULL;
-    alice = make(&client, &authority);
-    assert_true(X509_sign(alice.certificate->x509, authority.key, EVP_sha1()) > 0);
+    alice = make(&client, &ca);
+    assert_true(X509_sign(alice.certificate->x509, ca.key, EVP_sha1()) > 0);
     X509 *copy = X509_dup(alice.certificate->x509); /* the copy has no cached data from before the new signature */
     struct certificate *signed_weakly = certificate_of_x509(copy);
     X509_free(copy);
     assert_true(signed_weakly->is_weak);
     certificate_free(signed_weakly);
     certificate_pair_free(&alice);
-    certificate_pair_free(&authority);
+    certificate_pair_free(&ca);
 }
 
 /* ---- hosts ---- */
@@ -360,7 +359,7 @@ static void an_address_given_as_a_name_covers_nothing(void **state)
     certificate_pair_free(&pair);
 }
 
-static void hosts_that_are_none_are_rejected(void **state)
+static void invalid_hosts_are_rejected(void **state)
 {
     (void)state;
     static const char *const hosts[] = {"",    "https://a", "a:2379",    "a b",        "a..b",   ".a",
@@ -478,17 +477,17 @@ static unsigned mode_of(const char *path)
 static void files_are_read_as_they_were_written(void **state)
 {
     (void)state;
-    struct certificate_pair authority = make_authority("harbour"), read;
+    struct certificate_pair ca = make_ca("harbour"), read;
     const char *certificate = path_of("ca.crt"), *key = path_of("ca.key");
     mode_t mask = umask(0);
-    assert_int_equal(certificate_write(authority.certificate, certificate, false, text), ERR_OK);
-    assert_int_equal(certificate_write_key(authority.key, key, false, text), ERR_OK);
+    assert_int_equal(certificate_write(ca.certificate, certificate, false, text), ERR_OK);
+    assert_int_equal(certificate_write_key(ca.key, key, false, text), ERR_OK);
     umask(mask);
     assert_int_equal(mode_of(certificate), 0644);
     assert_int_equal(mode_of(key), 0600);
     assert_int_equal(certificate_pair_read(certificate, key, &read, text), ERR_OK);
-    assert_int_equal(X509_cmp(read.certificate->x509, authority.certificate->x509), 0);
-    assert_int_equal(EVP_PKEY_eq(read.key, authority.key), 1);
+    assert_int_equal(X509_cmp(read.certificate->x509, ca.certificate->x509), 0);
+    assert_int_equal(EVP_PKEY_eq(read.key, ca.key), 1);
     certificate_pair_free(&read);
 
     struct certificate_file file;
@@ -499,13 +498,13 @@ static void files_are_read_as_they_were_written(void **state)
     assert_int_equal(certificate_file_read(key, &file, text), ERR_OK);
     assert_true(file.is_public);
     certificate_file_free(&file);
-    certificate_pair_free(&authority);
+    certificate_pair_free(&ca);
 }
 
 static void a_file_is_replaced_only_on_request(void **state)
 {
     (void)state;
-    struct certificate_pair first = make_authority("first"), second = make_authority("second"), read;
+    struct certificate_pair first = make_ca("first"), second = make_ca("second"), read;
     char expected[ERROR_TEXT_BYTES];
     const char *certificate = path_of("one.crt"), *key = path_of("one.key");
     assert_int_equal(certificate_write(first.certificate, certificate, false, text), ERR_OK);
@@ -555,14 +554,14 @@ static void append_pem(struct buffer *out, BIO *pem)
 static void one_file_can_hold_several(void **state)
 {
     (void)state;
-    struct certificate_pair authority = make_authority("harbour");
+    struct certificate_pair ca = make_ca("harbour");
     struct certificate_request client = request_of("alice", CERTIFICATE_CLIENT, NULL, 0);
-    struct certificate_pair alice = make(&client, &authority);
+    struct certificate_pair alice = make(&client, &ca);
     struct buffer pem = {0};
     BIO *out = BIO_new(BIO_s_mem());
     BIO_puts(out, "Words before the first block, as `openssl x509 -text` writes them\n");
     PEM_write_bio_X509(out, alice.certificate->x509);
-    PEM_write_bio_X509(out, authority.certificate->x509);
+    PEM_write_bio_X509(out, ca.certificate->x509);
     PEM_write_bio_PrivateKey_traditional(out, alice.key, NULL, NULL, 0, NULL, NULL); /* "EC PRIVATE KEY" */
     append_pem(&pem, out);
     struct certificate_file file;
@@ -575,7 +574,7 @@ static void one_file_can_hold_several(void **state)
     certificate_file_free(&file);
     buffer_free(&pem);
     certificate_pair_free(&alice);
-    certificate_pair_free(&authority);
+    certificate_pair_free(&ca);
 }
 
 static void assert_rejected(struct bytes pem, const char *expected)
@@ -587,10 +586,10 @@ static void assert_rejected(struct bytes pem, const char *expected)
     assert_null(file.certificates);
 }
 
-static void files_that_will_not_do_are_told_apart(void **state)
+static void unusable_files_have_distinct_errors(void **state)
 {
     (void)state;
-    struct certificate_pair authority = make_authority("harbour");
+    struct certificate_pair ca = make_ca("harbour");
     struct buffer pem = {0};
 
     assert_rejected(bytes_of(NULL, 0), "a.pem is empty");
@@ -603,11 +602,11 @@ static void files_that_will_not_do_are_told_apart(void **state)
                     "the revocation list in a.pem is damaged");
 
     unsigned char *der = NULL;
-    int der_size = i2d_X509(authority.certificate->x509, &der);
+    int der_size = i2d_X509(ca.certificate->x509, &der);
     assert_rejected(bytes_of(der, (size_t)der_size), "is binary (DER or PKCS #12), not PEM");
     OPENSSL_free(der);
 
-    X509_REQ *request = X509_to_X509_REQ(authority.certificate->x509, authority.key, EVP_sha256());
+    X509_REQ *request = X509_to_X509_REQ(ca.certificate->x509, ca.key, EVP_sha256());
     BIO *out = BIO_new(BIO_s_mem());
     PEM_write_bio_X509_REQ(out, request);
     X509_REQ_free(request);
@@ -617,26 +616,26 @@ static void files_that_will_not_do_are_told_apart(void **state)
     /* Both formats of encrypted keys. */
     buffer_clear(&pem);
     out = BIO_new(BIO_s_mem());
-    PEM_write_bio_PKCS8PrivateKey(out, authority.key, EVP_aes_128_cbc(), "sesame", 6, NULL, NULL);
+    PEM_write_bio_PKCS8PrivateKey(out, ca.key, EVP_aes_128_cbc(), "sesame", 6, NULL, NULL);
     append_pem(&pem, out);
     assert_rejected(buffer_bytes(&pem), "decrypt it with `openssl pkey -in a.pem");
     buffer_clear(&pem);
     out = BIO_new(BIO_s_mem());
-    PEM_write_bio_PrivateKey_traditional(out, authority.key, EVP_aes_128_cbc(), (const unsigned char *)"sesame", 6,
-                                         NULL, NULL);
+    PEM_write_bio_PrivateKey_traditional(out, ca.key, EVP_aes_128_cbc(), (const unsigned char *)"sesame", 6, NULL,
+                                         NULL);
     append_pem(&pem, out);
     assert_rejected(buffer_bytes(&pem), "decrypt it with `openssl pkey -in a.pem");
 
     /* A file that was copied only in part. */
     buffer_clear(&pem);
     out = BIO_new(BIO_s_mem());
-    PEM_write_bio_X509(out, authority.certificate->x509);
+    PEM_write_bio_X509(out, ca.certificate->x509);
     append_pem(&pem, out);
     for (size_t size = strlen("-----BEGIN CERTIFICATE-----\n"); size < pem.size - strlen("-----\n"); size += 7) {
         assert_rejected(bytes_of(pem.data, size), "a block in it isn't whole");
     }
     buffer_free(&pem);
-    certificate_pair_free(&authority);
+    certificate_pair_free(&ca);
 
     uint8_t *large = calloc(1, CERTIFICATE_FILE_BYTES_MAX + 1);
     assert_rejected(bytes_of(large, CERTIFICATE_FILE_BYTES_MAX + 1), "is larger than 1048576 bytes");
@@ -654,38 +653,38 @@ static void files_that_cannot_be_read_are_named(void **state)
     assert_string_equal(text, expected);
     assert_int_equal(certificate_file_read(directory, &file, text), ERR_IO);
 
-    struct certificate_pair authority = make_authority("harbour");
-    assert_int_equal(certificate_write(authority.certificate, path_of("two.crt"), false, text), ERR_OK);
-    assert_int_equal(certificate_write_key(authority.key, path_of("two.key"), false, text), ERR_OK);
+    struct certificate_pair ca = make_ca("harbour");
+    assert_int_equal(certificate_write(ca.certificate, path_of("two.crt"), false, text), ERR_OK);
+    assert_int_equal(certificate_write_key(ca.key, path_of("two.key"), false, text), ERR_OK);
     assert_int_equal(certificate_pair_read(path_of("two.crt"), path_of("two.crt"), &pair, text), ERR_CONFIG);
     assert_non_null(strstr(text, "two.crt has no private key"));
     assert_int_equal(certificate_pair_read(path_of("two.key"), path_of("two.key"), &pair, text), ERR_CONFIG);
     assert_non_null(strstr(text, "two.key has no certificate"));
     assert_int_equal(certificate_pair_read(path_of("two.crt"), path_of("none.key"), &pair, text), ERR_NO_FILE);
-    certificate_pair_free(&authority);
+    certificate_pair_free(&ca);
 }
 
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, no_error_is_left)
     const struct CMUnitTest tests[] = {
-        TEST(an_authority_signs_for_servers_and_clients),
+        TEST(a_ca_signs_for_servers_and_clients),
         TEST(a_client_cannot_pretend_to_be_a_server),
         TEST(a_self_signed_certificate_is_trusted_by_itself_alone),
         TEST(it_is_valid_a_little_before_it_was_made),
         TEST(dates_beyond_2050_have_another_form),
         TEST(a_renewed_certificate_keeps_its_key),
-        TEST(authorities_with_other_keys_can_sign),
+        TEST(cas_with_other_key_types_can_sign),
         TEST(weak_keys_and_signatures_are_noticed),
         TEST(hosts_are_covered_by_name_or_address),
         TEST(an_address_given_as_a_name_covers_nothing),
-        TEST(hosts_that_are_none_are_rejected),
+        TEST(invalid_hosts_are_rejected),
         TEST(names_are_unicode_and_have_a_limit),
         TEST(a_common_name_cannot_be_taken_for_another),
         TEST(files_are_read_as_they_were_written),
         TEST(a_file_is_replaced_only_on_request),
         TEST(one_file_can_hold_several),
-        TEST(files_that_will_not_do_are_told_apart),
+        TEST(unusable_files_have_distinct_errors),
         TEST(files_that_cannot_be_read_are_named),
     };
     return cmocka_run_group_tests(tests, make_directory, remove_directory);

@@ -52,7 +52,7 @@ static int remove_root(void **state)
     return system(command);
 }
 
-static void assert_told(const char *operation, const char *path, const char *cause)
+static void assert_error_text(const char *operation, const char *path, const char *cause)
 {
     char expected[sizeof disk->error_text];
     snprintf(expected, sizeof expected, "%s %s: %s", operation, path, cause);
@@ -197,29 +197,29 @@ static void uncached_reads_see_what_others_wrote_up_to_any_end(void **state)
 static void long_reads_give_the_whole_file(void **state)
 {
     (void)state;
-    const size_t size = 9 * 1024 * 1024 + 12345, slices[] = {256 * 1024, 1024 * 1024, 5 * 1024 * 1024, 64 * 1024};
+    const size_t size = 9 * 1024 * 1024 + 12345, chunks[] = {256 * 1024, 1024 * 1024, 5 * 1024 * 1024, 64 * 1024};
     struct random random;
     random_seed(&random, 5);
     uint8_t *model = mem_alloc(size);
     for (size_t i = 0; i < size; i++) model[i] = (uint8_t)random_u64(&random);
-    uint8_t *data = mem_alloc_aligned(DISK_ALIGNMENT, slices[2]);
+    uint8_t *data = mem_alloc_aligned(DISK_ALIGNMENT, chunks[2]);
     struct disk_file *writer = open_file(in("long"), DISK_WRITE | DISK_CREATE);
     assert_int_equal(disk_write(disk, writer, 0, model, size), ERR_OK);
     assert_int_equal(disk_sync(disk, writer), ERR_OK);
     for (int round = 0; round < 24; round++) {
         struct disk_file *files[] = {open_file(in("long"), DISK_READ | DISK_UNCACHED),
                                      open_file(in("long"), DISK_READ | DISK_UNCACHED)};
-        size_t slice = slices[round % 4], got = slice, offset = 0;
-        while (got == slice) {
+        size_t chunk = chunks[round % 4], got = chunk, offset = 0;
+        while (got == chunk) {
             struct disk_file *file = files[round % 3 == 0 && random_chance(&random, 200)];
-            if (round % 3 == 1 && random_chance(&random, 100)) offset -= offset > 0 ? slice : 0; /* read it again */
+            if (round % 3 == 1 && random_chance(&random, 100)) offset -= offset > 0 ? chunk : 0; /* read it again */
             if (round % 3 == 2 && random_chance(&random, 300)) {
                 size_t at = (size_t)random_below(&random, size);
                 model[at]++;
                 assert_int_equal(disk_write(disk, writer, at, model + at, 1), ERR_OK);
             }
-            assert_int_equal(disk_read(disk, file, offset, data, slice, &got), ERR_OK);
-            assert_int_equal(got, size - offset < slice ? size - offset : slice);
+            assert_int_equal(disk_read(disk, file, offset, data, chunk, &got), ERR_OK);
+            assert_int_equal(got, size - offset < chunk ? size - offset : chunk);
             assert_memory_equal(data, model + offset, got);
             offset += got;
         }
@@ -232,22 +232,22 @@ static void long_reads_give_the_whole_file(void **state)
     mem_free(data);
 }
 
-static void open_tells_what_is_there_and_what_is_not(void **state)
+static void open_reports_missing_and_existing_files(void **state)
 {
     (void)state;
     struct disk_file *file;
     assert_int_equal(disk_open(disk, in("none"), DISK_READ, &file), ERR_NO_FILE);
-    assert_told("open", in("none"), "No such file or directory");
+    assert_error_text("open", in("none"), "No such file or directory");
     assert_int_equal(disk_open(disk, in("none"), DISK_READ | DISK_UNCACHED, &file), ERR_NO_FILE);
     assert_int_equal(disk_open(disk, in("none/below"), DISK_WRITE | DISK_CREATE, &file), ERR_NO_FILE);
 
     make_file(in("file"), "text");
     assert_int_equal(disk_open(disk, in("file"), DISK_WRITE | DISK_CREATE | DISK_EXCLUSIVE, &file), ERR_EXISTS);
-    assert_told("open", in("file"), "File exists");
+    assert_error_text("open", in("file"), "File exists");
     assert_int_equal(disk_open(disk, in("file/below"), DISK_READ, &file), ERR_NO_FILE);
-    assert_told("open", in("file/below"), "Not a directory");
+    assert_error_text("open", in("file/below"), "Not a directory");
     assert_int_equal(disk_open(disk, root, DISK_WRITE, &file), ERR_IO);
-    assert_told("open", root, "Is a directory");
+    assert_error_text("open", root, "Is a directory");
     /* DISK_CREATE keeps an existing file unchanged. */
     file = open_file(in("file"), DISK_READ | DISK_WRITE | DISK_CREATE);
     uint64_t size;
@@ -304,13 +304,13 @@ static void full_device_is_no_space(void **state)
     (void)state;
     struct disk_file *file = open_file("/dev/full", DISK_READ | DISK_WRITE);
     assert_int_equal(disk_write(disk, file, 0, "x", 1), ERR_NO_SPACE);
-    assert_told("write", "/dev/full", "No space left on device");
+    assert_error_text("write", "/dev/full", "No space left on device");
     assert_int_equal(disk_write_through(disk, file, 0, "x", 1), ERR_NO_SPACE);
     /* This device can't be synced or truncated. */
     assert_int_equal(disk_sync(disk, file), ERR_IO);
-    assert_told("fdatasync", "/dev/full", "Invalid argument");
+    assert_error_text("fdatasync", "/dev/full", "Invalid argument");
     assert_int_equal(disk_truncate(disk, file, 0), ERR_IO);
-    assert_told("ftruncate", "/dev/full", "Invalid argument");
+    assert_error_text("ftruncate", "/dev/full", "Invalid argument");
     disk_close(disk, file);
 
     /* An uncached read fails too, because it must sync the file if direct reads aren't possible. */
@@ -319,7 +319,7 @@ static void full_device_is_no_space(void **state)
     uint8_t *data = mem_alloc_aligned(DISK_ALIGNMENT, DISK_ALIGNMENT);
     size_t got;
     assert_int_equal(disk_read(disk, file, 0, data, DISK_ALIGNMENT, &got), ERR_IO);
-    assert_told("fdatasync", "/dev/full", "Invalid argument");
+    assert_error_text("fdatasync", "/dev/full", "Invalid argument");
     os_disk.avoid_direct = false;
     disk_close(disk, file);
     mem_free(data);
@@ -347,7 +347,7 @@ static void write_past_the_size_limit_fails_after_a_short_write(void **state)
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &before), 0);
     assert_int_equal(crossing, ERR_IO);
     memcpy(disk->error_text, crossing_text, sizeof crossing_text);
-    assert_told("write", in("limited"), "File too large");
+    assert_error_text("write", in("limited"), "File too large");
     assert_int_equal(beyond, ERR_IO);
     assert_int_equal(extending, ERR_IO);
     assert_int_equal(within, ERR_OK);
@@ -363,7 +363,7 @@ static void using_a_file_otherwise_than_opened_fails(void **state)
     make_file(in("used"), "text");
     struct disk_file *file = open_file(in("used"), DISK_READ);
     assert_int_equal(disk_write(disk, file, 0, "x", 1), ERR_IO);
-    assert_told("write", in("used"), "Bad file descriptor");
+    assert_error_text("write", in("used"), "Bad file descriptor");
     assert_int_equal(disk_truncate(disk, file, 0), ERR_IO);
     assert_int_equal(disk_write(disk, file, 0, "x", 0), ERR_OK);
     disk_close(disk, file);
@@ -371,11 +371,11 @@ static void using_a_file_otherwise_than_opened_fails(void **state)
     size_t got;
     char data[4];
     assert_int_equal(disk_read(disk, file, 0, data, 4, &got), ERR_IO);
-    assert_told("read", in("used"), "Bad file descriptor");
+    assert_error_text("read", in("used"), "Bad file descriptor");
     disk_close(disk, file);
     file = open_file(root, DISK_READ);
     assert_int_equal(disk_read(disk, file, 0, data, 4, &got), ERR_IO);
-    assert_told("read", root, "Is a directory");
+    assert_error_text("read", root, "Is a directory");
     disk_close(disk, file);
     assert_file(in("used"), "text");
 }
@@ -430,21 +430,21 @@ static void rename_replaces_and_remove_removes(void **state)
 
     assert_int_equal(disk_remove(disk, in("to")), ERR_OK);
     assert_int_equal(disk_remove(disk, in("to")), ERR_NO_FILE);
-    assert_told("remove", in("to"), "No such file or directory");
+    assert_error_text("remove", in("to"), "No such file or directory");
     assert_int_equal(disk_remove(disk, root), ERR_IO); /* it only removes files */
     assert_true(disk_is_directory(disk, root));
     assert_int_equal(disk_sync_directory(disk, in("missing")), ERR_NO_FILE);
-    assert_told("open", in("missing"), "No such file or directory");
+    assert_error_text("open", in("missing"), "No such file or directory");
 }
 
 static void make_directories_makes_all_that_is_missing(void **state)
 {
     (void)state;
-    static const char *const made[] = {"one", "a/b/c", "a/b/d/", "s//t///u//", "a/b"};
-    for (size_t i = 0; i < ARRAY_COUNT(made); i++) {
-        assert_int_equal(disk_make_directories(disk, in(made[i])), ERR_OK);
-        assert_true(disk_is_directory(disk, in(made[i])));
-        assert_int_equal(disk_make_directories(disk, in(made[i])), ERR_OK);
+    static const char *const created[] = {"one", "a/b/c", "a/b/d/", "s//t///u//", "a/b"};
+    for (size_t i = 0; i < ARRAY_COUNT(created); i++) {
+        assert_int_equal(disk_make_directories(disk, in(created[i])), ERR_OK);
+        assert_true(disk_is_directory(disk, in(created[i])));
+        assert_int_equal(disk_make_directories(disk, in(created[i])), ERR_OK);
     }
     assert_int_equal(disk_make_directories(disk, "/"), ERR_OK);
     assert_int_equal(disk_make_directories(disk, ""), ERR_NO_FILE);
@@ -453,7 +453,7 @@ static void make_directories_makes_all_that_is_missing(void **state)
     assert_false(disk_is_directory(disk, in("plain")));
     assert_false(disk_is_directory(disk, in("nowhere")));
     assert_int_equal(disk_make_directories(disk, in("plain")), ERR_EXISTS);
-    assert_told("mkdir", in("plain"), "File exists");
+    assert_error_text("mkdir", in("plain"), "File exists");
     assert_int_equal(disk_make_directories(disk, in("plain/x")), ERR_EXISTS);
     assert_int_equal(disk_make_directories(disk, in("new/../plain/x/y")), ERR_EXISTS);
 
@@ -515,7 +515,7 @@ static void list_is_in_the_order_of_bytes(void **state)
     assert_int_equal(many.count, 1000);
 
     assert_int_equal(disk_list(disk, in("nowhere"), note_name, &none), ERR_NO_FILE);
-    assert_told("open", in("nowhere"), "No such file or directory");
+    assert_error_text("open", in("nowhere"), "No such file or directory");
     assert_int_equal(disk_list(disk, in("list/a"), note_name, &none), ERR_NO_FILE);
     assert_int_equal(none.count, 0);
 }
@@ -593,7 +593,7 @@ static void lock_follows_no_link(void **state)
     assert_int_not_equal(access(in("not-there"), F_OK), 0);
 }
 
-static void lock_needs_no_room_on_the_disk(void **state)
+static void lock_needs_no_free_space(void **state)
 {
     (void)state;
     signal(SIGXFSZ, SIG_IGN);
@@ -618,7 +618,7 @@ static void free_space_is_that_of_the_file_system(void **state)
     assert_int_equal(disk_free_space(disk, "/proc", &space), ERR_OK);
     assert_int_equal(space, 0);
     assert_int_equal(disk_free_space(disk, in("nowhere"), &space), ERR_NO_FILE);
-    assert_told("statvfs", in("nowhere"), "No such file or directory");
+    assert_error_text("statvfs", in("nowhere"), "No such file or directory");
 }
 
 static volatile sig_atomic_t alarms;
@@ -629,7 +629,7 @@ static void count_alarm(int number)
     alarms++;
 }
 
-static void an_interrupted_call_goes_on(void **state)
+static void an_interrupted_call_is_retried(void **state)
 {
     (void)state;
     /* Opening a named pipe blocks until the other end is opened. Signals interrupt the call several times. */
@@ -668,7 +668,7 @@ static void list_directory(const char *path)
     closedir(directory);
 }
 
-static void is_copied_after_somebody_lists_the_directory(void **state)
+static void listing_the_directory_counts_as_copying(void **state)
 {
     (void)state;
     assert_int_equal(disk_make_directories(disk, in("member/log")), ERR_OK);
@@ -696,7 +696,7 @@ int main(void)
         cmocka_unit_test(uncached_file_without_direct_io_behaves_like_an_array),
         cmocka_unit_test(uncached_reads_see_what_others_wrote_up_to_any_end),
         cmocka_unit_test(long_reads_give_the_whole_file),
-        cmocka_unit_test(open_tells_what_is_there_and_what_is_not),
+        cmocka_unit_test(open_reports_missing_and_existing_files),
         cmocka_unit_test(files_and_directories_are_private),
         cmocka_unit_test(permission_is_an_error_of_its_own),
         cmocka_unit_test(full_device_is_no_space),
@@ -708,10 +708,10 @@ int main(void)
         cmocka_unit_test(list_is_in_the_order_of_bytes),
         cmocka_unit_test(lock_names_its_holder_and_ends_with_it),
         cmocka_unit_test(lock_follows_no_link),
-        cmocka_unit_test(lock_needs_no_room_on_the_disk),
+        cmocka_unit_test(lock_needs_no_free_space),
         cmocka_unit_test(free_space_is_that_of_the_file_system),
-        cmocka_unit_test(an_interrupted_call_goes_on),
-        cmocka_unit_test(is_copied_after_somebody_lists_the_directory),
+        cmocka_unit_test(an_interrupted_call_is_retried),
+        cmocka_unit_test(listing_the_directory_counts_as_copying),
     };
     return cmocka_run_group_tests(tests, make_root, remove_root);
 }

@@ -34,7 +34,7 @@ struct test {
     int done[JOBS_MAX * 2];
     size_t done_count;
     size_t stop_at; /* stop after this number of completions */
-    int turns;
+    int iterations;
     void (*on_iteration_end)(struct test *test);
     struct random random;
     size_t resubmit_left;
@@ -89,7 +89,7 @@ static void submit(int number, bool urgent)
 static void iteration_end(void *user)
 {
     struct test *of = user;
-    of->turns++;
+    of->iterations++;
     if (of->on_iteration_end != NULL) of->on_iteration_end(of);
 }
 
@@ -169,7 +169,7 @@ static void an_idle_writer_starts_at_once_whatever_the_kind(void **state)
 /* Keeps the loop's thread busy until the writer has run all jobs, so that all completions wait at once. */
 static void wait_for_the_writer(struct test *of)
 {
-    if (of->turns > 1) return;
+    if (of->iterations > 1) return;
     sem_t gate;
     sem_init(&gate, 0, 0);
     struct numbered_job *last = new_job(1000, false);
@@ -188,14 +188,14 @@ static void wait_for_the_writer(struct test *of)
     of->stop_at = of->submitted;
 }
 
-static void completions_share_a_turn(void **state)
+static void completions_share_an_iteration(void **state)
 {
     (void)state;
     test.on_iteration_end = wait_for_the_writer;
     os_loop_run(test.loop);
     assert_int_equal(test.done_count, 1001);
     /* One iteration for submitting, one for all completions, and perhaps one for the last job. */
-    assert_in_range(test.turns, 2, 3);
+    assert_in_range(test.iterations, 2, 3);
     finish();
 }
 
@@ -315,7 +315,7 @@ static void a_chain_makes_progress_from_completion_to_completion(void **state)
 
 static sigset_t writers_mask;
 
-static void look_at_mask(struct disk_job *job, struct disk *disk)
+static void check_signal_mask(struct disk_job *job, struct disk *disk)
 {
     run(job, disk);
     pthread_sigmask(SIG_SETMASK, NULL, &writers_mask);
@@ -325,7 +325,7 @@ static void the_writer_takes_no_signals(void **state)
 {
     (void)state;
     struct numbered_job *job = new_job(0, true);
-    job->job.run = look_at_mask;
+    job->job.run = check_signal_mask;
     test.submitted++;
     disk_submit(test.port, &job->job);
     finish();
@@ -413,7 +413,7 @@ static int end_writes(void **state)
     return end(state);
 }
 
-static void writes_go_past_the_writer_where_the_system_does_them(void **state)
+static void writes_bypass_the_writer_if_the_kernel_supports_it(void **state)
 {
     (void)state;
     struct disk_write example = {.file = writes.file, .size = DISK_ALIGNMENT};
@@ -454,7 +454,7 @@ static void jobs_wait_for_a_write(void **state)
     assert_memory_equal(test.done, order, sizeof order);
 }
 
-static void a_failed_write_says_what_failed(void **state)
+static void a_failed_write_reports_what_failed(void **state)
 {
     (void)state;
     struct rlimit before, small = {.rlim_cur = DISK_ALIGNMENT};
@@ -469,7 +469,7 @@ static void a_failed_write_says_what_failed(void **state)
     assert_non_null(strstr(writes.failure.text, "File too large"));
 }
 
-static sem_t space_asked, space_gate;
+static sem_t space_requested, space_gate;
 
 static enum error hanging_free_space(struct disk *disk, const char *path, uint64_t *out)
 {
@@ -477,23 +477,24 @@ static enum error hanging_free_space(struct disk *disk, const char *path, uint64
     CHECK(!pthread_equal(pthread_self(), test.core));
     *out = strlen(path);
     if (strcmp(path, ".") != 0) return ERR_OK;
-    sem_post(&space_asked);
+    sem_post(&space_requested);
     while (sem_wait(&space_gate) != 0) {}
     return ERR_OK;
 }
 
-static void an_idle_writer_measures_the_space_and_nobody_waits_for_it(void **state)
+static void an_idle_writer_measures_free_space_without_blocking_callers(void **state)
 {
     (void)state;
     static const struct disk_operations hanging = {.free_space = hanging_free_space};
     test.disk.port.operations = &hanging;
-    sem_init(&space_asked, 0, 0);
+    sem_init(&space_requested, 0, 0);
     sem_init(&space_gate, 0, 0);
     os_disk_queue_watch_space(test.queue, ".", "/proc");
-    while (sem_wait(&space_asked) != 0) {}
+    while (sem_wait(&space_requested) != 0) {}
     assert_false(os_disk_queue_space(test.queue).is_known);
     sem_post(&space_gate);
-    while (sem_wait(&space_asked) != 0) {} /* the second measurement hangs, and the first result remains available */
+    while (sem_wait(&space_requested) != 0) {
+    } /* the second measurement hangs, and the first result remains available */
     struct disk_space space = os_disk_queue_space(test.queue);
     assert_true(space.is_known && !space.is_shared);
     assert_int_equal(space.log_free_bytes, 1);
@@ -507,16 +508,16 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(jobs_run_in_order_and_urgent_ones_first, begin, end),
         cmocka_unit_test_setup_teardown(an_idle_writer_starts_at_once_whatever_the_kind, begin, end),
-        cmocka_unit_test_setup_teardown(completions_share_a_turn, begin, end),
+        cmocka_unit_test_setup_teardown(completions_share_an_iteration, begin, end),
         cmocka_unit_test_setup_teardown(every_job_is_done_once_under_random_load, begin, end),
         cmocka_unit_test_setup_teardown(freeing_runs_all_without_the_loop, begin, end),
         cmocka_unit_test_setup_teardown(freeing_an_unused_queue_is_fine, begin, end),
         cmocka_unit_test_setup_teardown(a_chain_makes_progress_from_completion_to_completion, begin, end),
-        cmocka_unit_test_setup_teardown(an_idle_writer_measures_the_space_and_nobody_waits_for_it, begin, end),
+        cmocka_unit_test_setup_teardown(an_idle_writer_measures_free_space_without_blocking_callers, begin, end),
         cmocka_unit_test_setup_teardown(the_writer_takes_no_signals, begin, end),
-        cmocka_unit_test_setup_teardown(writes_go_past_the_writer_where_the_system_does_them, begin_writes, end_writes),
+        cmocka_unit_test_setup_teardown(writes_bypass_the_writer_if_the_kernel_supports_it, begin_writes, end_writes),
         cmocka_unit_test_setup_teardown(jobs_wait_for_a_write, begin_writes, end_writes),
-        cmocka_unit_test_setup_teardown(a_failed_write_says_what_failed, begin_writes, end_writes),
+        cmocka_unit_test_setup_teardown(a_failed_write_reports_what_failed, begin_writes, end_writes),
     };
     return cmocka_run_group_tests(tests, own_directory_enter, own_directory_leave);
 }

@@ -49,7 +49,7 @@ static void the_root_is_no_target(void **state)
     assert_int_equal(count, 0);
 }
 
-static void malformed_answers_are_rejected(void **state)
+static void malformed_responses_are_rejected(void **state)
 {
     (void)state;
     assert_false(READ("", 4));
@@ -66,7 +66,7 @@ int main(void)
         cmocka_unit_test(targets_are_read),
         cmocka_unit_test(more_than_fit_are_counted),
         cmocka_unit_test(the_root_is_no_target),
-        cmocka_unit_test(malformed_answers_are_rejected),
+        cmocka_unit_test(malformed_responses_are_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

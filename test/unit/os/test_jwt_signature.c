@@ -110,7 +110,7 @@ static void each_algorithm_signs(void **state)
 }
 
 /* RFC 7515, appendix A.1. */
-static void a_known_token_is_good(void **state)
+static void a_known_jwt_is_valid(void **state)
 {
     (void)state;
     struct buffer key = {0}, signature = {0};
@@ -159,7 +159,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_teardown(name, no_error_is_left)
     const struct CMUnitTest tests[] = {
         TEST(each_algorithm_signs),
-        TEST(a_known_token_is_good),
+        TEST(a_known_jwt_is_valid),
         TEST(keys_that_do_not_fit_are_rejected),
     };
     return cmocka_run_group_tests(tests, make_directory, remove_directory);

@@ -63,7 +63,7 @@ static uint64_t limit_of(const char *case_name, const char *membership)
     return os_memory_limit_at(path, directory);
 }
 
-static void version_2_takes_the_least_on_the_way_to_the_root(void **state)
+static void version_2_uses_the_lowest_limit_of_all_ancestors(void **state)
 {
     (void)state;
     make_file("v2/a/b/memory.max", "max\n");
@@ -88,7 +88,7 @@ static void throttling_limits_like_killing(void **state)
     assert_int_equal(limit_of("high", "0::/a\n"), 3000000);
 }
 
-static void nobody_may_use_more_than_the_machine_has(void **state)
+static void the_limit_never_exceeds_physical_memory(void **state)
 {
     (void)state;
     uint64_t machine_bytes = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
@@ -110,7 +110,7 @@ static void version_1_reads_the_memory_hierarchy(void **state)
     assert_int_equal(limit_of("v1", "4:memory:/docker/1\n0::/docker/1\n"), 1);
 }
 
-static void what_does_not_tell_a_limit_is_none(void **state)
+static void invalid_files_mean_no_limit(void **state)
 {
     (void)state;
     make_file("none/memory.max", "max\n");
@@ -176,7 +176,7 @@ static void usage_follows_what_the_process_does(void **state)
     mem_free(memory);
 }
 
-static void the_group_with_the_least_room_limits_threads(void **state)
+static void the_group_with_the_least_headroom_limits_threads(void **state)
 {
     (void)state;
     char membership[400], directory[400];
@@ -245,12 +245,12 @@ static void a_process_cannot_grow_beyond_its_limit(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(version_2_takes_the_least_on_the_way_to_the_root),
+        cmocka_unit_test(version_2_uses_the_lowest_limit_of_all_ancestors),
         cmocka_unit_test(throttling_limits_like_killing),
-        cmocka_unit_test(nobody_may_use_more_than_the_machine_has),
+        cmocka_unit_test(the_limit_never_exceeds_physical_memory),
         cmocka_unit_test(version_1_reads_the_memory_hierarchy),
-        cmocka_unit_test(what_does_not_tell_a_limit_is_none),
-        cmocka_unit_test(the_group_with_the_least_room_limits_threads),
+        cmocka_unit_test(invalid_files_mean_no_limit),
+        cmocka_unit_test(the_group_with_the_least_headroom_limits_threads),
         cmocka_unit_test(page_cache_counts_as_free_in_the_tightest_group),
         cmocka_unit_test(a_process_cannot_grow_beyond_its_limit),
         cmocka_unit_test(open_files_limit_is_raised_to_the_hard_one),

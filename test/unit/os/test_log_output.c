@@ -213,7 +213,7 @@ static void repeated_warnings_are_counted(void **state)
     end();
 }
 
-static void counts_come_out_when_nobody_repeats_the_line(void **state)
+static void counts_are_flushed_when_repetitions_stop(void **state)
 {
     (void)state;
     begin(OS_LOG_JSON);
@@ -237,7 +237,7 @@ static void counts_come_out_when_nobody_repeats_the_line(void **state)
     close(ends[1]);
 }
 
-static void info_is_never_kept_back(void **state)
+static void info_is_never_suppressed(void **state)
 {
     (void)state;
     begin(OS_LOG_TEXT);
@@ -247,7 +247,7 @@ static void info_is_never_kept_back(void **state)
     end();
 }
 
-static void a_clock_that_is_set_back_keeps_nothing_back(void **state)
+static void a_clock_that_is_set_back_suppresses_nothing(void **state)
 {
     (void)state;
     begin(OS_LOG_TEXT);
@@ -321,7 +321,7 @@ static unsigned count_lines(const char *text)
     return count;
 }
 
-static void nobody_waits_for_who_reads_the_log(void **state)
+static void a_slow_reader_never_blocks_the_logger(void **state)
 {
     (void)state;
     alarm(100); /* a logger that blocked would never return */
@@ -364,7 +364,7 @@ static void a_line_that_was_torn_ends_before_the_next(void **state)
     alarm(0);
 }
 
-static void a_log_that_nobody_reads_does_no_harm(void **state)
+static void a_log_without_a_reader_does_no_harm(void **state)
 {
     (void)state;
     begin(OS_LOG_TEXT);
@@ -385,14 +385,14 @@ int main(void)
         cmocka_unit_test(quotes_are_around_values_and_not_in_them),
         cmocka_unit_test(longest_line_fits_in_both_forms),
         cmocka_unit_test(repeated_warnings_are_counted),
-        cmocka_unit_test(counts_come_out_when_nobody_repeats_the_line),
-        cmocka_unit_test(info_is_never_kept_back),
-        cmocka_unit_test(a_clock_that_is_set_back_keeps_nothing_back),
+        cmocka_unit_test(counts_are_flushed_when_repetitions_stop),
+        cmocka_unit_test(info_is_never_suppressed),
+        cmocka_unit_test(a_clock_that_is_set_back_suppresses_nothing),
         cmocka_unit_test(more_warnings_than_it_remembers_lose_no_count),
         cmocka_unit_test(threads_do_not_mix_their_lines),
-        cmocka_unit_test(nobody_waits_for_who_reads_the_log),
+        cmocka_unit_test(a_slow_reader_never_blocks_the_logger),
         cmocka_unit_test(a_line_that_was_torn_ends_before_the_next),
-        cmocka_unit_test(a_log_that_nobody_reads_does_no_harm),
+        cmocka_unit_test(a_log_without_a_reader_does_no_harm),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

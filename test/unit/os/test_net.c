@@ -42,7 +42,7 @@ static bool nothing_is_queued(void)
     return net_queued_bytes(test.net, test.clients[0].stream) == 0;
 }
 
-static void large_data_comes_back_whole(void **state)
+static void large_data_is_echoed_intact(void **state)
 {
     (void)state;
     uint8_t *data = random_bytes(LARGE_BYTES, 1);
@@ -77,7 +77,7 @@ static void large_data_comes_back_whole(void **state)
 
 static int round_trips_left;
 
-static void answer_round_trip(struct end *end, struct bytes bytes)
+static void echo_round_trip(struct end *end, struct bytes bytes)
 {
     assert_int_equal(bytes.size, 4);
     if (--round_trips_left > 0) write_text(end, "ping");
@@ -93,7 +93,7 @@ static void small_round_trips_are_never_queued(void **state)
     (void)state;
     test.on_accepted = echo_all;
     struct end *client = connect_end();
-    client->on_received = answer_round_trip;
+    client->on_received = echo_round_trip;
     run_until(pair_is_up);
     round_trips_left = 1000;
     write_text(client, "ping");
@@ -142,7 +142,7 @@ static bool plain_is_there(void)
     return test.servers[0].received.size == plain_sent;
 }
 
-static void a_paused_stream_holds_the_sender_back(void **state)
+static void a_paused_stream_blocks_the_sender(void **state)
 {
     (void)state;
     test.on_accepted = pause_at_once;
@@ -155,10 +155,10 @@ static void a_paused_stream_holds_the_sender_back(void **state)
         if (size < 0) break;
         plain_sent += (size_t)size;
         assert_true(plain_sent < 64u * 1024 * 1024); /* otherwise nothing limits the sender */
-        if (plain_sent % (256 * 1024) == 0) run_turns(1);
+        if (plain_sent % (256 * 1024) == 0) run_iterations(1);
     }
     assert_int_equal(errno, EAGAIN);
-    run_turns(3);
+    run_iterations(3);
     assert_int_equal(test.servers[0].received_count, 0);
 
     net_pause(test.net, test.servers[0].stream, false);
@@ -195,13 +195,13 @@ static void pausing_within_received_stops_the_next_one(void **state)
         sent += (size_t)size;
     }
     run_until(server_has_received);
-    run_turns(3);
+    run_iterations(3);
     assert_in_range(test.servers[0].received_count, 1, NET_RECEIVE_BYTES);
     assert_false(test.servers[0].closed);
 
     /* EOF isn't delivered to a paused stream either. */
     close(fd);
-    run_turns(3);
+    run_iterations(3);
     assert_false(test.servers[0].closed);
     test.servers[0].on_received = NULL;
     net_pause(test.net, test.servers[0].stream, false);
@@ -228,11 +228,11 @@ static void a_stream_can_be_paused_while_it_connects(void **state)
     assert_int_equal(uv_check_start(&check, pause_and_resume), 0);
     run_until(client_connected);
     uv_close((uv_handle_t *)&check, NULL);
-    run_turns(1);
+    run_iterations(1);
 }
 
 /* Sends until the kernel has accepted no bytes for a while. */
-static size_t send_until_held_back(int fd)
+static size_t send_until_blocked(int fd)
 {
     static const uint8_t data[65536];
     struct pollfd writable = {.fd = fd, .events = POLLOUT};
@@ -245,16 +245,16 @@ static size_t send_until_held_back(int fd)
     return sent;
 }
 
-static void a_loop_that_stands_still_holds_the_sender_back(void **state)
+static void a_stalled_loop_blocks_the_sender(void **state)
 {
     (void)state;
     int fd = connect_plain();
     run_until(one_accepted);
-    run_turns(1);
-    plain_sent = send_until_held_back(fd);
+    run_iterations(1);
+    plain_sent = send_until_blocked(fd);
     test.servers[0].keep = true;
     run_until(plain_is_there);
-    plain_sent += send_until_held_back(fd);
+    plain_sent += send_until_blocked(fd);
     close(fd);
     run_until(server_closed);
     assert_int_equal(test.servers[0].received.size, plain_sent);
@@ -267,12 +267,12 @@ static bool server_has_drained(void)
     return test.servers[0].drained > drained_before;
 }
 
-static bool half_is_taken(void)
+static bool half_is_read(void)
 {
     return net_queued_bytes(test.net, test.servers[0].stream) < 12u << 20;
 }
 
-static void what_a_slow_reader_has_not_taken_is_counted(void **state)
+static void unread_bytes_of_a_slow_reader_are_counted(void **state)
 {
     (void)state;
     static const uint8_t part[1 << 20];
@@ -285,10 +285,10 @@ static void what_a_slow_reader_has_not_taken_is_counted(void **state)
         write_bytes(&test.servers[0], part, sizeof part);
         written += sizeof part;
         assert_true(written < 64u * 1024 * 1024);
-        run_turns(2);
+        run_iterations(2);
     }
     drained_before = test.servers[0].drained;
-    run_turns(20);
+    run_iterations(20);
     assert_in_range(net_queued_bytes(test.net, test.servers[0].stream), 1, 17 * sizeof part);
     assert_int_equal(test.servers[0].drained, drained_before);
 
@@ -300,9 +300,9 @@ static void what_a_slow_reader_has_not_taken_is_counted(void **state)
         size_t wanted = size < written / 2 ? written / 2 - size : written - size;
         ssize_t more = recv(fd, got, wanted, MSG_DONTWAIT);
         if (more > 0) size += (size_t)more;
-        if (more < 0) run_turns(1);
+        if (more < 0) run_iterations(1);
         if (size != written / 2) continue;
-        run_until(half_is_taken);
+        run_until(half_is_read);
         assert_int_equal(test.servers[0].drained, drained_before);
     }
     run_until(server_has_drained);
@@ -326,7 +326,7 @@ static void an_orderly_end_comes_after_the_bytes(void **state)
     assert_true(nothing_is_open());
 }
 
-static void a_reset_is_told_apart_and_comes_after_the_bytes(void **state)
+static void a_reset_is_reported_after_the_bytes(void **state)
 {
     (void)state;
     test.on_accepted = keep_all;
@@ -345,7 +345,7 @@ static void a_peer_that_dies_with_unread_bytes_is_a_reset(void **state)
     int fd = connect_plain();
     run_until(one_accepted);
     write_text(&test.servers[0], "never read");
-    run_turns(1);
+    run_iterations(1);
     char byte;
     assert_int_equal(recv(fd, &byte, 1, MSG_PEEK), 1); /* the byte is there */
     close(fd);
@@ -455,23 +455,23 @@ static void closing_within_the_last_received_reports_nothing_more(void **state)
 
 static const uint8_t *large;
 
-static void answer_large(struct end *end, struct bytes bytes)
+static void respond_large(struct end *end, struct bytes bytes)
 {
     (void)bytes;
     write_bytes(end, large, LARGE_BYTES);
 }
 
-static void answer_with_large(struct end *end)
+static void respond_with_large(struct end *end)
 {
-    end->on_received = answer_large;
+    end->on_received = respond_large;
 }
 
-static void a_half_closed_peer_still_gets_its_answer(void **state)
+static void a_half_closed_peer_still_gets_its_response(void **state)
 {
     (void)state;
     uint8_t *data = random_bytes(LARGE_BYTES, 5), *got = mem_alloc(LARGE_BYTES + 1);
     large = data;
-    test.on_accepted = answer_with_large;
+    test.on_accepted = respond_with_large;
     int fd = connect_plain();
     assert_int_equal(send(fd, "request", 7, 0), 7);
     assert_int_equal(shutdown(fd, SHUT_WR), 0);
@@ -505,7 +505,7 @@ static bool second_closed(void)
 
 /* The peer half-closes before the response is ready. The stream stays open until the response is sent and the server
    closes it. */
-static void the_end_of_one_direction(void **state)
+static void a_half_close_is_reported(void **state)
 {
     (void)state;
     test.halves = true;
@@ -515,7 +515,7 @@ static void the_end_of_one_direction(void **state)
     assert_int_equal(shutdown(fd, SHUT_WR), 0);
     run_until(server_ended);
     assert_int_equal(test.servers[0].received_count, 7);
-    run_turns(20); /* one callback, and the loop doesn't spin */
+    run_iterations(20); /* one callback, and the loop doesn't spin */
     assert_false(test.servers[0].closed);
     write_bytes(&test.servers[0], "answer", 6);
     close_end(&test.servers[0]);
@@ -533,22 +533,22 @@ static void the_end_of_one_direction(void **state)
     close(fd);
     run_until(second_ended);
     write_bytes(&test.servers[1], "answer", 6);
-    run_turns(3);
+    run_iterations(3);
     if (!test.servers[1].closed) write_bytes(&test.servers[1], "more", 4);
     run_until(second_closed);
     assert_true(nothing_is_open());
 }
 
-static void answer_large_and_close(struct end *end, struct bytes bytes)
+static void respond_large_and_close(struct end *end, struct bytes bytes)
 {
-    answer_large(end, bytes);
+    respond_large(end, bytes);
     assert_true(net_queued_bytes(test.net, end->stream) > 0);
     close_end(end);
 }
 
-static void answer_and_close(struct end *end)
+static void respond_and_close(struct end *end)
 {
-    end->on_received = answer_large_and_close;
+    end->on_received = respond_large_and_close;
 }
 
 static void closing_sends_the_queue_first(void **state)
@@ -556,14 +556,14 @@ static void closing_sends_the_queue_first(void **state)
     (void)state;
     uint8_t *data = random_bytes(LARGE_BYTES, 6), *got = mem_alloc(LARGE_BYTES + 1);
     large = data;
-    test.on_accepted = answer_and_close;
+    test.on_accepted = respond_and_close;
     int fd = connect_plain();
     assert_int_equal(send(fd, "request", 7, 0), 7);
     run_until(one_accepted);
     /* The peer continues to send. This must not cause a reset, which would make the peer lose the response. */
     for (int i = 0; i < 10; i++) {
         assert_int_equal(send(fd, got, 1000, 0), 1000);
-        run_turns(1);
+        run_iterations(1);
     }
     ssize_t last;
     assert_int_equal(read_plain(fd, got, LARGE_BYTES + 1, &last), LARGE_BYTES);
@@ -591,9 +591,9 @@ static void closing_before_reading_loses_nothing(void **state)
     uint8_t upload[50000] = {0};
     assert_int_equal(send(fd, upload, sizeof upload, 0), sizeof upload);
     run_until(one_accepted);
-    run_turns(3);
+    run_iterations(3);
     assert_int_equal(send(fd, upload, 100, 0), 100);
-    run_turns(3);
+    run_iterations(3);
     ssize_t last;
     assert_int_equal(read_plain(fd, upload, sizeof upload, &last), 3);
     assert_int_equal(last, 0);
@@ -602,7 +602,7 @@ static void closing_before_reading_loses_nothing(void **state)
     run_until(nothing_is_open);
 }
 
-static void a_peer_that_never_ends_is_cut_off(void **state)
+static void a_peer_that_never_closes_is_disconnected(void **state)
 {
     (void)state;
     test.on_accepted = reject;
@@ -621,7 +621,7 @@ static void a_peer_that_never_ends_is_cut_off(void **state)
         if (size < 0 && errno != EAGAIN) break;
         if (size > 0) sent += (size_t)size;
         assert_true(sent < 2 * (size_t)NET_CLOSE_DROP_BYTES);
-        run_turns(1);
+        run_iterations(1);
     }
     assert_true(sent > NET_CLOSE_DROP_BYTES); /* because of the limit on bytes */
     assert_true(nothing_is_open());
@@ -655,7 +655,7 @@ static void aborting_resets_the_peer(void **state)
     write_bytes(&test.servers[0], data, LARGE_BYTES);
     abort_end(&test.servers[0]);
     assert_true(nothing_is_open());
-    run_turns(1);
+    run_iterations(1);
     ssize_t last = 1;
     uint8_t *got = mem_alloc(LARGE_BYTES);
     while (last > 0) last = recv(fd, got, LARGE_BYTES, 0);
@@ -667,26 +667,24 @@ static void aborting_resets_the_peer(void **state)
 
     struct end *client = connect_end();
     run_until(client_connected);
-    run_turns(1);
+    run_iterations(1);
     abort_end(client);
-    while (!test.servers[1].closed) run_turns(1);
+    while (!test.servers[1].closed) run_iterations(1);
     assert_int_equal(test.servers[1].reason, NET_RESET);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(large_data_comes_back_whole, net_test_begin, net_test_finish),
+        cmocka_unit_test_setup_teardown(large_data_is_echoed_intact, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(small_round_trips_are_never_queued, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(what_is_written_early_goes_first, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(a_paused_stream_holds_the_sender_back, net_test_begin, net_test_finish),
+        cmocka_unit_test_setup_teardown(a_paused_stream_blocks_the_sender, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(pausing_within_received_stops_the_next_one, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(a_loop_that_stands_still_holds_the_sender_back, net_test_begin,
-                                        net_test_finish),
-        cmocka_unit_test_setup_teardown(what_a_slow_reader_has_not_taken_is_counted, net_test_begin, net_test_finish),
+        cmocka_unit_test_setup_teardown(a_stalled_loop_blocks_the_sender, net_test_begin, net_test_finish),
+        cmocka_unit_test_setup_teardown(unread_bytes_of_a_slow_reader_are_counted, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(an_orderly_end_comes_after_the_bytes, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(a_reset_is_told_apart_and_comes_after_the_bytes, net_test_begin,
-                                        net_test_finish),
+        cmocka_unit_test_setup_teardown(a_reset_is_reported_after_the_bytes, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(a_peer_that_dies_with_unread_bytes_is_a_reset, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(a_reset_while_writing_reaches_a_paused_stream, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(a_failed_write_still_delivers_what_came_before, net_test_begin,
@@ -697,17 +695,17 @@ int main(void)
                                         net_test_finish),
         cmocka_unit_test_setup_teardown(closing_within_the_last_received_reports_nothing_more, net_test_begin,
                                         net_test_finish),
-        cmocka_unit_test_setup_teardown(the_end_of_one_direction, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(a_half_closed_peer_still_gets_its_answer, net_test_begin, net_test_finish),
+        cmocka_unit_test_setup_teardown(a_half_close_is_reported, net_test_begin, net_test_finish),
+        cmocka_unit_test_setup_teardown(a_half_closed_peer_still_gets_its_response, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(closing_sends_the_queue_first, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(closing_before_reading_loses_nothing, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(a_peer_that_never_ends_is_cut_off, net_test_begin, net_test_finish),
+        cmocka_unit_test_setup_teardown(a_peer_that_never_closes_is_disconnected, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(a_stream_can_be_paused_while_it_connects, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(both_may_close, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(aborting_resets_the_peer, net_test_begin, net_test_finish),
     };
     const struct CMUnitTest without_plain_sockets[] = {
-        cmocka_unit_test_setup_teardown(large_data_comes_back_whole, net_test_begin, net_test_finish),
+        cmocka_unit_test_setup_teardown(large_data_is_echoed_intact, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(small_round_trips_are_never_queued, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(what_is_written_early_goes_first, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(a_stream_can_be_paused_while_it_connects, net_test_begin, net_test_finish),

@@ -21,7 +21,7 @@ static void assert_numeric(const char *host, const char *expected)
     assert_int_equal(os_address_port(&addresses.at[0]), 80);
 }
 
-static void numeric_hosts_need_no_look_up(void **state)
+static void numeric_hosts_need_no_lookup(void **state)
 {
     (void)state;
     assert_numeric("127.0.0.1", "127.0.0.1:80");
@@ -118,7 +118,7 @@ static void resolved_addresses_are_unique_and_bounded(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(numeric_hosts_need_no_look_up),
+        cmocka_unit_test(numeric_hosts_need_no_lookup),
         cmocka_unit_test(localhost_is_loopback_in_both_families),
         cmocka_unit_test(paths_are_those_of_unix_sockets),
         cmocka_unit_test(names_and_nonsense_are_left_to_the_resolver),

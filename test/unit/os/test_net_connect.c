@@ -27,12 +27,12 @@ static void assert_connect_fails(const char *host, uint16_t port, enum net_close
 {
     struct end *client = connect_to(host, port);
     write_text(client, "for nobody");
-    size_t turns = 0;
+    size_t iterations = 0;
     while (!client->closed) {
-        run_turns(1);
-        turns++;
+        run_iterations(1);
+        iterations++;
     }
-    assert_true(turns > 0);
+    assert_true(iterations > 0);
     assert_false(client->connected);
     assert_int_equal(client->reason, reason);
     assert_true(nothing_is_open());
@@ -89,18 +89,18 @@ static void every_address_is_tried(void **state)
     write_text(client, "hello");
     run_events_until(pair_is_up);
     assert_int_equal(strncmp(test.peer, "[::1]:", 6), 0);
-    while (test.servers[0].received_count < 5) run_turns(1);
+    while (test.servers[0].received_count < 5) run_iterations(1);
     abort_end(client);
 
     /* Aborts and closes a stream between two addresses, and while it connects. */
     client = connect_to("localhost", port);
-    run_turns(1);
+    run_iterations(1);
     if (client->stream != NULL) abort_end(client);
     client = connect_to("localhost", port);
     abort_end(client);
     client = connect_to("localhost", port);
     close_end(client);
-    run_turns(5);
+    run_iterations(5);
     assert_false(client->closed);
 }
 
@@ -124,7 +124,7 @@ static int listen_in_silence(uint16_t port, int *fillers, size_t count)
     return fd;
 }
 
-static void an_address_that_does_not_answer_is_left_for_the_next(void **state)
+static void an_unresponsive_address_falls_back_to_the_next(void **state)
 {
     (void)state;
     int fillers[4];
@@ -138,7 +138,7 @@ static void an_address_that_does_not_answer_is_left_for_the_next(void **state)
 
     /* If there is no other address, the connection fails after the same time. */
     struct end *client = connect_to("::1", test.port);
-    while (!client->closed) run_turns(1);
+    while (!client->closed) run_iterations(1);
     assert_int_equal(client->reason, NET_CONNECT_FAILED);
     took = loop_now(os_loop_port(test.loop)) - before;
     assert_in_range(took, NET_CONNECT_MS * TIME_NS_PER_MS / 2, 4 * NET_CONNECT_MS * TIME_NS_PER_MS);
@@ -188,7 +188,7 @@ static void closing_before_connected_still_sends(void **state)
     assert_false(client->connected || client->closed);
 }
 
-static void aborting_a_look_up_reports_nothing(void **state)
+static void aborting_a_lookup_reports_nothing(void **state)
 {
     (void)state;
     for (int i = 0; i < 20; i++) {
@@ -200,7 +200,7 @@ static void aborting_a_look_up_reports_nothing(void **state)
         }
     }
     assert_true(nothing_is_open());
-    run_turns(5);
+    run_iterations(5);
     /* net_test_finish frees the network while these lookups are in progress. */
     for (int i = 0; i < 5; i++) connect_to("no-such-host.invalid", 1);
 }
@@ -258,7 +258,7 @@ static void no_more_is_accepted_after_stop(void **state)
     test.accepting = STOP_WHEN_ACCEPTED;
     int first = connect_plain(), second = connect_plain();
     run_until(one_accepted);
-    run_turns(2);
+    run_iterations(2);
     assert_int_equal(test.server_count, 1);
     char byte;
     assert_true(recv(second, &byte, 1, 0) <= 0); /* the kernel closes the connection */
@@ -276,14 +276,14 @@ static void accepted_streams_may_be_rejected_at_once(void **state)
     test.accepting = CLOSE_WHEN_ACCEPTED;
     int fd = connect_plain();
     run_until(one_accepted);
-    run_turns(1);
+    run_iterations(1);
     char byte;
     assert_int_equal(recv(fd, &byte, 1, 0), 0);
     close(fd);
     test.accepting = ABORT_WHEN_ACCEPTED;
     fd = connect_plain();
-    while (test.server_count < 2) run_turns(1);
-    run_turns(1);
+    while (test.server_count < 2) run_iterations(1);
+    run_iterations(1);
     assert_int_equal(recv(fd, &byte, 1, 0), -1);
     assert_int_equal(errno, ECONNRESET);
     close(fd);
@@ -382,7 +382,7 @@ static void closed_and_rejected_streams_leave_files_for_others(void **state)
     test.accepting = CLOSE_WHEN_ACCEPTED;
     for (size_t i = 0; i < ARRAY_COUNT(fds); i++) fds[i] = connect_plain();
     run_until(warned);
-    run_turns(20);
+    run_iterations(20);
     assert_int_equal(test.server_count, 10);
     char warning[200];
     snprintf(warning, sizeof warning, "too many open files, refusing connections limit=%d reserved=20 remedy=\"%s\"",
@@ -395,7 +395,7 @@ static void closed_and_rejected_streams_leave_files_for_others(void **state)
     for (size_t i = 0; i < ARRAY_COUNT(fds); i++) close(fds[i]);
     run_until(nothing_is_open);
     fds[0] = connect_plain();
-    while (test.server_count < 11) run_turns(1);
+    while (test.server_count < 11) run_iterations(1);
     close(fds[0]);
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &before), 0);
 }
@@ -404,18 +404,18 @@ static void closed_and_rejected_streams_leave_files_for_others(void **state)
 
 #define MANY 1800
 
-static int answered;
+static int response_count;
 
-static void count_answer(struct end *end, struct bytes bytes)
+static void count_response(struct end *end, struct bytes bytes)
 {
     (void)bytes;
-    if (end->received_count == 5) answered++;
+    if (end->received_count == 5) response_count++;
     assert_true(end->received_count <= 5);
 }
 
-static bool all_are_answered(void)
+static bool all_have_responses(void)
 {
-    return answered == MANY;
+    return response_count == MANY;
 }
 
 static void echo(struct end *end, struct bytes bytes)
@@ -440,23 +440,23 @@ static void many_connections_are_served(void **state)
 {
     (void)state;
     test.on_accepted = echo_all;
-    answered = 0;
+    response_count = 0;
     for (int i = 0; i < MANY; i++) {
         struct end *client = connect_end();
-        client->on_received = count_answer;
+        client->on_received = count_response;
         write_text(client, "hello");
-        if (i % 500 == 499) run_turns(5); /* the backlog is shorter than that */
+        if (i % 500 == 499) run_iterations(5); /* the backlog is shorter than that */
     }
-    run_until(all_are_answered);
+    run_until(all_have_responses);
     assert_int_equal(test.server_count, MANY);
     assert_int_equal(open_count(), 2 * MANY);
     /* All connections send once more at the same time. */
-    answered = 0;
+    response_count = 0;
     for (int i = 0; i < MANY; i++) {
         test.clients[i].received_count = 0;
         write_text(&test.clients[i], "again");
     }
-    run_until(all_are_answered);
+    run_until(all_have_responses);
     for (int i = 0; i < MANY; i++) {
         if (i % 2 == 0) {
             close_end(&test.clients[i]);
@@ -481,26 +481,27 @@ static bool two_accepted(void)
     return test.server_count == 2;
 }
 
-static void what_is_ready_together_shares_a_turn(void **state)
+static void simultaneous_events_share_an_iteration(void **state)
 {
     (void)state;
     int a = connect_plain(), b = connect_plain();
     run_until(two_accepted);
-    run_turns(1);
+    run_iterations(1);
     assert_int_equal(send(a, "a", 1, 0), 1);
     assert_int_equal(send(b, "b", 1, 0), 1);
-    int before = test.turns;
+    int before = test.iterations;
     run_events_until(both_have_received);
-    assert_int_equal(test.turns, before + 2); /* the first iteration of every run, and one iteration for both streams */
+    assert_int_equal(test.iterations,
+                     before + 2); /* the first iteration of every run, and one iteration for both streams */
     close(a);
     close(b);
 }
 
-static int turns_before;
+static int iterations_before;
 
-static void write_in_first_turn(void)
+static void write_in_first_iteration(void)
 {
-    if (test.turns == turns_before + 1) write_text(&test.servers[0], "from turn_end");
+    if (test.iterations == iterations_before + 1) write_text(&test.servers[0], "from turn_end");
 }
 
 static bool client_has_received(void)
@@ -508,17 +509,17 @@ static bool client_has_received(void)
     return test.clients[0].received_count >= 13;
 }
 
-static void writing_in_turn_end_needs_no_further_event(void **state)
+static void writing_in_iteration_end_needs_no_further_event(void **state)
 {
     (void)state;
     struct end *client = connect_end();
     run_until(pair_is_up);
-    run_turns(2);
-    turns_before = test.turns;
-    test.on_iteration_end = write_in_first_turn;
+    run_iterations(2);
+    iterations_before = test.iterations;
+    test.on_iteration_end = write_in_first_iteration;
     run_events_until(client_has_received);
     assert_memory_equal(client->received.data, "from turn_end", 13);
-    assert_int_equal(test.turns, turns_before + 2);
+    assert_int_equal(test.iterations, iterations_before + 2);
 }
 
 static bool some_are_accepted(void)
@@ -549,11 +550,11 @@ int main(void)
         cmocka_unit_test_setup_teardown(failing_to_connect_is_reported_later, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(without_descriptors_connecting_fails, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(every_address_is_tried, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(an_address_that_does_not_answer_is_left_for_the_next, net_test_begin,
+        cmocka_unit_test_setup_teardown(an_unresponsive_address_falls_back_to_the_next, net_test_begin,
                                         net_test_finish),
         cmocka_unit_test_setup_teardown(all_addresses_take_both_families, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(closing_before_connected_still_sends, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(aborting_a_look_up_reports_nothing, net_test_begin, net_test_finish),
+        cmocka_unit_test_setup_teardown(aborting_a_lookup_reports_nothing, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(listening_fails_with_a_reason, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(a_port_is_free_again_at_once, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(no_more_is_accepted_after_stop, net_test_begin, net_test_finish),
@@ -562,8 +563,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(closed_and_rejected_streams_leave_files_for_others, net_test_begin,
                                         net_test_finish),
         cmocka_unit_test_setup_teardown(many_connections_are_served, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(what_is_ready_together_shares_a_turn, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(writing_in_turn_end_needs_no_further_event, net_test_begin, net_test_finish),
+        cmocka_unit_test_setup_teardown(simultaneous_events_share_an_iteration, net_test_begin, net_test_finish),
+        cmocka_unit_test_setup_teardown(writing_in_iteration_end_needs_no_further_event, net_test_begin,
+                                        net_test_finish),
         cmocka_unit_test_setup_teardown(freeing_with_everything_open_leaks_nothing, net_test_begin, net_test_finish),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -60,7 +60,7 @@ static void exit_codes_are_those_of_shells(void **state)
     os_loop_free(run.loop);
 }
 
-static void variables_are_on_top_of_ours(void **state)
+static void variables_override_our_environment(void **state)
 {
     (void)state;
     struct run run = {.loop = os_loop_new(NULL, NULL)};
@@ -72,7 +72,7 @@ static void variables_are_on_top_of_ours(void **state)
     os_loop_free(run.loop);
 }
 
-static void what_cant_be_run_says_why(void **state)
+static void spawn_errors_are_explained(void **state)
 {
     (void)state;
     struct run run = {.loop = os_loop_new(NULL, NULL)};
@@ -91,36 +91,36 @@ static void what_cant_be_run_says_why(void **state)
 /* ---- a process and its children ---- */
 
 /* All descendants inherit this descriptor, and may write their process ID to it. */
-#define WITNESS 100
+#define PID_PIPE 100
 
-static int begin_witness(void)
+static int open_pid_pipe(void)
 {
     int ends[2];
     assert_int_equal(pipe(ends), 0);
-    assert_int_equal(dup2(ends[1], WITNESS), WITNESS);
+    assert_int_equal(dup2(ends[1], PID_PIPE), PID_PIPE);
     close(ends[1]);
     fcntl(ends[0], F_SETFD, FD_CLOEXEC);
     return ends[0];
 }
 
 /* Waits until `count` processes have written their IDs. Returns the last ID. */
-static pid_t wait_for(int witness, int count)
+static pid_t wait_for(int pid_pipe, int count)
 {
     char text[16] = {0};
     while (count > 0) {
         size_t size = 0;
-        while (read(witness, &text[size], 1) == 1 && text[size] != '\n') size++;
+        while (read(pid_pipe, &text[size], 1) == 1 && text[size] != '\n') size++;
         assert_true(size > 0 && size < sizeof text - 1);
         count--;
     }
     return (pid_t)strtol(text, NULL, 10);
 }
 
-static bool somebody_runs(int witness)
+static bool any_descendant_runs(int pid_pipe)
 {
     char byte;
-    fcntl(witness, F_SETFL, O_NONBLOCK);
-    return read(witness, &byte, 1) != 0;
+    fcntl(pid_pipe, F_SETFL, O_NONBLOCK);
+    return read(pid_pipe, &byte, 1) != 0;
 }
 
 /* Three processes: the child, one in its own process group, and one in its own session. The child waits for the other
@@ -131,17 +131,17 @@ static bool somebody_runs(int witness)
 #define CHILD_THAT_ENDS "CHILD=echo $$ >/proc/self/fd/100; exec sleep 600"
 #define CHILD_THAT_STAYS "CHILD=trap '' TERM; echo $$ >/proc/self/fd/100; while :; do sleep 1; done"
 
-static struct os_process *start_family(struct run *run, int witness, char *child)
+static struct os_process *start_family(struct run *run, int pid_pipe, char *child)
 {
     char *variables[] = {child, NULL};
     struct os_process *process;
     assert_int_equal(start(run, FAMILY, variables, &process), ERR_OK);
-    close(WITNESS);
-    wait_for(witness, 3);
+    close(PID_PIPE);
+    wait_for(pid_pipe, 3);
     return process;
 }
 
-static void all_of_it_ends(void **state)
+static void all_descendants_are_terminated(void **state)
 {
     (void)state;
     struct run run = {.loop = os_loop_new(NULL, NULL)};
@@ -158,40 +158,40 @@ static void all_of_it_ends(void **state)
         {CHILD_THAT_ENDS, TIME_NS_PER_S * 1000, TIME_NS_PER_S * 1000, SIGINT, 128 + SIGINT},
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
-        int witness = begin_witness();
-        struct os_process *process = start_family(&run, witness, cases[i].child);
+        int pid_pipe = open_pid_pipe();
+        struct os_process *process = start_family(&run, pid_pipe, cases[i].child);
         now = loop_now(os_loop_port(run.loop));
         os_process_set_deadlines(process, now + cases[i].stop_in, now + cases[i].kill_in);
         if (cases[i].signal_number != 0) os_process_signal(process, cases[i].signal_number);
         os_loop_run(run.loop);
         assert_int_equal(run.exit_code, cases[i].exit_code);
-        assert_false(somebody_runs(witness));
+        assert_false(any_descendant_runs(pid_pipe));
         os_process_free(process);
-        close(witness);
+        close(pid_pipe);
     }
     os_loop_free(run.loop);
 }
 
-static void all_of_it_ends_with_us(void **state)
+static void all_descendants_die_with_the_parent(void **state)
 {
     (void)state;
-    int witness = begin_witness();
+    int pid_pipe = open_pid_pipe();
     pid_t we = fork();
     if (we == 0) {
         struct run run = {.loop = os_loop_new(NULL, NULL)};
-        struct os_process *process = start_family(&run, witness, CHILD_THAT_STAYS);
+        struct os_process *process = start_family(&run, pid_pipe, CHILD_THAT_STAYS);
         time_ns now = loop_now(os_loop_port(run.loop));
         os_process_set_deadlines(process, TIME_NS_NEVER, now + TIME_NS_PER_S / 5);
         raise(SIGKILL);
     }
-    close(WITNESS);
+    close(PID_PIPE);
     assert_int_equal(waitpid(we, NULL, 0), we);
     char byte;
-    assert_int_equal(read(witness, &byte, 1), 0); /* returns 0 once no process has it open */
-    close(witness);
+    assert_int_equal(read(pid_pipe, &byte, 1), 0); /* returns 0 once no process has it open */
+    close(pid_pipe);
 }
 
-static void what_is_left_on_purpose_runs_on(void **state)
+static void a_process_that_is_left_on_purpose_keeps_running(void **state)
 {
     (void)state;
     static const struct {
@@ -206,18 +206,18 @@ static void what_is_left_on_purpose_runs_on(void **state)
     char *none[] = {NULL};
     struct run run = {.loop = os_loop_new(NULL, NULL)};
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
-        int witness = begin_witness();
+        int pid_pipe = open_pid_pipe();
         struct os_process *process;
         assert_int_equal(start(&run, cases[i].script, none, &process), ERR_OK);
-        close(WITNESS);
-        pid_t left = wait_for(witness, 1);
+        close(PID_PIPE);
+        pid_t left = wait_for(pid_pipe, 1);
         if (cases[i].exit_code > 128) os_process_set_deadlines(process, 0, TIME_NS_NEVER);
         os_loop_run(run.loop);
         assert_int_equal(run.exit_code, cases[i].exit_code);
-        assert_true(somebody_runs(witness));
+        assert_true(any_descendant_runs(pid_pipe));
         assert_int_equal(kill(left, SIGKILL), 0);
         os_process_free(process);
-        close(witness);
+        close(pid_pipe);
     }
     os_loop_free(run.loop);
 }
@@ -225,9 +225,12 @@ static void what_is_left_on_purpose_runs_on(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(exit_codes_are_those_of_shells), cmocka_unit_test(variables_are_on_top_of_ours),
-        cmocka_unit_test(what_cant_be_run_says_why),      cmocka_unit_test(all_of_it_ends),
-        cmocka_unit_test(all_of_it_ends_with_us),         cmocka_unit_test(what_is_left_on_purpose_runs_on),
+        cmocka_unit_test(exit_codes_are_those_of_shells),
+        cmocka_unit_test(variables_override_our_environment),
+        cmocka_unit_test(spawn_errors_are_explained),
+        cmocka_unit_test(all_descendants_are_terminated),
+        cmocka_unit_test(all_descendants_die_with_the_parent),
+        cmocka_unit_test(a_process_that_is_left_on_purpose_keeps_running),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 #define _GNU_SOURCE 1
-#include "net_harness.h"
+#include "tls_fixture.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -19,149 +19,10 @@
 #include "os/certificate.h"
 #include "os/limits.h"
 #include "os/tls_handshakes.h"
-#include "tls_files.h"
-
-#define BOTH (CERTIFICATE_SERVER | CERTIFICATE_CLIENT)
-#define DAY_S 86400
-
-/* ---- two ports with separate settings ---- */
-
-static struct os_tls *server_tls, *client_tls;
-static struct net *client_net;
-static struct logger logger;
-static char logged[16][1200];
-static size_t logged_count;
-
-static void note_line(struct logger *self, enum logger_level level, const char *event, const char *fields)
-{
-    (void)self;
-    (void)level;
-    if (logged_count < ARRAY_COUNT(logged)) {
-        snprintf(logged[logged_count++], sizeof logged[0], "%s %s", event, fields);
-    }
-}
-
-static bool was_logged(const char *part)
-{
-    for (size_t i = 0; i < logged_count; i++) {
-        if (strstr(logged[i], part) != NULL) return true;
-    }
-    return false;
-}
-
-static struct os_tls *make_tls(const struct os_tls_settings *settings)
-{
-    char text[ERROR_TEXT_BYTES];
-    struct os_tls *tls = os_tls_new(settings, &logger, text);
-    if (tls == NULL) fail_msg("%s", text);
-    return tls;
-}
-
-/* Creates a network whose listener uses the settings `server`, and whose clients use `client`. */
-static void begin(const struct os_tls_settings *server, const struct os_tls_settings *client)
-{
-    net_test_begin(NULL);
-    logger = (struct logger){.level = LOGGER_LEVEL_INFO, .write = note_line};
-    test.logger.write = note_line;
-    logged_count = 0;
-    server_tls = server != NULL ? make_tls(server) : NULL;
-    client_tls = client != NULL ? make_tls(client) : NULL;
-    struct net *plain = test.net;
-    net_stop_listening(plain, test.listener);
-    test.net = server_tls != NULL ? os_net_secured_port(test.os_net, os_tls_security(server_tls)) : plain;
-    client_net = client_tls != NULL ? os_net_secured_port(test.os_net, os_tls_security(client_tls)) : plain;
-    assert_int_equal(net_listen(test.net, "127.0.0.1", 0, &listener_handler, &test, &test.listener), ERR_OK);
-    test.port = net_listener_port(test.net, test.listener);
-}
-
-static void end(void)
-{
-    if (server_tls != NULL) os_tls_unwatch(server_tls);
-    net_test_finish(NULL);
-    os_tls_free(server_tls);
-    os_tls_free(client_tls);
-}
-
-static struct end *dial(const char *host)
-{
-    struct net *server_net = test.net;
-    test.net = client_net;
-    struct end *client = connect_to(host, test.port);
-    test.net = server_net;
-    return client;
-}
-
-static void echo(struct end *end, struct bytes bytes)
-{
-    write_bytes(end, bytes.data, bytes.size);
-}
-
-static void echo_all(struct end *end)
-{
-    end->on_received = echo;
-}
-
-static struct end *waiting;
-
-static bool has_answer_or_end(void)
-{
-    return waiting->closed || waiting->received_count >= 5;
-}
-
-/* Returns true if the client and the server can exchange data. */
-static bool talk(const char *host)
-{
-    test.on_accepted = echo_all;
-    waiting = dial(host);
-    write_text(waiting, "hello");
-    run_until(has_answer_or_end);
-    return !waiting->closed;
-}
-
-static const char *awaited_line;
-
-static bool line_is_there(void)
-{
-    return was_logged(awaited_line);
-}
-
-static void await_line(const char *line)
-{
-    awaited_line = line;
-    run_until(line_is_there);
-}
 
 /* ---- accepted and rejected peers ---- */
 
-static int make_files(void **state)
-{
-    (void)state;
-    tls_files_begin();
-    struct certificate_pair ca = tls_files_authority("ca"), other = tls_files_authority("other-ca");
-    int64_t now = (int64_t)time(NULL);
-    tls_files_certificate("server", &ca, "localhost,127.0.0.1", BOTH);
-    tls_files_certificate("client", &ca, NULL, CERTIFICATE_CLIENT);
-    tls_files_certificate("stranger", &other, "localhost,127.0.0.1", BOTH);
-    tls_files_certificate("elsewhere", &ca, "db.example", BOTH);
-    tls_files_certificate("wild", &ca, "*.db.example,10.1.2.3,2001:db8::1", BOTH);
-    tls_files_certificate("nameless", &ca, NULL, BOTH);
-    tls_files_certificate("only-server", &ca, "localhost", CERTIFICATE_SERVER);
-    tls_files_certificate_at("ended", &ca, "localhost,127.0.0.1", BOTH, now - 50 * DAY_S, 10);
-    tls_files_certificate_at("future", &ca, "localhost,127.0.0.1", BOTH, now + 50 * DAY_S, 10);
-    tls_files_certificate_at("ending", &ca, "localhost,127.0.0.1", BOTH, now, 20);
-    certificate_pair_free(&ca);
-    certificate_pair_free(&other);
-    return 0;
-}
-
-static int remove_files(void **state)
-{
-    (void)state;
-    tls_files_end();
-    return 0;
-}
-
-struct meeting {
+struct handshake_case {
     const char *server, *client; /* certificates; NULL for none */
     const char *client_trusts;
     const char *host;
@@ -169,10 +30,10 @@ struct meeting {
     const char *allowed_names, *allowed_hosts;
 };
 
-static void each_end_says_what_is_wrong(void **state)
+static void each_end_reports_the_handshake_error(void **state)
 {
     (void)state;
-    static const struct meeting meetings[] = {
+    static const struct handshake_case cases[] = {
         {"server", "client", "ca", "localhost", NULL, NULL, NULL, NULL},
         {"server", "client", "ca", "127.0.0.1", NULL, NULL, "boss,client", NULL},
         {"server", "server", "ca", "127.0.0.1", NULL, NULL, NULL, "db.example,localhost"},
@@ -203,28 +64,28 @@ static void each_end_says_what_is_wrong(void **state)
         {"server", "server", "ca", "localhost", "the server refuses", "and only those for db.example may connect", NULL,
          "db.example"},
     };
-    for (size_t i = 0; i < ARRAY_COUNT(meetings); i++) {
-        const struct meeting *meeting = &meetings[i];
-        struct os_tls_settings server = tls_files_settings("ca", meeting->server);
-        struct os_tls_settings client = tls_files_settings(meeting->client_trusts, meeting->client);
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        const struct handshake_case *handshake_case = &cases[i];
+        struct os_tls_settings server = tls_files_settings("ca", handshake_case->server);
+        struct os_tls_settings client = tls_files_settings(handshake_case->client_trusts, handshake_case->client);
         server.requires_certificates = true;
-        server.allowed_names = meeting->allowed_names;
-        server.allowed_hosts = meeting->allowed_hosts;
-        begin(&server, &client);
-        bool good = talk(meeting->host);
-        if (good != (meeting->at_client == NULL)) fail_msg("meeting %zu: %s", i, client_net->error_text);
+        server.allowed_names = handshake_case->allowed_names;
+        server.allowed_hosts = handshake_case->allowed_hosts;
+        tls_fixture_begin(&server, &client);
+        bool good = can_exchange_data(handshake_case->host);
+        if (good != (handshake_case->at_client == NULL)) fail_msg("meeting %zu: %s", i, client_net->error_text);
         if (good) {
-            assert_string_equal(net_common_name(test.net, test.servers[0].stream), meeting->client);
-            assert_string_equal(net_common_name(client_net, test.clients[0].stream), meeting->server);
+            assert_string_equal(net_common_name(test.net, test.servers[0].stream), handshake_case->client);
+            assert_string_equal(net_common_name(client_net, test.clients[0].stream), handshake_case->server);
         } else {
             assert_int_equal(waiting->reason, NET_UNTRUSTED);
-            if (strstr(client_net->error_text, meeting->at_client) == NULL) {
+            if (strstr(client_net->error_text, handshake_case->at_client) == NULL) {
                 fail_msg("meeting %zu, client: %s", i, client_net->error_text);
             }
-            await_line(meeting->at_server);
+            await_line(handshake_case->at_server);
             assert_int_equal(test.server_count, 0);
         }
-        end();
+        tls_fixture_end();
     }
 }
 
@@ -240,7 +101,7 @@ static void write_certificate(const char *name, const struct certificate_pair *p
 }
 
 static struct certificate_pair make_certificate(const char *name, unsigned uses, EVP_PKEY *key,
-                                                const struct certificate_pair *authority)
+                                                const struct certificate_pair *ca)
 {
     struct certificate_pair pair;
     char text[ERROR_TEXT_BYTES];
@@ -251,93 +112,93 @@ static struct certificate_pair make_certificate(const char *name, unsigned uses,
                                                 .now_s = (int64_t)time(NULL),
                                                 .days = 10,
                                                 .key = key};
-    if (certificate_create(&request, authority, &pair, text) != ERR_OK) fail_msg("%s", text);
+    if (certificate_create(&request, ca, &pair, text) != ERR_OK) fail_msg("%s", text);
     write_certificate(name, &pair);
     return pair;
 }
 
-static bool members_meet(const char *authority, const char *certificate)
+static bool members_can_connect(const char *ca, const char *certificate)
 {
-    struct os_tls_settings both = tls_files_settings(authority, certificate);
+    struct os_tls_settings both = tls_files_settings(ca, certificate);
     both.requires_certificates = true;
-    begin(&both, &both);
-    bool good = talk("localhost");
-    end();
+    tls_fixture_begin(&both, &both);
+    bool good = can_exchange_data("localhost");
+    tls_fixture_end();
     return good;
 }
 
-static void an_intermediate_authority_is_trusted_without_its_root(void **state)
+static void an_intermediate_ca_is_trusted_without_its_root(void **state)
 {
     (void)state;
-    struct certificate_pair root = tls_files_authority("root");
+    struct certificate_pair root = tls_files_ca("root");
     struct certificate_pair middle = make_certificate("middle", CERTIFICATE_CA, NULL, &root);
     struct certificate_pair leaf = make_certificate("leaf", BOTH, NULL, &middle);
-    assert_true(members_meet("middle", "leaf"));
-    assert_false(members_meet("root", "leaf")); /* the intermediate certificate is missing */
+    assert_true(members_can_connect("middle", "leaf"));
+    assert_false(members_can_connect("root", "leaf")); /* the intermediate certificate is missing */
     certificate_pair_free(&leaf);
     certificate_pair_free(&middle);
     certificate_pair_free(&root);
 }
 
-static void small_keys_are_taken(void **state)
+static void small_keys_are_accepted(void **state)
 {
     (void)state;
-    struct certificate_pair root = tls_files_authority("root");
+    struct certificate_pair root = tls_files_ca("root");
     EVP_PKEY *key = EVP_RSA_gen(1024);
     struct certificate_pair leaf = make_certificate("leaf", BOTH, key, &root);
-    assert_true(members_meet("root", "leaf"));
+    assert_true(members_can_connect("root", "leaf"));
     EVP_PKEY_free(key);
     certificate_pair_free(&leaf);
     certificate_pair_free(&root);
 }
 
 /* Creates a CA whose certificates have no key identifier, like those from older versions of `openssl x509 -req`. */
-static struct certificate_pair authority_without_key_id(void)
+static struct certificate_pair ca_without_key_id(void)
 {
-    struct certificate_pair made = tls_files_authority("same"), pair;
+    struct certificate_pair created = tls_files_ca("same"), pair;
     char text[ERROR_TEXT_BYTES];
-    X509 *x509 = made.certificate->x509;
+    X509 *x509 = created.certificate->x509;
     X509_EXTENSION_free(X509_delete_ext(x509, X509_get_ext_by_NID(x509, NID_subject_key_identifier, -1)));
-    assert_true(X509_sign(x509, made.key, EVP_sha256()) > 0);
-    write_certificate("same", &made);
-    certificate_pair_free(&made);
+    assert_true(X509_sign(x509, created.key, EVP_sha256()) > 0);
+    write_certificate("same", &created);
+    certificate_pair_free(&created);
     assert_int_equal(certificate_pair_read(tls_files_path("same.crt"), tls_files_path("same.key"), &pair, text),
                      ERR_OK);
     return pair;
 }
 
 /* A CA keeps its name when it gets a new key. */
-static void authorities_of_one_name_are_told_apart(void **state)
+static void cas_with_the_same_name_are_distinguished(void **state)
 {
     (void)state;
     static const char *const names[] = {"by-old", "by-new", "by-stranger"};
     FILE *trusted = fopen(tls_files_path("both.crt"), "w");
     for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
-        struct certificate_pair authority = authority_without_key_id();
-        struct certificate_pair leaf = make_certificate(names[i], BOTH, NULL, &authority);
-        if (i < 2) PEM_write_X509(trusted, authority.certificate->x509);
+        struct certificate_pair ca = ca_without_key_id();
+        struct certificate_pair leaf = make_certificate(names[i], BOTH, NULL, &ca);
+        if (i < 2) PEM_write_X509(trusted, ca.certificate->x509);
         certificate_pair_free(&leaf);
-        certificate_pair_free(&authority);
+        certificate_pair_free(&ca);
     }
     fclose(trusted);
-    assert_true(members_meet("both", "by-old"));
-    assert_true(members_meet("both", "by-new"));
-    assert_false(members_meet("both", "by-stranger"));
+    assert_true(members_can_connect("both", "by-old"));
+    assert_true(members_can_connect("both", "by-new"));
+    assert_false(members_can_connect("both", "by-stranger"));
 }
 
 static void certificates_are_optional(void **state)
 {
     (void)state;
     struct os_tls_settings server = tls_files_settings("ca", "server"), client = tls_files_settings("ca", "client");
-    begin(&server, &client);
-    assert_true(talk("localhost"));
+    tls_fixture_begin(&server, &client);
+    assert_true(can_exchange_data("localhost"));
     assert_null(net_common_name(test.net, test.servers[0].stream)); /* the certificate wasn't verified */
-    end();
+    tls_fixture_end();
     client = (struct os_tls_settings){.skips_verification = true};
-    begin(&server, &client);
-    assert_true(talk("127.0.0.1"));
+    tls_fixture_begin(&server, &client);
+    assert_true(can_exchange_data("127.0.0.1"));
     assert_null(net_common_name(client_net, test.clients[0].stream));
-    end();
+    tls_fixture_end();
 }
 
 static void another_certificate_is_shown_when_connecting(void **state)
@@ -348,17 +209,17 @@ static void another_certificate_is_shown_when_connecting(void **state)
     server.requires_certificates = true;
     client.client_certificate_file = tls_files_path("client.crt");
     client.client_key_file = tls_files_path("client.key");
-    begin(&server, &client);
-    assert_true(talk("localhost"));
+    tls_fixture_begin(&server, &client);
+    assert_true(can_exchange_data("localhost"));
     assert_string_equal(net_common_name(test.net, test.servers[0].stream), "client");
-    end();
+    tls_fixture_end();
     /* The certificate for outgoing connections isn't shown to clients that connect here. */
     server.client_certificate_file = tls_files_path("client.crt");
     server.client_key_file = tls_files_path("client.key");
-    begin(&server, &client);
-    assert_true(talk("localhost"));
+    tls_fixture_begin(&server, &client);
+    assert_true(can_exchange_data("localhost"));
     assert_string_equal(net_common_name(client_net, test.clients[0].stream), "server");
-    end();
+    tls_fixture_end();
     char text[ERROR_TEXT_BYTES];
     server.client_key_file = tls_files_path("server.key");
     assert_null(os_tls_new(&server, &logger_none, text));
@@ -371,8 +232,8 @@ static void certificates_cover_hosts(void **state)
     (void)state;
     struct os_tls_settings server = tls_files_settings("ca", "server"), client = tls_files_settings("ca", "wild");
     server.requires_certificates = true;
-    begin(&server, &client);
-    assert_true(talk("localhost"));
+    tls_fixture_begin(&server, &client);
+    assert_true(can_exchange_data("localhost"));
     const struct net_stream *stream = test.servers[0].stream;
     assert_true(net_certificate_covers_host(test.net, stream, "a.db.example"));
     assert_true(net_certificate_covers_host(test.net, stream, "10.1.2.3"));
@@ -384,31 +245,30 @@ static void certificates_cover_hosts(void **state)
                                               "and not for wild");
     assert_true(net_certificate_covers_host(client_net, test.clients[0].stream,
                                             "anything")); /* this port asks for no certificate */
-    end();
+    tls_fixture_end();
     server.ignores_hosts = true;
-    begin(&server, &client);
-    assert_true(talk("localhost"));
+    tls_fixture_begin(&server, &client);
+    assert_true(can_exchange_data("localhost"));
     assert_true(net_certificate_covers_host(test.net, test.servers[0].stream, "10.1.2.4"));
-    end();
+    tls_fixture_end();
     server = tls_files_settings("ca", "server");
-    begin(&server, &client);
-    assert_true(talk("localhost"));
+    tls_fixture_begin(&server, &client);
+    assert_true(can_exchange_data("localhost"));
     assert_true(net_certificate_covers_host(test.net, test.servers[0].stream,
                                             "10.1.2.4")); /* the certificate wasn't verified */
-    end();
-    begin(NULL, NULL);
-    assert_true(talk("localhost"));
+    tls_fixture_end();
+    tls_fixture_begin(NULL, NULL);
+    assert_true(can_exchange_data("localhost"));
     assert_true(net_certificate_covers_host(test.net, test.servers[0].stream, "10.1.2.4"));
-    end();
+    tls_fixture_end();
 }
 
 /* Writes a CRL that revokes the certificate `name`, signed by its CA. */
 static void write_revocations(const char *name, const char *path)
 {
-    struct certificate_pair authority, revoked;
+    struct certificate_pair ca, revoked;
     char text[ERROR_TEXT_BYTES], files[2][64];
-    assert_int_equal(certificate_pair_read(tls_files_path("ca.crt"), tls_files_path("ca.key"), &authority, text),
-                     ERR_OK);
+    assert_int_equal(certificate_pair_read(tls_files_path("ca.crt"), tls_files_path("ca.key"), &ca, text), ERR_OK);
     snprintf(files[0], sizeof files[0], "%s.crt", name);
     snprintf(files[1], sizeof files[1], "%s.key", name);
     assert_int_equal(certificate_pair_read(tls_files_path(files[0]), tls_files_path(files[1]), &revoked, text), ERR_OK);
@@ -416,19 +276,19 @@ static void write_revocations(const char *name, const char *path)
     X509_REVOKED *entry = X509_REVOKED_new();
     ASN1_TIME *time = X509_gmtime_adj(NULL, -DAY_S);
     X509_CRL_set_version(list, 1);
-    X509_CRL_set_issuer_name(list, X509_get_subject_name(authority.certificate->x509));
+    X509_CRL_set_issuer_name(list, X509_get_subject_name(ca.certificate->x509));
     X509_CRL_set1_lastUpdate(list, time);
     X509_CRL_set1_nextUpdate(list, X509_gmtime_adj(time, -60)); /* an expired CRL still counts */
     X509_REVOKED_set_serialNumber(entry, X509_get_serialNumber(revoked.certificate->x509));
     X509_REVOKED_set_revocationDate(entry, time);
     assert_int_equal(X509_CRL_add0_revoked(list, entry), 1);
-    assert_true(X509_CRL_sign(list, authority.key, EVP_sha256()) > 0);
+    assert_true(X509_CRL_sign(list, ca.key, EVP_sha256()) > 0);
     FILE *file = fopen(path, "w");
     assert_int_equal(i2d_X509_CRL_fp(file, list), 1);
     fclose(file);
     X509_CRL_free(list);
     ASN1_TIME_free(time);
-    certificate_pair_free(&authority);
+    certificate_pair_free(&ca);
     certificate_pair_free(&revoked);
 }
 
@@ -439,23 +299,23 @@ static void revoked_certificates_are_rejected(void **state)
     server.requires_certificates = true;
     server.crl_file = tls_files_path("revoked.crl");
     write_revocations("elsewhere", server.crl_file);
-    begin(&server, &client);
-    assert_true(talk("localhost"));
-    end();
+    tls_fixture_begin(&server, &client);
+    assert_true(can_exchange_data("localhost"));
+    tls_fixture_end();
     write_revocations("client", server.crl_file);
-    begin(&server, &client);
-    assert_false(talk("localhost"));
+    tls_fixture_begin(&server, &client);
+    assert_false(can_exchange_data("localhost"));
     await_line("the certificate of CN=client was revoked, says ");
-    end();
+    tls_fixture_end();
 }
 
 /* ---- with and without TLS ---- */
 
-static void who_speaks_something_else_is_told(void **state)
+static void a_protocol_mismatch_is_reported(void **state)
 {
     (void)state;
     struct os_tls_settings server = tls_files_settings("ca", "server"), client = tls_files_settings("ca", NULL);
-    begin(&server, &client);
+    tls_fixture_begin(&server, &client);
     int fd = connect_plain();
     static const char request[] = "GET /v1/data/a HTTP/1.1\r\nHost: a\r\n\r\n";
     assert_int_equal(send(fd, request, sizeof request - 1, 0), sizeof request - 1);
@@ -466,15 +326,15 @@ static void who_speaks_something_else_is_told(void **state)
     assert_non_null(strstr((char *)response, "write https:// instead of http:"));
     assert_true(was_logged("the client speaks HTTP without TLS"));
     close(fd);
-    end();
+    tls_fixture_end();
 
-    begin(NULL, &client);
+    tls_fixture_begin(NULL, &client);
     test.on_accepted = echo_all;
-    assert_false(talk("localhost"));
+    assert_false(can_exchange_data("localhost"));
     assert_string_equal(client_net->error_text,
                         "the server doesn't speak TLS; connect without it, or give the server a "
                         "certificate");
-    end();
+    tls_fixture_end();
 }
 
 static void a_shared_address_accepts_both_but_no_client_falls_back(void **state)
@@ -487,9 +347,9 @@ static void a_shared_address_accepts_both_but_no_client_falls_back(void **state)
         bool good;
     } cases[] = {{&both, NULL, true}, {&both, &both, true}, {NULL, &both, false}};
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
-        begin(cases[i].server, cases[i].client);
-        if (talk("localhost") != cases[i].good) fail_msg("case %zu: %s", i, client_net->error_text);
-        end();
+        tls_fixture_begin(cases[i].server, cases[i].client);
+        if (can_exchange_data("localhost") != cases[i].good) fail_msg("case %zu: %s", i, client_net->error_text);
+        tls_fixture_end();
     }
 }
 
@@ -526,14 +386,14 @@ static void peers_have_a_name_only_if_it_was_verified(void **state)
     };
     for (size_t i = 0; i < 2 * ARRAY_COUNT(cases); i++) {
         const struct os_tls_settings *ends[] = {cases[i / 2].one, cases[i / 2].other};
-        begin(ends[i % 2], ends[1 - i % 2]);
-        if (talk("localhost") != cases[i / 2].good) fail_msg("case %zu: %s", i, client_net->error_text);
+        tls_fixture_begin(ends[i % 2], ends[1 - i % 2]);
+        if (can_exchange_data("localhost") != cases[i / 2].good) fail_msg("case %zu: %s", i, client_net->error_text);
         if (cases[i / 2].good) {
             assert_int_equal(net_common_name(client_net, test.clients[0].stream) != NULL, cases[i / 2].has_names);
             assert_int_equal(net_common_name(test.net, test.servers[0].stream) != NULL, cases[i / 2].has_names);
             assert_true(net_certificate_covers_host(test.net, test.servers[0].stream, "localhost"));
         }
-        end();
+        tls_fixture_end();
     }
 }
 
@@ -548,17 +408,17 @@ static void peers_connect_only_to_peers(void **state)
     old.protocols = OS_TLS_PEER_PROTOCOL;
     const struct os_tls_settings *others[] = {NULL, &https, &old};
     for (size_t i = 0; i < ARRAY_COUNT(others); i++) {
-        begin(others[i], &lax);
-        assert_false(talk("localhost"));
+        tls_fixture_begin(others[i], &lax);
+        assert_false(can_exchange_data("localhost"));
         assert_false(waiting->connected);
-        end();
+        tls_fixture_end();
 
-        begin(&lax, others[i]);
+        tls_fixture_begin(&lax, others[i]);
         test.on_accepted = echo_all;
         write_text(dial("localhost"), "hello");
         await_line("rejected connection on peer endpoint");
         assert_int_equal(test.server_count, 0);
-        end();
+        tls_fixture_end();
     }
 }
 
@@ -567,15 +427,15 @@ static void only_the_ends_of_one_connection_share_an_exporter(void **state)
 {
     (void)state;
     uint8_t dialed[2][NET_EXPORTER_BYTES], accepted[2][NET_EXPORTER_BYTES];
-    begin(&self_signed, &self_signed);
+    tls_fixture_begin(&self_signed, &self_signed);
     for (size_t i = 0; i < 2; i++) {
-        assert_true(talk("localhost"));
+        assert_true(can_exchange_data("localhost"));
         assert_true(net_exporter(client_net, test.clients[i].stream, dialed[i]));
         assert_true(net_exporter(test.net, test.servers[i].stream, accepted[i]));
         assert_memory_equal(dialed[i], accepted[i], NET_EXPORTER_BYTES);
     }
     assert_memory_not_equal(dialed[0], accepted[1], NET_EXPORTER_BYTES);
-    end();
+    tls_fixture_end();
 }
 
 static void there_is_no_exporter_below_tls_1_3(void **state)
@@ -586,11 +446,11 @@ static void there_is_no_exporter_below_tls_1_3(void **state)
     const struct os_tls_settings *cases[] = {NULL, &old};
     uint8_t exporter[NET_EXPORTER_BYTES];
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
-        begin(cases[i], cases[i]);
-        assert_true(talk("localhost"));
+        tls_fixture_begin(cases[i], cases[i]);
+        assert_true(can_exchange_data("localhost"));
         assert_false(net_exporter(client_net, test.clients[0].stream, exporter));
         assert_false(net_exporter(test.net, test.servers[0].stream, exporter));
-        end();
+        tls_fixture_end();
     }
 }
 
@@ -608,15 +468,15 @@ static void copy_file(const char *from, const char *to)
     assert_int_equal(rename(temporary, tls_files_path(to)), 0);
 }
 
-static void changed_files_are_taken_and_connections_stay(void **state)
+static void changed_files_are_reloaded_and_connections_stay(void **state)
 {
     (void)state;
     copy_file("server.crt", "now.crt");
     copy_file("server.key", "now.key");
     struct os_tls_settings server = tls_files_settings("ca", "now"), client = tls_files_settings("ca", NULL);
-    begin(&server, &client);
+    tls_fixture_begin(&server, &client);
     os_tls_watch(server_tls, test.loop);
-    assert_true(talk("localhost"));
+    assert_true(can_exchange_data("localhost"));
     struct end *first = waiting;
     assert_in_range(os_tls_report(server_tls).ends_at, time(NULL) + 364 * DAY_S, time(NULL) + 365 * DAY_S);
 
@@ -626,7 +486,7 @@ static void changed_files_are_taken_and_connections_stay(void **state)
     assert_true(was_logged("doesn't belong to the certificate"));
     assert_true(os_tls_report(server_tls).has_rejected);
     assert_int_equal(os_tls_report(server_tls).rejected_reloads, 1);
-    assert_true(talk("localhost"));
+    assert_true(can_exchange_data("localhost"));
     assert_string_equal(net_common_name(client_net, waiting->stream), "server");
 
     copy_file("ending.key", "now.key");
@@ -635,13 +495,13 @@ static void changed_files_are_taken_and_connections_stay(void **state)
     assert_false(os_tls_report(server_tls).has_rejected);
     assert_int_equal(os_tls_report(server_tls).rejected_reloads, 1);
     assert_in_range(os_tls_report(server_tls).ends_at, time(NULL) + 19 * DAY_S, time(NULL) + 20 * DAY_S);
-    assert_true(talk("localhost"));
+    assert_true(can_exchange_data("localhost"));
     assert_string_equal(net_common_name(client_net, waiting->stream), "ending");
 
     size_t before = first->received_count;
     write_text(first, "still");
-    while (first->received_count < before + 5) run_turns(1);
-    end();
+    while (first->received_count < before + 5) run_iterations(1);
+    tls_fixture_end();
 }
 
 static void a_link_that_points_elsewhere_is_a_change(void **state)
@@ -650,16 +510,16 @@ static void a_link_that_points_elsewhere_is_a_change(void **state)
     assert_int_equal(symlink("server.crt", tls_files_path("link.crt")), 0);
     assert_int_equal(symlink("server.key", tls_files_path("link.key")), 0);
     struct os_tls_settings server = tls_files_settings("ca", "link"), client = tls_files_settings("ca", NULL);
-    begin(&server, &client);
+    tls_fixture_begin(&server, &client);
     os_tls_watch(server_tls, test.loop);
     unlink(tls_files_path("link.crt"));
     unlink(tls_files_path("link.key"));
     assert_int_equal(symlink("ending.crt", tls_files_path("link.crt")), 0);
     assert_int_equal(symlink("ending.key", tls_files_path("link.key")), 0);
     await_line("certificates were renewed");
-    assert_true(talk("localhost"));
+    assert_true(can_exchange_data("localhost"));
     assert_string_equal(net_common_name(client_net, waiting->stream), "ending");
-    end();
+    tls_fixture_end();
 }
 
 static void bad_settings_name_the_file(void **state)
@@ -688,9 +548,9 @@ static void an_open_key_is_a_warning(void **state)
     copy_file("server.key", "open.key"); /* created with the umask's permissions */
     assert_int_equal(chmod(tls_files_path("open.key"), 0644), 0);
     struct os_tls_settings server = tls_files_settings("ca", "open");
-    begin(&server, NULL);
+    tls_fixture_begin(&server, NULL);
     assert_true(was_logged("every user of this machine can read the key"));
-    end();
+    tls_fixture_end();
 }
 
 /* ---- versions ---- */
@@ -718,10 +578,10 @@ static void versions_and_cipher_suites_are_as_set(void **state)
         client.version_max = cases[i].client_max;
         server.cipher_suites = cases[i].server_suites;
         client.cipher_suites = cases[i].client_suites;
-        begin(&server, &client);
-        if (talk("localhost") != cases[i].good) fail_msg("case %zu: %s", i, client_net->error_text);
+        tls_fixture_begin(&server, &client);
+        if (can_exchange_data("localhost") != cases[i].good) fail_msg("case %zu: %s", i, client_net->error_text);
         if (!cases[i].good) await_line("both ends have no ");
-        end();
+        tls_fixture_end();
     }
 }
 
@@ -729,12 +589,12 @@ static void versions_and_cipher_suites_are_as_set(void **state)
 
 #define HALF_OPEN_COUNT 1500
 
-static void half_open_handshakes_hold_nobody_up(void **state)
+static void half_open_handshakes_delay_no_other_client(void **state)
 {
     (void)state;
     struct os_tls_settings server = tls_files_settings("ca", "server"), client = tls_files_settings("ca", NULL);
-    begin(&server, &client);
-    assert_true(talk("localhost"));
+    tls_fixture_begin(&server, &client);
+    assert_true(can_exchange_data("localhost"));
     struct end *first = waiting;
     static int fds[HALF_OPEN_COUNT];
     struct os_usage before = os_usage();
@@ -742,14 +602,14 @@ static void half_open_handshakes_hold_nobody_up(void **state)
         fds[i] = connect_plain();
         /* The beginning of a handshake record. The rest never comes. */
         assert_int_equal(send(fds[i], "\x16\x03\x01\x02\x00\x01", i % 3 * 3, MSG_NOSIGNAL), i % 3 * 3);
-        if (i % 20 == 0) run_turns(1);
+        if (i % 20 == 0) run_iterations(1);
     }
-    run_turns(20);
+    run_iterations(20);
     /* Existing connections continue, and new ones are accepted. */
     size_t received = first->received_count;
     write_text(first, "still");
-    while (first->received_count < received + 5) run_turns(1);
-    assert_true(talk("localhost"));
+    while (first->received_count < received + 5) run_iterations(1);
+    assert_true(can_exchange_data("localhost"));
     assert_true(was_logged("too many handshakes are in progress"));
     size_t open = 0;
     for (size_t i = 0; i < HALF_OPEN_COUNT; i++) {
@@ -764,7 +624,7 @@ static void half_open_handshakes_hold_nobody_up(void **state)
 #else
     (void)before;
 #endif
-    end();
+    tls_fixture_end();
 }
 
 /* Connects from 127.0.0.`host`. The socket doesn't block. */
@@ -794,7 +654,7 @@ static int handshake_beside(SSL *ssl)
     for (;;) {
         int outcome = SSL_do_handshake(ssl);
         if (outcome == 1 || SSL_get_error(ssl, outcome) != SSL_ERROR_WANT_READ) return outcome;
-        run_turns(1);
+        run_iterations(1);
     }
 }
 
@@ -832,8 +692,8 @@ static void member_send_hello(SSL *ssl)
     SSL_set0_rbio(ssl, BIO_new(BIO_s_mem()));
     assert_int_equal(SSL_do_handshake(ssl), -1);
     SSL_set0_rbio(ssl, socket);
-    while (!is_readable(SSL_get_fd(ssl))) run_turns(1);
-    run_turns(2);
+    while (!is_readable(SSL_get_fd(ssl))) run_iterations(1);
+    run_iterations(2);
 }
 
 #define FLOOD_COUNT (2 * HANDSHAKES_MAX + 100)
@@ -843,7 +703,7 @@ static void open_flood(int fds[static FLOOD_COUNT], uint32_t host, uint16_t port
     for (size_t i = 0; i < FLOOD_COUNT; i++) {
         fds[i] = connect_from(host, port);
         assert_int_equal(send(fds[i], first.data, first.size, MSG_NOSIGNAL), first.size);
-        if (i % 16 == 0) run_turns(1);
+        if (i % 16 == 0) run_iterations(1);
     }
     await_line("too many handshakes are in progress");
 }
@@ -853,7 +713,7 @@ static void floods_evict_their_own_connections(void **state)
 {
     (void)state;
     uint8_t hello[4096];
-    begin(&self_signed, NULL);
+    tls_fixture_begin(&self_signed, NULL);
     SSL *template = member_new();
     int template_fd = SSL_get_fd(template);
     SSL_set_bio(template, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
@@ -862,7 +722,7 @@ static void floods_evict_their_own_connections(void **state)
     assert_true(hello_size > 50);
     SSL_free(template);
     close(template_fd);
-    end();
+    tls_fixture_end();
 
     const struct {
         uint32_t host; /* the member's is 1 */
@@ -877,7 +737,7 @@ static void floods_evict_their_own_connections(void **state)
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         struct os_tls_settings https = tls_files_settings("ca", "server");
-        begin(&self_signed, &https);
+        tls_fixture_begin(&self_signed, &https);
         struct net_listener *other;
         assert_int_equal(net_listen(client_net, "127.0.0.1", 0, &listener_handler, &test, &other), ERR_OK);
         SSL *member = member_new();
@@ -891,7 +751,7 @@ static void floods_evict_their_own_connections(void **state)
 
         for (size_t j = 0; j < FLOOD_COUNT; j++) reset_plain(fds[j]);
         member_free(member);
-        end();
+        tls_fixture_end();
     }
 }
 
@@ -904,7 +764,7 @@ static void a_flood_leaves_file_descriptors_to_others(void **state)
     os_raise_open_files_limit();
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &before), 0);
     struct rlimit small = {.rlim_cur = LIMIT, .rlim_max = before.rlim_max};
-    begin(&self_signed, NULL);
+    tls_fixture_begin(&self_signed, NULL);
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &small), 0);
     struct net *port = os_net_secured_port(test.os_net, os_tls_security(server_tls));
     struct net_listener *listener;
@@ -921,13 +781,13 @@ static void a_flood_leaves_file_descriptors_to_others(void **state)
     do {
         others[other_count] = dup(flood[0]);
     } while (others[other_count++] < LIMIT - FREE_COUNT);
-    run_turns(COUNT);
+    run_iterations(COUNT);
 
     assert_true(was_logged("too many handshakes are in progress"));
     for (int fd = LIMIT - HANDSHAKE_RESERVED_FDS; fd < LIMIT; fd++) assert_int_equal(fcntl(fd, F_GETFD), -1);
     for (size_t i = 0; i < other_count; i++) close(others[i]);
     for (size_t i = 0; i < COUNT; i++) reset_plain(flood[i]);
-    end();
+    tls_fixture_end();
 }
 
 static bool has_received_a_byte(void)
@@ -938,7 +798,7 @@ static bool has_received_a_byte(void)
 static void key_updates_are_limited(void **state)
 {
     (void)state;
-    begin(&self_signed, NULL);
+    tls_fixture_begin(&self_signed, NULL);
     SSL *member = member_new();
     assert_int_equal(handshake_beside(member), 1);
     run_until(one_accepted);
@@ -954,14 +814,14 @@ static void key_updates_are_limited(void **state)
     assert_int_equal(test.servers[0].reason, NET_RESET);
     assert_int_equal(test.servers[0].received_count, 1);
     member_free(member);
-    end();
+    tls_fixture_end();
 }
 
 static void renegotiation_is_rejected(void **state)
 {
     (void)state;
     struct os_tls_settings server = tls_files_settings("ca", "server");
-    begin(&server, NULL);
+    tls_fixture_begin(&server, NULL);
     test.on_accepted = echo_all;
     int fd = connect_plain();
     assert_int_equal(fcntl(fd, F_SETFL, O_NONBLOCK), 0);
@@ -976,7 +836,7 @@ static void renegotiation_is_rejected(void **state)
     SSL_free(ssl);
     SSL_CTX_free(context);
     close(fd);
-    end();
+    tls_fixture_end();
 }
 
 /* The client sends a chain that exceeds the limit: the same certificate, repeated. */
@@ -986,7 +846,7 @@ static void oversized_chains_are_rejected(void **state)
     struct os_tls_settings server = tls_files_settings("ca", "server");
     server.requires_certificates = true;
     server.failure_event = "rejected connection on client endpoint";
-    begin(&server, NULL);
+    tls_fixture_begin(&server, NULL);
     int fd = connect_plain();
     assert_int_equal(fcntl(fd, F_SETFL, O_NONBLOCK), 0);
     SSL_CTX *context;
@@ -1003,7 +863,7 @@ static void oversized_chains_are_rejected(void **state)
     SSL_CTX_free(context);
     close(fd);
     ERR_clear_error();
-    end();
+    tls_fixture_end();
 }
 
 static size_t wanted_count;
@@ -1014,66 +874,66 @@ static bool all_accepted(void)
 }
 
 /* The other end accepts connections, but sends nothing. */
-static void a_handshake_is_given_up(void **state)
+static void a_handshake_can_be_aborted(void **state)
 {
     (void)state;
     struct os_tls_settings client = tls_files_settings("ca", NULL);
-    begin(NULL, &client);
+    tls_fixture_begin(NULL, &client);
     for (int i = 0; i < 3; i++) {
         struct end *end = dial("localhost");
         wanted_count = test.server_count + 1;
         run_until(all_accepted);
-        run_turns(5);
+        run_iterations(5);
         if (i == 0) close_end(end);
         if (i > 0) abort_end(end);
     }
-    end(); /* the leak sanitizer checks that nothing is left */
+    tls_fixture_end(); /* the leak sanitizer checks that nothing is left */
 }
 
-static void silence_ends_a_handshake(void **state)
+static void a_silent_handshake_times_out(void **state)
 {
     (void)state;
     struct os_tls_settings server = tls_files_settings("ca", "server");
-    begin(&server, NULL);
+    tls_fixture_begin(&server, NULL);
     int fd = connect_plain();
     await_line("it took longer than 10 s");
-    run_turns(2);
+    run_iterations(2);
     uint8_t byte;
     assert_int_equal(recv(fd, &byte, 1, 0), 0);
     close(fd);
-    end();
+    tls_fixture_end();
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(each_end_says_what_is_wrong),
-        cmocka_unit_test(an_intermediate_authority_is_trusted_without_its_root),
-        cmocka_unit_test(small_keys_are_taken),
-        cmocka_unit_test(authorities_of_one_name_are_told_apart),
+        cmocka_unit_test(each_end_reports_the_handshake_error),
+        cmocka_unit_test(an_intermediate_ca_is_trusted_without_its_root),
+        cmocka_unit_test(small_keys_are_accepted),
+        cmocka_unit_test(cas_with_the_same_name_are_distinguished),
         cmocka_unit_test(certificates_are_optional),
         cmocka_unit_test(another_certificate_is_shown_when_connecting),
         cmocka_unit_test(certificates_cover_hosts),
         cmocka_unit_test(revoked_certificates_are_rejected),
-        cmocka_unit_test(who_speaks_something_else_is_told),
+        cmocka_unit_test(a_protocol_mismatch_is_reported),
         cmocka_unit_test(a_shared_address_accepts_both_but_no_client_falls_back),
         cmocka_unit_test(peers_have_a_name_only_if_it_was_verified),
         cmocka_unit_test(peers_connect_only_to_peers),
         cmocka_unit_test(only_the_ends_of_one_connection_share_an_exporter),
         cmocka_unit_test(there_is_no_exporter_below_tls_1_3),
-        cmocka_unit_test(changed_files_are_taken_and_connections_stay),
+        cmocka_unit_test(changed_files_are_reloaded_and_connections_stay),
         cmocka_unit_test(a_link_that_points_elsewhere_is_a_change),
         cmocka_unit_test(bad_settings_name_the_file),
         cmocka_unit_test(an_open_key_is_a_warning),
         cmocka_unit_test(versions_and_cipher_suites_are_as_set),
-        cmocka_unit_test(half_open_handshakes_hold_nobody_up),
+        cmocka_unit_test(half_open_handshakes_delay_no_other_client),
         cmocka_unit_test(floods_evict_their_own_connections),
         cmocka_unit_test(a_flood_leaves_file_descriptors_to_others),
         cmocka_unit_test(key_updates_are_limited),
         cmocka_unit_test(renegotiation_is_rejected),
         cmocka_unit_test(oversized_chains_are_rejected),
-        cmocka_unit_test(a_handshake_is_given_up),
-        cmocka_unit_test(silence_ends_a_handshake),
+        cmocka_unit_test(a_handshake_can_be_aborted),
+        cmocka_unit_test(a_silent_handshake_times_out),
     };
-    return cmocka_run_group_tests(tests, make_files, remove_files);
+    return cmocka_run_group_tests(tests, tls_fixture_create_files, tls_fixture_remove_files);
 }

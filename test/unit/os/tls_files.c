@@ -62,16 +62,16 @@ static void write_pair(const char *name, const struct certificate_pair *pair)
 }
 
 static struct certificate_pair make(const char *name, const struct certificate_request *request,
-                                    const struct certificate_pair *authority)
+                                    const struct certificate_pair *ca)
 {
     struct certificate_pair pair;
     char text[ERROR_TEXT_BYTES];
-    if (certificate_create(request, authority, &pair, text) != ERR_OK) fail_msg("%s", text);
+    if (certificate_create(request, ca, &pair, text) != ERR_OK) fail_msg("%s", text);
     write_pair(name, &pair);
     return pair;
 }
 
-struct certificate_pair tls_files_authority(const char *name)
+struct certificate_pair tls_files_ca(const char *name)
 {
     /* The CA is old, because some of its certificates have already expired. */
     const struct certificate_request request = {
@@ -79,8 +79,8 @@ struct certificate_pair tls_files_authority(const char *name)
     return make(name, &request, NULL);
 }
 
-void tls_files_certificate_at(const char *name, const struct certificate_pair *authority, const char *hosts,
-                              unsigned uses, int64_t now_s, uint64_t days)
+void tls_files_certificate_at(const char *name, const struct certificate_pair *ca, const char *hosts, unsigned uses,
+                              int64_t now_s, uint64_t days)
 {
     const char *list[8];
     size_t count = 0;
@@ -90,22 +90,22 @@ void tls_files_certificate_at(const char *name, const struct certificate_pair *a
     }
     const struct certificate_request request = {
         .common_name = name, .hosts = list, .host_count = count, .uses = uses, .now_s = now_s, .days = days};
-    struct certificate_pair pair = make(name, &request, authority);
+    struct certificate_pair pair = make(name, &request, ca);
     certificate_pair_free(&pair);
     mem_free(copy);
 }
 
-void tls_files_certificate(const char *name, const struct certificate_pair *authority, const char *hosts, unsigned uses)
+void tls_files_certificate(const char *name, const struct certificate_pair *ca, const char *hosts, unsigned uses)
 {
-    tls_files_certificate_at(name, authority, hosts, uses, (int64_t)time(NULL), 365);
+    tls_files_certificate_at(name, ca, hosts, uses, (int64_t)time(NULL), 365);
 }
 
-struct os_tls_settings tls_files_settings(const char *authority, const char *certificate)
+struct os_tls_settings tls_files_settings(const char *ca, const char *certificate)
 {
     struct os_tls_settings settings = {0};
     char file[128];
-    if (authority != NULL) {
-        snprintf(file, sizeof file, "%s.crt", authority);
+    if (ca != NULL) {
+        snprintf(file, sizeof file, "%s.crt", ca);
         settings.ca_file = tls_files_path(file);
     }
     if (certificate != NULL) {

@@ -8,4 +8,4 @@ server_tests = [
     'snapshot_download',
     'scheduler',
 ]
-test_support += files('clients_rig.c')
+test_support += files('clients_fixture.c')

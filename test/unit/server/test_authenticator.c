@@ -80,7 +80,7 @@ static int finish(void **state)
     return 0;
 }
 
-static struct caller ask_with_token(void)
+static struct caller identify_by_token(void)
 {
     struct credentials credentials = {.kind = CREDENTIALS_TOKEN, .text = buffer_bytes(&token)};
     struct caller caller;
@@ -99,36 +99,36 @@ static void make_token(const char *name)
     assert_true(authenticator_issue_token(authenticator, number_of(name), &token));
 }
 
-static void a_token_stands_for_its_user(void **state)
+static void a_token_identifies_its_user(void **state)
 {
     (void)state;
     make_token("ann");
-    assert_int_equal(ask_with_token().user, number_of("ann"));
+    assert_int_equal(identify_by_token().user, number_of("ann"));
     assert_int_equal(awaited_request.wait, 0); /* identified without an awaited request */
     for (size_t i = 0; i < token.size; i++) {
         uint8_t was = token.data[i];
         token.data[i] = was == '1' ? '2' : '1';
-        assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
+        assert_int_equal(identify_by_token().problem, ERR_BAD_AUTH_TOKEN);
         token.data[i] = was;
     }
     token.size--;
-    assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
+    assert_int_equal(identify_by_token().problem, ERR_BAD_AUTH_TOKEN);
 }
 
-static void a_token_ends_when_nobody_uses_it(void **state)
+static void an_unused_token_expires(void **state)
 {
     (void)state;
     make_token("ann");
     for (unsigned i = 0; i < 10; i++) {
         now += TTL - TIME_NS_PER_S;
-        assert_int_equal(ask_with_token().user, number_of("ann"));
+        assert_int_equal(identify_by_token().user, number_of("ann"));
     }
     now += TTL + TIME_NS_PER_S;
-    assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
+    assert_int_equal(identify_by_token().problem, ERR_BAD_AUTH_TOKEN);
 }
 
 /* One user has more tokens than the cache holds. */
-static void many_tokens_end_nobody_elses(void **state)
+static void many_tokens_evict_no_other_users_token(void **state)
 {
     (void)state;
     make_token("ann");
@@ -140,59 +140,59 @@ static void many_tokens_end_nobody_elses(void **state)
         now += i * TIME_NS_PER_S;
         make_token("root");
         now -= i * TIME_NS_PER_S;
-        assert_int_equal(ask_with_token().user, number_of("root"));
+        assert_int_equal(identify_by_token().user, number_of("root"));
         if (i > 0) continue;
         buffer_free(&token);
         token = anns;
-        assert_int_equal(ask_with_token().user, number_of("ann"));
+        assert_int_equal(identify_by_token().user, number_of("ann"));
         token = (struct buffer){0};
     }
     buffer_free(&token);
     token = anns;
     now += TTL / 2 + TIME_NS_PER_S;
-    assert_int_equal(ask_with_token().user, number_of("ann"));
+    assert_int_equal(identify_by_token().user, number_of("ann"));
 }
 
-static void a_token_ends_with_what_it_was_made_for(void **state)
+static void a_token_is_invalid_after_its_user_changes(void **state)
 {
     (void)state;
     make_token("ann");
     change(USER_PASSWORD, "ann", "", "another hash");
-    assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
+    assert_int_equal(identify_by_token().problem, ERR_BAD_AUTH_TOKEN);
     make_token("ann");
-    assert_int_equal(ask_with_token().user, number_of("ann"));
+    assert_int_equal(identify_by_token().user, number_of("ann"));
     change(USERS_DISABLE, "", "", "");
-    assert_int_equal(ask_with_token().problem, ERR_OK); /* without authentication, any caller is accepted */
-    assert_int_equal(awaited_request.wait, API_READ);   /* after confirming that authentication is off cluster-wide */
+    assert_int_equal(identify_by_token().problem, ERR_OK); /* without authentication, any caller is accepted */
+    assert_int_equal(awaited_request.wait, API_READ); /* after confirming that authentication is off cluster-wide */
     change(USERS_ENABLE, "", "", "");
-    assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
+    assert_int_equal(identify_by_token().problem, ERR_BAD_AUTH_TOKEN);
     assert_int_equal(awaited_request.wait, API_READ); /* this member may have missed the secret */
     make_token("ann");                                /* without a secret, anyone could sign this */
-    assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
+    assert_int_equal(identify_by_token().problem, ERR_BAD_AUTH_TOKEN);
     change(USERS_SECRET, "", "", "another secret");
-    assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
+    assert_int_equal(identify_by_token().problem, ERR_BAD_AUTH_TOKEN);
     make_token("ann");
     change(USER_DELETE, "ann", "", "");
-    assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
+    assert_int_equal(identify_by_token().problem, ERR_BAD_AUTH_TOKEN);
 }
 
-static void a_token_from_the_future_is_asked_about(void **state)
+static void a_token_from_the_future_needs_a_read_barrier(void **state)
 {
     (void)state;
     buffer_clear(&token);
     buffer_append_string(&token, "ffff.3e8.00000000000000000000000000000000");
-    assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
+    assert_int_equal(identify_by_token().problem, ERR_BAD_AUTH_TOKEN);
     assert_int_equal(awaited_request.wait, API_READ);
 }
 
 /* Returns false if a hash must be computed. Also completes the preceding read barrier. */
-static bool ask_with_password(const char *both, const struct kv_result *asked, struct caller *caller)
+static bool identify_by_password(const char *both, const struct kv_result *requested, struct caller *caller)
 {
     struct buffer encoded = {0};
     base64_encode(text(both), &encoded);
     struct credentials credentials = {.kind = CREDENTIALS_PASSWORD, .text = buffer_bytes(&encoded)};
-    bool known = authenticator_identify(authenticator, &credentials, NULL, asked, caller, &awaited_request);
-    if (!known && asked == NULL) {
+    bool known = authenticator_identify(authenticator, &credentials, NULL, requested, caller, &awaited_request);
+    if (!known && requested == NULL) {
         const struct kv_result confirmed = {.error = ERR_OK};
         assert_int_equal(awaited_request.wait, API_READ);
         known = authenticator_identify(authenticator, &credentials, NULL, &confirmed, caller, &awaited_request);
@@ -206,25 +206,25 @@ static void a_password_is_checked_once_in_a_while(void **state)
     (void)state;
     const struct kv_result good = {.error = ERR_OK}, bad = {.error = ERR_BAD_PASSWORD};
     struct caller caller;
-    assert_false(ask_with_password("ann:ann's", NULL, &caller));
+    assert_false(identify_by_password("ann:ann's", NULL, &caller));
     assert_int_equal(awaited_request.wait, API_CHECK_PASSWORD);
     assert_true(bytes_equal(awaited_request.password, text("ann's")));
     assert_true(bytes_equal(awaited_request.hash, text("hash of ann's")));
-    assert_true(ask_with_password("ann:ann's", &good, &caller));
+    assert_true(identify_by_password("ann:ann's", &good, &caller));
     assert_int_equal(caller.user, number_of("ann"));
-    assert_true(ask_with_password("ann:ann's", NULL, &caller)); /* the password is cached */
+    assert_true(identify_by_password("ann:ann's", NULL, &caller)); /* the password is cached */
     assert_int_equal(caller.user, number_of("ann"));
 
-    assert_false(ask_with_password("ann:wrong", NULL, &caller));
-    assert_true(ask_with_password("ann:wrong", &bad, &caller));
+    assert_false(identify_by_password("ann:wrong", NULL, &caller));
+    assert_true(identify_by_password("ann:wrong", &bad, &caller));
     assert_int_equal(caller.problem, ERR_BAD_PASSWORD);
-    assert_false(ask_with_password("ann:wrong", NULL, &caller));
+    assert_false(identify_by_password("ann:wrong", NULL, &caller));
 
     now += TTL;
-    assert_false(ask_with_password("ann:ann's", NULL, &caller));
-    assert_true(ask_with_password("ann:ann's", &good, &caller));
+    assert_false(identify_by_password("ann:ann's", NULL, &caller));
+    assert_true(identify_by_password("ann:ann's", &good, &caller));
     change(USER_PASSWORD, "ann", "", "another hash");
-    assert_false(ask_with_password("ann:ann's", NULL, &caller));
+    assert_false(identify_by_password("ann:ann's", NULL, &caller));
 }
 
 static void an_unknown_name_takes_as_long(void **state)
@@ -232,14 +232,14 @@ static void an_unknown_name_takes_as_long(void **state)
     (void)state;
     const struct kv_result bad = {.error = ERR_BAD_PASSWORD}, good = {.error = ERR_OK};
     struct caller caller;
-    assert_false(ask_with_password("bob:bob's", NULL, &caller));
+    assert_false(identify_by_password("bob:bob's", NULL, &caller));
     assert_int_equal(awaited_request.wait, API_CHECK_PASSWORD);
     assert_true(awaited_request.hash.size > 0);
-    assert_true(ask_with_password("bob:bob's", &bad, &caller));
+    assert_true(identify_by_password("bob:bob's", &bad, &caller));
     assert_int_equal(caller.problem, ERR_BAD_PASSWORD);
     /* The user has no password, so even a matching hash must not help. */
-    assert_false(ask_with_password("bob:bob's", NULL, &caller));
-    assert_true(ask_with_password("bob:bob's", &good, &caller));
+    assert_false(identify_by_password("bob:bob's", NULL, &caller));
+    assert_true(identify_by_password("bob:bob's", &good, &caller));
     assert_int_equal(caller.problem, ERR_BAD_PASSWORD);
 }
 
@@ -265,21 +265,21 @@ static void a_certificate_counts_without_credentials(void **state)
 }
 
 /* A member that has just started knows no users until it has applied its log. */
-static void who_said_something_is_asked_again_if_authentication_is_on_after_all(void **state)
+static void credentials_are_rechecked_if_authentication_turns_out_to_be_on(void **state)
 {
     (void)state;
     struct credentials credentials = {.kind = CREDENTIALS_PASSWORD, .text = text("YW5uOmFubidz")};
     struct credentials none = {.kind = CREDENTIALS_NONE};
-    struct caller with_password, with_certificate, nobody;
+    struct caller with_password, with_certificate, anonymous;
     change(USERS_DISABLE, "", "", "");
     assert_true(authenticator_identify(authenticator, &credentials, NULL, NULL, &with_password, &awaited_request));
     assert_true(authenticator_identify(authenticator, &none, "ann", NULL, &with_certificate, &awaited_request));
-    assert_true(authenticator_identify(authenticator, &none, NULL, NULL, &nobody, &awaited_request));
+    assert_true(authenticator_identify(authenticator, &none, NULL, NULL, &anonymous, &awaited_request));
     assert_int_equal(users_identify(users(), &with_password), ERR_OK);
     change(USERS_ENABLE, "", "", "");
     assert_int_equal(users_identify(users(), &with_password), ERR_NOT_READY);
     assert_int_equal(users_identify(users(), &with_certificate), ERR_NOT_READY);
-    assert_int_equal(users_identify(users(), &nobody), ERR_ANONYMOUS);
+    assert_int_equal(users_identify(users(), &anonymous), ERR_ANONYMOUS);
 }
 
 /* ---- tokens signed with a key ---- */
@@ -310,34 +310,34 @@ static int begin_with_signer(void **state)
     return begin_with(&signer);
 }
 
-static void a_signed_token_ends_at_its_time(void **state)
+static void a_signed_token_expires(void **state)
 {
     (void)state;
     make_token("ann");
-    assert_int_equal(ask_with_token().user, number_of("ann"));
+    assert_int_equal(identify_by_token().user, number_of("ann"));
     now += TTL - TIME_NS_PER_S;
-    assert_int_equal(ask_with_token().user, number_of("ann"));
+    assert_int_equal(identify_by_token().user, number_of("ann"));
     now += TIME_NS_PER_S; /* even if the token was used */
-    assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
+    assert_int_equal(identify_by_token().problem, ERR_BAD_AUTH_TOKEN);
     make_token("ann");
     forged = true;
-    assert_int_equal(ask_with_token().problem, ERR_BAD_AUTH_TOKEN);
+    assert_int_equal(identify_by_token().problem, ERR_BAD_AUTH_TOKEN);
 }
 
-static void a_signed_token_ends_for_keys_with_any_change(void **state)
+static void any_change_invalidates_a_signed_token_for_keys(void **state)
 {
     (void)state;
     make_token("ann");
-    assert_int_equal(ask_with_token().user, number_of("ann"));
-    struct caller caller = ask_with_token();
+    assert_int_equal(identify_by_token().user, number_of("ann"));
+    struct caller caller = identify_by_token();
     assert_int_equal(users_check_read(users(), &caller, text("a"), text("")), ERR_DENIED);
     change(ROLE_ADD, "staff", "", "");
-    assert_int_equal(ask_with_token().problem, ERR_OK);
+    assert_int_equal(identify_by_token().problem, ERR_OK);
     assert_int_equal(users_identify(users(), &caller), ERR_OK);
     assert_int_equal(users_check_read(users(), &caller, text("a"), text("")), ERR_STALE_AUTH_TOKEN);
 }
 
-static void a_signed_token_names_somebody(void **state)
+static void a_signed_token_must_name_a_user(void **state)
 {
     (void)state;
     buffer_clear(&token);
@@ -346,9 +346,9 @@ static void a_signed_token_names_somebody(void **state)
     on_sign(&signer, buffer_bytes(&token), &signature);
     jwt_write_signature(buffer_bytes(&signature), &token);
     buffer_free(&signature);
-    assert_int_equal(ask_with_token().problem, ERR_DENIED);
+    assert_int_equal(identify_by_token().problem, ERR_DENIED);
     change(USER_ADD, "bob", "", "hash");
-    struct caller caller = ask_with_token();
+    struct caller caller = identify_by_token();
     assert_int_equal(users_check_read(users(), &caller, text("a"), text("")), ERR_STALE_AUTH_TOKEN);
 }
 
@@ -357,18 +357,18 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, finish)
 #define TEST_SIGNED(name) cmocka_unit_test_setup_teardown(name, begin_with_signer, finish)
     const struct CMUnitTest tests[] = {
-        TEST(a_token_stands_for_its_user),
-        TEST(a_token_ends_when_nobody_uses_it),
-        TEST(many_tokens_end_nobody_elses),
-        TEST(a_token_ends_with_what_it_was_made_for),
-        TEST(a_token_from_the_future_is_asked_about),
+        TEST(a_token_identifies_its_user),
+        TEST(an_unused_token_expires),
+        TEST(many_tokens_evict_no_other_users_token),
+        TEST(a_token_is_invalid_after_its_user_changes),
+        TEST(a_token_from_the_future_needs_a_read_barrier),
         TEST(a_password_is_checked_once_in_a_while),
         TEST(an_unknown_name_takes_as_long),
         TEST(a_certificate_counts_without_credentials),
-        TEST(who_said_something_is_asked_again_if_authentication_is_on_after_all),
-        TEST_SIGNED(a_signed_token_ends_at_its_time),
-        TEST_SIGNED(a_signed_token_ends_for_keys_with_any_change),
-        TEST_SIGNED(a_signed_token_names_somebody),
+        TEST(credentials_are_rechecked_if_authentication_turns_out_to_be_on),
+        TEST_SIGNED(a_signed_token_expires),
+        TEST_SIGNED(any_change_invalidates_a_signed_token_for_keys),
+        TEST_SIGNED(a_signed_token_must_name_a_user),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

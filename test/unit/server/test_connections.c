@@ -10,17 +10,17 @@
 
 #include "../http/http2_frames.h"
 #include "base/protobuf_wire.h"
-#include "clients_rig.h"
+#include "clients_fixture.h"
 #include "codec/base64.h"
 
 #define MIB ((size_t)1024 * 1024)
 
-static struct clients_rig rig;
+static struct clients_fixture fixture;
 
-static int close_rig(void **state)
+static int close_fixture(void **state)
 {
     (void)state;
-    rig_close(&rig);
+    clients_close(&fixture);
     return 0;
 }
 
@@ -29,20 +29,20 @@ static void post(struct client_socket *socket, const char *path, const char *bod
     struct buffer request = {0};
     buffer_append_format(&request, "POST %s HTTP/1.1\r\nHost: h\r\nContent-Length: %zu\r\n\r\n%s", path, strlen(body),
                          body);
-    socket_say(socket, buffer_bytes(&request));
+    socket_send(socket, buffer_bytes(&request));
     buffer_free(&request);
 }
 
 /* Connects an HTTP/2 client that opens no window, so all responses wait. */
 static struct client_socket *connect_silent(void)
 {
-    struct client_socket *socket = rig_connect(&rig);
-    struct buffer greeting = {0};
-    frame_append_greeting(&greeting);
-    frame_append_setting(&greeting, 4, 0);
-    socket_say(socket, buffer_bytes(&greeting));
-    buffer_free(&greeting);
-    socket->forgets = true;
+    struct client_socket *socket = clients_connect(&fixture);
+    struct buffer preface = {0};
+    frame_append_preface(&preface);
+    frame_append_setting(&preface, 4, 0);
+    socket_send(socket, buffer_bytes(&preface));
+    buffer_free(&preface);
+    socket->discards = true;
     return socket;
 }
 
@@ -52,7 +52,7 @@ static void open_windows(struct client_socket *socket)
     struct buffer frames = {0};
     frame_append_setting(&frames, 4, INT32_MAX);
     frame_append_window_update(&frames, 0, INT32_MAX - 65535);
-    socket_say(socket, buffer_bytes(&frames));
+    socket_send(socket, buffer_bytes(&frames));
     buffer_free(&frames);
 }
 
@@ -61,7 +61,7 @@ static void call(struct client_socket *socket, uint32_t stream, const char *path
     struct buffer frames = {0};
     frame_append_call(&frames, stream, path, NULL);
     frame_append_message(&frames, stream, buffer_bytes(message), end);
-    socket_say(socket, buffer_bytes(&frames));
+    socket_send(socket, buffer_bytes(&frames));
     buffer_free(&frames);
     buffer_free(message);
 }
@@ -96,47 +96,47 @@ static void put_large(const char *key)
 {
     static uint8_t value[1000000];
     memset(value, 'v', sizeof value);
-    fixture_put(&rig.fixture, bytes_of_string(key), bytes_of(value, sizeof value));
+    fixture_put(&fixture.node, bytes_of_string(key), bytes_of(value, sizeof value));
 }
 
 /* ---- responses in parts ---- */
 
 /* As in etcd, the client receives nothing, not even for its next request, until it sends a request that has a
    response. */
-static void test_a_stream_without_an_answer(void **state)
+static void test_a_stream_without_a_response(void **state)
 {
     (void)state;
     static const char *const silent[] = {"", "{\"progress_request\":{}}", "{\"cancel_request\":{\"watch_id\":\"7\"}}"};
-    rig_open(&rig, 64 * MIB);
+    clients_open(&fixture, 64 * MIB);
     for (size_t i = 0; i < 3; i++) {
-        struct client_socket *socket = rig_connect(&rig);
+        struct client_socket *socket = clients_connect(&fixture);
         post(socket, "/v3/watch", silent[i]);
-        rig_settle(&rig);
+        clients_settle(&fixture);
         post(socket, "/v3/watch", silent[i]);
-        rig_settle(&rig);
+        clients_settle(&fixture);
         assert_string_equal(socket_take(socket), "");
         assert_true(socket->open);
-        assert_int_equal(rig.fixture.host.watch_streams, i + 1);
+        assert_int_equal(fixture.node.host.watch_streams, i + 1);
     }
     /* The clients disconnect. */
-    for (size_t i = 0; i < 3; i++) rig.sockets[i].handler->ended(rig.sockets[i].user);
-    rig_settle(&rig);
-    assert_int_equal(rig.fixture.host.watch_streams, 0);
+    for (size_t i = 0; i < 3; i++) fixture.sockets[i].handler->ended(fixture.sockets[i].user);
+    clients_settle(&fixture);
+    assert_int_equal(fixture.node.host.watch_streams, 0);
 }
 
 /* HTTP/2 announces the length of a body that it omits, like HTTP/1.1. */
 static void test_lengths_without_a_body(void **state)
 {
     (void)state;
-    rig_open(&rig, 32 * MIB);
-    fixture_put(&rig.fixture, bytes_of_string("a"), bytes_of_string("1"));
-    struct client_socket *socket = rig_connect(&rig);
+    clients_open(&fixture, 32 * MIB);
+    fixture_put(&fixture.node, bytes_of_string("a"), bytes_of_string("1"));
+    struct client_socket *socket = clients_connect(&fixture);
     struct buffer frames = {0}, text = {0};
-    frame_append_greeting(&frames);
+    frame_append_preface(&frames);
     frame_append_request(&frames, 1, "HEAD", "/v1/data/a", NULL, true);
     frame_append_request(&frames, 3, "GET", "/v1/data/a", "if-none-match: \"2\"", true);
-    socket_say(socket, buffer_bytes(&frames));
-    rig_settle(&rig);
+    socket_send(socket, buffer_bytes(&frames));
+    clients_settle(&fixture);
     describe(socket, &text);
     const char *head = "HEADERS 1 END_STREAM :status=200 content-type=application/json content-length=18 etag=\"2\" "
                        "cache-control=no-store\n";
@@ -151,23 +151,23 @@ static void test_lengths_without_a_body(void **state)
 static bool has_key(const char *key)
 {
     const struct store_record *record;
-    return store_get(fixture_store(&rig.fixture), bytes_of_string(key), 0, &record) == ERR_OK;
+    return store_get(fixture_store(&fixture.node), bytes_of_string(key), 0, &record) == ERR_OK;
 }
 
 static void wait_for_a_lock(const char *timeout_header)
 {
-    rig_open(&rig, 64 * MIB);
-    fixture_put(&rig.fixture, bytes_of_string("door/1"), bytes_of_string("")); /* another client holds the lock */
-    assert_int_equal(store_lease_grant(fixture_store(&rig.fixture), 2, 100), ERR_OK);
-    rig.now += 3600 * TIME_NS_PER_S;
-    struct client_socket *socket = rig_connect(&rig);
+    clients_open(&fixture, 64 * MIB);
+    fixture_put(&fixture.node, bytes_of_string("door/1"), bytes_of_string("")); /* another client holds the lock */
+    assert_int_equal(store_lease_grant(fixture_store(&fixture.node), 2, 100), ERR_OK);
+    fixture.now += 3600 * TIME_NS_PER_S;
+    struct client_socket *socket = clients_connect(&fixture);
     struct buffer frames = {0}, message = {0};
-    frame_append_greeting(&frames);
+    frame_append_preface(&frames);
     frame_append_call(&frames, 1, "/v3lockpb.Lock/Lock", timeout_header);
     protobuf_append_bytes(&message, 1, bytes_of_string("door"));
     protobuf_append_number(&message, 2, 2);
     frame_append_message(&frames, 1, buffer_bytes(&message), true);
-    socket_say(socket, buffer_bytes(&frames));
+    socket_send(socket, buffer_bytes(&frames));
     buffer_free(&frames);
     buffer_free(&message);
 }
@@ -177,9 +177,9 @@ static void test_a_lock_that_times_out(void **state)
 {
     (void)state;
     wait_for_a_lock("grpc-timeout: 2S");
-    rig_wait(&rig, 1);
+    clients_wait(&fixture, 1);
     assert_true(has_key("door/2"));
-    rig_wait(&rig, 1);
+    clients_wait(&fixture, 1);
     assert_false(has_key("door/2"));
 }
 
@@ -188,30 +188,31 @@ static void test_the_longest_timeout(void **state)
 {
     (void)state;
     wait_for_a_lock("grpc-timeout: 2562047H");
-    rig_wait(&rig, 3);
+    clients_wait(&fixture, 3);
     assert_true(has_key("door/2"));
 }
 
 /* ---- shutdown ---- */
 
 /* Acknowledges the ping that follows the first GOAWAY. */
-static void answer_goodbye(struct client_socket *socket)
+static void acknowledge_shutdown_ping(struct client_socket *socket)
 {
     struct buffer frame = {0};
     frame_append(&frame, FRAME_PING, FLAG_ACK, 0, bytes_of_string("shutdown"));
-    socket_say(socket, buffer_bytes(&frame));
+    socket_send(socket, buffer_bytes(&frame));
     buffer_free(&frame);
 }
 
 /* During shutdown, a node waits for clients that are still reading a response, complete or not. Endless streams are
    closed. */
-static void test_a_stop_amid_large_answers(void **state)
+static void test_shutdown_during_large_responses(void **state)
 {
     (void)state;
-    rig_open(&rig, 64 * MIB);
+    clients_open(&fixture, 64 * MIB);
     put_large("k1");
     put_large("k2");
-    struct client_socket *watcher = rig_connect(&rig), *plain = rig_connect(&rig), *json = rig_connect(&rig);
+    struct client_socket *watcher = clients_connect(&fixture), *plain = clients_connect(&fixture),
+                         *json = clients_connect(&fixture);
     struct client_socket *grpc = connect_silent();
     socket_say_text(watcher, "GET /v1/watch?key=k HTTP/1.1\r\nHost: h\r\n\r\n");
     socket_say_text(plain, "GET /v1/data/k1 HTTP/1.1\r\nHost: h\r\n\r\n");
@@ -222,26 +223,26 @@ static void test_a_stop_amid_large_answers(void **state)
     open_windows(grpc);
     call(grpc, 1, "/etcdserverpb.KV/Range", &range, true);
     for (uint32_t i = 1; i < 4; i++) {
-        socket_read(&rig.sockets[i], 1000);
-        rig.sockets[i].forgets = true;
+        socket_read(&fixture.sockets[i], 1000);
+        fixture.sockets[i].discards = true;
     }
-    rig_settle(&rig);
-    connections_stop(rig.clients);
-    rig_settle(&rig);
+    clients_settle(&fixture);
+    connections_stop(fixture.clients);
+    clients_settle(&fixture);
     assert_true(watcher->ended && !watcher->reset);
     assert_non_null(strstr(socket_take(watcher), "server stopped\n\n\r\n0\r\n\r\n"));
-    for (unsigned steps = 0; !connections_idle(rig.clients); steps++) {
+    for (unsigned steps = 0; !connections_idle(fixture.clients); steps++) {
         assert_true(steps < 200);
         for (uint32_t i = 1; i < 4; i++) {
             bool reads = i != 1 || steps > 150; /* the first one begins to read after the others */
-            if (reads && !rig.sockets[i].ended) socket_read(&rig.sockets[i], 50000);
+            if (reads && !fixture.sockets[i].ended) socket_read(&fixture.sockets[i], 50000);
         }
-        if (steps == 100) answer_goodbye(grpc);
-        rig.now += CLIENTS_STOP_INTERVAL;
-        connections_tick(rig.clients, rig.now);
-        rig_settle(&rig);
+        if (steps == 100) acknowledge_shutdown_ping(grpc);
+        fixture.now += CLIENTS_STOP_INTERVAL;
+        connections_tick(fixture.clients, fixture.now);
+        clients_settle(&fixture);
     }
-    for (uint32_t i = 1; i < 4; i++) assert_true(rig.sockets[i].ended);
+    for (uint32_t i = 1; i < 4; i++) assert_true(fixture.sockets[i].ended);
     assert_true(plain->received_bytes > 1000000);
     assert_true(json->received_bytes > 2666666); /* because of base64 */
     assert_true(grpc->received_bytes > 2000000);
@@ -249,61 +250,63 @@ static void test_a_stop_amid_large_answers(void **state)
 
 /* A request that arrives during shutdown is served as the connection's last one. An idle connection is closed after a
    delay. */
-static void test_a_request_that_crosses_the_stop(void **state)
+static void test_a_request_during_shutdown(void **state)
 {
     (void)state;
     static const char request[] = "GET /v1/data/none HTTP/1.1\r\nHost: h\r\n\r\n";
-    rig_open(&rig, 64 * MIB);
-    struct client_socket *used = rig_connect(&rig), *fresh = rig_connect(&rig), *idle = rig_connect(&rig);
-    struct client_socket *waits = rig_connect(&rig);
+    clients_open(&fixture, 64 * MIB);
+    struct client_socket *used = clients_connect(&fixture), *fresh = clients_connect(&fixture),
+                         *idle = clients_connect(&fixture);
+    struct client_socket *waits = clients_connect(&fixture);
     socket_say_text(used, request);
-    rig_settle(&rig);
+    clients_settle(&fixture);
     assert_null(strstr(socket_take(used), "Connection: close"));
     socket_say_text(waits, request);
-    rig.fixture.host.shutting_down = true;
-    connections_stop(rig.clients);
-    rig_settle(&rig);
+    fixture.node.host.shutting_down = true;
+    connections_stop(fixture.clients);
+    clients_settle(&fixture);
     assert_non_null(strstr(socket_take(waits), "Connection: close"));
     assert_true(waits->ended && !used->ended && !fresh->ended && !idle->ended);
     struct client_socket *last[] = {used, fresh};
     for (size_t i = 0; i < ARRAY_COUNT(last); i++) {
         socket_say_text(last[i], request);
-        rig_settle(&rig);
+        clients_settle(&fixture);
         assert_non_null(strstr(socket_take(last[i]), "Connection: close"));
         assert_true(last[i]->ended);
     }
-    assert_false(connections_idle(rig.clients));
-    rig.now += CLIENTS_STOP_IDLE_TIME;
-    connections_tick(rig.clients, rig.now);
-    rig_settle(&rig);
-    assert_true(idle->ended && connections_idle(rig.clients));
+    assert_false(connections_idle(fixture.clients));
+    fixture.now += CLIENTS_STOP_IDLE_TIME;
+    connections_tick(fixture.clients, fixture.now);
+    clients_settle(&fixture);
+    assert_true(idle->ended && connections_idle(fixture.clients));
 }
 
 /* A new node waits for the other members. Requests for data wait too, but requests about the node itself are served. */
 static void test_before_there_is_a_replog(void **state)
 {
     (void)state;
-    rig_open(&rig, 64 * MIB);
-    struct kv *kv = rig.fixture.api.kv;
-    rig.fixture.api.kv = NULL;
-    struct client_socket *live = rig_connect(&rig), *get = rig_connect(&rig), *late = rig_connect(&rig);
+    clients_open(&fixture, 64 * MIB);
+    struct kv *kv = fixture.node.api.kv;
+    fixture.node.api.kv = NULL;
+    struct client_socket *live = clients_connect(&fixture), *get = clients_connect(&fixture),
+                         *late = clients_connect(&fixture);
     struct client_socket *grpc = connect_silent();
     socket_read(grpc, SIZE_MAX);
     socket_say_text(live, "GET /livez HTTP/1.1\r\nHost: h\r\n\r\n");
     socket_say_text(late, "GET /v1/data/a HTTP/1.1\r\nHost: h\r\n\r\n");
-    rig_settle(&rig);
+    clients_settle(&fixture);
     assert_non_null(strstr(socket_take(live), "200 OK"));
-    rig_wait(&rig, (unsigned)(rig.config.api_timeout / TIME_NS_PER_S) - 1);
+    clients_wait(&fixture, (unsigned)(fixture.config.api_timeout / TIME_NS_PER_S) - 1);
     assert_string_equal(socket_take(late), "");
     socket_say_text(get, "GET /v1/data/a HTTP/1.1\r\nHost: h\r\n\r\n");
     socket_say_text(get, "GET /v1/data/b HTTP/1.1\r\nHost: h\r\n\r\n");
-    rig_wait(&rig, 2);
+    clients_wait(&fixture, 2);
     assert_non_null(strstr(socket_take(late), "not_ready"));
     assert_string_equal(socket_take(get), "");
     assert_int_equal(grpc->received_bytes, 0);
-    rig.fixture.api.kv = kv;
-    connections_serve(rig.clients);
-    rig_settle(&rig);
+    fixture.node.api.kv = kv;
+    connections_serve(fixture.clients);
+    clients_settle(&fixture);
     const char *responses = socket_take(get);
     assert_non_null(strstr(strstr(responses, "404") + 3, "404"));
     assert_true(grpc->received_bytes > 0);
@@ -314,29 +317,29 @@ static void test_before_there_is_a_replog(void **state)
 static void test_http2_before_there_is_a_replog(void **state)
 {
     (void)state;
-    rig_open(&rig, 64 * MIB);
-    fixture_put(&rig.fixture, bytes_of_string("a"), bytes_of_string("1"));
-    struct kv *kv = rig.fixture.api.kv;
-    rig.fixture.api.kv = NULL;
-    struct client_socket *probe = rig_connect(&rig), *grpc = rig_connect(&rig);
+    clients_open(&fixture, 64 * MIB);
+    fixture_put(&fixture.node, bytes_of_string("a"), bytes_of_string("1"));
+    struct kv *kv = fixture.node.api.kv;
+    fixture.node.api.kv = NULL;
+    struct client_socket *probe = clients_connect(&fixture), *grpc = clients_connect(&fixture);
     struct buffer frames = {0}, text = {0};
-    frame_append_greeting(&frames);
-    socket_say(grpc, buffer_bytes(&frames));
+    frame_append_preface(&frames);
+    socket_send(grpc, buffer_bytes(&frames));
     get_by_grpc(grpc, 1, "a");
     frame_append_request(&frames, 1, "GET", "/livez", NULL, true);
     frame_append_request(&frames, 3, "GET", "/readyz", NULL, true);
     frame_append_request(&frames, 5, "GET", "/v1/data/a", NULL, true);
-    socket_say(probe, buffer_bytes(&frames));
-    rig_wait(&rig, 2);
+    socket_send(probe, buffer_bytes(&frames));
+    clients_wait(&fixture, 2);
     describe(probe, &text);
     assert_non_null(strstr((const char *)text.data, "HEADERS 1 :status=200"));
     assert_non_null(strstr((const char *)text.data, "HEADERS 3 :status=503"));
     assert_null(strstr((const char *)text.data, "HEADERS 5"));
     assert_int_equal(grpc->received_bytes, 0);
 
-    rig.fixture.api.kv = kv;
-    connections_serve(rig.clients);
-    rig_settle(&rig);
+    fixture.node.api.kv = kv;
+    connections_serve(fixture.clients);
+    clients_settle(&fixture);
     buffer_clear(&text);
     describe(probe, &text);
     assert_non_null(strstr((const char *)text.data, "HEADERS 5 :status=200"));
@@ -351,7 +354,7 @@ static void change_users(enum users_change_kind kind, const char *name, const ch
 {
     struct users_change change = {
         .kind = kind, .name = bytes_of_string(name), .role = bytes_of_string(role), .secret = bytes_of_string(secret)};
-    assert_int_equal(users_change(kv_users(rig.fixture.kv), &change), ERR_OK);
+    assert_int_equal(users_change(kv_users(fixture.node.kv), &change), ERR_OK);
 }
 
 /* root is the only user. */
@@ -367,26 +370,26 @@ static void enable_users(void)
 static void test_a_password_that_takes_too_long(void **state)
 {
     (void)state;
-    rig_open(&rig, 64 * MIB);
+    clients_open(&fixture, 64 * MIB);
     enable_users();
     const char *get = "GET /v1/data/a HTTP/1.1\r\nHost: h\r\nAuthorization: Basic cm9vdDpzZWNyZXQ=\r\n\r\n";
-    struct client_socket *socket = rig_connect(&rig), *http2 = rig_connect(&rig);
+    struct client_socket *socket = clients_connect(&fixture), *http2 = clients_connect(&fixture);
     struct buffer frames = {0}, lines = {0};
-    frame_append_greeting(&frames);
+    frame_append_preface(&frames);
     frame_append_request(&frames, 1, "GET", "/v1/data/a", "authorization: Basic cm9vdDpzZWNyZXQ=", true);
-    socket_say(http2, buffer_bytes(&frames));
+    socket_send(http2, buffer_bytes(&frames));
     socket_say_text(socket, get);
-    rig.now += rig.config.api_timeout;
-    rig_settle(&rig);
+    fixture.now += fixture.config.api_timeout;
+    clients_settle(&fixture);
     assert_non_null(strstr(socket_take(socket), "too_many_requests"));
     describe(http2, &lines);
     assert_non_null(strstr((const char *)lines.data, "HEADERS 1 :status=429 "));
     buffer_free(&frames);
     buffer_free(&lines);
 
-    rig.now += 100 * TIME_NS_PER_S; /* a connection may be idle for longer */
+    fixture.now += 100 * TIME_NS_PER_S; /* a connection may be idle for longer */
     socket_say_text(socket, get);
-    rig_settle(&rig);
+    clients_settle(&fixture);
     assert_non_null(strstr(socket_take(socket), "not_found"));
 }
 
@@ -395,24 +398,24 @@ static void test_a_password_that_takes_too_long(void **state)
 static void test_a_certificate_of_a_closed_connection(void **state)
 {
     (void)state;
-    rig_open(&rig, 64 * MIB);
-    rig.config.certificates_name_users = true;
+    clients_open(&fixture, 64 * MIB);
+    fixture.config.certificates_name_users = true;
     enable_users();
     char name[] = "nobody";
-    struct client_socket *socket = rig_connect(&rig);
+    struct client_socket *socket = clients_connect(&fixture);
     socket->common_name = name;
     struct buffer frames = {0};
-    frame_append_greeting(&frames);
+    frame_append_preface(&frames);
     frame_append_request(&frames, 1, "PUT", "/v1/data/k", NULL, true);
-    socket_say(socket, buffer_bytes(&frames));
+    socket_send(socket, buffer_bytes(&frames));
     buffer_free(&frames);
-    assert_int_equal(rig.request_count, 1);
+    assert_int_equal(fixture.request_count, 1);
     socket->handler->closed(socket->user, NET_CLOSED_BY_PEER);
     socket->open = false;
     strcpy(name, "root"); /* something else uses the memory */
-    struct kv_result checked = {.request = rig.requests[0].request};
-    connections_deliver_results(rig.clients, &(struct kv_results){.items = &checked, .count = 1});
-    rig_settle(&rig);
+    struct kv_result checked = {.request = fixture.requests[0].request};
+    connections_deliver_results(fixture.clients, &(struct kv_results){.items = &checked, .count = 1});
+    clients_settle(&fixture);
     assert_false(has_key("k"));
 }
 
@@ -425,74 +428,74 @@ static void test_a_certificate_of_a_closed_connection(void **state)
 static void test_silent_watchers(void **state)
 {
     (void)state;
-    rig_open(&rig, 32 * MIB);
+    clients_open(&fixture, 32 * MIB);
     struct client_socket *socket = connect_silent();
     for (uint32_t i = 0; i < MANY; i++) watch_by_grpc(socket, 2 * i + 1, "k");
-    rig_settle(&rig);
+    clients_settle(&fixture);
     put_large("k");
-    size_t before = rig_memory();
-    rig_memory_peak();
-    rig_settle(&rig);
-    assert_true(rig_memory_peak() < before + 6 * MIB);
+    size_t before = clients_memory();
+    clients_memory_peak();
+    clients_settle(&fixture);
+    assert_true(clients_memory_peak() < before + 6 * MIB);
     assert_true(socket->open);
 
     open_windows(socket);
-    rig_settle(&rig);
+    clients_settle(&fixture);
     assert_true(socket->received_bytes > (size_t)MANY * 1000000);
-    assert_true(rig_memory_peak() < before + 6 * MIB);
-    assert_true(rig_memory() < before + MIB);
+    assert_true(clients_memory_peak() < before + 6 * MIB);
+    assert_true(clients_memory() < before + MIB);
 }
 
 static void test_silent_ranges(void **state)
 {
     (void)state;
-    rig_open(&rig, 32 * MIB);
+    clients_open(&fixture, 32 * MIB);
     put_large("k");
     struct client_socket *socket = connect_silent();
-    size_t before = rig_memory();
-    rig_memory_peak();
+    size_t before = clients_memory();
+    clients_memory_peak();
     for (uint32_t i = 0; i < MANY; i++) get_by_grpc(socket, 2 * i + 1, "k");
-    rig_settle(&rig);
-    assert_true(rig_memory_peak() < before + 6 * MIB);
+    clients_settle(&fixture);
+    assert_true(clients_memory_peak() < before + 6 * MIB);
     /* Small requests are still served, including writes. */
-    fixture_put(&rig.fixture, bytes_of_string("small"), bytes_of_string("1"));
+    fixture_put(&fixture.node, bytes_of_string("small"), bytes_of_string("1"));
     get_by_grpc(socket, 2 * MANY + 1, "small");
-    rig_settle(&rig);
+    clients_settle(&fixture);
 
     open_windows(socket);
-    rig_settle(&rig);
+    clients_settle(&fixture);
     assert_true(socket->received_bytes > (size_t)MANY * 1000000);
-    assert_true(rig_memory_peak() < before + 6 * MIB);
-    assert_true(rig_memory() < before + MIB);
+    assert_true(clients_memory_peak() < before + 6 * MIB);
+    assert_true(clients_memory() < before + MIB);
 
     /* A connection whose buffer is full pauses all of its streams again. */
     struct buffer closed = {0};
     frame_append_setting(&closed, 4, 0);
-    socket_say(socket, buffer_bytes(&closed));
+    socket_send(socket, buffer_bytes(&closed));
     buffer_free(&closed);
     for (uint32_t i = 0; i < MANY; i++) watch_by_grpc(socket, 2 * (MANY + i) + 3, "k");
-    rig_settle(&rig);
+    clients_settle(&fixture);
     put_large("k");
-    rig_settle(&rig);
-    assert_true(rig_memory_peak() < before + 8 * MIB);
+    clients_settle(&fixture);
+    assert_true(clients_memory_peak() < before + 8 * MIB);
 }
 
 /* A learner has no watches, and rejects one at once, even if the client reads nothing. */
 static void test_a_watch_on_a_silent_learner(void **state)
 {
     (void)state;
-    rig_open(&rig, 32 * MIB);
+    clients_open(&fixture, 32 * MIB);
     put_large("k");
     struct client_socket *socket = connect_silent();
     for (uint32_t i = 0; i < 4; i++) get_by_grpc(socket, 2 * i + 1, "k");
-    rig_settle(&rig);
-    struct configuration *members = (struct configuration *)(uintptr_t)replog_members(rig.fixture.replog);
+    clients_settle(&fixture);
+    struct configuration *members = (struct configuration *)(uintptr_t)replog_members(fixture.node.replog);
     members->items[0].role = MEMBER_LEARNER;
-    socket->forgets = false;
+    socket->discards = false;
     struct buffer frames = {0}, lines = {0};
     frame_append_request(&frames, 9, "GET", "/v1/watch?key=k", NULL, true);
-    socket_say(socket, buffer_bytes(&frames));
-    rig_settle(&rig);
+    socket_send(socket, buffer_bytes(&frames));
+    clients_settle(&fixture);
     describe(socket, &lines);
     assert_non_null(strstr((const char *)lines.data, "HEADERS 9 :status=400 "));
     buffer_free(&frames);
@@ -500,88 +503,90 @@ static void test_a_watch_on_a_silent_learner(void **state)
 }
 
 /* The client doesn't even read that its streams were reset. */
-static void test_a_deaf_connection(void **state)
+static void test_a_client_that_never_reads(void **state)
 {
     (void)state;
-    rig_open(&rig, 32 * MIB);
+    clients_open(&fixture, 32 * MIB);
     put_large("k");
-    size_t before = rig_memory();
+    size_t before = clients_memory();
     struct client_socket *socket = connect_silent();
     for (uint32_t i = 0; i < MANY; i++) get_by_grpc(socket, 2 * i + 1, "k");
     open_windows(socket);
     socket_read(socket, 0);
-    rig_settle(&rig);
-    rig_wait(&rig, 50);
-    assert_true(socket->open && rig_memory() > before + MIB);
+    clients_settle(&fixture);
+    clients_wait(&fixture, 50);
+    assert_true(socket->open && clients_memory() > before + MIB);
     socket_read(socket, 1000); /* reads a little, and then nothing more */
-    rig_wait(&rig, 50);
+    clients_wait(&fixture, 50);
     assert_true(socket->open);
-    rig_wait(&rig, 15);
+    clients_wait(&fixture, 15);
     assert_true(socket->reset);
-    assert_true(rig_memory() < before + MIB / 4);
+    assert_true(clients_memory() < before + MIB / 4);
 }
 
 /* If all connections together exceed the limit, those that use the most memory are closed. */
 static void test_greedy_connections(void **state)
 {
     (void)state;
-    rig_open(&rig, 16 * MIB);
+    clients_open(&fixture, 16 * MIB);
     put_large("k");
-    fixture_put(&rig.fixture, bytes_of_string("small"), bytes_of_string("1"));
-    struct client_socket *modest = rig_connect(&rig);
-    size_t before = rig_memory();
-    rig_memory_peak();
+    fixture_put(&fixture.node, bytes_of_string("small"), bytes_of_string("1"));
+    struct client_socket *modest = clients_connect(&fixture);
+    size_t before = clients_memory();
+    clients_memory_peak();
     for (uint32_t i = 0; i < MANY; i++) {
-        struct client_socket *greedy = rig_connect(&rig);
+        struct client_socket *greedy = clients_connect(&fixture);
         socket_read(greedy, 0);
         socket_say_text(greedy, "GET /v1/data/k HTTP/1.1\r\nHost: h\r\n\r\n");
         socket_say_text(modest, "GET /v1/data/small HTTP/1.1\r\nHost: h\r\n\r\n");
-        rig_settle(&rig);
+        clients_settle(&fixture);
         assert_non_null(strstr(socket_take(modest), "{\"k\":\"small\",\"v\":\"1\"}"));
     }
-    assert_true(rig_memory_peak() < before + 20 * MIB);
+    assert_true(clients_memory_peak() < before + 20 * MIB);
     unsigned reset = 0;
-    for (uint32_t i = 1; i <= MANY; i++) reset += rig.sockets[i].reset;
+    for (uint32_t i = 1; i <= MANY; i++) reset += fixture.sockets[i].reset;
     assert_in_range(reset, MANY - 16, MANY - 10);
 }
 
 /* Large responses that are due in the same iteration are sent one after the other, if the clients read them. */
-static void test_many_large_answers_in_a_turn(void **state)
+static void test_many_large_responses_in_an_iteration(void **state)
 {
     (void)state;
-    rig_open(&rig, 32 * MIB);
+    clients_open(&fixture, 32 * MIB);
     put_large("k");
-    size_t before = rig_memory();
+    size_t before = clients_memory();
     for (uint32_t i = 0; i < MANY; i++) {
-        struct client_socket *socket = rig_connect(&rig);
-        socket->forgets = true;
+        struct client_socket *socket = clients_connect(&fixture);
+        socket->discards = true;
         socket_say_text(socket, "GET /v1/data/k HTTP/1.1\r\nHost: h\r\n\r\n");
     }
-    rig_memory_peak();
-    rig_settle(&rig);
-    assert_true(rig_memory_peak() < before + 16 * MIB);
-    for (uint32_t i = 0; i < MANY; i++) assert_true(rig.sockets[i].open && rig.sockets[i].received_bytes > 1000000);
+    clients_memory_peak();
+    clients_settle(&fixture);
+    assert_true(clients_memory_peak() < before + 16 * MIB);
+    for (uint32_t i = 0; i < MANY; i++)
+        assert_true(fixture.sockets[i].open && fixture.sockets[i].received_bytes > 1000000);
 }
 
 /* After all watchers have read a large event, its memory is free again. */
 static void test_watchers_by_http(void **state)
 {
     (void)state;
-    rig_open(&rig, 32 * MIB);
+    clients_open(&fixture, 32 * MIB);
     for (uint32_t i = 0; i < MANY; i++) {
-        struct client_socket *socket = rig_connect(&rig);
-        socket->forgets = true;
+        struct client_socket *socket = clients_connect(&fixture);
+        socket->discards = true;
         socket_say_text(socket, i % 2 == 0 ? "GET /v1/watch?key=k HTTP/1.1\r\nHost: h\r\n\r\n"
                                            : "GET /v1/watch?key=k HTTP/1.0\r\n\r\n");
     }
-    rig_settle(&rig);
-    size_t before = rig_memory();
+    clients_settle(&fixture);
+    size_t before = clients_memory();
     put_large("k");
-    rig_memory_peak();
-    rig_settle(&rig);
-    assert_true(rig_memory_peak() < before + 24 * MIB);
-    assert_true(rig_memory() < before + 2 * MIB); /* only the value itself */
-    for (uint32_t i = 0; i < MANY; i++) assert_true(rig.sockets[i].open && rig.sockets[i].received_bytes > 1000000);
+    clients_memory_peak();
+    clients_settle(&fixture);
+    assert_true(clients_memory_peak() < before + 24 * MIB);
+    assert_true(clients_memory() < before + 2 * MIB); /* only the value itself */
+    for (uint32_t i = 0; i < MANY; i++)
+        assert_true(fixture.sockets[i].open && fixture.sockets[i].received_bytes > 1000000);
 }
 
 /* ---- connections that are closed for new ones ---- */
@@ -592,33 +597,35 @@ static void test_watchers_by_http(void **state)
    connected. */
 static uint32_t left_after_one_more(uint32_t count)
 {
-    struct client_socket *socket = rig_connect(&rig);
+    struct client_socket *socket = clients_connect(&fixture);
     socket_say_text(socket, GET_K);
-    rig_settle(&rig);
+    clients_settle(&fixture);
     assert_true(socket->open);
     assert_non_null(strstr(socket_take(socket), "HTTP/1.1 "));
     uint32_t left = 0;
-    for (uint32_t i = 0; i < count; i++) left += rig.sockets[i].open;
+    for (uint32_t i = 0; i < count; i++) left += fixture.sockets[i].open;
     return left;
 }
 
 /* The oldest connection without a complete request is closed first, whatever it has sent. Next is the one whose last
    request is the oldest. */
-static void test_idle_connections_give_way(void **state)
+static void test_idle_connections_are_evicted(void **state)
 {
     (void)state;
-    rig_open(&rig, 64 * MIB);
-    rig.config.connections_max = 6;
-    struct client_socket *watcher = rig_connect(&rig), *early = rig_connect(&rig), *late = rig_connect(&rig);
-    struct client_socket *mute = rig_connect(&rig), *half = rig_connect(&rig), *greeted = connect_silent();
+    clients_open(&fixture, 64 * MIB);
+    fixture.config.connections_max = 6;
+    struct client_socket *watcher = clients_connect(&fixture), *early = clients_connect(&fixture),
+                         *late = clients_connect(&fixture);
+    struct client_socket *mute = clients_connect(&fixture), *half = clients_connect(&fixture),
+                         *has_preface = connect_silent();
     socket_say_text(watcher, "GET /v1/watch?key=k HTTP/1.1\r\nHost: h\r\n\r\n");
     socket_say_text(late, GET_K);
     socket_say_text(early, GET_K);
-    rig_settle(&rig);
+    clients_settle(&fixture);
     socket_say_text(late, GET_K);
     socket_say_text(half, "GET /v1/da");
-    rig_settle(&rig);
-    struct client_socket *const order[] = {mute, half, greeted, early, late};
+    clients_settle(&fixture);
+    struct client_socket *const order[] = {mute, half, has_preface, early, late};
     for (uint32_t i = 0; i < 5; i++) {
         assert_true(order[i]->open);
         assert_int_equal(left_after_one_more(6), 5 - i);
@@ -631,19 +638,19 @@ static void test_idle_connections_give_way(void **state)
 static void test_busy_connections_stay(void **state)
 {
     (void)state;
-    rig_open(&rig, 64 * MIB);
-    rig.config.connections_max = 4;
+    clients_open(&fixture, 64 * MIB);
+    fixture.config.connections_max = 4;
     for (uint32_t i = 0; i < 4; i++) {
         if (i % 2 == 0) {
-            socket_say_text(rig_connect(&rig), "GET /v1/watch?key=k HTTP/1.1\r\nHost: h\r\n\r\n");
+            socket_say_text(clients_connect(&fixture), "GET /v1/watch?key=k HTTP/1.1\r\nHost: h\r\n\r\n");
         } else {
             watch_by_grpc(connect_silent(), 1, "k");
         }
     }
-    rig_settle(&rig);
-    struct client_socket *rejected = rig_connect(&rig);
+    clients_settle(&fixture);
+    struct client_socket *rejected = clients_connect(&fixture);
     assert_true(rejected->reset);
-    for (uint32_t i = 0; i < 4; i++) assert_true(rig.sockets[i].open);
+    for (uint32_t i = 0; i < 4; i++) assert_true(fixture.sockets[i].open);
 }
 
 /* ---- unauthenticated clients are evicted first ---- */
@@ -651,84 +658,84 @@ static void test_busy_connections_stay(void **state)
 /* Connects a client whose certificate names this user, and checks that it gets a response. */
 static struct client_socket *connect_user(const char *name)
 {
-    struct client_socket *socket = rig_connect(&rig);
+    struct client_socket *socket = clients_connect(&fixture);
     socket->common_name = name;
     socket_say_text(socket, GET_K);
-    rig_settle(&rig);
+    clients_settle(&fixture);
     assert_non_null(strstr(socket_take(socket), "HTTP/1.1 404"));
     return socket;
 }
 
-static void open_rig_with_users(uint64_t memory_max, uint32_t connections_max)
+static void open_fixture_with_users(uint64_t memory_max, uint32_t connections_max)
 {
-    rig_open(&rig, memory_max);
-    rig.config.certificates_name_users = true;
-    rig.config.connections_max = connections_max;
+    clients_open(&fixture, memory_max);
+    fixture.config.certificates_name_users = true;
+    fixture.config.connections_max = connections_max;
     enable_users();
     change_users(USER_ADD, "ann", "", "hash");
     change_users(USER_GRANT, "ann", "root", "");
 }
 
 /* Unauthenticated clients open more connections than the limit allows, each with a stream that never ends. */
-static void test_streams_of_strangers(void **state)
+static void test_streams_of_unauthenticated_clients(void **state)
 {
     (void)state;
-    open_rig_with_users(64 * MIB, 32);
+    open_fixture_with_users(64 * MIB, 32);
     struct client_socket *const roots = connect_user("root");
     for (uint32_t i = 0; i < 100; i++) {
-        struct client_socket *stranger = connect_silent();
+        struct client_socket *anonymous = connect_silent();
         struct buffer nothing = {0}, frames = {0};
         frame_append_call(&frames, 1, "/etcdserverpb.Watch/Watch", NULL);
-        socket_say(stranger, buffer_bytes(&frames));
+        socket_send(anonymous, buffer_bytes(&frames));
         buffer_free(&frames);
-        call(stranger, 3, "/grpc.health.v1.Health/Watch", &nothing, true);
-        rig_settle(&rig);
+        call(anonymous, 3, "/grpc.health.v1.Health/Watch", &nothing, true);
+        clients_settle(&fixture);
     }
     assert_true(connect_user("ann")->open);
     assert_true(roots->open);
-    assert_int_equal(rig.fixture.host.over_budget[API_BUDGET_CONNECTIONS], 100 + 2 - 32);
+    assert_int_equal(fixture.node.host.over_budget[API_BUDGET_CONNECTIONS], 100 + 2 - 32);
 }
 
 /* A user's new connections evict others of the same user, even if all are busy. */
 static void test_a_greedy_user(void **state)
 {
     (void)state;
-    open_rig_with_users(64 * MIB, 32);
+    open_fixture_with_users(64 * MIB, 32);
     struct client_socket *const roots = connect_user("root");
     uint32_t open = 0;
     for (uint32_t i = 0; i < 100; i++) {
         struct client_socket *anns = connect_user("ann");
         if (i % 2 == 0 && anns->open) socket_say_text(anns, "GET /v1/watch?key=k HTTP/1.1\r\nHost: h\r\n\r\n");
-        rig_settle(&rig);
+        clients_settle(&fixture);
     }
     assert_true(connect_user("root")->open);
     assert_true(roots->open);
-    for (uint32_t i = 0; i < rig.socket_count; i++) open += rig.sockets[i].open;
+    for (uint32_t i = 0; i < fixture.socket_count; i++) open += fixture.sockets[i].open;
     assert_int_equal(open, 30);
 }
 
 /* Unauthenticated clients send large requests that never end. A user's request is as large, and arrives slowly. */
-static void test_large_requests_of_strangers(void **state)
+static void test_large_requests_of_unauthenticated_clients(void **state)
 {
     (void)state;
     static const uint8_t part[HTTP1_FEED_BYTES_MAX];
     static const char head[] = "PUT /v1/data/k HTTP/1.1\r\nHost: h\r\nContent-Length: 1310720\r\n\r\n";
-    open_rig_with_users(16 * MIB, 200);
-    struct client_socket *roots = rig_connect(&rig);
+    open_fixture_with_users(16 * MIB, 200);
+    struct client_socket *roots = clients_connect(&fixture);
     roots->common_name = "root";
     socket_say_text(roots, head);
     for (uint32_t i = 0; i < 20; i++) {
         for (uint32_t j = 0; j < 5; j++) {
-            struct client_socket *stranger = rig_connect(&rig);
-            socket_say_text(stranger, head);
-            for (uint32_t k = 0; k < 19 && stranger->open; k++) socket_say(stranger, bytes_of(part, sizeof part));
+            struct client_socket *anonymous = clients_connect(&fixture);
+            socket_say_text(anonymous, head);
+            for (uint32_t k = 0; k < 19 && anonymous->open; k++) socket_send(anonymous, bytes_of(part, sizeof part));
         }
         assert_true(roots->open);
-        socket_say(roots, bytes_of(part, sizeof part));
-        rig_settle(&rig);
+        socket_send(roots, bytes_of(part, sizeof part));
+        clients_settle(&fixture);
     }
     assert_non_null(strstr(socket_take(roots), "HTTP/1.1 200"));
-    assert_in_range(rig.fixture.host.over_budget[API_BUDGET_MEMORY], 80, 100);
+    assert_in_range(fixture.node.host.over_budget[API_BUDGET_MEMORY], 80, 100);
 }
 
 /* ---- iterations ---- */
@@ -741,8 +748,8 @@ static void test_large_requests_of_strangers(void **state)
 static void test_a_big_lease(void **state)
 {
     (void)state;
-    rig_open(&rig, 1024 * MIB);
-    struct store *store = fixture_store(&rig.fixture);
+    clients_open(&fixture, 1024 * MIB);
+    struct store *store = fixture_store(&fixture.node);
     assert_int_equal(store_lease_grant(store, 7, 100), ERR_OK);
     for (int i = 0; i < LEASE_KEYS; i++) {
         char key[16];
@@ -751,7 +758,7 @@ static void test_a_big_lease(void **state)
         store_put(store, bytes_of_string(key), bytes_of_string("v"), 7, NULL);
         store_end(store);
     }
-    struct client_socket *greedy = connect_silent(), *polite = rig_connect(&rig);
+    struct client_socket *greedy = connect_silent(), *light = clients_connect(&fixture);
     open_windows(greedy);
     for (uint32_t i = 0; i < LEASE_QUESTIONS; i++) {
         struct buffer message = {0};
@@ -759,16 +766,16 @@ static void test_a_big_lease(void **state)
         protobuf_append_number(&message, 2, 1);
         call(greedy, 2 * i + 1, "/etcdserverpb.Lease/LeaseTimeToLive", &message, true);
     }
-    unsigned turns = 0, responses = 0;
-    for (bool more = true; more; turns++) {
-        if (turns % 3 == 0) socket_say_text(polite, "GET /v1/data/k00007 HTTP/1.1\r\nHost: h\r\n\r\n");
+    unsigned iterations = 0, responses = 0;
+    for (bool more = true; more; iterations++) {
+        if (iterations % 3 == 0) socket_say_text(light, "GET /v1/data/k00007 HTTP/1.1\r\nHost: h\r\n\r\n");
         uint64_t begun = work_done();
-        more = rig_one_turn(&rig);
+        more = clients_run_iteration(&fixture);
         assert_true(work_done() - begun < 2 * ITERATION_WORK_MAX);
-        if (turns % 3 == 2) responses += strstr(socket_take(polite), "\"v\":\"v\"") != NULL;
+        if (iterations % 3 == 2) responses += strstr(socket_take(light), "\"v\":\"v\"") != NULL;
     }
-    assert_true(turns > 5);
-    assert_int_equal(responses, turns / 3);
+    assert_true(iterations > 5);
+    assert_int_equal(responses, iterations / 3);
     assert_true(greedy->received_bytes > LEASE_QUESTIONS * LEASE_KEYS * 8);
 }
 
@@ -777,28 +784,28 @@ static void test_a_big_lease(void **state)
 static void test_many_requests_for_a_long_value(void **state)
 {
     (void)state;
-    rig_open(&rig, 1024 * MIB);
-    struct store *store = fixture_store(&rig.fixture);
+    clients_open(&fixture, 1024 * MIB);
+    struct store *store = fixture_store(&fixture.node);
     struct buffer value = {0};
     for (unsigned i = 0; i < MIB; i++) buffer_append_byte(&value, 'v');
     store_begin(store);
     store_put(store, bytes_of_string("k"), buffer_bytes(&value), 0, NULL);
     store_end(store);
     buffer_free(&value);
-    struct client_socket *greedy = rig_connect(&rig);
-    greedy->forgets = true;
+    struct client_socket *greedy = clients_connect(&fixture);
+    greedy->discards = true;
     struct buffer requests = {0};
     for (unsigned i = 0; i < 100; i++) buffer_append_string(&requests, "GET /v1/data/k HTTP/1.1\r\nHost: h\r\n\r\n");
-    rig_memory_peak();
-    size_t before = rig_memory();
-    socket_say(greedy, buffer_bytes(&requests));
+    clients_memory_peak();
+    size_t before = clients_memory();
+    socket_send(greedy, buffer_bytes(&requests));
     for (bool more = true; more;) {
         uint64_t begun = work_done();
-        more = rig_one_turn(&rig);
+        more = clients_run_iteration(&fixture);
         assert_true(work_done() - begun < 2 * ITERATION_WORK_MAX);
     }
     assert_true(greedy->received_bytes > 100 * MIB);
-    assert_true(rig_memory_peak() < before + 8 * MIB);
+    assert_true(clients_memory_peak() < before + 8 * MIB);
     buffer_free(&requests);
 }
 
@@ -806,8 +813,8 @@ static void test_many_requests_for_a_long_value(void **state)
 static void test_a_big_lease_as_json(void **state)
 {
     (void)state;
-    rig_open(&rig, 1024 * MIB);
-    struct store *store = fixture_store(&rig.fixture);
+    clients_open(&fixture, 1024 * MIB);
+    struct store *store = fixture_store(&fixture.node);
     assert_int_equal(store_lease_grant(store, 7, 100), ERR_OK);
     struct buffer expected = {0};
     buffer_append_string(&expected, "\"ID\":\"7\",\"keys\":[");
@@ -823,9 +830,9 @@ static void test_a_big_lease_as_json(void **state)
     }
     buffer_append_string(&expected, "]}");
     buffer_append_byte(&expected, 0);
-    struct client_socket *socket = rig_connect(&rig);
+    struct client_socket *socket = clients_connect(&fixture);
     post(socket, "/v3/lease/timetolive", "{\"ID\":7,\"keys\":true}");
-    rig_settle(&rig);
+    clients_settle(&fixture);
     /* The chunked encoding splits the text at any position. */
     const char *text = strstr(socket_take(socket), "\r\n\r\n");
     assert_non_null(text);
@@ -842,22 +849,22 @@ static void test_a_big_lease_as_json(void **state)
     buffer_free(&expected);
 }
 
-static void use_up_the_turn(void)
+static void use_up_the_iteration(void)
 {
     work_add(ITERATION_WORK_MAX + ITERATION_LIGHT_WORK_MAX);
-    connections_charge_work(rig.clients, ITERATION_WORK_MAX);
-    connections_charge_work(rig.clients,
+    connections_charge_work(fixture.clients, ITERATION_WORK_MAX);
+    connections_charge_work(fixture.clients,
                             ITERATION_LIGHT_WORK_MAX); /* the reserve for clients with little recent work */
 }
 
 /* HTTP/1.1 and HTTP/2 requests arrive faster than they can be served. None is lost, and the responses are in order. */
-static void test_more_requests_than_room(void **state)
+static void test_more_requests_than_the_budget_allows(void **state)
 {
     (void)state;
     enum { REQUESTS = 600 };
-    rig_open(&rig, 1024 * MIB);
-    fixture_put(&rig.fixture, bytes_of_string("k"), bytes_of_string("v"));
-    struct client_socket *first = rig_connect(&rig), *second = connect_silent();
+    clients_open(&fixture, 1024 * MIB);
+    fixture_put(&fixture.node, bytes_of_string("k"), bytes_of_string("v"));
+    struct client_socket *first = clients_connect(&fixture), *second = connect_silent();
     open_windows(second);
     struct buffer requests = {0};
     for (int i = 0; i < REQUESTS; i++) {
@@ -866,13 +873,13 @@ static void test_more_requests_than_room(void **state)
     for (size_t at = 0; at < requests.size;) {
         size_t size = requests.size - at < 4000 ? requests.size - at : 4000;
         if (!first->paused) {
-            socket_say(first, bytes_of(requests.data + at, size));
+            socket_send(first, bytes_of(requests.data + at, size));
             at += size;
         }
-        use_up_the_turn();
-        rig_one_turn(&rig);
+        use_up_the_iteration();
+        clients_run_iteration(&fixture);
     }
-    rig_settle(&rig);
+    clients_settle(&fixture);
     buffer_free(&requests);
     const char *text = socket_take(first);
     for (int i = 0; i < REQUESTS; i++) {
@@ -889,11 +896,11 @@ static void test_more_requests_than_room(void **state)
         frame_append_call(&frames, 2 * i + 1, "/etcdserverpb.KV/Range", NULL);
         frame_append_message(&frames, 2 * i + 1, buffer_bytes(&message), true);
     }
-    use_up_the_turn();
-    second->forgets = false;
-    socket_say(second, buffer_bytes(&frames));
+    use_up_the_iteration();
+    second->discards = false;
+    socket_send(second, buffer_bytes(&frames));
     assert_true(second->paused);
-    rig_settle(&rig);
+    clients_settle(&fixture);
     assert_false(second->paused);
     buffer_free(&frames);
     buffer_free(&message);
@@ -908,32 +915,32 @@ static void test_more_requests_than_room(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_more_requests_than_room, close_rig),
-        cmocka_unit_test_teardown(test_a_stream_without_an_answer, close_rig),
-        cmocka_unit_test_teardown(test_lengths_without_a_body, close_rig),
-        cmocka_unit_test_teardown(test_a_lock_that_times_out, close_rig),
-        cmocka_unit_test_teardown(test_the_longest_timeout, close_rig),
-        cmocka_unit_test_teardown(test_a_stop_amid_large_answers, close_rig),
-        cmocka_unit_test_teardown(test_a_request_that_crosses_the_stop, close_rig),
-        cmocka_unit_test_teardown(test_before_there_is_a_replog, close_rig),
-        cmocka_unit_test_teardown(test_http2_before_there_is_a_replog, close_rig),
-        cmocka_unit_test_teardown(test_a_password_that_takes_too_long, close_rig),
-        cmocka_unit_test_teardown(test_a_certificate_of_a_closed_connection, close_rig),
-        cmocka_unit_test_teardown(test_silent_watchers, close_rig),
-        cmocka_unit_test_teardown(test_silent_ranges, close_rig),
-        cmocka_unit_test_teardown(test_a_watch_on_a_silent_learner, close_rig),
-        cmocka_unit_test_teardown(test_a_deaf_connection, close_rig),
-        cmocka_unit_test_teardown(test_greedy_connections, close_rig),
-        cmocka_unit_test_teardown(test_many_large_answers_in_a_turn, close_rig),
-        cmocka_unit_test_teardown(test_watchers_by_http, close_rig),
-        cmocka_unit_test_teardown(test_idle_connections_give_way, close_rig),
-        cmocka_unit_test_teardown(test_busy_connections_stay, close_rig),
-        cmocka_unit_test_teardown(test_streams_of_strangers, close_rig),
-        cmocka_unit_test_teardown(test_a_greedy_user, close_rig),
-        cmocka_unit_test_teardown(test_large_requests_of_strangers, close_rig),
-        cmocka_unit_test_teardown(test_a_big_lease, close_rig),
-        cmocka_unit_test_teardown(test_many_requests_for_a_long_value, close_rig),
-        cmocka_unit_test_teardown(test_a_big_lease_as_json, close_rig),
+        cmocka_unit_test_teardown(test_more_requests_than_the_budget_allows, close_fixture),
+        cmocka_unit_test_teardown(test_a_stream_without_a_response, close_fixture),
+        cmocka_unit_test_teardown(test_lengths_without_a_body, close_fixture),
+        cmocka_unit_test_teardown(test_a_lock_that_times_out, close_fixture),
+        cmocka_unit_test_teardown(test_the_longest_timeout, close_fixture),
+        cmocka_unit_test_teardown(test_shutdown_during_large_responses, close_fixture),
+        cmocka_unit_test_teardown(test_a_request_during_shutdown, close_fixture),
+        cmocka_unit_test_teardown(test_before_there_is_a_replog, close_fixture),
+        cmocka_unit_test_teardown(test_http2_before_there_is_a_replog, close_fixture),
+        cmocka_unit_test_teardown(test_a_password_that_takes_too_long, close_fixture),
+        cmocka_unit_test_teardown(test_a_certificate_of_a_closed_connection, close_fixture),
+        cmocka_unit_test_teardown(test_silent_watchers, close_fixture),
+        cmocka_unit_test_teardown(test_silent_ranges, close_fixture),
+        cmocka_unit_test_teardown(test_a_watch_on_a_silent_learner, close_fixture),
+        cmocka_unit_test_teardown(test_a_client_that_never_reads, close_fixture),
+        cmocka_unit_test_teardown(test_greedy_connections, close_fixture),
+        cmocka_unit_test_teardown(test_many_large_responses_in_an_iteration, close_fixture),
+        cmocka_unit_test_teardown(test_watchers_by_http, close_fixture),
+        cmocka_unit_test_teardown(test_idle_connections_are_evicted, close_fixture),
+        cmocka_unit_test_teardown(test_busy_connections_stay, close_fixture),
+        cmocka_unit_test_teardown(test_streams_of_unauthenticated_clients, close_fixture),
+        cmocka_unit_test_teardown(test_a_greedy_user, close_fixture),
+        cmocka_unit_test_teardown(test_large_requests_of_unauthenticated_clients, close_fixture),
+        cmocka_unit_test_teardown(test_a_big_lease, close_fixture),
+        cmocka_unit_test_teardown(test_many_requests_for_a_long_value, close_fixture),
+        cmocka_unit_test_teardown(test_a_big_lease_as_json, close_fixture),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -25,17 +25,17 @@
 #include "api/etcd/etcd.h"
 #include "base/protobuf_wire.h"
 #include "base/random.h"
-#include "clients_rig.h"
+#include "clients_fixture.h"
 #include "codec/transcode.h"
 #include "http/grpc.h"
 
 /* The most work in one iteration, in units of about a nanosecond. Other clients may have to wait for a few such
    iterations. */
-#define TURN_WORK_LIMIT 30000000u
+#define ITERATION_WORK_LIMIT 30000000u
 /* The most iterations that a small request may wait for its response. */
-#define POLITE_TURNS_LIMIT 4u
+#define LIGHT_ITERATIONS_LIMIT 4u
 /* After this number of iterations, the case is no longer measured. */
-#define CASE_TURNS_MAX 300u
+#define CASE_ITERATIONS_MAX 300u
 
 #define CHOICES 256u
 #define BEST_COUNT 16u
@@ -51,7 +51,7 @@
 #define VERSIONS 5000u
 #define LEASE 77u
 
-static struct clients_rig rig;
+static struct clients_fixture fixture;
 
 /* There is no snapshot. The host would have to copy the file. */
 static enum error open_snapshot(void *host, struct api_snapshot_kind kind, api_snapshot_reader read, void *user,
@@ -67,12 +67,12 @@ static const struct api_snapshots snapshots = {.open = open_snapshot};
 
 static void put(const char *key, struct bytes value, uint64_t lease)
 {
-    store_put(fixture_store(&rig.fixture), bytes_of_string(key), value, lease, NULL);
+    store_put(fixture_store(&fixture.node), bytes_of_string(key), value, lease, NULL);
 }
 
 static void fill_store(void)
 {
-    struct store *store = fixture_store(&rig.fixture);
+    struct store *store = fixture_store(&fixture.node);
     static uint8_t value[LONG_VALUE_BYTES];
     char key[32];
     memset(value, 'v', sizeof value);
@@ -215,7 +215,7 @@ static void append_calls(struct choices *choices, struct buffer *out)
     struct buffer path = {0}, message = {0};
     append_message(choices, choose_method(choices, &path)->input, 0, &message);
     uint32_t count = counts[choose(choices, sizeof counts / sizeof counts[0])];
-    frame_append_greeting(out);
+    frame_append_preface(out);
     frame_append_setting(out, 4, INT32_MAX);
     frame_append_window_update(out, 0, INT32_MAX - 65535);
     for (uint32_t i = 0; i < count && out->size < 4 * BYTES_AT_ONCE; i++) {
@@ -272,10 +272,10 @@ static void append_json(struct choices *choices, struct buffer *out)
 static void append_requests(struct choices *choices, struct buffer *out)
 {
     choices->at = 0;
-    uint32_t way = choose(choices, 8);
-    if (way == 0) {
+    uint32_t variant = choose(choices, 8);
+    if (variant == 0) {
         append_rest(choices, out);
-    } else if (way == 1) {
+    } else if (variant == 1) {
         append_json(choices, out);
     } else {
         append_calls(choices, out);
@@ -285,11 +285,11 @@ static void append_requests(struct choices *choices, struct buffer *out)
 /* ---- measuring ---- */
 
 struct cost {
-    uint64_t work;      /* total */
-    uint64_t turn_work; /* in the most expensive iteration */
-    uint64_t turn_ns;   /* only printed, to compare the units with real time */
+    uint64_t work;           /* total */
+    uint64_t iteration_work; /* in the most expensive iteration */
+    uint64_t iteration_ns;   /* only printed, to compare the units with real time */
     size_t bytes;
-    uint32_t polite_turns; /* the most iterations that another client waited */
+    uint32_t light_iterations; /* the most iterations that another client waited */
 };
 
 static uint64_t cpu_ns(void)
@@ -305,37 +305,38 @@ static uint64_t more_of(uint64_t a, uint64_t b)
 }
 
 /* Sends the requests, and measures their cost. The light client sends its next request as soon as it has a response. */
-static struct cost measure(struct bytes requests, struct client_socket *polite)
+static struct cost measure(struct bytes requests, struct client_socket *light)
 {
     struct cost cost = {.bytes = requests.size};
-    struct client_socket *socket = rig_connect(&rig);
-    socket->forgets = true;
+    struct client_socket *socket = clients_connect(&fixture);
+    socket->discards = true;
     size_t said = 0;
     uint32_t waited = 0;
     bool more = true;
-    for (uint32_t turn = 0; turn < CASE_TURNS_MAX && (more || said < requests.size); turn++) {
+    for (uint32_t iteration = 0; iteration < CASE_ITERATIONS_MAX && (more || said < requests.size); iteration++) {
         uint64_t begun = work_done(), begun_ns = cpu_ns();
         size_t left = requests.size - said, size = left < BYTES_AT_ONCE ? left : BYTES_AT_ONCE;
         if (size > 0 && socket->open && !socket->paused) {
-            socket_say(socket, bytes_of(requests.data + said, size));
+            socket_send(socket, bytes_of(requests.data + said, size));
             said += size;
         }
         if (!socket->open) said = requests.size;
-        if (waited == 0) socket_say_text(polite, "GET /v1/data/polite HTTP/1.1\r\nHost: h\r\n\r\n");
+        if (waited == 0) socket_say_text(light, "GET /v1/data/polite HTTP/1.1\r\nHost: h\r\n\r\n");
         waited++;
-        more = rig_one_turn(&rig);
+        more = clients_run_iteration(&fixture);
         uint64_t work = work_done() - begun;
         cost.work += work;
-        cost.turn_work = more_of(cost.turn_work, work);
-        cost.turn_ns = more_of(cost.turn_ns, cpu_ns() - begun_ns);
-        cost.polite_turns = (uint32_t)more_of(cost.polite_turns, waited);
-        if (polite->received.size == 0) continue;
-        buffer_clear(&polite->received);
+        cost.iteration_work = more_of(cost.iteration_work, work);
+        cost.iteration_ns = more_of(cost.iteration_ns, cpu_ns() - begun_ns);
+        cost.light_iterations = (uint32_t)more_of(cost.light_iterations, waited);
+        if (light->received.size == 0) continue;
+        buffer_clear(&light->received);
         waited = 0;
     }
     socket_leave(socket);
-    for (uint32_t turn = 0; waited > 0 && turn < 100 && polite->received.size == 0; turn++) rig_one_turn(&rig);
-    buffer_clear(&polite->received);
+    for (uint32_t iteration = 0; waited > 0 && iteration < 100 && light->received.size == 0; iteration++)
+        clients_run_iteration(&fixture);
+    buffer_clear(&light->received);
     return cost;
 }
 
@@ -366,8 +367,8 @@ static void show(const struct cost *cost, struct choices choices)
     struct buffer requests = {0};
     append_requests(&choices, &requests);
     printf("%8llu units a byte, turn %9llu units %9llu ns, polite %u, %zu bytes: ",
-           (unsigned long long)(cost->work / (cost->bytes + 1)), (unsigned long long)cost->turn_work,
-           (unsigned long long)cost->turn_ns, cost->polite_turns, cost->bytes);
+           (unsigned long long)(cost->work / (cost->bytes + 1)), (unsigned long long)cost->iteration_work,
+           (unsigned long long)cost->iteration_ns, cost->light_iterations, cost->bytes);
     for (size_t i = 0; i < requests.size && i < 400; i++) {
         uint8_t byte = requests.data[i];
         if (byte >= ' ' && byte < 127) putchar(byte);
@@ -384,14 +385,14 @@ static void no_request_keeps_others_waiting(void **state)
     struct random random;
     random_seed(&random, setting("COSTS_SEED", 1));
     uint64_t cases = setting("COSTS_CASES", CASES_DEFAULT), shown_ns = 0;
-    struct client_socket *polite = NULL;
+    struct client_socket *light = NULL;
     for (uint64_t i = 0; i < cases; i++) {
         if (i % CASES_IN_STORE == 0) {
-            if (i > 0) rig_close(&rig);
-            rig_open(&rig, 1024u * 1024 * 1024);
-            rig.fixture.api.snapshots = &snapshots;
+            if (i > 0) clients_close(&fixture);
+            clients_open(&fixture, 1024u * 1024 * 1024);
+            fixture.node.api.snapshots = &snapshots;
             fill_store();
-            polite = rig_connect(&rig);
+            light = clients_connect(&fixture);
         }
         struct found *found = &best[random_below(&random, BEST_COUNT)];
         struct choices choices = found->choices;
@@ -402,17 +403,17 @@ static void no_request_keeps_others_waiting(void **state)
         }
         struct buffer requests = {0};
         append_requests(&choices, &requests);
-        struct cost cost = measure(buffer_bytes(&requests), polite);
+        struct cost cost = measure(buffer_bytes(&requests), light);
         buffer_free(&requests);
-        bool is_bad = cost.turn_work > TURN_WORK_LIMIT || cost.polite_turns > POLITE_TURNS_LIMIT;
-        bool is_slow = cost.turn_ns > shown_ns && getenv("COSTS_SHOW") != NULL;
+        bool is_bad = cost.iteration_work > ITERATION_WORK_LIMIT || cost.light_iterations > LIGHT_ITERATIONS_LIMIT;
+        bool is_slow = cost.iteration_ns > shown_ns && getenv("COSTS_SHOW") != NULL;
         if (is_bad || is_slow) show(&cost, choices);
-        if (is_slow) shown_ns = cost.turn_ns;
+        if (is_slow) shown_ns = cost.iteration_ns;
         if (getenv("COSTS_SHOW") == NULL) assert_false(is_bad);
         uint64_t work_for_byte = cost.work / (cost.bytes + 1);
         if (work_for_byte > found->work_for_byte) *found = (struct found){choices, work_for_byte};
     }
-    rig_close(&rig);
+    clients_close(&fixture);
 }
 
 /* Sends as much of a POST with a JSON string of `string_bytes` as the server reads. Returns the bytes that it
@@ -427,7 +428,7 @@ static size_t post_large_string(struct client_socket *socket, size_t string_byte
     size_t left = request.size;
     while (left > 0 && !socket->paused) {
         size_t size = left < BYTES_AT_ONCE ? left : BYTES_AT_ONCE;
-        socket_say(socket, bytes_of(request.data + request.size - left, size));
+        socket_send(socket, bytes_of(request.data + request.size - left, size));
         left -= size;
     }
     buffer_free(&request);
@@ -438,16 +439,16 @@ static size_t post_large_string(struct client_socket *socket, size_t string_byte
 static void large_bodies_of_new_connections_are_not_preferred(void **state)
 {
     (void)state;
-    rig_open(&rig, 1024u * 1024 * 1024);
-    post_large_string(rig_connect(&rig), 1500000); /* uses up this iteration's budgets */
-    for (uint32_t i = 0; i < 200; i++) assert_int_equal(post_large_string(rig_connect(&rig), 60000), 0);
+    clients_open(&fixture, 1024u * 1024 * 1024);
+    post_large_string(clients_connect(&fixture), 1500000); /* uses up this iteration's budgets */
+    for (uint32_t i = 0; i < 200; i++) assert_int_equal(post_large_string(clients_connect(&fixture), 60000), 0);
 
-    struct client_socket *polite = rig_connect(&rig);
-    socket_say_text(polite, "GET /version HTTP/1.1\r\nHost: h\r\n\r\n");
+    struct client_socket *light = clients_connect(&fixture);
+    socket_say_text(light, "GET /version HTTP/1.1\r\nHost: h\r\n\r\n");
     uint32_t iterations = 0;
-    for (; polite->received.size == 0; iterations++) rig_one_turn(&rig);
+    for (; light->received.size == 0; iterations++) clients_run_iteration(&fixture);
     assert_in_range(iterations, 1, 2);
-    rig_close(&rig);
+    clients_close(&fixture);
 }
 
 /* Until its header is parsed, a request counts as unauthenticated, and the largest such request is dropped when memory
@@ -455,13 +456,13 @@ static void large_bodies_of_new_connections_are_not_preferred(void **state)
 static void a_body_is_not_buffered_while_its_head_waits(void **state)
 {
     (void)state;
-    rig_open(&rig, 1024u * 1024 * 1024);
-    post_large_string(rig_connect(&rig), 1500000);
-    struct client_socket *socket = rig_connect(&rig);
+    clients_open(&fixture, 1024u * 1024 * 1024);
+    post_large_string(clients_connect(&fixture), 1500000);
+    struct client_socket *socket = clients_connect(&fixture);
     assert_true(post_large_string(socket, 1500000) > 1400000);
-    rig_settle(&rig);
+    clients_settle(&fixture);
     assert_false(socket->paused);
-    rig_close(&rig);
+    clients_close(&fixture);
 }
 
 /* Otherwise the memory limit would evict busy clients before the connection limit evicts idle ones. */

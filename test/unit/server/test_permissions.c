@@ -46,8 +46,8 @@ static void manage(unsigned node, const char *user, const char *path, const char
 
 /* Partitions the node, changes the users meanwhile, and sends the request to the node before it receives the change.
    Returns the response's status. */
-static int ask_late(unsigned late, const char *user, const char *change, const char *change_body, const char *path,
-                    const char *body)
+static int request_from_stale_node(unsigned late, const char *user, const char *change, const char *change_body,
+                                   const char *path, const char *body)
 {
     unsigned other = (late + 1) % NODES;
     connect_node(late, false);
@@ -61,7 +61,7 @@ static int ask_late(unsigned late, const char *user, const char *change, const c
     return sim_script_await(&script);
 }
 
-static bool answer_contains(const char *text)
+static bool response_contains(const char *text)
 {
     return script.response.size > 0 && strstr((const char *)script.response.data, text) != NULL;
 }
@@ -111,7 +111,7 @@ static void write_body(const struct request *request, unsigned late, char out[st
     if (id != NULL) snprintf(out + before, 200 - (size_t)before, "\"%llu\"%s", (unsigned long long)other->id, id + 4);
 }
 
-static void a_stranger_gets_nothing_after_authentication_was_switched_on(void **state)
+static void an_unauthenticated_client_is_denied_once_authentication_is_enabled(void **state)
 {
     (void)state;
     begin();
@@ -123,10 +123,10 @@ static void a_stranger_gets_nothing_after_authentication_was_switched_on(void **
         unsigned leader = sim_cluster_leader(&script.cluster), late = i % 2 == 0 ? leader : (leader + 1) % NODES;
         char body[200];
         write_body(request, late, body);
-        int status = ask_late(late, NULL, "/v3/auth/enable", "{}", request->path, body);
+        int status = request_from_stale_node(late, NULL, "/v3/auth/enable", "{}", request->path, body);
         /* A partitioned leader has stepped down by now. */
-        bool is_rejected = answer_contains("user name is empty") || answer_contains("\"no_user\"") ||
-                           answer_contains("etcdserver: not leader");
+        bool is_rejected = response_contains("user name is empty") || response_contains("\"no_user\"") ||
+                           response_contains("etcdserver: not leader");
         if (status == 200 || !is_rejected) {
             fail_msg("%s at a late %s: %d %s", request->path, late == leader ? "leader" : "follower", status,
                      (const char *)script.response.data);
@@ -147,7 +147,7 @@ static bool is_for_root(const struct request *request)
 
 /* An administrator has used the member before, so the member has cached the password, but has missed the latest change
    of the role. */
-static void an_administrator_has_the_permissions_of_now(void **state)
+static void an_administrator_has_only_the_current_permissions(void **state)
 {
     (void)state;
     static const char grant[] = "{\"user\":\"ann\",\"role\":\"root\"}";
@@ -166,13 +166,13 @@ static void an_administrator_has_the_permissions_of_now(void **state)
         manage(0, "root", "/v3/auth/user/grant", grant);
         assert_true(sim_script_settle(&script, true, 10 * TIME_NS_PER_S));
         manage(late, "ann", "/v3/auth/user/list", "{}");
-        int status = ask_late(late, "ann", "/v3/auth/user/revoke", revoke, request->path, body);
-        if (status == 200 || !answer_contains("permission")) {
+        int status = request_from_stale_node(late, "ann", "/v3/auth/user/revoke", revoke, request->path, body);
+        if (status == 200 || !response_contains("permission")) {
             fail_msg("%s after a revoke: %d %s", request->path, status, (const char *)script.response.data);
         }
         assert_true(sim_script_settle(&script, true, 10 * TIME_NS_PER_S));
-        ask_late(late, "ann", "/v3/auth/user/grant", grant, request->path, body);
-        if (answer_contains("permission")) {
+        request_from_stale_node(late, "ann", "/v3/auth/user/grant", grant, request->path, body);
+        if (response_contains("permission")) {
             fail_msg("%s after a grant: %s", request->path, (const char *)script.response.data);
         }
         manage((late + 1) % NODES, "root", "/v3/auth/user/revoke", revoke);
@@ -183,8 +183,8 @@ static void an_administrator_has_the_permissions_of_now(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_stranger_gets_nothing_after_authentication_was_switched_on),
-        cmocka_unit_test(an_administrator_has_the_permissions_of_now),
+        cmocka_unit_test(an_unauthenticated_client_is_denied_once_authentication_is_enabled),
+        cmocka_unit_test(an_administrator_has_only_the_current_permissions),
     };
     return cmocka_run_group_tests_name("rights", tests, NULL, NULL);
 }

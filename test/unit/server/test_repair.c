@@ -82,7 +82,7 @@ static struct sim_node *node(unsigned number)
     return &scene->cluster.nodes[number];
 }
 
-static unsigned said(const char *event)
+static unsigned count_logged(const char *event)
 {
     for (unsigned i = 0; i < scene->marks.count; i++) {
         if (strcmp(scene->marks.marks[i].event, event) == 0) return (unsigned)scene->marks.marks[i].count;
@@ -161,7 +161,7 @@ static bool has_read_all(void)
 }
 
 /* Checks that all nodes run and agree, that none is recovering, and that all acknowledged writes can be read. */
-static void all_is_well(void)
+static void assert_healthy(void)
 {
     assert_true(run_until(agrees, 60 * TIME_NS_PER_S));
     sim_workload_read_all(&scene->workload);
@@ -205,7 +205,7 @@ struct search {
     unsigned count;
 };
 
-static void look_at(void *user, const char *path)
+static void inspect_file(void *user, const char *path)
 {
     struct search *search = user;
     size_t size = strlen(path), end = strlen(search->end);
@@ -217,7 +217,7 @@ static const char *find_file(unsigned number, const char *prefix, const char *en
 {
     static struct search search;
     search = (struct search){.end = end, .skip = skip};
-    sim_disk_each_file(&node(number)->disk, prefix, look_at, &search);
+    sim_disk_each_file(&node(number)->disk, prefix, inspect_file, &search);
     assert_true(search.path[0] != 0);
     return search.path;
 }
@@ -225,7 +225,7 @@ static const char *find_file(unsigned number, const char *prefix, const char *en
 static unsigned count_files(unsigned number, const char *prefix, const char *end)
 {
     struct search search = {.end = end, .skip = UINT32_MAX};
-    sim_disk_each_file(&node(number)->disk, prefix, look_at, &search);
+    sim_disk_each_file(&node(number)->disk, prefix, inspect_file, &search);
     return search.count;
 }
 
@@ -245,9 +245,9 @@ static const char *oldest_segment(unsigned number)
     uint8_t slots[SLOT_COUNT * SLOT_BYTES];
     struct wal_metadata metadata;
     uint64_t generation;
-    char corruption[SLOT_CORRUPTION_BYTES];
+    char corrupt_file[SLOT_CORRUPTION_BYTES];
     size_t size = sim_disk_read_durable(&node(number)->disk, "/data/log/metadata", 0, slots, sizeof slots);
-    assert_int_equal(wal_metadata_decode(bytes_of(slots, size), &metadata, &generation, corruption), ERR_OK);
+    assert_int_equal(wal_metadata_decode(bytes_of(slots, size), &metadata, &generation, corrupt_file), ERR_OK);
     for (unsigned i = 0;; i++) {
         const char *path = find_file(number, LOG, ".seg", i);
         struct wal_file file;
@@ -256,7 +256,7 @@ static const char *oldest_segment(unsigned number)
     }
 }
 
-enum place {
+enum location {
     STATE_SLOT_0,
     STATE_SLOT_1,
     LOG_METADATA_SLOT,
@@ -267,16 +267,16 @@ enum place {
     SNAPSHOT_END,
     SNAPSHOT_UNREADABLE,
     SEGMENT_UNREADABLE,
-    PLACE_COUNT,
-    MIDDLE_SEGMENT = PLACE_COUNT,
+    LOCATION_COUNT,
+    MIDDLE_SEGMENT = LOCATION_COUNT,
     MIDDLE_SEGMENT_UNREADABLE,
 };
 
-static void corruption(unsigned number, enum place place)
+static void corrupt_file(unsigned number, enum location location)
 {
     struct sim_disk *disk = &node(number)->disk;
     const char *path;
-    switch (place) {
+    switch (location) {
     case STATE_SLOT_0:
         flip(number, STATE, 77);
         break;
@@ -327,33 +327,33 @@ static void corruption(unsigned number, enum place place)
 static void test_found_by_the_scrub(void **state)
 {
     (void)state;
-    for (enum place place = 0; place < PLACE_COUNT; place++) {
-        for (unsigned variant = place % quick_step(4); variant < 4; variant += quick_step(4)) {
-            begin(place * 10 + variant, 3, TIME_NS_PER_S);
+    for (enum location location = 0; location < LOCATION_COUNT; location++) {
+        for (unsigned variant = location % quick_step(4); variant < 4; variant += quick_step(4)) {
+            begin(location * 10 + variant, 3, TIME_NS_PER_S);
             leader();
             write_more(600);
             run_for(2 * TIME_NS_PER_S);
-            assert_true(said("snapshot counts") >= 3);
-            assert_int_equal(said("damage is repaired"), 0);
+            assert_true(count_logged("snapshot counts") >= 3);
+            assert_int_equal(count_logged("damage is repaired"), 0);
             unsigned number = variant & 1 ? leader() : (leader() + 1) % 3;
-            corruption(number, place);
+            corrupt_file(number, location);
             if (variant & 2) write_more(150);
             run_for(4 * TIME_NS_PER_S);
             /* With concurrent writes, the corrupt data may be overwritten or removed before it is read. */
-            unsigned repaired = said("damage is repaired");
+            unsigned repaired = count_logged("damage is repaired");
             assert_in_range(repaired, variant & 2 ? 0 : 1, 1);
-            bool file = place >= OLDEST_SEGMENT;
+            bool file = location >= OLDEST_SEGMENT;
             /* A corrupt segment that was removed is also set aside, instead of being reused. */
             unsigned aside = count_files(number, "/data/", ".damaged-1");
             assert_in_range(aside, file && repaired > 0, file);
 
             for (unsigned i = 0; i < 3; i++) take_down(i);
             for (unsigned i = 0; i < 3; i++) sim_cluster_start(&scene->cluster, i);
-            all_is_well();
-            assert_int_equal(said("log is complete again"), 0); /* no node was recovering */
-            assert_int_equal(said("raft state slot is damaged or older"), 0);
+            assert_healthy();
+            assert_int_equal(count_logged("log is complete again"), 0); /* no node was recovering */
+            assert_int_equal(count_logged("raft state slot is damaged or older"), 0);
             run_for(3 * TIME_NS_PER_S);
-            assert_int_equal(said("damage is repaired"), repaired);
+            assert_int_equal(count_logged("damage is repaired"), repaired);
             end();
         }
     }
@@ -363,16 +363,16 @@ static void test_found_by_the_scrub(void **state)
 static void test_found_by_the_scrub_alone(void **state)
 {
     (void)state;
-    for (enum place place = 0; place < PLACE_COUNT; place++) {
-        begin(place, 1, TIME_NS_PER_S);
+    for (enum location location = 0; location < LOCATION_COUNT; location++) {
+        begin(location, 1, TIME_NS_PER_S);
         write_more(600);
         run_for(2 * TIME_NS_PER_S);
-        corruption(0, place);
+        corrupt_file(0, location);
         run_for(4 * TIME_NS_PER_S);
-        assert_int_equal(said("damage is repaired"), 1);
+        assert_int_equal(count_logged("damage is repaired"), 1);
         take_down(0);
         sim_cluster_start(&scene->cluster, 0);
-        all_is_well();
+        assert_healthy();
         end();
     }
 }
@@ -381,21 +381,22 @@ static void test_found_by_the_scrub_alone(void **state)
 static void test_a_crash_while_it_is_repaired(void **state)
 {
     (void)state;
-    uint64_t turn = 0;
-    for (enum place place = 0; place < PLACE_COUNT; place++) {
-        for (uint64_t at = 1; at <= (place < OLDEST_SEGMENT ? 4 : 36); at += place < OLDEST_SEGMENT ? 1 : 1 + at / 2) {
-            if (turn++ % quick_step(5) != 0) continue;
+    uint64_t iteration = 0;
+    for (enum location location = 0; location < LOCATION_COUNT; location++) {
+        for (uint64_t at = 1; at <= (location < OLDEST_SEGMENT ? 4 : 36);
+             at += location < OLDEST_SEGMENT ? 1 : 1 + at / 2) {
+            if (iteration++ % quick_step(5) != 0) continue;
             begin(at, 3, TIME_NS_PER_S);
             leader();
             write_more(600);
             run_for(2 * TIME_NS_PER_S);
             unsigned number = at % 2 ? leader() : (leader() + 1) % 3;
-            corruption(number, place);
+            corrupt_file(number, location);
             sim_checker_corrupt(&scene->cluster.checker, number, 1, true);
             node(number)->disk.crash_at = node(number)->disk.counters.operations + at;
             run_for(4 * TIME_NS_PER_S);
             write_more(100);
-            all_is_well();
+            assert_healthy();
             end();
         }
     }
@@ -406,10 +407,10 @@ static void test_a_crash_while_it_is_repaired(void **state)
 static void test_found_by_a_follower_that_lags(void **state)
 {
     (void)state;
-    static const enum place places[] = {MIDDLE_SEGMENT, MIDDLE_SEGMENT_UNREADABLE, SNAPSHOT_BEGIN, SNAPSHOT_END,
-                                        SNAPSHOT_UNREADABLE};
-    for (size_t i = 0; i < ARRAY_COUNT(places); i++) {
-        bool snapshot = places[i] >= SNAPSHOT_BEGIN && places[i] <= SNAPSHOT_UNREADABLE;
+    static const enum location locations[] = {MIDDLE_SEGMENT, MIDDLE_SEGMENT_UNREADABLE, SNAPSHOT_BEGIN, SNAPSHOT_END,
+                                              SNAPSHOT_UNREADABLE};
+    for (size_t i = 0; i < ARRAY_COUNT(locations); i++) {
+        bool snapshot = locations[i] >= SNAPSHOT_BEGIN && locations[i] <= SNAPSHOT_UNREADABLE;
         snapshot_log_bytes = snapshot ? 256 * 1024 : 64 * 1024 * 1024;
         begin(i, 3, 0);
         unsigned behind = (leader() + 1) % 3;
@@ -417,12 +418,12 @@ static void test_found_by_a_follower_that_lags(void **state)
         take_down(behind);
         write_more(600);
         run_for(2 * TIME_NS_PER_S); /* a snapshot in progress would replace the corrupt one */
-        if (!snapshot) assert_int_equal(said("snapshot counts"), 0);
-        corruption(leader(), places[i]);
+        if (!snapshot) assert_int_equal(count_logged("snapshot counts"), 0);
+        corrupt_file(leader(), locations[i]);
         sim_cluster_start(&scene->cluster, behind);
         run_for(10 * TIME_NS_PER_S);
-        assert_int_equal(said("damage is repaired"), 1);
-        all_is_well();
+        assert_int_equal(count_logged("damage is repaired"), 1);
+        assert_healthy();
         end();
     }
 }
@@ -460,14 +461,14 @@ static void test_a_lost_raft_state(void **state)
             write_more(50);
             sim_cluster_start(&scene->cluster, number);
             write_more(50);
-            all_is_well();
-            assert_int_equal(said("log is complete again"), 1);
-            assert_int_equal(said("snapshot is sent"), 0); /* the node's log was good */
+            assert_healthy();
+            assert_int_equal(count_logged("log is complete again"), 1);
+            assert_int_equal(count_logged("snapshot is sent"), 0); /* the node's log was good */
             /* The node counts as a full member again: with another one down, there is still a quorum. */
             take_down((number + 1) % 3);
             write_more(50);
             sim_cluster_start(&scene->cluster, (number + 1) % 3);
-            all_is_well();
+            assert_healthy();
             end();
         }
     }
@@ -491,16 +492,17 @@ static void test_a_lost_raft_state_and_identity(void **state)
                 take_down(other);
                 sim_cluster_start(&scene->cluster, 0);
                 run_for(10 * TIME_NS_PER_S);
-                assert_true(
-                    said("the raft state was lost: waiting until a majority of others has founded the cluster") > 0);
+                assert_true(count_logged(
+                                "the raft state was lost: waiting until a majority of others has founded the cluster") >
+                            0);
                 assert_false(has_leader());
                 sim_cluster_start(&scene->cluster, other);
             } else {
                 sim_cluster_start(&scene->cluster, 0);
             }
             write_more(50);
-            all_is_well();
-            assert_int_equal(said("founded the cluster"), 3);
+            assert_healthy();
+            assert_int_equal(count_logged("founded the cluster"), 3);
             end();
         }
     }
@@ -520,8 +522,9 @@ static void test_all_lost_their_raft_states(void **state)
     for (unsigned i = 0; i < 3; i++) sim_cluster_start(&scene->cluster, i);
     run_for(70 * TIME_NS_PER_S);
     assert_false(has_leader());
-    assert_true(said("this member lost data and can't vote: waiting for a leader that the others elect without it") >=
-                6);
+    assert_true(
+        count_logged("this member lost data and can't vote: waiting for a leader that the others elect without it") >=
+        6);
     for (unsigned i = 0; i < 3; i++) take_down(i);
     scene->cluster.config.member.force_start = true;
     for (unsigned i = 0; i < 3; i++) {
@@ -530,7 +533,7 @@ static void test_all_lost_their_raft_states(void **state)
     }
     leader();
     write_more(50);
-    all_is_well();
+    assert_healthy();
     end();
 }
 
@@ -556,7 +559,7 @@ static void test_all_lost_their_identities(void **state)
         for (unsigned i = 0; i < 3; i++) sim_cluster_start(&scene->cluster, i);
         run_for(60 * TIME_NS_PER_S);
         assert_false(has_leader());
-        assert_int_equal(said("founded the cluster"), 3);
+        assert_int_equal(count_logged("founded the cluster"), 3);
         end();
     }
 }
@@ -571,7 +574,7 @@ static void test_a_lost_raft_state_alone(void **state)
         lose(0, STATE, loss);
         sim_cluster_start(&scene->cluster, 0);
         write_more(100);
-        all_is_well();
+        assert_healthy();
         end();
     }
 }
@@ -594,7 +597,7 @@ static void fail_during_snapshot(void *user, unsigned number, enum logger_level 
 
 static bool has_failed(void)
 {
-    return said("stopping: this node can't go on") > 0;
+    return count_logged("stopping: this node can't go on") > 0;
 }
 
 /* Runs the jobs that are still queued when the node has exited, as os_disk_queue_free does. */

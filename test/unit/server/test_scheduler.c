@@ -9,13 +9,13 @@
 #include "base/mem.h"
 
 static struct scheduler scheduler;
-static struct flow polite, greedy, other;
+static struct flow light, greedy, other;
 
 static int open_scheduler(void **state)
 {
     (void)state;
     scheduler_init(&scheduler);
-    flow_init(&polite);
+    flow_init(&light);
     flow_init(&greedy);
     flow_init(&other);
     return 0;
@@ -24,7 +24,7 @@ static int open_scheduler(void **state)
 static int close_scheduler(void **state)
 {
     (void)state;
-    scheduler_remove(&scheduler, &polite);
+    scheduler_remove(&scheduler, &light);
     scheduler_remove(&scheduler, &greedy);
     scheduler_remove(&scheduler, &other);
     return 0;
@@ -43,7 +43,7 @@ static void postpone(struct flow *flow, uint64_t request)
 }
 
 /* Serves the next deferred request, which costs `work`, and returns its number. Returns 0 if there is none. */
-static uint64_t answer_next(uint64_t work)
+static uint64_t serve_next(uint64_t work)
 {
     struct flow *flow;
     struct kv_result result;
@@ -52,7 +52,7 @@ static uint64_t answer_next(uint64_t work)
     return result.request;
 }
 
-static void a_turn_has_one_budget_for_all(void **state)
+static void an_iteration_has_one_budget_for_all(void **state)
 {
     (void)state;
     assert_int_equal(scheduler_budget(&scheduler, &greedy), ITERATION_WORK_MAX);
@@ -63,84 +63,84 @@ static void a_turn_has_one_budget_for_all(void **state)
     work_for(&greedy, ITERATION_WORK_MAX);
     assert_int_equal(scheduler_budget(&scheduler, &greedy), 0);
     /* Clients with little recent work share a reserve, until they have exhausted it. */
-    assert_int_equal(scheduler_budget(&scheduler, &polite), ITERATION_LIGHT_WORK_MAX);
+    assert_int_equal(scheduler_budget(&scheduler, &light), ITERATION_LIGHT_WORK_MAX);
     work_for(&other, ITERATION_LIGHT_WORK_MAX);
-    assert_int_equal(scheduler_budget(&scheduler, &polite), 0);
+    assert_int_equal(scheduler_budget(&scheduler, &light), 0);
     scheduler_begin_drain(&scheduler);
     assert_false(scheduler_next_iteration(&scheduler));
     assert_int_equal(scheduler_budget(&scheduler, &greedy), ITERATION_WORK_MAX);
 }
 
 /* A greedy client sent a hundred requests before the light client's first. The light client is still served first. */
-static void who_had_little_comes_first(void **state)
+static void light_clients_come_first(void **state)
 {
     (void)state;
     work_for(&greedy, 2 * ITERATION_WORK_MAX);
     for (uint64_t i = 1; i <= 100; i++) postpone(&greedy, i);
-    postpone(&polite, 1001);
-    postpone(&polite, 1002);
+    postpone(&light, 1001);
+    postpone(&light, 1002);
     /* A new request is queued behind the client's deferred ones, even if there is budget left. */
-    assert_int_equal(scheduler_budget(&scheduler, &polite), 0);
+    assert_int_equal(scheduler_budget(&scheduler, &light), 0);
     scheduler_begin_drain(&scheduler);
-    assert_int_equal(answer_next(1), 1001);
-    assert_int_equal(answer_next(1), 1002);
-    for (uint64_t i = 1; i <= 3; i++) assert_int_equal(answer_next(ITERATION_POSTPONED_WORK_MIN / 3 + 1), i);
-    assert_int_equal(answer_next(1), 0); /* the budget for deferred requests is exhausted */
+    assert_int_equal(serve_next(1), 1001);
+    assert_int_equal(serve_next(1), 1002);
+    for (uint64_t i = 1; i <= 3; i++) assert_int_equal(serve_next(ITERATION_POSTPONED_WORK_MIN / 3 + 1), i);
+    assert_int_equal(serve_next(1), 0); /* the budget for deferred requests is exhausted */
     assert_true(scheduler_next_iteration(&scheduler));
     scheduler_begin_drain(&scheduler);
-    assert_int_equal(answer_next(1), 4);
+    assert_int_equal(serve_next(1), 4);
     assert_true(scheduler_next_iteration(&scheduler));
 }
 
 /* Busy clients make progress too, however many light clients there are. */
-static void nobody_waits_for_ever(void **state)
+static void no_client_starves(void **state)
 {
     (void)state;
     work_for(&greedy, ITERATION_WORK_MAX);
     for (uint64_t i = 1; i <= 20; i++) {
         postpone(&greedy, i);
-        postpone(i % 2 == 0 ? &polite : &other, 100 + i);
+        postpone(i % 2 == 0 ? &light : &other, 100 + i);
     }
     scheduler_begin_drain(&scheduler);
     unsigned greedy_count = 0;
-    for (unsigned i = 0; i < 12; i++) greedy_count += answer_next(1) <= 20;
+    for (unsigned i = 0; i < 12; i++) greedy_count += serve_next(1) <= 20;
     assert_int_equal(greedy_count, 3);
 }
 
 /* A client that reschedules itself while it is served runs in the next loop iteration. Otherwise a client that polls
    would never let the iteration end. */
-static void another_turn_is_a_later_one(void **state)
+static void a_rescheduled_client_runs_in_the_next_iteration(void **state)
 {
     (void)state;
-    postpone(&polite, 1);
-    postpone(&polite, 2);
+    postpone(&light, 1);
+    postpone(&light, 2);
     scheduler_begin_drain(&scheduler);
-    assert_int_equal(answer_next(1), 1);
-    postpone(&polite, 3);
+    assert_int_equal(serve_next(1), 1);
+    postpone(&light, 3);
     postpone(&other, 4);
-    assert_int_equal(answer_next(1), 2);
-    assert_int_equal(answer_next(1), 0);
+    assert_int_equal(serve_next(1), 2);
+    assert_int_equal(serve_next(1), 0);
     assert_true(scheduler_next_iteration(&scheduler));
     scheduler_begin_drain(&scheduler);
-    assert_int_equal(answer_next(1), 4);
-    assert_int_equal(answer_next(1), 3);
-    assert_int_equal(answer_next(1), 0);
+    assert_int_equal(serve_next(1), 4);
+    assert_int_equal(serve_next(1), 3);
+    assert_int_equal(serve_next(1), 0);
     assert_false(scheduler_next_iteration(&scheduler));
 }
 
 /* The client's deferred outcomes are freed. */
-static void who_leaves_waits_no_more(void **state)
+static void a_removed_client_leaves_the_queue(void **state)
 {
     (void)state;
     struct kv_outcome *outcome = mem_alloc_zero(sizeof *outcome);
     struct kv_result result = {.request = 1, .outcome = outcome};
     scheduler_postpone(&scheduler, &greedy, &result);
     assert_null(result.outcome);
-    postpone(&polite, 2);
+    postpone(&light, 2);
     scheduler_remove(&scheduler, &greedy);
     scheduler_begin_drain(&scheduler);
-    assert_int_equal(answer_next(1), 2);
-    assert_int_equal(answer_next(1), 0);
+    assert_int_equal(serve_next(1), 2);
+    assert_int_equal(serve_next(1), 0);
 }
 
 /* Three clients send JSON bodies that each take far longer than all budgets together. */
@@ -148,31 +148,32 @@ static void an_overrun_leaves_one_step_for_each_iteration(void **state)
 {
     (void)state;
     work_for(&greedy, FLOW_OVERRUN_WORK + 1);
-    assert_int_equal(scheduler_budget(&scheduler, &polite), 0);
+    assert_int_equal(scheduler_budget(&scheduler, &light), 0);
     postpone(&other, 1);
-    postpone(&polite, 2);
+    postpone(&light, 2);
 
     for (uint64_t request = 1; request <= 2; request++) {
         scheduler_begin_drain(&scheduler);
-        assert_int_equal(answer_next(FLOW_OVERRUN_WORK + 1), request);
-        assert_int_equal(answer_next(1), 0);
+        assert_int_equal(serve_next(FLOW_OVERRUN_WORK + 1), request);
+        assert_int_equal(serve_next(1), 0);
         scheduler_next_iteration(&scheduler);
         assert_int_equal(scheduler_budget(&scheduler, &greedy), 0);
     }
 
     scheduler_begin_drain(&scheduler);
     scheduler_next_iteration(&scheduler);
-    assert_int_equal(scheduler_budget(&scheduler, &polite), ITERATION_WORK_MAX);
+    assert_int_equal(scheduler_budget(&scheduler, &light), ITERATION_WORK_MAX);
 }
 
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_turn_has_one_budget_for_all, open_scheduler, close_scheduler),
-        cmocka_unit_test_setup_teardown(who_had_little_comes_first, open_scheduler, close_scheduler),
-        cmocka_unit_test_setup_teardown(nobody_waits_for_ever, open_scheduler, close_scheduler),
-        cmocka_unit_test_setup_teardown(another_turn_is_a_later_one, open_scheduler, close_scheduler),
-        cmocka_unit_test_setup_teardown(who_leaves_waits_no_more, open_scheduler, close_scheduler),
+        cmocka_unit_test_setup_teardown(an_iteration_has_one_budget_for_all, open_scheduler, close_scheduler),
+        cmocka_unit_test_setup_teardown(light_clients_come_first, open_scheduler, close_scheduler),
+        cmocka_unit_test_setup_teardown(no_client_starves, open_scheduler, close_scheduler),
+        cmocka_unit_test_setup_teardown(a_rescheduled_client_runs_in_the_next_iteration, open_scheduler,
+                                        close_scheduler),
+        cmocka_unit_test_setup_teardown(a_removed_client_leaves_the_queue, open_scheduler, close_scheduler),
         cmocka_unit_test_setup_teardown(an_overrun_leaves_one_step_for_each_iteration, open_scheduler, close_scheduler),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -42,7 +42,7 @@ static void on_read(void *user, enum error error, struct bytes data, uint64_t le
     if (data.size > 0) buffer_append(&reading->got, data.data, data.size);
 }
 
-static enum error open_copy(struct reading *reading)
+static enum error open_download(struct reading *reading)
 {
     *reading = (struct reading){.copy = NULL};
     struct api_snapshot_kind kind = {.own_format = true, .has_users = true};
@@ -63,7 +63,7 @@ static void read_all(struct reading *reading)
     } while (reading->error == ERR_OK && reading->got.size < reading->size_bytes);
 }
 
-static void close_copy(struct reading *reading)
+static void close_download(struct reading *reading)
 {
     snapshot_downloads_functions.close(reading->copy);
     disk_fixture_run(&node.disk_fixture);
@@ -71,7 +71,7 @@ static void close_copy(struct reading *reading)
 }
 
 /* The download is the file, padded with zeros to a multiple of 512 bytes, and then the SHA-256 of all that. */
-static void test_whole_copies(void **state)
+static void test_complete_downloads(void **state)
 {
     (void)state;
     begin(1);
@@ -83,7 +83,7 @@ static void test_whole_copies(void **state)
         make(&node, 10 + i, sizes[i] - overhead);
         assert_int_equal(disk_fixture_size(&node.disk_fixture, current_path(&node)), sizes[i]);
         struct reading reading;
-        assert_int_equal(open_copy(&reading), ERR_OK);
+        assert_int_equal(open_download(&reading), ERR_OK);
         read_all(&reading);
         assert_int_equal(reading.size_bytes, (sizes[i] + 511) / 512 * 512);
         assert_int_equal(reading.got.size, reading.size_bytes);
@@ -97,7 +97,7 @@ static void test_whole_copies(void **state)
         digest_sha256(bytes_of(expected, reading.size_bytes), digest);
         assert_memory_equal(reading.got.data + reading.size_bytes, digest, SHA256_BYTES);
         mem_free(expected);
-        close_copy(&reading);
+        close_download(&reading);
     }
     end();
 }
@@ -111,8 +111,8 @@ static void test_stays_until_the_last_reader_closes(void **state)
     char old[64];
     strcpy(old, current_path(&node));
     struct reading first, second;
-    assert_int_equal(open_copy(&first), ERR_OK);
-    assert_int_equal(open_copy(&second), ERR_OK);
+    assert_int_equal(open_download(&first), ERR_OK);
+    assert_int_equal(open_download(&second), ERR_OK);
     read_next(&first);
     make(&node, 6, 1000);
     make(&node, 7, 1000);
@@ -120,7 +120,7 @@ static void test_stays_until_the_last_reader_closes(void **state)
     read_all(&first);
     assert_int_equal(first.error, ERR_OK);
     assert_int_equal(first.got.size, first.size_bytes);
-    close_copy(&first);
+    close_download(&first);
     assert_true(disk_fixture_exists(&node.disk_fixture, old));
     /* Closes the download during a read. */
     snapshot_downloads_functions.next(second.copy);
@@ -142,23 +142,23 @@ static void test_corruption_is_found(void **state)
     static const struct {
         uint64_t at;
         bool from_end;
-    } places[] = {{0, false}, {100, false}, {200 * KIB, false}, {1, true}, {30, true}};
-    for (size_t i = 0; i < ARRAY_COUNT(places); i++) {
+    } offsets[] = {{0, false}, {100, false}, {200 * KIB, false}, {1, true}, {30, true}};
+    for (size_t i = 0; i < ARRAY_COUNT(offsets); i++) {
         begin(i);
         make(&node, 5, 300 * KIB);
         uint64_t size = snapshot_store_current(node.handler)->size_bytes;
         disk_fixture_flip(&node.disk_fixture, current_path(&node),
-                          places[i].from_end ? size - places[i].at : places[i].at, 4);
+                          offsets[i].from_end ? size - offsets[i].at : offsets[i].at, 4);
         struct reading reading;
-        assert_int_equal(open_copy(&reading), ERR_OK);
+        assert_int_equal(open_download(&reading), ERR_OK);
         read_all(&reading);
         assert_int_equal(reading.error, ERR_CORRUPT_FILE);
         assert_int_equal(node.suspect_count, 1);
         assert_true(disk_fixture_logged(&node.disk_fixture, "snapshot can't be read for a client"));
-        close_copy(&reading);
+        close_download(&reading);
         /* A snapshot that is known to be corrupt isn't offered. */
         snapshot_store_mark_bad(node.handler, snapshot_store_current(node.handler)->epoch, true);
-        assert_int_equal(open_copy(&reading), ERR_NOT_READY);
+        assert_int_equal(open_download(&reading), ERR_NOT_READY);
         end();
     }
 }
@@ -168,12 +168,12 @@ static void test_limits(void **state)
     (void)state;
     begin(1);
     struct reading readings[SNAPSHOT_DOWNLOADS_MAX + 1];
-    assert_int_equal(open_copy(&readings[0]), ERR_NOT_READY); /* there is no snapshot */
+    assert_int_equal(open_download(&readings[0]), ERR_NOT_READY); /* there is no snapshot */
     make(&node, 5, 1000);
-    for (size_t i = 0; i < SNAPSHOT_DOWNLOADS_MAX; i++) assert_int_equal(open_copy(&readings[i]), ERR_OK);
-    assert_int_equal(open_copy(&readings[SNAPSHOT_DOWNLOADS_MAX]), ERR_OVERLOADED);
-    close_copy(&readings[3]);
-    assert_int_equal(open_copy(&readings[3]), ERR_OK);
+    for (size_t i = 0; i < SNAPSHOT_DOWNLOADS_MAX; i++) assert_int_equal(open_download(&readings[i]), ERR_OK);
+    assert_int_equal(open_download(&readings[SNAPSHOT_DOWNLOADS_MAX]), ERR_OVERLOADED);
+    close_download(&readings[3]);
+    assert_int_equal(open_download(&readings[3]), ERR_OK);
     /* The node stops while clients read, and one read is in progress. */
     snapshot_downloads_functions.next(readings[0].copy);
     make(&node, 6, 1000);
@@ -191,7 +191,7 @@ static void test_limits(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_whole_copies),
+        cmocka_unit_test(test_complete_downloads),
         cmocka_unit_test(test_stays_until_the_last_reader_closes),
         cmocka_unit_test(test_corruption_is_found),
         cmocka_unit_test(test_limits),

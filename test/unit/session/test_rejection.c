@@ -49,10 +49,10 @@ static void expect(const struct client_credentials *who, enum client_method meth
     buffer_free(&said);
 }
 
-static void a_denial_names_who_and_what(void **state)
+static void a_denial_names_the_user_and_the_permission(void **state)
 {
     (void)state;
-    struct client_credentials alice = {.user = "alice", .password = ""}, token = {.token = "T"}, nobody = {0};
+    struct client_credentials alice = {.user = "alice", .password = ""}, token = {.token = "T"}, anonymous = {0};
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
     range.key = proto_binary(bytes_of_string("a"));
     expect(&alice, ETCD_RANGE, &range.base, ERR_DENIED,
@@ -61,7 +61,7 @@ static void a_denial_names_who_and_what(void **state)
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
     put.key = range.key;
     put.prev_kv = true;
-    expect(&nobody, ETCD_PUT, &put.base, ERR_DENIED, "this client may not read and write \"a\"");
+    expect(&anonymous, ETCD_PUT, &put.base, ERR_DENIED, "this client may not read and write \"a\"");
     V3lockpb__LockRequest lock = V3LOCKPB__LOCK_REQUEST__INIT;
     lock.name = range.key;
     expect(&token, ETCD_LOCK, &lock.base, ERR_DENIED,
@@ -98,7 +98,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(ranges_are_named_as_people_mean_them),
-        cmocka_unit_test(a_denial_names_who_and_what),
+        cmocka_unit_test(a_denial_names_the_user_and_the_permission),
         cmocka_unit_test(users_and_roles_are_named),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

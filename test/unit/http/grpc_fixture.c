@@ -1,4 +1,4 @@
-#include "grpc_rig.h"
+#include "grpc_fixture.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -19,23 +19,23 @@ static const struct {
 
 static void on_call(void *user, struct http2_stream *call, const struct grpc_request *request)
 {
-    struct grpc_rig *rig = user;
+    struct grpc_fixture *fixture = user;
     enum reaction reaction = SILENT;
     for (size_t i = 0; i < ARRAY_COUNT(reactions); i++) {
         if (bytes_equal(request->path, bytes_of_string(reactions[i].path))) reaction = reactions[i].reaction;
     }
     http2_stream_set_user(call, (void *)(uintptr_t)reaction);
-    if (!rig->quiet) {
-        buffer_append_format(&rig->events, "call %d %.*s", call->id, (int)request->path.size,
+    if (!fixture->quiet) {
+        buffer_append_format(&fixture->events, "call %d %.*s", call->id, (int)request->path.size,
                              (const char *)request->path.data);
         if (request->timeout != TIME_NS_NEVER)
-            buffer_append_format(&rig->events, " timeout=%lld", (long long)request->timeout);
-        if (request->has_leader) buffer_append_string(&rig->events, " hasleader");
+            buffer_append_format(&fixture->events, " timeout=%lld", (long long)request->timeout);
+        if (request->has_leader) buffer_append_string(&fixture->events, " hasleader");
         if (request->token.data != NULL) {
-            buffer_append_format(&rig->events, " token=%.*s", (int)request->token.size,
+            buffer_append_format(&fixture->events, " token=%.*s", (int)request->token.size,
                                  (const char *)request->token.data);
         }
-        buffer_append_byte(&rig->events, '\n');
+        buffer_append_byte(&fixture->events, '\n');
     }
     if (reaction == FAIL)
         grpc_finish(call, GRPC_NOT_FOUND,
@@ -47,14 +47,14 @@ static void on_call(void *user, struct http2_stream *call, const struct grpc_req
 
 static void on_message(void *user, struct http2_stream *call, struct bytes message)
 {
-    struct grpc_rig *rig = user;
+    struct grpc_fixture *fixture = user;
     enum reaction reaction = (enum reaction)(uintptr_t)http2_stream_user(call);
-    if (!rig->quiet) {
-        buffer_append_format(&rig->events, "message %d %zu", call->id, message.size);
+    if (!fixture->quiet) {
+        buffer_append_format(&fixture->events, "message %d %zu", call->id, message.size);
         if (message.size > 0 && message.size <= 20) {
-            buffer_append_format(&rig->events, " %.*s", (int)message.size, (const char *)message.data);
+            buffer_append_format(&fixture->events, " %.*s", (int)message.size, (const char *)message.data);
         }
-        buffer_append_byte(&rig->events, '\n');
+        buffer_append_byte(&fixture->events, '\n');
     }
     if (reaction == ECHO || reaction == UNARY) grpc_send(call, message);
     if (reaction == UNARY) grpc_finish(call, GRPC_OK, (struct bytes){0});
@@ -62,50 +62,50 @@ static void on_message(void *user, struct http2_stream *call, struct bytes messa
 
 static void on_half_closed(void *user, struct http2_stream *call)
 {
-    struct grpc_rig *rig = user;
-    if (!rig->quiet) buffer_append_format(&rig->events, "half_closed %d\n", call->id);
+    struct grpc_fixture *fixture = user;
+    if (!fixture->quiet) buffer_append_format(&fixture->events, "half_closed %d\n", call->id);
     if ((enum reaction)(uintptr_t)http2_stream_user(call) == ECHO) grpc_finish(call, GRPC_OK, (struct bytes){0});
 }
 
 static void on_drained(void *user, struct http2_stream *call)
 {
-    struct grpc_rig *rig = user;
+    struct grpc_fixture *fixture = user;
     if ((enum reaction)(uintptr_t)http2_stream_user(call) == PLAIN) {
-        buffer_append_format(&rig->events, "http_drained %d\n", call->id);
+        buffer_append_format(&fixture->events, "http_drained %d\n", call->id);
         return;
     }
-    rig->drained_count++;
-    if (!rig->quiet) {
-        buffer_append_format(&rig->events, "drained %d %zu\n", call->id, http2_stream_waiting_bytes(call));
+    fixture->drained_count++;
+    if (!fixture->quiet) {
+        buffer_append_format(&fixture->events, "drained %d %zu\n", call->id, http2_stream_waiting_bytes(call));
     }
-    if (rig->refill == 0) return;
-    uint8_t *message = mem_alloc_zero(rig->refill);
-    grpc_send(call, bytes_of(message, rig->refill));
+    if (fixture->refill == 0) return;
+    uint8_t *message = mem_alloc_zero(fixture->refill);
+    grpc_send(call, bytes_of(message, fixture->refill));
     mem_free(message);
     http2_stream_set_low_water_mark(call, 0);
 }
 
 static void on_closed(void *user, struct http2_stream *call, uint32_t error)
 {
-    struct grpc_rig *rig = user;
+    struct grpc_fixture *fixture = user;
     bool plain = (enum reaction)(uintptr_t)http2_stream_user(call) == PLAIN;
-    if (rig->quiet && !plain) return;
-    buffer_append_format(&rig->events, "%sclosed %d %u\n", plain ? "http_" : "", call->id, error);
+    if (fixture->quiet && !plain) return;
+    buffer_append_format(&fixture->events, "%sclosed %d %u\n", plain ? "http_" : "", call->id, error);
 }
 
 static void on_http_request(void *user, struct http2_stream *stream, const struct http1_request *request)
 {
-    struct grpc_rig *rig = user;
+    struct grpc_fixture *fixture = user;
     http2_stream_set_user(stream, (void *)(uintptr_t)PLAIN);
-    buffer_append_format(&rig->events, "http %d method=%d %.*s query=%.*s body=%zu", stream->id, request->method,
+    buffer_append_format(&fixture->events, "http %d method=%d %.*s query=%.*s body=%zu", stream->id, request->method,
                          (int)request->path.size, (const char *)request->path.data, (int)request->query.size,
                          (const char *)request->query.data, request->body.size);
     for (size_t i = 0; i < request->header_count; i++) {
         const struct http1_header *header = &request->headers[i];
-        buffer_append_format(&rig->events, " %.*s=%.*s", (int)header->name.size, (const char *)header->name.data,
+        buffer_append_format(&fixture->events, " %.*s=%.*s", (int)header->name.size, (const char *)header->name.data,
                              (int)header->value.size, (const char *)header->value.data);
     }
-    buffer_append_byte(&rig->events, '\n');
+    buffer_append_byte(&fixture->events, '\n');
     if (bytes_equal(request->path, bytes_of_string("/wait"))) return;
     struct buffer body = {0};
     buffer_append_format(&body, "body=%zu", request->body.size);
@@ -124,55 +124,55 @@ static const struct grpc_handler owner = {
     .http_request = on_http_request,
 };
 
-void rig_begin(struct grpc_rig *rig, const struct http2_limits *limits)
+void grpc_fixture_init(struct grpc_fixture *fixture, const struct http2_limits *limits)
 {
-    *rig = (struct grpc_rig){.now = 1000 * TIME_NS_PER_S, .out_max = SIZE_MAX};
+    *fixture = (struct grpc_fixture){.now = 1000 * TIME_NS_PER_S, .out_max = SIZE_MAX};
     struct http2_limits usual = http2_limits_default();
-    rig->grpc = grpc_new(limits != NULL ? limits : &usual, &owner, rig, rig->now);
-    frame_reader_begin(&rig->reader);
+    fixture->grpc = grpc_new(limits != NULL ? limits : &usual, &owner, fixture, fixture->now);
+    frame_reader_begin(&fixture->reader);
 }
 
-void rig_greet(struct grpc_rig *rig)
+void exchange_prefaces(struct grpc_fixture *fixture)
 {
-    frame_append_greeting(&rig->in);
-    frame_append(&rig->in, FRAME_SETTINGS, FLAG_ACK, 0, (struct bytes){0});
-    rig_turn(rig);
-    rig_clear(rig);
+    frame_append_preface(&fixture->in);
+    frame_append(&fixture->in, FRAME_SETTINGS, FLAG_ACK, 0, (struct bytes){0});
+    run_server(fixture);
+    clear_records(fixture);
 }
 
-void rig_end(struct grpc_rig *rig)
+void grpc_fixture_free(struct grpc_fixture *fixture)
 {
-    http2_free(rig->grpc);
-    frame_reader_end(&rig->reader);
-    buffer_free(&rig->in);
-    buffer_free(&rig->events);
-    buffer_free(&rig->sent);
+    http2_free(fixture->grpc);
+    frame_reader_end(&fixture->reader);
+    buffer_free(&fixture->in);
+    buffer_free(&fixture->events);
+    buffer_free(&fixture->sent);
 }
 
-void rig_feed(struct grpc_rig *rig)
+void feed_server(struct grpc_fixture *fixture)
 {
-    size_t piece = rig->piece > 0 ? rig->piece : rig->in.size;
-    for (size_t at = 0; at < rig->in.size; at += piece) {
-        size_t size = rig->in.size - at < piece ? rig->in.size - at : piece;
+    size_t piece = fixture->piece > 0 ? fixture->piece : fixture->in.size;
+    for (size_t at = 0; at < fixture->in.size; at += piece) {
+        size_t size = fixture->in.size - at < piece ? fixture->in.size - at : piece;
         /* Uses separate memory, so that the sanitizer notices a view that is kept too long. */
         uint8_t *copy = mem_alloc(size);
-        memcpy(copy, rig->in.data + at, size);
-        http2_feed(rig->grpc, bytes_of(copy, size), UINT64_MAX, rig->now);
+        memcpy(copy, fixture->in.data + at, size);
+        http2_feed(fixture->grpc, bytes_of(copy, size), UINT64_MAX, fixture->now);
         mem_free(copy);
     }
-    buffer_clear(&rig->in);
+    buffer_clear(&fixture->in);
 }
 
-void rig_turn(struct grpc_rig *rig)
+void run_server(struct grpc_fixture *fixture)
 {
-    rig_feed(rig);
+    feed_server(fixture);
     struct buffer out = {0};
     bool more;
     do {
         buffer_clear(&out);
-        more = http2_out(rig->grpc, &out, rig->out_max, rig->now);
-        rig->out_bytes += out.size;
-        frame_reader_describe(&rig->reader, buffer_bytes(&out), &rig->sent);
+        more = http2_out(fixture->grpc, &out, fixture->out_max, fixture->now);
+        fixture->out_bytes += out.size;
+        frame_reader_describe(&fixture->reader, buffer_bytes(&out), &fixture->sent);
     } while (more && out.size > 0);
     buffer_free(&out);
 }
@@ -185,29 +185,29 @@ static void expect(struct buffer *found, const char *expected)
     buffer_clear(found);
 }
 
-void rig_expect_events(struct grpc_rig *rig, const char *expected)
+void expect_events(struct grpc_fixture *fixture, const char *expected)
 {
-    expect(&rig->events, expected);
+    expect(&fixture->events, expected);
 }
 
-void rig_expect_sent(struct grpc_rig *rig, const char *expected)
+void expect_sent(struct grpc_fixture *fixture, const char *expected)
 {
-    expect(&rig->sent, expected);
+    expect(&fixture->sent, expected);
 }
 
-bool rig_sent(const struct grpc_rig *rig, const char *beginning)
+bool was_sent(const struct grpc_fixture *fixture, const char *beginning)
 {
     size_t length = strlen(beginning);
-    for (size_t at = 0; at < rig->sent.size;) {
-        const uint8_t *line = rig->sent.data + at, *end = memchr(line, '\n', rig->sent.size - at);
+    for (size_t at = 0; at < fixture->sent.size;) {
+        const uint8_t *line = fixture->sent.data + at, *end = memchr(line, '\n', fixture->sent.size - at);
         if ((size_t)(end - line) >= length && memcmp(line, beginning, length) == 0) return true;
         at += (size_t)(end - line) + 1;
     }
     return false;
 }
 
-void rig_clear(struct grpc_rig *rig)
+void clear_records(struct grpc_fixture *fixture)
 {
-    buffer_clear(&rig->events);
-    buffer_clear(&rig->sent);
+    buffer_clear(&fixture->events);
+    buffer_clear(&fixture->sent);
 }

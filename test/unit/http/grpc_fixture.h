@@ -10,14 +10,14 @@
  *     /t/Stream   begins the response at once, and nothing else
  *     any plain path responds with 200 and "body=N query=…"; /wait never responds
  */
-#ifndef CORACLE_TEST_GRPC_RIG_H
-#define CORACLE_TEST_GRPC_RIG_H
+#ifndef CORACLE_TEST_GRPC_FIXTURE_H
+#define CORACLE_TEST_GRPC_FIXTURE_H
 
 #include "http/grpc.h"
 #include "http/http2_internal.h"
 #include "http2_frames.h"
 
-struct grpc_rig {
+struct grpc_fixture {
     struct http2 *grpc;
     struct frame_reader reader;
     struct buffer in;     /* bytes that the test will send next */
@@ -32,23 +32,23 @@ struct grpc_rig {
     bool quiet;    /* record no lines for messages and similar events */
 };
 
-void rig_begin(struct grpc_rig *rig, const struct http2_limits *limits);
+void grpc_fixture_init(struct grpc_fixture *fixture, const struct http2_limits *limits);
 /* Sends the client's connection preface, and discards the server's. */
-void rig_greet(struct grpc_rig *rig);
-void rig_end(struct grpc_rig *rig);
+void exchange_prefaces(struct grpc_fixture *fixture);
+void grpc_fixture_free(struct grpc_fixture *fixture);
 
 /* Feeds `in` to the connection, and clears it. */
-void rig_feed(struct grpc_rig *rig);
+void feed_server(struct grpc_fixture *fixture);
 /* Feeds `in`, and collects all of the server's output. */
-void rig_turn(struct grpc_rig *rig);
+void run_server(struct grpc_fixture *fixture);
 
 /* These functions compare the record with `expected`, and clear it. Each line of `expected` ends with \n. */
-void rig_expect_events(struct grpc_rig *rig, const char *expected);
-void rig_expect_sent(struct grpc_rig *rig, const char *expected);
+void expect_events(struct grpc_fixture *fixture, const char *expected);
+void expect_sent(struct grpc_fixture *fixture, const char *expected);
 /* Returns true if a line of `sent` begins with `beginning`. Doesn't clear `sent`. */
-bool rig_sent(const struct grpc_rig *rig, const char *beginning);
+bool was_sent(const struct grpc_fixture *fixture, const char *beginning);
 /* Newer versions of nghttp2 close the connection where older ones reset a stream, as RFC 9113 §5.4.1 allows. */
-#define RIG_STREAM_ERRORS_MAY_BE_FATAL (nghttp2_version(0)->version_num > 0x014000)
-void rig_clear(struct grpc_rig *rig);
+#define STREAM_ERRORS_MAY_BE_FATAL (nghttp2_version(0)->version_num > 0x014000)
+void clear_records(struct grpc_fixture *fixture);
 
 #endif

@@ -148,6 +148,15 @@ unsigned cli_find_word(const char *word, const char *const *words, unsigned coun
     return index;
 }
 
+bool cli_print_completion(const char *shell, const char *bash, const char *zsh, const char *fish)
+{
+    static const char *const shells[] = {"bash", "zsh", "fish"};
+    const char *const scripts[] = {bash, zsh, fish};
+    unsigned index = cli_find_word(shell, shells, ARRAY_COUNT(shells));
+    if (index < ARRAY_COUNT(shells)) fputs(scripts[index], stdout);
+    return index < ARRAY_COUNT(shells);
+}
+
 bool cli_flush(void)
 {
     errno = 0;

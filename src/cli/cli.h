@@ -68,6 +68,9 @@ int cli_fail_with(bool json, enum error error, const char *format, ...) __attrib
 /* Like cli_fail_with, with a fixed message. `where` is the endpoint that reported the error, or NULL. */
 int cli_print_failure(bool json, enum error error, const char *where, const char *message);
 
+/* Prints the completion script for `shell`. Returns false if the shell is unknown. */
+bool cli_print_completion(const char *shell, const char *bash, const char *zsh, const char *fish);
+
 /* Flushes stdout. On a write error, prints it and returns false. */
 bool cli_flush(void);
 

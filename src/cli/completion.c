@@ -10,10 +10,6 @@
 #include "base/types.h"
 #include "cli/completion.h" /* made of the scripts */
 
-static const struct {
-    const char *shell, *script;
-} scripts[] = {{"bash", COMPLETION_BASH}, {"zsh", COMPLETION_ZSH}, {"fish", COMPLETION_FISH}};
-
 int completion_command(int argument_count, char **arguments)
 {
     const struct option_table table = {
@@ -28,10 +24,6 @@ int completion_command(int argument_count, char **arguments)
     const char *shell;
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &shell, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
-    for (size_t i = 0; i < ARRAY_COUNT(scripts); i++) {
-        if (strcmp(scripts[i].shell, shell) != 0) continue;
-        fputs(scripts[i].script, stdout);
-        return CLI_OK;
-    }
+    if (cli_print_completion(shell, COMPLETION_BASH, COMPLETION_ZSH, COMPLETION_FISH)) return CLI_OK;
     return cli_fail(CLI_USAGE, "completion: unsupported shell \"%s\"; use bash, zsh or fish", shell);
 }

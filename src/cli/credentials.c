@@ -103,8 +103,7 @@ bool password_read(const char *path, struct buffer *out)
 {
     buffer_clear(out);
     if (!cli_read_file(path, PASSWORD_BYTES_MAX, out)) return false;
-    buffer_append_byte(out, '\0');
-    size_t size = strcspn((const char *)out->data, "\r\n");
+    size_t size = strcspn(buffer_string(out), "\r\n");
     out->size = size;
     buffer_append_byte(out, '\0');
     if (size > 0) return true;

@@ -93,25 +93,17 @@ static struct loop *embed_loop(const struct replog_node *node)
 
 const char *replog_result_text(enum replog_result result)
 {
-    switch (result) {
-    case REPLOG_OK:
-        return "done";
-    case REPLOG_UNKNOWN:
-        return "outcome unknown: the command may or may not have been applied";
-    case REPLOG_NO_LEADER:
-        return "timed out waiting for a leader; nothing was applied";
-    case REPLOG_TOO_MANY:
-        return "too many requests are in flight; retry later";
-    case REPLOG_TOO_LARGE:
-        return "the command is too large";
-    case REPLOG_NO_SPACE:
-        return "the disk is full";
-    case REPLOG_STOPPED:
-        return "this member is stopping";
-    case REPLOG_FAILED:
-        return "this member cannot serve requests; see its log messages";
-    }
-    return "unknown result";
+    static const char *const texts[] = {
+        [REPLOG_OK] = "done",
+        [REPLOG_UNKNOWN] = "outcome unknown: the command may or may not have been applied",
+        [REPLOG_NO_LEADER] = "timed out waiting for a leader; nothing was applied",
+        [REPLOG_TOO_MANY] = "too many requests are in flight; retry later",
+        [REPLOG_TOO_LARGE] = "the command is too large",
+        [REPLOG_NO_SPACE] = "the disk is full",
+        [REPLOG_STOPPED] = "this member is stopping",
+        [REPLOG_FAILED] = "this member cannot serve requests; see its log messages",
+    };
+    return (unsigned)result < ARRAY_COUNT(texts) ? texts[result] : "unknown result";
 }
 
 static enum replog_result embed_result_of(enum error error)

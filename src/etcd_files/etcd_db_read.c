@@ -10,6 +10,7 @@
 #include "codec/protobuf_message.h"
 #include "etcd_files/bolt.h"
 #include "etcd_files/etcd_db.h"
+#include "etcd_files/etcd_wal.h"
 #include "kv/alarms.h"
 #include "kv/content_scrub.h"
 #include "kv/kv.h"
@@ -107,11 +108,8 @@ static bool bolt_key_equals(struct bytes key, const char *name)
 static const void *import_unpack(struct etcd_db_importer *importer, const ProtobufCMessageDescriptor *type,
                                  struct bytes message)
 {
-    ProtobufCMessage *unpacked;
     arena_reset(&importer->unpacked);
-    enum protobuf_verdict verdict =
-        protobuf_unpack(type, message, PROTOBUF_MEMORY_BYTES_MAX + message.size, &importer->unpacked, &unpacked, NULL);
-    return verdict == PROTOBUF_OK ? unpacked : NULL;
+    return etcd_record_unpack(type, message, &importer->unpacked);
 }
 
 /* ---- emitting chunks ---- */

@@ -5,7 +5,6 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "codec/protobuf_message.h"
 #include "proto/binary.h"
 #include "proto/etcd_files.pb-c.h"
 
@@ -19,8 +18,7 @@ static enum error etcd_wal_set_corrupt(size_t offset, const char *what, char *te
     return error_format(text, ERR_CORRUPT_FILE, "offset %zu: %s", offset, what);
 }
 
-/* Returns a struct of `type` in `arena`, or NULL if the message is invalid. */
-static const void *etcd_wal_unpack(const ProtobufCMessageDescriptor *type, struct bytes message, struct arena *arena)
+const void *etcd_record_unpack(const ProtobufCMessageDescriptor *type, struct bytes message, struct arena *arena)
 {
     ProtobufCMessage *unpacked;
     size_t memory_bytes_max = PROTOBUF_MEMORY_BYTES_MAX + message.size;
@@ -30,8 +28,7 @@ static const void *etcd_wal_unpack(const ProtobufCMessageDescriptor *type, struc
 static enum error etcd_wal_add_entry(struct etcd_wal *wal, const EtcdFiles__Entry *message, size_t offset, char *text)
 {
     if (message == NULL) return etcd_wal_set_corrupt(offset, "invalid entry", text);
-    uint8_t *data = arena_alloc(&wal->data, message->data.len);
-    if (message->data.len > 0) memcpy(data, message->data.data, message->data.len);
+    const char *data = arena_copy(&wal->data, message->data.data, message->data.len);
     struct etcd_wal_entry entry = {
         .type = message->type, .index = message->index, .data = bytes_of(data, message->data.len)};
 
@@ -104,7 +101,7 @@ static enum error etcd_wal_read_record(struct etcd_wal *wal, struct bytes file, 
     if (!etcd_wal_next_record(file, offset, &message))
         return etcd_wal_set_corrupt(begin, "the record extends beyond the end of the file", text);
 
-    const EtcdFiles__Record *record = etcd_wal_unpack(&etcd_files__record__descriptor, message, scratch);
+    const EtcdFiles__Record *record = etcd_record_unpack(&etcd_files__record__descriptor, message, scratch);
     if (record != NULL && record->type == CHECKSUM) {
         bool follows = wal->checksum == 0 || record->crc == wal->checksum;
         if (!follows) return etcd_wal_set_corrupt(begin, "checksum mismatch with the previous WAL file", text);
@@ -119,9 +116,10 @@ static enum error etcd_wal_read_record(struct etcd_wal *wal, struct bytes file, 
 
     struct bytes data = proto_bytes(record->data);
     if (record->type == ENTRY)
-        return etcd_wal_add_entry(wal, etcd_wal_unpack(&etcd_files__entry__descriptor, data, scratch), begin, text);
+        return etcd_wal_add_entry(wal, etcd_record_unpack(&etcd_files__entry__descriptor, data, scratch), begin, text);
     if (record->type != SNAPSHOT) return ERR_OK;
-    return etcd_wal_add_snapshot(wal, etcd_wal_unpack(&etcd_files__snapshot__descriptor, data, scratch), begin, text);
+    return etcd_wal_add_snapshot(wal, etcd_record_unpack(&etcd_files__snapshot__descriptor, data, scratch), begin,
+                                 text);
 }
 
 enum error etcd_wal_read(struct etcd_wal *wal, struct bytes file, char text[static ERROR_TEXT_BYTES])

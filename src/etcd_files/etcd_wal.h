@@ -26,6 +26,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "base/types.h"
+#include "codec/protobuf_message.h"
 
 struct etcd_wal_entry {
     uint64_t index;
@@ -42,6 +43,9 @@ struct etcd_wal {
     uint32_t checksum;
     bool torn; /* only the last file may be torn */
 };
+
+/* Unpacks a message from etcd's WAL or database into `arena`. Returns NULL if it is malformed. */
+const void *etcd_record_unpack(const ProtobufCMessageDescriptor *type, struct bytes message, struct arena *arena);
 
 /* Reads the next file; pass the files in name order. The entries' data is copied. Error: ERR_CORRUPT_FILE, with the
    offset in `text`. */

@@ -16,6 +16,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "codec/json.h"
+#include "os/loop.h"
 #include "os/thread.h"
 #include "replog/files/disk_tools.h"
 
@@ -329,11 +330,6 @@ static void audit_write_batch(struct audit_writer *writer, uint64_t dropped, boo
     buffer_clear(&writer->batch);
 }
 
-static time_ns audit_monotonic_now(void)
-{
-    return (time_ns)uv_hrtime();
-}
-
 /* Records a gap if the file was deleted, truncated or moved. Closes a deleted or moved file, so that the next write
    recreates it. `may_move` is true if SIGUSR1 has announced a move. */
 static void audit_detect_tampering(struct audit_writer *writer, bool may_move, bool stops)
@@ -356,8 +352,8 @@ static void audit_detect_tampering(struct audit_writer *writer, bool may_move, b
         writer->moved_at = 0;
         return;
     }
-    if (writer->moved_at == 0) writer->moved_at = audit_monotonic_now();
-    if (!stops && audit_monotonic_now() < writer->moved_at + MOVED_GRACE_PERIOD) return;
+    if (writer->moved_at == 0) writer->moved_at = clock_now();
+    if (!stops && clock_now() < writer->moved_at + MOVED_GRACE_PERIOD) return;
     audit_record_gap(writer, "file_moved");
     audit_close_target(writer);
 }
@@ -384,8 +380,8 @@ static void *audit_writer_run(void *user)
         writer->earlier_gap = NULL;
         pthread_mutex_unlock(&writer->mutex);
 
-        bool is_due = audit_monotonic_now() >= due;
-        if (is_due) due = audit_monotonic_now() + FLUSH_INTERVAL;
+        bool is_due = clock_now() >= due;
+        if (is_due) due = clock_now() + FLUSH_INTERVAL;
         if (earlier_gap != NULL) audit_record_gap(writer, earlier_gap);
         audit_detect_tampering(writer, reopens, stops);
         if (reopens) audit_close_target(writer);

@@ -75,7 +75,7 @@ struct os_task {
    next iteration, which then doesn't block. */
 void os_loop_defer(struct os_loop *loop, struct os_task *task);
 
-/* ---- the monotonic clock, for code that runs outside a loop ---- */
+/* ---- clocks, for code that runs outside a loop ---- */
 
 /* Returns CLOCK_MONOTONIC in nanoseconds. Within a loop, loop_now is cheaper. */
 static inline time_ns clock_now(void)
@@ -83,6 +83,14 @@ static inline time_ns clock_now(void)
     struct timespec now;
     clock_gettime(CLOCK_MONOTONIC, &now);
     return (time_ns)now.tv_sec * TIME_NS_PER_S + now.tv_nsec;
+}
+
+/* Returns the Unix time in milliseconds. It may jump in either direction. */
+static inline int64_t clock_wall_ms(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
 #endif

@@ -526,14 +526,6 @@ static void feed_client_report_now(struct feed_client *feed_client, const struct
     }
 }
 
-static uint64_t feed_client_error_count(struct feed_client *feed_client)
-{
-    pthread_mutex_lock(&feed_client->lock);
-    uint64_t count = feed_client->error_count;
-    pthread_mutex_unlock(&feed_client->lock);
-    return count;
-}
-
 /* Returns true, with the reason in `text`, if the cluster has rejected the archiver's credentials or denied its
    requests for SESSION_PERMANENT_ERROR_GRACE. */
 static bool feed_client_has_failed(struct feed_client *feed_client, char text[static ERROR_TEXT_BYTES])
@@ -719,7 +711,10 @@ static struct archiver_status read_service_status(struct archiver_service *servi
     pthread_mutex_lock(&service->status_lock);
     struct archiver_status status = service->status;
     pthread_mutex_unlock(&service->status_lock);
-    status.error_count += feed_client_error_count(service->feed_client);
+
+    pthread_mutex_lock(&service->feed_client->lock);
+    status.error_count += service->feed_client->error_count;
+    pthread_mutex_unlock(&service->feed_client->lock);
     return status;
 }
 

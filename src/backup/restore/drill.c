@@ -337,13 +337,6 @@ static bool drill_stop(struct drill_result *result, enum drill_outcome outcome, 
     return false;
 }
 
-static uint64_t wall_clock_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
 /* ---- messages from the worker to the supervisor, through a pipe ---- */
 
 struct drill_message {
@@ -619,7 +612,7 @@ static void worker_attempt(struct worker *worker, bool is_first_attempt)
     const Etcdserverpb__ResponseHeader *live = worker_read_cluster_header(worker);
     if (live == NULL) return;
     result->cluster_revision = live->revision;
-    worker->began_ms = wall_clock_ms();
+    worker->began_ms = (uint64_t)clock_wall_ms();
 
     struct archive_state *state = worker_load_state(worker, is_first_attempt);
     if (state == NULL) return;

@@ -179,25 +179,15 @@ static bool convert_etcd_request(struct etcd_data_reader *reading, const EtcdFil
     }
 }
 
-/* Decodes the entry as a message of `type`, in reading->arena. Returns NULL if it is malformed. */
-static const void *unpack_entry(struct etcd_data_reader *reading, const ProtobufCMessageDescriptor *type,
-                                const struct etcd_wal_entry *entry)
-{
-    ProtobufCMessage *unpacked;
-    arena_reset(&reading->arena);
-    enum protobuf_verdict verdict = protobuf_unpack(type, entry->data, PROTOBUF_MEMORY_BYTES_MAX + entry->data.size,
-                                                    &reading->arena, &unpacked, NULL);
-    return verdict == PROTOBUF_OK ? unpacked : NULL;
-}
-
 static void apply_etcd_entry(struct etcd_data_reader *reading, const struct etcd_wal_entry *entry)
 {
     if (entry->type != 0) return;
+    arena_reset(&reading->arena);
     const EtcdFiles__InternalRaftRequest *request =
-        unpack_entry(reading, &etcd_files__internal_raft_request__descriptor, entry);
+        etcd_record_unpack(&etcd_files__internal_raft_request__descriptor, entry->data, &reading->arena);
     if (request == NULL) {
         const EtcdFiles__RequestWithHeader *other =
-            unpack_entry(reading, &etcd_files__request_with_header__descriptor, entry);
+            etcd_record_unpack(&etcd_files__request_with_header__descriptor, entry->data, &reading->arena);
         if (other != NULL && other->header == NULL) return; /* a request for etcd's separate v2 store */
         snprintf(reading->error_text, ERROR_TEXT_BYTES,
                  "entry %" PRIu64 " of its WAL can't be decoded. Start this etcd again, and use a backup from "

@@ -5,6 +5,7 @@
 
 #include "backup/storage/storage.h"
 #include "base/check.h"
+#include "base/mem.h"
 #include "base/release.h"
 
 #define CONNECT_TIMEOUT_S 5L
@@ -51,11 +52,10 @@ enum error libcurl_load(char *text)
 void libcurl_add_header(struct curl_slist **headers, const char *name, const char *value)
 {
     if (value == NULL) return;
-    struct buffer line = {0};
-    buffer_append_format(&line, "%s: %s%c", name, value, '\0');
-    *headers = libcurl.slist_append(*headers, (const char *)line.data);
+    char *line = mem_format("%s: %s", name, value);
+    *headers = libcurl.slist_append(*headers, line);
     CHECK(*headers != NULL);
-    buffer_free(&line);
+    mem_free(line);
 }
 
 enum error libcurl_perform(CURL *curl, const char *server, const char *ca_bundle, char *text)

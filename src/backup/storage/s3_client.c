@@ -22,6 +22,7 @@
 #include "base/mem.h"
 #include "base/types.h"
 #include "codec/base64.h"
+#include "os/loop.h"
 
 /* ---- signing requests ---- */
 
@@ -218,17 +219,10 @@ static void client_return_handle(struct s3_client *client, CURL *curl)
     pthread_mutex_unlock(&client->lock);
 }
 
-static int64_t local_time_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
-}
-
 /* Returns the Unix time, by the server's clock if the local clock was found to be wrong. */
 static int64_t client_now_ms(const struct s3_client *client)
 {
-    return local_time_ms() + client->clock_offset_ms;
+    return clock_wall_ms() + client->clock_offset_ms;
 }
 
 /* The state of one request across all its attempts. */
@@ -388,11 +382,10 @@ static enum error exchange_perform(struct exchange *exchange)
     struct buffer url = {0};
     buffer_append_format(&url, "%s/%s", client->url, request->key);
     if (request->query != NULL) buffer_append_format(&url, "?%s", request->query);
-    buffer_append_byte(&url, '\0');
     struct curl_slist *headers = build_signed_headers(exchange);
 
     CURL *curl = exchange->curl;
-    LIBCURL_SET(curl, URL, url.data);
+    LIBCURL_SET(curl, URL, buffer_string(&url));
     LIBCURL_SET(curl, CUSTOMREQUEST, request->method);
     LIBCURL_SET(curl, NOBODY, (long)(strcmp(request->method, "HEAD") == 0));
     if (is_upload(request)) LIBCURL_SET(curl, UPLOAD, 1L);
@@ -508,7 +501,7 @@ static bool correct_clock(struct exchange *exchange)
     struct s3_client *client = exchange->client;
     time_t server_s = libcurl.getdate(response_header(exchange, "date"), NULL);
     if (server_s <= 0 || server_s > CALENDAR_SECONDS_MAX) return false;
-    int64_t offset_ms = (int64_t)server_s * 1000 - local_time_ms();
+    int64_t offset_ms = (int64_t)server_s * 1000 - clock_wall_ms();
     if (llabs(offset_ms - exchange->clock_offset_ms) <= CLOCK_SKEW_MS_MAX) return false;
     client->clock_offset_ms = offset_ms;
     return true;

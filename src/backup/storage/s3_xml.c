@@ -38,8 +38,7 @@ static void XMLCALL document_on_end(void *user, const XML_Char *name)
 {
     struct document *document = user;
     const char *separator = strrchr(name, NAMESPACE_SEPARATOR);
-    buffer_append_byte(&document->text, '\0');
-    if (!document->on_element(document, separator != NULL ? separator + 1 : name, (const char *)document->text.data)) {
+    if (!document->on_element(document, separator != NULL ? separator + 1 : name, buffer_string(&document->text))) {
         XML_StopParser(document->parser, XML_FALSE);
     }
     buffer_clear(&document->text);

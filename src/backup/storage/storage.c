@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "base/types.h"
+#include "os/loop.h"
 
 static enum error memory_read(struct storage_source *source, uint64_t offset, uint8_t *data, size_t size, char *text)
 {
@@ -65,9 +66,7 @@ bool storage_write_at(int fd, uint64_t offset, struct bytes bytes)
 
 int64_t storage_monotonic_ms(void)
 {
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+    return clock_now() / TIME_NS_PER_MS;
 }
 
 void storage_add_parameter(struct buffer *query, const char *name, const char *value)

@@ -204,8 +204,7 @@ static bool is_same_change(const Mvccpb__Event *a, const Mvccpb__Event *b)
 static store_revision earlier_revision(const Mvccpb__Event *a, const Mvccpb__Event *b)
 {
     if (a == NULL) return b->kv->mod_revision;
-    if (b == NULL || a->kv->mod_revision < b->kv->mod_revision) return a->kv->mod_revision;
-    return b->kv->mod_revision;
+    return b == NULL ? a->kv->mod_revision : MIN(a->kv->mod_revision, b->kv->mod_revision);
 }
 
 /* Finds the last revision up to which both histories agree. Neither cluster is compacted past `floor`. */
@@ -501,9 +500,7 @@ static int run_compare(struct call_run *run)
         if (comparison->differences > 0) run->exit_code = CLI_FAILED;
     }
     observer_progress_end(cli_observer());
-    for (unsigned i = 0; i < 2; i++) {
-        if (comparison->sides[i].session != NULL) session_free(comparison->sides[i].session);
-    }
+    for (unsigned i = 0; i < 2; i++) session_free(comparison->sides[i].session);
     return run->exit_code;
 }
 

@@ -342,14 +342,6 @@ static void send_requests(struct bench_load *load, struct bench_connection *conn
     }
 }
 
-static void bench_start_tls(struct bench_load *load, struct bench_connection *connection)
-{
-    struct connection_security *security = load->options->security;
-    const char *host = load->options->endpoints[connection->endpoint].host;
-    connection->link = security->secure(security, connection->link.fd, host);
-    connection->secured = true;
-}
-
 static void set_ready(struct bench_load *load, struct bench_connection *connection)
 {
     load->ready_count += !connection->ready;
@@ -359,7 +351,12 @@ static void set_ready(struct bench_load *load, struct bench_connection *connecti
 /* Continues the TLS handshake. Returns true when it is complete. */
 static bool continue_handshake(struct bench_load *load, struct bench_connection *connection)
 {
-    if (!connection->secured) bench_start_tls(load, connection);
+    if (!connection->secured) {
+        struct connection_security *security = load->options->security;
+        const char *host = load->options->endpoints[connection->endpoint].host;
+        connection->link = security->secure(security, connection->link.fd, host);
+        connection->secured = true;
+    }
     switch (connection->link.operations->handshake(&connection->link)) {
     case CONNECTION_READY:
         return true;

@@ -27,10 +27,10 @@ static const char *with;
 /* Sends a REST request whose response lists the members. `body` is a JSON object, or NULL. Returns the response,
    allocated in `arena`. On failure, prints the error and returns NULL. */
 static const json_t *send_members_request(struct call_run *run, struct arena *arena, const char *method,
-                                          const char *path, const struct buffer *body)
+                                          const char *path, struct buffer *body)
 {
     if (!call_connect(run, false)) return NULL;
-    const char *text = body != NULL ? (const char *)body->data : "";
+    const char *text = body != NULL ? buffer_string(body) : "";
     const json_t *root = session_call_json(run->session, method, path, text, "members", arena);
     run->exit_code = root != NULL ? CLI_OK : remote_fail(run->session, NULL);
     return root;
@@ -44,8 +44,8 @@ static const char *path_of_member(struct call_run *run, const char *rest)
     buffer_append_string(&path, MEMBERS_PATH "/");
     for (const char *at = run->arguments[0]; *at != 0; at++)
         buffer_append_format(&path, member_url_is_host_byte((uint8_t)*at) ? "%c" : "%%%02X", (uint8_t)*at);
-    buffer_append(&path, rest, strlen(rest) + 1);
-    char *copy = memcpy(arena_alloc(&run->arena, path.size), path.data, path.size);
+    buffer_append_string(&path, rest);
+    char *copy = arena_copy(&run->arena, path.data, path.size);
     buffer_free(&path);
     return copy;
 }
@@ -136,7 +136,7 @@ static int run_member_list(struct call_run *run)
 }
 
 /* Sends the request. Prints `done` followed by the response's `field`, or the response as JSON. */
-static int send_member_change(struct call_run *run, const char *method, const char *path, const struct buffer *body,
+static int send_member_change(struct call_run *run, const char *method, const char *path, struct buffer *body,
                               const char *done, const char *field)
 {
     const json_t *root = send_members_request(run, &run->arena, method, path, body);
@@ -156,7 +156,7 @@ static int run_member_update(struct call_run *run)
     struct buffer body = {0};
     buffer_append_byte(&body, '{');
     append_peer_urls_json(run, run->arguments[1], &body);
-    buffer_append(&body, "}", 2);
+    buffer_append_byte(&body, '}');
     send_member_change(run, "PUT", path_of_member(run, ""), &body, "changed", "member_id");
     buffer_free(&body);
     return run->exit_code;
@@ -235,7 +235,7 @@ static int add_member_with_token(struct call_run *run, const char *urls, const j
                                                      "use the same release of `coracle` as the cluster");
     }
     if (witness) buffer_append_string(body, ",\"witness\":true");
-    buffer_append(body, "}", 2);
+    buffer_append_byte(body, '}');
     const json_t *root = send_members_request(run, &run->arena, "POST", MEMBERS_PATH, body), *member;
     if (root == NULL) {
         for (size_t i = 0; session_error(run->session) == ERR_URL_IN_USE && (member = member_json_at(now, i)) != NULL;
@@ -364,7 +364,6 @@ static int run_upgrade_finish(struct call_run *run)
     struct buffer body = {0};
     release_format(release_of(version_string()), release);
     json_append_format(&body, "{'release':%s}", release);
-    buffer_append_byte(&body, '\0');
     send_member_change(run, "POST", "/v1/cluster/upgrade", &body, "the cluster is at release", "cluster_release");
     buffer_free(&body);
     return run->exit_code;

@@ -105,11 +105,6 @@ static void view_copy_text(const json_t *object, const char *name, char *out, si
     snprintf(out, capacity, "%s", json_get_text(object, name));
 }
 
-static uint64_t view_get_number(const json_t *object, const char *name)
-{
-    return (uint64_t)json_get_integer(object, name);
-}
-
 static bool has_alarm(const json_t *root, const char *name)
 {
     const json_t *alarms = json_object_get(root, "alarms");
@@ -129,11 +124,11 @@ static void view_parse_member(const json_t *row, struct member_view *out)
     out->learns = json_get_flag(row, "learner") || json_get_flag(row, "joining");
     out->is_witness = json_get_flag(row, "witness");
     out->match_known = json_object_get(row, "match_index") != NULL;
-    out->match_index = view_get_number(row, "match_index");
+    out->match_index = (uint64_t)json_get_integer(row, "match_index");
     out->behind_known = json_object_get(row, "entries_behind") != NULL;
-    out->entries_behind = view_get_number(row, "entries_behind");
+    out->entries_behind = (uint64_t)json_get_integer(row, "entries_behind");
     out->priority_known = json_object_get(row, "priority") != NULL;
-    out->priority = view_get_number(row, "priority");
+    out->priority = (uint64_t)json_get_integer(row, "priority");
 }
 
 bool node_view_read(const char *text, struct node_view *out)
@@ -151,10 +146,10 @@ bool node_view_read(const char *text, struct node_view *out)
     view_copy_text(root, "node_id", out->node_id, sizeof out->node_id);
     view_copy_text(root, "role", out->role, sizeof out->role);
     view_copy_text(root, "apply_hash", out->apply_hash, sizeof out->apply_hash);
-    out->term = view_get_number(root, "term");
-    out->commit_index = view_get_number(root, "commit_index");
-    out->applied_index = view_get_number(root, "applied_index");
-    out->revision = view_get_number(root, "revision");
+    out->term = (uint64_t)json_get_integer(root, "term");
+    out->commit_index = (uint64_t)json_get_integer(root, "commit_index");
+    out->applied_index = (uint64_t)json_get_integer(root, "applied_index");
+    out->revision = (uint64_t)json_get_integer(root, "revision");
     out->is_witness = json_get_flag(root, "witness");
     out->recovering = json_get_flag(root, "recovering");
     out->catching_up = json_get_flag(root, "catching_up");

@@ -117,14 +117,10 @@ static int ctl_version(struct call_run *run)
 /* Prints a shell completion script, which calls `etcdctl __complete` for its candidates. */
 static int ctl_completion(struct call_run *run)
 {
-    static const char *const scripts[][2] = {
-        {"bash", COMPLETION_ETCDCTL_BASH}, {"zsh", COMPLETION_ETCDCTL_ZSH}, {"fish", COMPLETION_ETCDCTL_FISH}};
-    for (size_t i = 0; i < ARRAY_COUNT(scripts); i++) {
-        if (strcmp(run->arguments[0], scripts[i][0]) != 0) continue;
-        fputs(scripts[i][1], stdout);
+    const char *shell = run->arguments[0];
+    if (cli_print_completion(shell, COMPLETION_ETCDCTL_BASH, COMPLETION_ETCDCTL_ZSH, COMPLETION_ETCDCTL_FISH))
         return CTL_OK;
-    }
-    return cli_fail(CTL_FAILED, "unsupported shell \"%s\"; use bash, zsh or fish", run->arguments[0]);
+    return cli_fail(CTL_FAILED, "unsupported shell \"%s\"; use bash, zsh or fish", shell);
 }
 
 static void print_flags(struct call_flags flags)

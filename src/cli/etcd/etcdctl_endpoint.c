@@ -147,11 +147,6 @@ static void format_duration(time_ns duration, char out[static 32])
     snprintf(out, 32, "%.*s%s", (int)size, number, units[i].name);
 }
 
-static const char *name_of_alarm(const Etcdserverpb__AlarmMember *alarm)
-{
-    return alarm->alarm == ETCDSERVERPB__ALARM_TYPE__NOSPACE ? "NOSPACE" : "CORRUPT";
-}
-
 /* Appends what is wrong with the node, or nothing if it is healthy. */
 static void check_endpoint_health(struct call_run *run, struct buffer *out)
 {
@@ -166,7 +161,8 @@ static void check_endpoint_health(struct call_run *run, struct buffer *out)
     const Etcdserverpb__AlarmResponse *alarms = call_try_request(run, ETCD_ALARM, &request.base);
     if (alarms == NULL) buffer_append_string(out, "Unable to fetch the alarm list");
     for (size_t i = 0; alarms != NULL && i < alarms->n_alarms; i++) {
-        buffer_append_format(out, "%s%s ", i == 0 ? "Active Alarm(s): " : "", name_of_alarm(alarms->alarms[i]));
+        const char *name = alarms->alarms[i]->alarm == ETCDSERVERPB__ALARM_TYPE__NOSPACE ? "NOSPACE" : "CORRUPT";
+        buffer_append_format(out, "%s%s ", i == 0 ? "Active Alarm(s): " : "", name);
     }
 }
 

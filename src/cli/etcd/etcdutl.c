@@ -119,12 +119,11 @@ static int etcdutl_defrag(int argument_count, char **arguments)
 
 static int etcdutl_completion(int argument_count, char **arguments)
 {
-    static const char *const scripts[][2] = {
-        {"bash", "complete -o default -W 'snapshot defrag version completion restore status' etcdutl\n"},
-        {"zsh", "#compdef etcdutl\ncompdef '_arguments \"*:command:(snapshot defrag version completion restore "
-                "status)\"' etcdutl\n"},
-        {"fish", "complete -c etcdutl -a 'snapshot defrag version completion restore status'\n"},
-    };
+    static const char bash[] = "complete -o default -W 'snapshot defrag version completion restore status' etcdutl\n";
+    static const char zsh[] =
+        "#compdef etcdutl\ncompdef '_arguments \"*:command:(snapshot defrag version completion restore "
+        "status)\"' etcdutl\n";
+    static const char fish[] = "complete -c etcdutl -a 'snapshot defrag version completion restore status'\n";
     const struct option_table table = {.usage = "etcdutl completion bash|zsh|fish",
                                        .description = "Prints a shell completion script.\n",
                                        .positional_min = 1,
@@ -132,11 +131,7 @@ static int etcdutl_completion(int argument_count, char **arguments)
     const char *shell;
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &shell, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
-    for (size_t i = 0; i < ARRAY_COUNT(scripts); i++) {
-        if (strcmp(shell, scripts[i][0]) != 0) continue;
-        fputs(scripts[i][1], stdout);
-        return CLI_OK;
-    }
+    if (cli_print_completion(shell, bash, zsh, fish)) return CLI_OK;
     return cli_fail(CLI_USAGE, "unsupported shell \"%s\"; use bash, zsh or fish", shell);
 }
 

@@ -80,7 +80,7 @@ struct undo_plan {
 static struct bytes undo_copy_bytes(struct undo_plan *plan, ProtobufCBinaryData bytes)
 {
     if (bytes.len == 0) return bytes_of(NULL, 0);
-    return bytes_of(memcpy(arena_alloc(&plan->arena, bytes.len), bytes.data, bytes.len), bytes.len);
+    return bytes_of(arena_copy(&plan->arena, bytes.data, bytes.len), bytes.len);
 }
 
 /* One of the two versions may be NULL. */

@@ -329,14 +329,6 @@ int cert_files_open(struct cert_files *files)
     return exit_code;
 }
 
-/* The CA's name includes the date, so that operators can tell an old CA from a new one. */
-static void format_ca_name(const struct cert_files *files, char *out, size_t capacity)
-{
-    char date[CERTIFICATE_DATE_BYTES];
-    certificate_format_date(files->now_s, date);
-    snprintf(out, capacity, "Coracle CA %.10s", date);
-}
-
 /* Issues the self-signed CA certificate, and stores it in files->ca. A renewed CA keeps its name and key, so the
    certificates that it has signed stay valid. */
 static int issue_ca_certificate(struct cert_files *files, struct cert_result *out)
@@ -345,7 +337,10 @@ static int issue_ca_certificate(struct cert_files *files, struct cert_result *ou
     struct certificate_file left = {0};
     struct certificate_pair old = files->ca;
     char *key_path = cert_files_path(files->directory, CERT_FILES_CA, ".key");
-    format_ca_name(files, name, sizeof name);
+    /* The CA's name includes the date, so that operators can tell an old CA from a new one. */
+    char date[CERTIFICATE_DATE_BYTES];
+    certificate_format_date(files->now_s, date);
+    snprintf(name, sizeof name, "Coracle CA %.10s", date);
     int exit_code = old.key == NULL ? read_orphaned_key(files, key_path, &left) : CLI_OK;
     if (exit_code == CLI_OK) {
         struct certificate_request request = {.common_name = old.key != NULL ? old.certificate->common_name : name,

@@ -145,14 +145,13 @@ static void append_endpoints(const struct local_cluster *cluster, struct buffer 
         address_format(address, sizeof address, url->host, url->port);
         buffer_append_format(out, "%s%s%s", i > 0 ? "," : "", url->https ? "https://" : "", address);
     }
-    buffer_append_byte(out, '\0');
 }
 
 /* Sets the nodes' endpoints, and the certificate for connecting to them. `endpoints` must live as long as `options`. */
 static void set_access(const struct local_cluster *cluster, struct buffer *endpoints, struct remote_options *options)
 {
     append_endpoints(cluster, endpoints);
-    options->endpoints = (const char *)endpoints->data;
+    options->endpoints = buffer_string(endpoints);
     options->tls =
         (struct remote_tls){.ca_file = cluster->ca_file, .certificate = cluster->certificate, .key = cluster->key};
 }
@@ -165,7 +164,7 @@ static void print_access(const struct local_cluster *cluster)
     printf("Commands need a client certificate. Set these variables:\n"
            "  export CORACLE_ENDPOINTS=%s\n  export CORACLE_CACERT=%s\n  export CORACLE_CERT=%s\n"
            "  export CORACLE_KEY=%s\n",
-           (const char *)endpoints.data, cluster->ca_file, cluster->certificate, cluster->key);
+           buffer_string(&endpoints), cluster->ca_file, cluster->certificate, cluster->key);
     buffer_free(&endpoints);
 }
 

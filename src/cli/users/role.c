@@ -95,13 +95,6 @@ static void print_role_list(struct call_run *run, const void *response, struct b
 
 /* ---- permissions ---- */
 
-/* Parses the key range from the arguments, starting at index `first`. */
-static void parse_permission_range(struct call_run *run, size_t first, ProtobufCBinaryData *key,
-                                   ProtobufCBinaryData *end)
-{
-    range_read(&range, run->arguments + first, run->argument_count - first, &run->arena, key, end, &run->problem);
-}
-
 static void fill_grant_permission(struct call_run *run, void *message)
 {
     Etcdserverpb__AuthRoleGrantPermissionRequest *request = message;
@@ -115,13 +108,15 @@ static void fill_grant_permission(struct call_run *run, void *message)
     request->perm = arena_alloc(&run->arena, sizeof *request->perm);
     authpb__permission__init(request->perm);
     request->perm->permtype = (Authpb__Permission__Type)type;
-    parse_permission_range(run, 2, &request->perm->key, &request->perm->range_end);
+    range_read(&range, run->arguments + 2, run->argument_count - 2, &run->arena, &request->perm->key,
+               &request->perm->range_end, &run->problem);
 }
 
 static void fill_revoke_permission(struct call_run *run, void *message)
 {
     Etcdserverpb__AuthRoleRevokePermissionRequest *request = message;
-    parse_permission_range(run, 1, &request->key, &request->range_end);
+    range_read(&range, run->arguments + 1, run->argument_count - 1, &run->arena, &request->key, &request->range_end,
+               &run->problem);
 }
 
 static void print_revoke_permission(struct call_run *run, const void *response, struct buffer *out)

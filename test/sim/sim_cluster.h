@@ -59,7 +59,7 @@ struct sim_node {
     struct join_token token;
     bool force_start;  /* a setting of its next starts */
     bool locked_out;   /* it has logged that it needs a credential, and has had no leader since */
-    bool awaits_token; /* it doesn't start until the operator has made one (sim_tokens.h) */
+    bool awaits_token; /* it doesn't start until the operator has made one (sim_join_tokens.h) */
 
     /* About its current process. */
     bool started_under_credentials; /* with intact files, after the cluster had committed that policy */

@@ -7,7 +7,7 @@
 #include "replog/files/raft_state.h"
 #include "replog/log/wal_format.h"
 #include "replog/snapshot/snapshot_format.h"
-#include "test/sim/ports/sim_damage.h"
+#include "test/sim/ports/sim_corruption.h"
 
 struct sim_known_entry {
     raft_term term;

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "test/sim/clients/sim_asker.h"
+#include "test/sim/clients/sim_kv_client.h"
 
 #define TIMEOUT (3 * TIME_NS_PER_S)
 /* The rates of two clocks differ by at most 2 * SIM_DRIFT_PPM_MAX. */

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "test/sim/clients/sim_asker.h"
+#include "test/sim/clients/sim_kv_client.h"
 
 #define PAGE_TIMEOUT (3 * TIME_NS_PER_S)
 #define PAGE_KEYS_MAX 50u

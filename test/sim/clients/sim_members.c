@@ -52,7 +52,7 @@ static bool draw_witness(struct sim_members *members, unsigned node)
            has_other_data_member(members, node) && random_chance(&members->caller.random, 600);
 }
 
-/* Stores the smaller of the current and the next number of voters. The keeper calculates with it (sim_keeper.h). */
+/* Stores the smaller of the current and the next number of voters. The keeper calculates with it (sim_fault_budget.h). */
 static void note_voters(struct sim_members *members)
 {
     const struct configuration *newest = sim_cluster_members(members->cluster);

@@ -15,14 +15,14 @@
  * joins, or takes the place of a witness or of a data member, and a data member takes the place of a witness.
  *
  * The operator follows docs/OPERATIONS.md: it removes a member only if the remaining ones can tolerate the damaged ones
- * among them (sim_keeper.h). A removed node may run on for a while, or come back later, and must not disturb the
+ * among them (sim_fault_budget.h). A removed node may run on for a while, or come back later, and must not disturb the
  * others. In some clusters, the operator moves one of the nodes back and forth between two addresses.
  */
 #ifndef CORACLE_SIM_CLIENTS_SIM_MEMBERS_H
 #define CORACLE_SIM_CLIENTS_SIM_MEMBERS_H
 
 #include "test/sim/clients/sim_caller.h"
-#include "test/sim/faults/sim_keeper.h"
+#include "test/sim/faults/sim_fault_budget.h"
 
 struct sim_members {
     struct sim_caller caller;

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "client/response_error.h"
-#include "test/sim/clients/sim_asker.h"
+#include "test/sim/clients/sim_kv_client.h"
 
 #define COMPACT_TIMEOUT (3 * TIME_NS_PER_S)
 /* The most revisions that a compaction leaves in the history. */

@@ -2,7 +2,7 @@
  * sim_workload.h - simulated clients that put, get and delete through all nodes, and keep a history.
  *
  * Each client is a process on a host of its own, and uses REST or the etcd interface with the client that ships
- * (sim_asker.h). Clients of the etcd interface also send puts on the condition that nobody has written the key since
+ * (sim_kv_client.h). Clients of the etcd interface also send puts on the condition that nobody has written the key since
  * they last heard of it. All clients use the same few keys at a time, so that they conflict while a key's history stays
  * short. These keys change over time; sometimes an old key is used again. Every value is unique: it contains its number
  * and a padding that is derived from the number.
@@ -10,7 +10,7 @@
 #ifndef CORACLE_SIM_CLIENTS_SIM_WORKLOAD_H
 #define CORACLE_SIM_CLIENTS_SIM_WORKLOAD_H
 
-#include "test/sim/clients/sim_asker.h"
+#include "test/sim/clients/sim_kv_client.h"
 #include "test/sim/ports/sim_loop.h"
 #include "test/sim/ports/sim_net.h"
 

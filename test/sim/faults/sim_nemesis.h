@@ -6,10 +6,10 @@
 #define CORACLE_SIM_FAULTS_SIM_NEMESIS_H
 
 #include "test/sim/clients/sim_workload.h"
-#include "test/sim/faults/sim_ambush.h"
+#include "test/sim/faults/sim_crash_points.h"
+#include "test/sim/faults/sim_fault_budget.h"
 #include "test/sim/faults/sim_faults.h"
-#include "test/sim/faults/sim_keeper.h"
-#include "test/sim/faults/sim_storm.h"
+#include "test/sim/faults/sim_scenario.h"
 
 struct sim_nemesis {
     struct sim_cluster *cluster;
@@ -34,7 +34,7 @@ void sim_nemesis_init(struct sim_nemesis *nemesis, struct sim_cluster *cluster, 
 void sim_nemesis_start(struct sim_nemesis *nemesis);
 /* Stops the faults and repairs links, disks and processes, but not damaged data. With `minority_down`, a random
    minority stays down or cut off; the keeper decides how large it may be. If every copy was damaged, the cluster need
-   not recover: see sim_keeper.h. */
+   not recover: see sim_fault_budget.h. */
 void sim_nemesis_end(struct sim_nemesis *nemesis, bool minority_down);
 
 #endif

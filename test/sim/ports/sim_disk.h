@@ -17,7 +17,7 @@
  * look (open, read, size, list, free space) are counted separately. A write that fails, or that reaches the end of the
  * disk, may have written a part of its data.
  *
- * For damage behind the file system's back, see sim_damage.h. If a sector is unreadable, every read of it fails until
+ * For damage behind the file system's back, see sim_corruption.h. If a sector is unreadable, every read of it fails until
  * it is written again.
  */
 #ifndef CORACLE_SIM_PORTS_SIM_DISK_H
@@ -119,7 +119,7 @@ void sim_disk_copy(struct sim_disk *to, const struct sim_disk *from, bool same_f
 bool sim_disk_copy_part(struct sim_disk *to, const struct sim_disk *from, const char *path, uint64_t offset,
                         uint64_t size);
 
-/* Returns the file of that name, or NULL if there is none. For sim_damage.c. */
+/* Returns the file of that name, or NULL if there is none. For sim_corruption.c. */
 struct sim_inode *sim_disk_find(const struct sim_disk *disk, const char *path);
 /* Like disk_identity. The file must exist. */
 uint64_t sim_disk_identity(const struct sim_disk *disk, const char *path);

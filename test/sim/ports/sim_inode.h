@@ -6,7 +6,7 @@
  * the next sync writes it. The sector is *forgotten* if the cache and the device differ and only a new write can change
  * that. A failed sync, a lost write, and damage under a cached page all leave forgotten sectors.
  *
- * For sim_disk.c and sim_damage.c. For the disk as a whole, see sim_disk.h.
+ * For sim_disk.c and sim_corruption.c. For the disk as a whole, see sim_disk.h.
  */
 #ifndef CORACLE_SIM_PORTS_SIM_INODE_H
 #define CORACLE_SIM_PORTS_SIM_INODE_H

@@ -9,7 +9,7 @@
 #define CORACLE_SIM_SWEEPS_SIM_SCRIPT_H
 
 #include "test/sim/checks/sim_contents.h"
-#include "test/sim/clients/sim_asker.h"
+#include "test/sim/clients/sim_kv_client.h"
 #include "test/sim/sim_cluster.h"
 
 struct sim_script {

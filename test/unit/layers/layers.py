@@ -59,7 +59,7 @@ PURE = ["store", "replog", "kv", "codec", "http", "api"]
 # header. The checkers are the files sim/sim_check*.[ch], sim_changes.[ch], sim_contents.[ch] and sim_sweep*.[ch], the fault budget,
 # which tracks durable copies, the middle box, which changes frames of the peer protocol, the attacker, which speaks it,
 # and the operator that creates join tokens.
-SIM_CHECKER = re.compile(r"^sim_(check|changes|contents|sweep|keeper|middle_box|attacker|tokens)")
+SIM_CHECKER = re.compile(r"^sim_(check|changes|contents|sweep|fault_budget|middle_box|attacker|join_tokens)")
 
 # Headers from outside the repository. Pure directories may use the freestanding ones, string.h for mem* and str*, inttypes.h for its
 # format macros, sys/param.h for MIN and MAX, and sys/queue.h, which only has macros for lists.

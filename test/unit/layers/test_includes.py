@@ -81,7 +81,7 @@ class Checker(unittest.TestCase):
         ("test/sim/disk.c", '#include "replog/raft/raft.h"', False),
         ("test/sim/disk.c", '#include "os/os_disk.h"', False),
         ("test/sim/sim_check_log.c", '#include "replog/raft/raft.h"', True),
-        ("test/sim/faults/sim_keeper.c", '#include "replog/log/wal_scan.h"', True),
+        ("test/sim/faults/sim_fault_budget.c", '#include "replog/log/wal_scan.h"', True),
         ("test/sim/faults/sim_middle_box.c", '#include "replog/peers/peer_codec.h"', True),
         ("test/sim/sim_check_log.c", '#include "os/os_disk.h"', False),
         ("src/extra/a.c", '#include "base/error.h"', False),

@@ -12,7 +12,7 @@
 #include "replog/files/slots.h"
 #include "replog/log/wal_format.h"
 #include "test/sim/clients/sim_workload.h"
-#include "test/sim/ports/sim_damage.h"
+#include "test/sim/ports/sim_corruption.h"
 #include "test/sim/sim_cluster.h"
 
 #define STATE "/data/state"

@@ -4,10 +4,10 @@ sim_tests = [
     'checker',
     'contents',
     'disk',
+    'fault_budget',
     'faults',
     'history',
     'history_random',
-    'keeper',
     'middle_box',
     'net',
     'pinning',
@@ -15,4 +15,4 @@ sim_tests = [
     'trace',
     'world',
 ]
-test_support += files('history_maker.c')
+test_support += files('history_generator.c')

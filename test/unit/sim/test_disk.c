@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
-#include "test/sim/ports/sim_damage.h"
+#include "test/sim/ports/sim_corruption.h"
 
 static struct sim_world world;
 static struct sim_disk disk;

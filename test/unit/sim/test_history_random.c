@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "history_maker.h"
+#include "history_generator.h"
 
 enum { OPERATIONS_MAX = 8 };
 

@@ -8,7 +8,7 @@
 
 #include "../quick.h"
 #include "replog/files/slots.h"
-#include "test/sim/clients/sim_tokens.h"
+#include "test/sim/clients/sim_join_tokens.h"
 #include "test/sim/faults/sim_attacker.h"
 #include "test/sim/sweeps/sim_script.h"
 

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "../../../unit/sim/history_maker.h"
+#include "../../../unit/sim/history_generator.h"
 #include "test/sim/checks/sim_history.h"
 
 /* Returns the kind of history for a seed: either one key with unknown outcomes, or several keys with a known order of

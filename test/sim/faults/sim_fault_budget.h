@@ -1,5 +1,5 @@
 /*
- * sim_keeper.h - tracks where good durable copies of everything are, and allows damage only while enough copies are
+ * sim_fault_budget.h - tracks where good durable copies of everything are, and allows damage only while enough copies are
  * left.
  *
  * The keeper guarantees this for the cluster that it watches:
@@ -46,10 +46,10 @@
  * The keeper also plays the operator: if a member refuses to start because its data can't be repaired, it gets an empty
  * disk as soon as all others are certain.
  */
-#ifndef CORACLE_SIM_FAULTS_SIM_KEEPER_H
-#define CORACLE_SIM_FAULTS_SIM_KEEPER_H
+#ifndef CORACLE_SIM_FAULTS_SIM_FAULT_BUDGET_H
+#define CORACLE_SIM_FAULTS_SIM_FAULT_BUDGET_H
 
-#include "test/sim/faults/sim_copier.h"
+#include "test/sim/faults/sim_live_copy.h"
 
 #define SIM_CORRUPTIONS(X)                                                                                             \
     X(FLIP, "bits flipped")                                                                                            \

@@ -1,4 +1,4 @@
-#include "test/sim/faults/sim_storm.h"
+#include "test/sim/faults/sim_scenario.h"
 
 #include <limits.h>
 #include <stdlib.h>

@@ -1,13 +1,13 @@
 /*
- * sim_damage.h - damage to sectors of a device behind the file system's back: bit rot, misdirected and lost writes, and
+ * sim_corruption.h - damage to sectors of a device behind the file system's back: bit rot, misdirected and lost writes, and
  * unreadable sectors.
  *
  * Functions take a path and a sector, by the current names of the files. Damage is on the device: a page of the cache
- * may still show the old content until the power fails or the page is read past the cache. sim_keeper.h decides whether
+ * may still show the old content until the power fails or the page is read past the cache. sim_fault_budget.h decides whether
  * damage is allowed.
  */
-#ifndef CORACLE_SIM_PORTS_SIM_DAMAGE_H
-#define CORACLE_SIM_PORTS_SIM_DAMAGE_H
+#ifndef CORACLE_SIM_PORTS_SIM_CORRUPTION_H
+#define CORACLE_SIM_PORTS_SIM_CORRUPTION_H
 
 #include "test/sim/ports/sim_disk.h"
 

@@ -1,4 +1,4 @@
-#include "test/sim/faults/sim_ambush.h"
+#include "test/sim/faults/sim_crash_points.h"
 
 #include "base/check.h"
 

@@ -1,5 +1,5 @@
 #define _GNU_SOURCE 1
-#include "test/sim/clients/sim_asker.h"
+#include "test/sim/clients/sim_kv_client.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,12 +1,12 @@
 /*
- * sim_copier.h - copies a node's files one after the other, in small parts, while the node runs, as `cp -r` does.
+ * sim_live_copy.h - copies a node's files one after the other, in small parts, while the node runs, as `cp -r` does.
  *
  * The copy ends early, without a result, if the node's process ends: a new process may remove files that the old one
  * kept for the copy. It also does if a file has vanished from a full disk, where a node can't keep it (wal.h); `cp`
  * fails then. If a file vanishes from another disk, that is the node's fault, and the copy continues without the file.
  */
-#ifndef CORACLE_SIM_FAULTS_SIM_COPIER_H
-#define CORACLE_SIM_FAULTS_SIM_COPIER_H
+#ifndef CORACLE_SIM_FAULTS_SIM_LIVE_COPY_H
+#define CORACLE_SIM_FAULTS_SIM_LIVE_COPY_H
 
 #include "test/sim/sim_cluster.h"
 

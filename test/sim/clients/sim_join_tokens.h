@@ -1,5 +1,5 @@
 /*
- * sim_tokens.h - simulates an operator who reads the logs, and gives a join token to a node that is locked out.
+ * sim_join_tokens.h - simulates an operator who reads the logs, and gives a join token to a node that is locked out.
  *
  * The operator does what the node advises: `coracle member replace`, or `coracle member add` if the node has no entry.
  * Then the node starts with the token and an empty directory. There is one such node at a time.
@@ -7,11 +7,11 @@
  * The operator doesn't help a node that has to get in by itself, with the secret or by its address, since that would
  * hide a deadlock.
  */
-#ifndef CORACLE_SIM_CLIENTS_SIM_TOKENS_H
-#define CORACLE_SIM_CLIENTS_SIM_TOKENS_H
+#ifndef CORACLE_SIM_CLIENTS_SIM_JOIN_TOKENS_H
+#define CORACLE_SIM_CLIENTS_SIM_JOIN_TOKENS_H
 
 #include "test/sim/clients/sim_rest.h"
-#include "test/sim/faults/sim_keeper.h"
+#include "test/sim/faults/sim_fault_budget.h"
 
 struct sim_tokens {
     struct sim_cluster *cluster; /* NULL if there is no such operator */

@@ -1,11 +1,11 @@
-#include "test/sim/faults/sim_keeper.h"
+#include "test/sim/faults/sim_fault_budget.h"
 
 #include "api/api.h"
 #include "base/check.h"
 #include "replog/files/raft_state.h"
 #include "replog/log/wal_format.h"
 #include "replog/snapshot/snapshot_format.h"
-#include "test/sim/ports/sim_damage.h"
+#include "test/sim/ports/sim_corruption.h"
 
 #define LOOK_EVERY (200 * TIME_NS_PER_MS)
 #define OPERATOR_NS_MAX (2 * TIME_NS_PER_S)

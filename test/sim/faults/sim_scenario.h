@@ -1,5 +1,5 @@
 /*
- * sim_storm.h - faults that react to what the cluster does, again and again for a while. Storms produce sequences that
+ * sim_scenario.h - faults that react to what the cluster does, again and again for a while. Storms produce sequences that
  * are too rare by chance alone.
  *
  *   - Reigns: each new leader is soon cut off, or crashes, and the previous one comes back. So entries of many terms
@@ -15,8 +15,8 @@
  * There is one storm at a time. A storm reacts to the nodes' log lines and to their status after each turn, which are
  * the same in every build.
  */
-#ifndef CORACLE_SIM_FAULTS_SIM_STORM_H
-#define CORACLE_SIM_FAULTS_SIM_STORM_H
+#ifndef CORACLE_SIM_FAULTS_SIM_SCENARIO_H
+#define CORACLE_SIM_FAULTS_SIM_SCENARIO_H
 
 #include "test/sim/faults/sim_faults.h"
 #include "test/sim/sim_cluster.h"

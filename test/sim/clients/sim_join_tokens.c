@@ -1,4 +1,4 @@
-#include "test/sim/clients/sim_tokens.h"
+#include "test/sim/clients/sim_join_tokens.h"
 
 #include "base/probe.h"
 #include "codec/base64.h"

@@ -1,4 +1,4 @@
-#include "test/sim/faults/sim_copier.h"
+#include "test/sim/faults/sim_live_copy.h"
 
 #include "base/check.h"
 #include "base/mem.h"

@@ -1,6 +1,6 @@
 /* The keeper decides which members may be damaged at a time, makes sure that the damage can be noticed, and knows when
    a member has recovered. */
-#include "test/sim/faults/sim_keeper.h"
+#include "test/sim/faults/sim_fault_budget.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,7 +13,7 @@
 #include "replog/files/raft_state.h"
 #include "replog/log/wal_format.h"
 #include "test/sim/clients/sim_workload.h"
-#include "test/sim/ports/sim_damage.h"
+#include "test/sim/ports/sim_corruption.h"
 
 #define STATE "/data/state"
 

@@ -1,13 +1,13 @@
 /*
- * history_maker.h - random histories for tests of the checker. A history is correct, or contains a deliberate mistake.
+ * history_generator.h - random histories for tests of the checker. A history is correct, or contains a deliberate mistake.
  *
  * A correct history comes from a sequential execution: clients send operations, and each operation happens at one
  * moment before its answer, which reports the state of that moment. A mistake changes the execution (a write is lost, a
  * read is stale) or the finished history. The history may still be valid by chance, so a test needs a second way to
  * judge it.
  */
-#ifndef CORACLE_TEST_HISTORY_MAKER_H
-#define CORACLE_TEST_HISTORY_MAKER_H
+#ifndef CORACLE_TEST_HISTORY_GENERATOR_H
+#define CORACLE_TEST_HISTORY_GENERATOR_H
 
 #include "base/random.h"
 #include "test/sim/checks/sim_history.h"

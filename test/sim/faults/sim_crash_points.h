@@ -1,12 +1,12 @@
 /*
- * sim_ambush.h - crashes at critical moments: a node loses power, or is killed, right after it did something that a
+ * sim_crash_points.h - crashes at critical moments: a node loses power, or is killed, right after it did something that a
  * crash must not undo or leave half done.
  *
  * A moment is a line that nodes log (a snapshot begins, the log is cut), so it is the same in every build. The crash
  * comes a few disk operations or milliseconds later.
  */
-#ifndef CORACLE_SIM_FAULTS_SIM_AMBUSH_H
-#define CORACLE_SIM_FAULTS_SIM_AMBUSH_H
+#ifndef CORACLE_SIM_FAULTS_SIM_CRASH_POINTS_H
+#define CORACLE_SIM_FAULTS_SIM_CRASH_POINTS_H
 
 #include "test/sim/sim_cluster.h"
 

@@ -1,11 +1,11 @@
 /*
- * sim_asker.h - sends a simulated client's request for one key and reads the answer, over REST (sim_rest.h) or over the
+ * sim_kv_client.h - sends a simulated client's request for one key and reads the answer, over REST (sim_rest.h) or over the
  * etcd interface (client/client.h). The etcd interface returns more details and supports conditions.
  *
  * One request is under way at a time. The answer uses the terms of the history (sim_history.h).
  */
-#ifndef CORACLE_SIM_CLIENTS_SIM_ASKER_H
-#define CORACLE_SIM_CLIENTS_SIM_ASKER_H
+#ifndef CORACLE_SIM_CLIENTS_SIM_KV_CLIENT_H
+#define CORACLE_SIM_CLIENTS_SIM_KV_CLIENT_H
 
 #include "client/client.h"
 #include "test/sim/checks/sim_history.h"

@@ -1,4 +1,4 @@
-#include "history_maker.h"
+#include "history_generator.h"
 
 #include "base/check.h"
 

@@ -1,4 +1,4 @@
-#include "test/sim/ports/sim_damage.h"
+#include "test/sim/ports/sim_corruption.h"
 
 #include "base/check.h"
 #include "test/sim/ports/sim_inode.h"

@@ -54,7 +54,7 @@ static bool add_operation(struct sim_history *history, const json_t *object)
     struct sim_operation *operation = &history->operations[number];
     operation->sent = (uint64_t)sent;
     operation->outcome = (enum sim_operation_outcome)outcome;
-    operation->answered = outcome == SIM_UNKNOWN ? 0 : (uint64_t)completed;
+    operation->responded = outcome == SIM_UNKNOWN ? 0 : (uint64_t)completed;
     operation->responded_time = seconds(object, "until");
     operation->revision = json_get_integer(object, "revision");
     operation->existed = json_get_flag(object, "existed");

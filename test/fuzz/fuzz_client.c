@@ -153,7 +153,7 @@ static void send_request(struct sim_world *world, struct sim_net *network, const
         client_end(client_open(caller.client, &request));
     } else {
         Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT; /* the server doesn't read it */
-        sim_call_ask(&caller.call, caller.client, method, &request.base, REQUEST_TIMEOUT, call_done, &responses);
+        sim_call_send(&caller.call, caller.client, method, &request.base, REQUEST_TIMEOUT, call_done, &responses);
     }
     loop_set_timer(&caller.loop.loop, client_process(caller.client));
     for (time_ns end = world->now + REQUEST_TIMEOUT + SLACK; responses == 0 && sim_world_step(world, end);) {}

@@ -7,23 +7,23 @@
 #include "base/release.h"
 #include "test/sim/ports/sim_keys.h"
 
-#define START_AGAIN_NS_MAX (2 * TIME_NS_PER_S)
+#define RESTART_NS_MAX (2 * TIME_NS_PER_S)
 
 /* ---- what nodes log ---- */
 
-void sim_marks_add(struct sim_marks *marks, const char *event, uint64_t count)
+void sim_log_counts_add(struct sim_log_counts *log_counts, const char *event, uint64_t count)
 {
-    if (marks == NULL) return;
-    for (unsigned i = 0; i < marks->count; i++) {
-        if (strcmp(marks->marks[i].event, event) == 0) {
-            marks->marks[i].count += count;
+    if (log_counts == NULL) return;
+    for (unsigned i = 0; i < log_counts->count; i++) {
+        if (strcmp(log_counts->entries[i].event, event) == 0) {
+            log_counts->entries[i].count += count;
             return;
         }
     }
-    if (marks->count == SIM_MARKS_MAX) return;
-    struct sim_mark *mark = &marks->marks[marks->count++];
-    snprintf(mark->event, sizeof mark->event, "%s", event);
-    mark->count = count;
+    if (log_counts->count == SIM_LOG_COUNTS_MAX) return;
+    struct sim_log_count *entry = &log_counts->entries[log_counts->count++];
+    snprintf(entry->event, sizeof entry->event, "%s", event);
+    entry->count = count;
 }
 
 static bool is_copy(const struct sim_node *node)
@@ -36,9 +36,9 @@ static bool names_a_file(const char *text)
     return strstr(text, "/data/") != NULL || strstr(text, ".seg at ") != NULL;
 }
 
-static void note_complaint(char complaint[512], const char *event, const char *text)
+static void save_log_line(char corruption_log[512], const char *event, const char *text)
 {
-    snprintf(complaint, 512, "%.100s: %.400s", event, text);
+    snprintf(corruption_log, 512, "%.100s: %.400s", event, text);
 }
 
 static void node_log(struct logger *logger, enum logger_level level, const char *event, const char *fields)
@@ -48,19 +48,19 @@ static void node_log(struct logger *logger, enum logger_level level, const char 
     if (level >= LOGGER_LEVEL_INFO) {
         sim_world_fold_bytes(world, event, strlen(event));
         sim_world_fold_bytes(world, fields, strlen(fields));
-        sim_marks_add(node->cluster->marks, event, 1);
+        sim_log_counts_add(node->cluster->log_counts, event, 1);
         const struct sim_cluster_hooks *hooks = node->cluster->hooks;
         if (hooks != NULL && hooks->logged != NULL && !is_copy(node)) {
             hooks->logged(node->cluster->hooks_user, node->number, level, event, fields);
         }
     }
     if (level >= LOGGER_LEVEL_WARN && (names_a_file(fields) || strstr(fields, "damage") != NULL)) {
-        note_complaint(node->complaint, event, fields);
+        save_log_line(node->corruption_log, event, fields);
     }
     bool waits = strstr(fields, "missing=\"node-") != NULL || strstr(event, "asked to be added") != NULL ||
                  strstr(event, "looking for a member") != NULL || strstr(event, "rejects this node") != NULL;
     if (level >= LOGGER_LEVEL_WARN && strstr(fields, "`coracle member replace") != NULL) node->locked_out = true;
-    if (waits) note_complaint(node->waits_for, event, fields);
+    if (waits) save_log_line(node->waiting_log, event, fields);
     const char *prefix = level == LOGGER_LEVEL_ERROR ? "ERROR: " : level == LOGGER_LEVEL_WARN ? "warning: " : "";
     sim_world_note(world, node->number, "%s%s %s", prefix, event, fields);
 }
@@ -90,16 +90,16 @@ static void node_take_down(struct sim_node *node)
     if (!is_copy(node)) sim_world_schedule(cluster->world, &node->start, cluster->world->now + node->down_for);
 }
 
-static void end_event(struct sim_event *event)
+static void on_exit_event(struct sim_event *event)
 {
     node_take_down(CONTAINER_OF(event, struct sim_node, end));
 }
 
 /* Ends the process after the current event. Until then, nothing else happens to it. */
-static void node_end_soon(struct sim_node *node, bool power_loss, time_ns down_for)
+static void node_schedule_exit(struct sim_node *node, bool power_loss, time_ns down_for)
 {
     struct sim_world *world = node->cluster->world;
-    node->state = SIM_NODE_ENDING;
+    node->state = SIM_NODE_EXITING;
     node->power_lost = power_loss;
     node->down_for = down_for;
     sim_world_pause(world, node->number, world->now + 1);
@@ -112,11 +112,11 @@ static void disk_crashed(void *user, unsigned number)
     struct sim_node *node = &cluster->nodes[number];
     ++*(node->crash_is_kill ? &cluster->crashes : &cluster->power_losses);
     if (node->state != SIM_NODE_UP) return; /* during the start, which then fails */
-    time_ns down_for = (time_ns)random_below(&cluster->random, (uint64_t)START_AGAIN_NS_MAX);
-    node_end_soon(node, !node->crash_is_kill, down_for);
+    time_ns down_for = (time_ns)random_below(&cluster->random, (uint64_t)RESTART_NS_MAX);
+    node_schedule_exit(node, !node->crash_is_kill, down_for);
 }
 
-static void tell_end(const struct sim_node *node, int exit_code, const char *text)
+static void report_exit(const struct sim_node *node, int exit_code, const char *text)
 {
     const struct sim_cluster_hooks *hooks = node->cluster->hooks;
     if (hooks == NULL || hooks->ended == NULL || (node->stopping && exit_code == 0) || is_copy(node)) return;
@@ -136,7 +136,7 @@ static bool was_removed(struct sim_node *node, const char *text)
 
 /* Returns true if a new node came too early. Its disk was emptied, and the others still take the earlier process of the
    same name for running. */
-static bool came_too_early(const char *text)
+static bool joined_too_early(const char *text)
 {
     return strstr(text, "can't join the cluster") != NULL;
 }
@@ -146,10 +146,10 @@ static void sim_cluster_server_ended(void *user, int exit_code, const char *text
     struct sim_node *node = user;
     struct sim_cluster *cluster = node->cluster;
     sim_world_note(cluster->world, node->number, "ended with code %d: %s", exit_code, text);
-    if (node->state == SIM_NODE_ENDING) return;
-    tell_end(node, exit_code, text);
+    if (node->state == SIM_NODE_EXITING) return;
+    report_exit(node, exit_code, text);
     bool removed = was_removed(node, text);
-    if (exit_code != 0 && !node->may_fail && !node->disk.dead && !is_copy(node) && !came_too_early(text)) {
+    if (exit_code != 0 && !node->may_fail && !node->disk.dead && !is_copy(node) && !joined_too_early(text)) {
         sim_checker_violated(&cluster->checker, "node-%u ended by itself, with code %d: %s", node->number + 1,
                              exit_code, text);
     }
@@ -157,8 +157,8 @@ static void sim_cluster_server_ended(void *user, int exit_code, const char *text
         sim_checker_violated(&cluster->checker, "node-%u ended in order without being asked", node->number + 1);
     }
     time_ns down_for =
-        node->stopping ? node->down_for : (time_ns)random_below(&cluster->random, (uint64_t)START_AGAIN_NS_MAX);
-    node_end_soon(node, node->end_cuts_power, down_for);
+        node->stopping ? node->down_for : (time_ns)random_below(&cluster->random, (uint64_t)RESTART_NS_MAX);
+    node_schedule_exit(node, node->end_cuts_power, down_for);
 }
 
 static const struct server_handler server_handler = {.ended = sim_cluster_server_ended};
@@ -166,7 +166,7 @@ static const struct server_handler server_handler = {.ended = sim_cluster_server
 /* ---- the start ---- */
 
 /* Names the founders, or all nodes that may exist if the node joins. */
-static void name_members(const struct sim_cluster *cluster, struct configuration *out, unsigned count, bool joins)
+static void list_members(const struct sim_cluster *cluster, struct configuration *out, unsigned count, bool joins)
 {
     *out = (struct configuration){.count = count, .joins = joins, .release = release_of(version_string())};
     for (unsigned i = 0; i < count; i++) {
@@ -179,7 +179,7 @@ static void name_members(const struct sim_cluster *cluster, struct configuration
 }
 
 /* The list of founders never changes. A node that joins knows only what it is itself. */
-static void name_witness(const struct sim_cluster *cluster, struct configuration *out, unsigned member)
+static void set_witness_flags(const struct sim_cluster *cluster, struct configuration *out, unsigned member)
 {
     for (unsigned i = 0; i < out->count; i++) {
         out->items[i].witness =
@@ -210,17 +210,17 @@ static void node_start(struct sim_node *node)
     node->starts++;
     node->power_lost = false;
     const struct sim_disk *disk = &node->disk;
-    if (disk->fail_at == 0 && disk->fail_look_at == 0 && disk->capacity_bytes == 0) node->may_fail = false;
+    if (disk->fail_at == 0 && disk->fail_read_at == 0 && disk->capacity_bytes == 0) node->may_fail = false;
     struct server_config config = cluster->config;
     snprintf(config.member.node_id, sizeof config.member.node_id, "node-%u", node->member + 1);
     bool joins = cluster->nodes[node->member].joins;
-    name_members(cluster, &config.member.members, joins ? cluster->node_count : config.member.members.count, joins);
+    list_members(cluster, &config.member.members, joins ? cluster->node_count : config.member.members.count, joins);
     config.member.priority = node->priority;
     config.member.force_start |= node->force_start;
     set_credentials(node, &config.member);
     config.member.learns = joins && config.serves_as_learner;
     const char *host = cluster->network->hosts[node->number].name;
-    name_witness(cluster, &config.member.members, node->member);
+    set_witness_flags(cluster, &config.member.members, node->member);
     config.listen = member_urls_of(host, SIM_API_PORT);
     config.member.listen = member_urls_of(host, node->rpc_port);
     struct server_ports ports = {
@@ -244,19 +244,19 @@ static void node_start(struct sim_node *node)
     }
     cluster->failed_starts++;
     sim_world_note(cluster->world, node->number, "does not start: %s: %s", error_code(error), text);
-    if (error != ERR_OK && !node->disk.dead) tell_end(node, 1, text);
+    if (error != ERR_OK && !node->disk.dead) report_exit(node, 1, text);
     if (error == ERR_OK || node->disk.dead) {
         node->power_lost = node->disk.dead && !node->crash_is_kill;
     } else if (node->corrupt && error == ERR_CORRUPT_FILE && names_a_file(text)) {
         node->beyond_repair = true;
-        note_complaint(node->complaint, "does not start", text);
+        save_log_line(node->corruption_log, "does not start", text);
     } else if (error == ERR_REMOVED && was_removed(node, text)) {
         sim_world_note(cluster->world, node->number, "is no member any more");
     } else if (!node->may_fail && !is_copy(node)) {
         sim_checker_violated(&cluster->checker, "node-%u does not start: %s: %s", node->number + 1, error_code(error),
                              text);
     }
-    node->down_for = (time_ns)random_below(&cluster->random, (uint64_t)START_AGAIN_NS_MAX);
+    node->down_for = (time_ns)random_below(&cluster->random, (uint64_t)RESTART_NS_MAX);
     node_take_down(node);
 }
 
@@ -274,20 +274,21 @@ static const struct replog *replog_of(void *user, unsigned number)
     return node->server == NULL || node->state == SIM_NODE_DOWN ? NULL : server_replog(node->server);
 }
 
-static void turn_ended(void *user, unsigned number)
+static void iteration_ended(void *user, unsigned number)
 {
     struct sim_cluster *cluster = user;
     if (number == cluster->node_count) return;
     /* Also checks a turn in which the node ended, because it may have acknowledged something before. */
-    if (cluster->nodes[number].state != SIM_NODE_DOWN) sim_checker_look(&cluster->checker, number);
+    if (cluster->nodes[number].state != SIM_NODE_DOWN) sim_checker_check(&cluster->checker, number);
     const struct replog *replog = replog_of(cluster, number);
     if (replog != NULL && replog_current(replog)->leader != 0) {
         cluster->nodes[number].has_had_leader = true;
         cluster->nodes[number].locked_out = false;
     }
     if (cluster->changes != NULL && replog != NULL && !cluster->nodes[number].witness)
-        sim_changes_look(cluster->changes, kv_store(server_kv(cluster->nodes[number].server)));
-    if (cluster->hooks != NULL && cluster->hooks->turned != NULL) cluster->hooks->turned(cluster->hooks_user, number);
+        sim_changes_collect(cluster->changes, kv_store(server_kv(cluster->nodes[number].server)));
+    if (cluster->hooks != NULL && cluster->hooks->iteration_ended != NULL)
+        cluster->hooks->iteration_ended(cluster->hooks_user, number);
 }
 
 static bool status_of(void *user, unsigned number, struct replog_status *out)
@@ -327,15 +328,15 @@ static void init_node(struct sim_cluster *cluster, unsigned number, const char *
     node->cluster = cluster;
     node->number = node->member = number;
     sim_loop_init(&node->loop, world, number);
-    node->loop.turn_ended = turn_ended;
-    node->loop.turn_ended_user = cluster;
+    node->loop.iteration_ended = iteration_ended;
+    node->loop.iteration_ended_user = cluster;
     sim_disk_init(&node->disk, world, number);
     node->disk.crashed = disk_crashed;
     node->disk.crashed_user = cluster;
     sim_disk_queue_init(&node->queue, &node->disk);
     sim_passwords_init(&node->passwords, world, node->number);
     node->net = sim_net_host(cluster->network, number, host);
-    node->end = (struct sim_event){.run = end_event, .kind = SIM_EVENT_PROCESS, .process = SIM_NO_PROCESS};
+    node->end = (struct sim_event){.run = on_exit_event, .kind = SIM_EVENT_PROCESS, .process = SIM_NO_PROCESS};
     node->start = (struct sim_event){.run = start_event, .kind = SIM_EVENT_PROCESS, .process = SIM_NO_PROCESS};
 }
 
@@ -346,7 +347,7 @@ static void copy_end_event(struct sim_event *event)
 }
 
 void sim_cluster_init(struct sim_cluster *cluster, struct sim_world *world, struct sim_net *network,
-                      const struct server_config *config, unsigned node_count, struct sim_marks *marks)
+                      const struct server_config *config, unsigned node_count, struct sim_log_counts *log_counts)
 {
     CHECK(node_count >= 1 && node_count <= VOTERS_MAX && node_count <= SIM_NODES_MAX);
     memset(cluster, 0, sizeof *cluster);
@@ -354,7 +355,7 @@ void sim_cluster_init(struct sim_cluster *cluster, struct sim_world *world, stru
     cluster->network = network;
     cluster->config = *config;
     cluster->node_count = cluster->voters = node_count;
-    cluster->marks = marks;
+    cluster->log_counts = log_counts;
     sim_world_random(world, "cluster", 0, &cluster->random);
     sim_checker_init(&cluster->checker, world, node_count);
     cluster->checker.view = (struct sim_checker_view){.status = status_of,
@@ -372,7 +373,7 @@ void sim_cluster_init(struct sim_cluster *cluster, struct sim_world *world, stru
     shared->member.lock_file = "/data/lock";
     shared->member.version = version_string();
     for (unsigned i = 0; i <= node_count; i++) cluster->nodes[i].rpc_port = SIM_RPC_PORT;
-    name_members(cluster, &shared->member.members, node_count, false);
+    list_members(cluster, &shared->member.members, node_count, false);
     for (unsigned i = 0; i < node_count; i++) init_node(cluster, i, shared->member.members.items[i].node_id);
     init_node(cluster, node_count, "copy");
     cluster->copy_end = (struct sim_event){.run = copy_end_event, .kind = SIM_EVENT_PROCESS, .process = SIM_NO_PROCESS};
@@ -393,7 +394,7 @@ void sim_cluster_set_witness(struct sim_cluster *cluster, unsigned node)
 
 void sim_cluster_expect_all(struct sim_cluster *cluster)
 {
-    name_members(cluster, &cluster->expected_nodes, cluster->node_count, false);
+    list_members(cluster, &cluster->expected_nodes, cluster->node_count, false);
     cluster->config.member.expected_nodes = &cluster->expected_nodes;
 }
 

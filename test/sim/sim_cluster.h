@@ -19,7 +19,7 @@
 #define SIM_API_PORT 7777
 #define SIM_RPC_PORT 6666 /* a node that has moved may use the next port: see sim_cluster_move */
 
-enum sim_node_state { SIM_NODE_DOWN, SIM_NODE_UP, SIM_NODE_ENDING };
+enum sim_node_state { SIM_NODE_DOWN, SIM_NODE_UP, SIM_NODE_EXITING };
 
 struct sim_cluster;
 
@@ -29,19 +29,19 @@ struct sim_node {
     unsigned number;
     unsigned member; /* the member that it runs as: itself, or another one if it is a copy */
     enum sim_node_state state;
-    bool may_fail;       /* an injected fault may end it or keep it from starting */
-    bool power_lost;     /* its end cuts the machine's power, not only the process */
-    bool stopping;       /* server_stop was called */
-    bool stay_down;      /* not restarted automatically; nothing is expected of it any more */
-    bool absent;         /* not a member: it never was one, or was removed */
-    bool joins;          /* not a founder: it asks the others to add it, or has done so */
-    bool witness;        /* it starts as a witness; may change only together with an empty disk */
-    bool corrupt;        /* its disk is damaged: it may refuse to start if it names the file */
-    bool beyond_repair;  /* it refused to start because of damage */
-    char complaint[512]; /* its last message about damage */
-    char waits_for[512]; /* its last message about missing members */
-    bool crash_is_kill;  /* if its disk crashes, only the process ends */
-    bool end_cuts_power; /* if the process ends by itself, the machine loses power as well */
+    bool may_fail;            /* an injected fault may end it or keep it from starting */
+    bool power_lost;          /* its end cuts the machine's power, not only the process */
+    bool stopping;            /* server_stop was called */
+    bool stay_down;           /* not restarted automatically; nothing is expected of it any more */
+    bool absent;              /* not a member: it never was one, or was removed */
+    bool joins;               /* not a founder: it asks the others to add it, or has done so */
+    bool witness;             /* it starts as a witness; may change only together with an empty disk */
+    bool corrupt;             /* its disk is damaged: it may refuse to start if it names the file */
+    bool beyond_repair;       /* it refused to start because of damage */
+    char corruption_log[512]; /* its last message about damage */
+    char waiting_log[512];    /* its last message about missing members */
+    bool crash_is_kill;       /* if its disk crashes, only the process ends */
+    bool end_cuts_power;      /* if the process ends by itself, the machine loses power as well */
     struct sim_loop loop;
     struct sim_disk disk;
     struct sim_disk_queue queue;
@@ -67,14 +67,14 @@ struct sim_node {
 };
 
 /* How often each log event occurred, over all nodes. This shows which states were reached. */
-#define SIM_MARKS_MAX 256u
-struct sim_mark {
+#define SIM_LOG_COUNTS_MAX 256u
+struct sim_log_count {
     char event[128];
     uint64_t count;
 };
 
-struct sim_marks {
-    struct sim_mark marks[SIM_MARKS_MAX];
+struct sim_log_counts {
+    struct sim_log_count entries[SIM_LOG_COUNTS_MAX];
     unsigned count;
 };
 
@@ -83,7 +83,7 @@ struct sim_cluster_hooks {
     /* A node logged a line of level INFO or above. */
     void (*logged)(void *user, unsigned node, enum logger_level level, const char *event, const char *fields);
     /* A node's turn ended and was checked. */
-    void (*turned)(void *user, unsigned node);
+    void (*iteration_ended)(void *user, unsigned node);
     /* A process ended by itself, or failed to start. */
     void (*ended)(void *user, unsigned node, int exit_code, const char *text);
 };
@@ -101,8 +101,8 @@ struct sim_cluster {
     struct sim_node nodes[SIM_NODES_MAX];
     struct sim_event copy_end;
     struct random random;
-    struct sim_marks *marks;     /* owned by the caller; NULL if events aren't counted */
-    struct sim_changes *changes; /* owned by the caller; collects the applied changes; may be NULL */
+    struct sim_log_counts *log_counts; /* owned by the caller; NULL if events aren't counted */
+    struct sim_changes *changes;       /* owned by the caller; collects the applied changes; may be NULL */
     uint64_t crashes, power_losses, stops, failed_starts;
     const struct sim_cluster_hooks *hooks; /* NULL if there are none */
     void *hooks_user;
@@ -110,7 +110,7 @@ struct sim_cluster {
 
 /* `config` holds the limits and times; this function fills in the members. All nodes are down at first. */
 void sim_cluster_init(struct sim_cluster *cluster, struct sim_world *world, struct sim_net *network,
-                      const struct server_config *config, unsigned node_count, struct sim_marks *marks);
+                      const struct server_config *config, unsigned node_count, struct sim_log_counts *log_counts);
 /* Makes only the first `count` nodes founders of the cluster. The others are absent. */
 void sim_cluster_set_initial_members(struct sim_cluster *cluster, unsigned count);
 /* Makes this founder the witness. Must be called before any node starts. */
@@ -149,6 +149,6 @@ const struct configuration *sim_cluster_members(const struct sim_cluster *cluste
 /* Returns the node that may serve as leader, or UINT_MAX if there is none. */
 unsigned sim_cluster_leader(const struct sim_cluster *cluster);
 
-void sim_marks_add(struct sim_marks *marks, const char *event, uint64_t count);
+void sim_log_counts_add(struct sim_log_counts *log_counts, const char *event, uint64_t count);
 
 #endif

@@ -24,10 +24,10 @@
 /* A lease may live longer than its TTL, by the time that a few changes of the leader take. */
 #define EXPIRED_WITHIN_S (SIM_HOLDERS_TTL_MAX_S + 60)
 /* A member reports every 30 s what it waits for. Clients send requests only for a part of this time. */
-#define RUINED_FOR_S 75
-#define RUINED_ASKED_S 15
+#define ALL_CORRUPT_RUN_S 75
+#define ALL_CORRUPT_LOAD_S 15
 /* The interval at which the end of a part is checked. */
-#define LOOK_EVERY (20 * TIME_NS_PER_MS)
+#define POLL_INTERVAL (20 * TIME_NS_PER_MS)
 
 struct run {
     struct sim_world world;
@@ -41,7 +41,7 @@ struct run {
     struct sim_watchers watchers;
     struct sim_members members;
     struct sim_users users;
-    struct sim_tokens tokens;
+    struct sim_join_tokens tokens;
     struct sim_attacker attacker;
     struct sim_intruder intruder;
     /* A change of the nodes that lack the secret. */
@@ -152,12 +152,12 @@ static bool draw_users(const struct sim_world *world, struct sim_workload_option
 }
 
 /* Uses a generator of its own, too. With the smallest limit, each entry has its own turn. */
-static void draw_turns(const struct sim_world *world, struct server_config *config)
+static void draw_apply_budget(const struct sim_world *world, struct server_config *config)
 {
     struct random random;
     sim_world_random(world, "turns", 0, &random);
-    uint64_t apply_looks_max = PICK(&random, 0, 0, 0, 1, 40, 1000);
-    if (apply_looks_max > 0) config->member.apply_work_max = apply_looks_max;
+    uint64_t apply_work_max = PICK(&random, 0, 0, 0, 1, 40, 1000);
+    if (apply_work_max > 0) config->member.apply_work_max = apply_work_max;
 }
 
 /* Share of seeds in which members join and leave. */
@@ -168,8 +168,8 @@ static unsigned draw_members(const struct sim_world *world, const struct sim_run
     struct random random;
     sim_world_random(world, "members", 0, &random);
     bool any = random_chance(&random, MEMBERS_PER_MILLE) && sim_faults_have(options->faults, SIM_FAULT_MEMBERS);
-    unsigned room = VOTERS_MAX - options->node_count;
-    return any && room > 0 ? (unsigned)random_between(&random, 1, room) : 0;
+    unsigned free_slots = VOTERS_MAX - options->node_count;
+    return any && free_slots > 0 ? (unsigned)random_between(&random, 1, free_slots) : 0;
 }
 
 /* Share of the seeds with the etcd interface in which a learner serves clients until the faults end. */
@@ -227,7 +227,7 @@ static const char *draw_admission(struct run *run, time_ns duration, bool has_op
 }
 
 /* Longer than the others need to restart and to change the policy. */
-#define MISSES_THE_CHANGE_FOR (3 * TIME_NS_PER_S)
+#define STALE_NODE_DOWN_NS (3 * TIME_NS_PER_S)
 
 /* Restarts the nodes that gain or lose the secret. One other node is down meanwhile, and comes back stale. */
 static void change_secrets(struct run *run)
@@ -244,7 +244,7 @@ static void change_secrets(struct run *run)
         if (changed >> i & 1) {
             sim_cluster_crash(cluster, i, false, 0);
         } else if (!one_is_away) {
-            sim_cluster_crash(cluster, i, false, MISSES_THE_CHANGE_FOR);
+            sim_cluster_crash(cluster, i, false, STALE_NODE_DOWN_NS);
             one_is_away = true;
         }
     }
@@ -256,9 +256,9 @@ static const struct store *store_of(const struct sim_node *node)
     return running ? kv_store(server_kv(node->server)) : NULL;
 }
 
-static void change_made(void *user, const struct sim_change *change)
+static void on_change(void *user, const struct sim_change *change)
 {
-    sim_holders_look(&((struct run *)user)->holders, change);
+    sim_holders_check_change(&((struct run *)user)->holders, change);
 }
 
 /* If clients use the etcd interface, adds some that hold leases and some that watch, as long as there are free process
@@ -284,7 +284,7 @@ static void begin_holders_and_watchers(struct run *run, const struct client_endp
     sim_watchers_init(&run->watchers, &run->world, &run->network, &run->cluster.checker, &run->changes,
                       process + holders, watchers, compact, endpoints, endpoint_count);
     if (holders + watchers == 0) return;
-    run->changes.made = change_made;
+    run->changes.made = on_change;
     run->changes.user = run;
     run->cluster.changes = &run->changes;
 }
@@ -296,7 +296,7 @@ static bool run_until(struct run *run, time_ns limit, bool (*condition)(struct r
     time_ns end = world->now + limit;
     while (world->now < end) {
         if (run->cluster.checker.violated || run->workload.violated || condition(run)) return true;
-        time_ns until = world->now + LOOK_EVERY;
+        time_ns until = world->now + POLL_INTERVAL;
         while (sim_world_step(world, until) && !run->cluster.checker.violated && !run->workload.violated) {}
     }
     return condition(run);
@@ -352,7 +352,7 @@ static bool watchers_are_current(struct run *run)
 }
 
 /* Returns true if all nodes that should be up are running and have applied the same entries. */
-static bool agrees(struct run *run)
+static bool has_converged(struct run *run)
 {
     bool first = true;
     struct replog_status reference;
@@ -368,7 +368,7 @@ static bool agrees(struct run *run)
     return true;
 }
 
-__attribute__((format(printf, 2, 3))) static void stuck(struct sim_run_report *report, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void report_stuck(struct sim_run_report *report, const char *format, ...)
 {
     report->outcome = SIM_RUN_STUCK;
     va_list arguments;
@@ -394,7 +394,8 @@ static bool witness_has_dropped(struct run *run)
         unsigned node = node_of(run, members->items[i].id);
         bool is_away = node == cluster->node_count || cluster->nodes[node].stay_down;
         if (is_away && !members->items[i].witness) return true;
-        if (!is_away && members->items[i].witness) is_short &= sim_keeper_segments(&run->nemesis.keeper, node) == 1;
+        if (!is_away && members->items[i].witness)
+            is_short &= sim_budget_segment_count(&run->nemesis.budget, node) == 1;
     }
     return is_short;
 }
@@ -413,7 +414,7 @@ static size_t describe_members(struct run *run, const struct configuration *memb
 }
 
 /* Adds a line for each node to the report of a run that is stuck. */
-static void describe(struct run *run, struct sim_run_report *report)
+static void describe_nodes(struct run *run, struct sim_run_report *report)
 {
     size_t at = strlen(report->text);
     for (unsigned i = 0; i < run->cluster.node_count && at < sizeof report->text; i++) {
@@ -455,9 +456,9 @@ static bool violated(struct run *run, struct sim_run_report *report)
                        : run->workload.violated      ? run->workload.text
                                                      : NULL;
     if (text == NULL) return false;
-    report->outcome = SIM_RUN_WRONG;
+    report->outcome = SIM_RUN_VIOLATED;
     snprintf(report->text, sizeof report->text, "%s", text);
-    describe(run, report);
+    describe_nodes(run, report);
     return true;
 }
 
@@ -468,7 +469,7 @@ static bool begins_with(struct bytes key, const char *text)
 }
 
 /* Returns true if the key isn't one of the workload's. */
-static bool is_others(struct bytes key)
+static bool is_foreign_key(struct bytes key)
 {
     return begins_with(key, SIM_HOLDERS_PREFIX) || begins_with(key, SIM_USERS_PREFIX);
 }
@@ -477,7 +478,7 @@ static bool is_others(struct bytes key)
 static bool check_contents(struct run *run, struct sim_run_report *report)
 {
     static const struct sim_contents_reader reader = {
-        .key = sim_workload_read_key, .value = sim_workload_read_value, .foreign = is_others};
+        .key = sim_workload_read_key, .value = sim_workload_read_value, .foreign = is_foreign_key};
     struct sim_contents_verdict verdict = {0};
     const struct store *first = NULL;
     for (unsigned i = 0; i < run->cluster.node_count; i++) {
@@ -493,9 +494,9 @@ static bool check_contents(struct run *run, struct sim_run_report *report)
     }
     report->contents_compared = verdict.keys + verdict.changes;
     if (!verdict.violated) return true;
-    report->outcome = SIM_RUN_WRONG;
+    report->outcome = SIM_RUN_VIOLATED;
     snprintf(report->text, sizeof report->text, "%s", verdict.text);
-    describe(run, report);
+    describe_nodes(run, report);
     return false;
 }
 
@@ -561,34 +562,35 @@ static void check_history(struct run *run, struct sim_run_report *report)
     sim_history_check(&run->workload.history, &verdict);
     report->keys_undecided = verdict.keys_undecided;
     if (verdict.violated) {
-        report->outcome = SIM_RUN_WRONG;
+        report->outcome = SIM_RUN_VIOLATED;
         snprintf(report->text, sizeof report->text, "%s", verdict.text);
-        describe(run, report);
+        describe_nodes(run, report);
     }
 }
 
 /* Runs a cluster in which every copy is damaged. Answers must be correct if there are any, and a member that doesn't
    take part must give the reason. */
-static void run_ruined(struct run *run, struct sim_run_report *report)
+static void run_all_corrupt(struct run *run, struct sim_run_report *report)
 {
-    run_until(run, RUINED_ASKED_S * TIME_NS_PER_S, never);
+    run_until(run, ALL_CORRUPT_LOAD_S * TIME_NS_PER_S, never);
     sim_workload_quiet(&run->workload);
-    run_until(run, (RUINED_FOR_S - RUINED_ASKED_S) * TIME_NS_PER_S, never);
+    run_until(run, (ALL_CORRUPT_RUN_S - ALL_CORRUPT_LOAD_S) * TIME_NS_PER_S, never);
     run_until(run, QUIET_WITHIN_S * TIME_NS_PER_S, is_quiet);
     if (violated(run, report)) return;
     for (unsigned i = 0; i < run->cluster.node_count; i++) {
         struct replog_status status;
         if (run->cluster.nodes[i].absent || run->cluster.nodes[i].awaits_token) continue;
         bool takes_part = sim_cluster_status(&run->cluster, i, &status) && !status.raft.recovering;
-        if (takes_part || sim_keeper_complaint(&run->nemesis.keeper, i)[0] != 0) continue;
-        stuck(report, "every copy was damaged; node-%u doesn't take part, and names no file and no entry", i + 1);
-        describe(run, report);
+        if (takes_part || sim_budget_halt_reason(&run->nemesis.budget, i)[0] != 0) continue;
+        report_stuck(report, "every copy was damaged; node-%u doesn't take part, and names no file and no entry",
+                     i + 1);
+        describe_nodes(run, report);
         return;
     }
 }
 
-static void run_parts(struct run *run, const struct sim_run_options *options, struct sim_run_report *report,
-                      struct random *random)
+static void run_phases(struct run *run, const struct sim_run_options *options, struct sim_run_report *report,
+                       struct random *random)
 {
     struct sim_world *world = &run->world;
     for (unsigned i = 0; i < run->cluster.node_count; i++) {
@@ -622,9 +624,9 @@ static void run_parts(struct run *run, const struct sim_run_options *options, st
     sim_watchers_quiet(&run->watchers);
     sim_members_quiet(&run->members);
     sim_users_quiet(&run->users);
-    if (run->nemesis.keeper.ruined) {
+    if (run->nemesis.budget.all_corrupt) {
         sim_watchers_end(&run->watchers);
-        run_ruined(run, report);
+        run_all_corrupt(run, report);
         if (report->outcome == SIM_RUN_CLEAN) check_history(run, report);
         return;
     }
@@ -632,24 +634,24 @@ static void run_parts(struct run *run, const struct sim_run_options *options, st
     bool quiet = run_until(run, QUIET_WITHIN_S * TIME_NS_PER_S, is_quiet);
     if (violated(run, report)) return;
     if (!quiet) {
-        stuck(report, "clients still wait for answers %d s after the faults ended", QUIET_WITHIN_S);
-        describe(run, report);
+        report_stuck(report, "clients still wait for answers %d s after the faults ended", QUIET_WITHIN_S);
+        describe_nodes(run, report);
         return;
     }
     bool led = run_until(run, LEADER_WITHIN_S * TIME_NS_PER_S, has_leader);
     if (violated(run, report)) return;
     if (!led) {
-        stuck(report, "no leader %d s after the faults ended", LEADER_WITHIN_S);
-        describe(run, report);
+        report_stuck(report, "no leader %d s after the faults ended", LEADER_WITHIN_S);
+        describe_nodes(run, report);
         return;
     }
     sim_workload_read_all(&run->workload);
     bool read = run_until(run, READ_WITHIN_S * TIME_NS_PER_S, has_read_all);
     if (violated(run, report)) return;
     if (!read) {
-        stuck(report, "%u of %u keys could not be read within %d s after the faults ended", run->workload.read_left,
-              run->workload.key_count, READ_WITHIN_S);
-        describe(run, report);
+        report_stuck(report, "%u of %u keys could not be read within %d s after the faults ended",
+                     run->workload.read_left, run->workload.key_count, READ_WITHIN_S);
+        describe_nodes(run, report);
         return;
     }
     sim_workload_quiet(&run->workload);
@@ -664,16 +666,16 @@ static void run_parts(struct run *run, const struct sim_run_options *options, st
     bool written = run_until(run, WRITE_WITHIN_S * TIME_NS_PER_S, has_written_through);
     if (violated(run, report)) return;
     if (!written) {
-        stuck(report, "nodes that take no write %d s after the last read (one bit each): 0x%x", WRITE_WITHIN_S,
-              run->workload.write_through & ~run->workload.written_through);
-        describe(run, report);
+        report_stuck(report, "nodes that take no write %d s after the last read (one bit each): 0x%x", WRITE_WITHIN_S,
+                     run->workload.write_through & ~run->workload.written_through);
+        describe_nodes(run, report);
         return;
     }
     bool expired = run->holders.count == 0 || run_until(run, EXPIRED_WITHIN_S * TIME_NS_PER_S, leases_are_gone);
     if (violated(run, report)) return;
     if (!expired) {
-        stuck(report, "there are leases %d s after the last renewal", EXPIRED_WITHIN_S);
-        describe(run, report);
+        report_stuck(report, "there are leases %d s after the last renewal", EXPIRED_WITHIN_S);
+        describe_nodes(run, report);
         return;
     }
     bool watched = run_until(run, WATCHED_WITHIN_S * TIME_NS_PER_S, watchers_are_current);
@@ -681,23 +683,24 @@ static void run_parts(struct run *run, const struct sim_run_options *options, st
     if (!watched) {
         const struct sim_watcher *behind = NULL;
         sim_watchers_are_current(&run->watchers, &behind);
-        stuck(report, "client-%u watches from revision %lld on, and wasn't told all %d s after the last write",
-              behind->caller.process - SIM_NODES_MAX + 1, (long long)behind->next, WATCHED_WITHIN_S);
-        describe(run, report);
+        report_stuck(report, "client-%u watches from revision %lld on, and wasn't told all %d s after the last write",
+                     behind->caller.process - SIM_NODES_MAX + 1, (long long)behind->next, WATCHED_WITHIN_S);
+        describe_nodes(run, report);
         return;
     }
-    bool agreed = run_until(run, AGREE_WITHIN_S * TIME_NS_PER_S, agrees);
+    bool agreed = run_until(run, AGREE_WITHIN_S * TIME_NS_PER_S, has_converged);
     if (violated(run, report)) return;
     if (!agreed) {
-        stuck(report, "the nodes have not applied the same %d s after the last write", AGREE_WITHIN_S);
-        describe(run, report);
+        report_stuck(report, "the nodes have not applied the same %d s after the last write", AGREE_WITHIN_S);
+        describe_nodes(run, report);
         return;
     }
     bool dropped = run_until(run, DROPPED_WITHIN_S * TIME_NS_PER_S, witness_has_dropped);
     if (violated(run, report)) return;
     if (!dropped) {
-        stuck(report, "the witness keeps log that all data members have, %d s after the last write", DROPPED_WITHIN_S);
-        describe(run, report);
+        report_stuck(report, "the witness keeps log that all data members have, %d s after the last write",
+                     DROPPED_WITHIN_S);
+        describe_nodes(run, report);
         return;
     }
     sim_workload_quiet(&run->workload);
@@ -706,7 +709,7 @@ static void run_parts(struct run *run, const struct sim_run_options *options, st
 }
 
 /* The workload already logs in as root. */
-static void ask_as_root(struct run *run)
+static void log_in_as_root(struct run *run)
 {
     const char *password = SIM_USERS_ROOT_PASSWORD;
     for (unsigned i = 0; i < run->holders.count; i++)
@@ -739,7 +742,7 @@ void sim_run_report_add(struct sim_run_report *sum, const struct sim_run_report 
     sum->writes += one->writes;
     sum->reads += one->reads;
     sum->unknown += one->unknown;
-    sum->nothing_done += one->nothing_done;
+    sum->rejected += one->rejected;
     sum->keys += one->keys;
     sum->keys_undecided += one->keys_undecided;
     sum->contents_compared += one->contents_compared;
@@ -753,7 +756,7 @@ void sim_run_report_add(struct sim_run_report *sum, const struct sim_run_report 
     add_disk(&sum->disks, &one->disks);
 }
 
-void sim_run(const struct sim_run_options *given, struct sim_marks *logged, struct sim_run_report *report)
+void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged, struct sim_run_report *report)
 {
     *report = (struct sim_run_report){.outcome = SIM_RUN_CLEAN};
     struct run *run = mem_alloc_zero(sizeof *run);
@@ -767,7 +770,7 @@ void sim_run(const struct sim_run_options *given, struct sim_marks *logged, stru
     draw_options(&run->world, &options);
     sim_world_random(&run->world, "run", 0, &random);
     draw_config(&random, options.load, &config);
-    draw_turns(&run->world, &config);
+    draw_apply_budget(&run->world, &config);
     struct random own; /* a generator of its own, so that other draws stay the same */
     sim_world_random(&run->world, "content scrub", 0, &own);
     draw_content_scrub(&own, &config.content_scrub);
@@ -781,11 +784,11 @@ void sim_run(const struct sim_run_options *given, struct sim_marks *logged, stru
     sim_net_init(&run->network, &run->world);
     run->network.peer_port = SIM_RPC_PORT;
     config.serves_as_learner = draw_second_site(&run->world, &options, &load);
-    unsigned further = config.serves_as_learner ? 1 : draw_members(&run->world, &options);
-    unsigned node_count = options.node_count + further;
-    if (further > 0) config.member.steady_time = (time_ns)PICK(&own, 0, 100, 1000) * TIME_NS_PER_MS;
+    unsigned extra_nodes = config.serves_as_learner ? 1 : draw_members(&run->world, &options);
+    unsigned node_count = options.node_count + extra_nodes;
+    if (extra_nodes > 0) config.member.steady_time = (time_ns)PICK(&own, 0, 100, 1000) * TIME_NS_PER_MS;
     sim_cluster_init(&run->cluster, &run->world, &run->network, &config, node_count, logged);
-    if (further > 0) sim_cluster_set_initial_members(&run->cluster, options.node_count);
+    if (extra_nodes > 0) sim_cluster_set_initial_members(&run->cluster, options.node_count);
     /* In half of the runs, an operator has left this setting on all nodes. It must never take effect. */
     run->cluster.config.member.force_new_cluster = options.node_count > 1 && run->world.seed % 2 == 1;
     draw_priorities(&run->cluster);
@@ -799,8 +802,8 @@ void sim_run(const struct sim_run_options *given, struct sim_marks *logged, stru
     sim_nemesis_init(&run->nemesis, &run->cluster, &run->network, &run->workload, options.faults);
     unsigned last = SIM_PROCESSES_MAX - 1;
     bool has_process = SIM_NODES_MAX + load.client_count + run->holders.count + run->watchers.count <= last;
-    if (further > 0 && has_process) {
-        sim_members_init(&run->members, &run->cluster, &run->network, &run->nemesis.keeper, last, endpoints,
+    if (extra_nodes > 0 && has_process) {
+        sim_members_init(&run->members, &run->cluster, &run->network, &run->nemesis.budget, last, endpoints,
                          node_count);
     }
     last -= 2;
@@ -814,16 +817,16 @@ void sim_run(const struct sim_run_options *given, struct sim_marks *logged, stru
     last -= 2;
     has_process = SIM_NODES_MAX + load.client_count + run->holders.count + run->watchers.count <= last;
     const char *admission = draw_admission(run, options.duration, has_process);
-    if (has_process) sim_tokens_init(&run->tokens, &run->nemesis.keeper, last + 1, endpoints, node_count);
+    if (has_process) sim_join_tokens_init(&run->tokens, &run->nemesis.budget, last + 1, endpoints, node_count);
     sim_world_random(&run->world, "attacked", 0, &own);
     if (has_process && sim_faults_have(options.faults, SIM_FAULT_ATTACKER) && random_chance(&own, ATTACKED_PER_MILLE))
         sim_attacker_init(&run->attacker, &run->cluster, last);
-    if (has_users) ask_as_root(run);
+    if (has_users) log_in_as_root(run);
     describe_drawn(&options, &run->cluster.config, admission, report->drawn, sizeof report->drawn);
     /* If a run must reach a number of writes, not all members may be damaged. */
-    if (options.writes_max != 0) run->nemesis.keeper.rule = SIM_KEEPER_MINORITY;
+    if (options.writes_max != 0) run->nemesis.budget.rule = SIM_BUDGET_MINORITY;
 
-    run_parts(run, &options, report, &random);
+    run_phases(run, &options, report, &random);
 
     report->trace_hash = run->world.trace_hash;
     report->events = run->world.event_count;
@@ -831,7 +834,7 @@ void sim_run(const struct sim_run_options *given, struct sim_marks *logged, stru
     report->writes = writes_of(run);
     report->reads = run->workload.gets_done;
     report->unknown = run->workload.unknown;
-    report->nothing_done = run->workload.nothing_done;
+    report->rejected = run->workload.rejected;
     report->keys = run->workload.key_count;
     report->elections = run->cluster.checker.elections;
     report->checks = run->cluster.checker.checks;
@@ -847,9 +850,9 @@ void sim_run(const struct sim_run_options *given, struct sim_marks *logged, stru
     sim_members_free(&run->members);
     sim_intruder_free(&run->intruder);
     sim_users_free(&run->users);
-    sim_tokens_free(&run->tokens);
+    sim_join_tokens_free(&run->tokens);
     sim_attacker_free(&run->attacker);
-    sim_keeper_free(&run->nemesis.keeper);
+    sim_budget_free(&run->nemesis.budget);
     sim_cluster_free(&run->cluster);
     sim_holders_free(&run->holders);
     sim_watchers_free(&run->watchers);

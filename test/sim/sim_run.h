@@ -37,7 +37,7 @@ struct sim_run_options {
 };
 
 /* sim_run never returns the last one. The caller uses it if the process of a run crashed. */
-enum sim_run_outcome { SIM_RUN_CLEAN, SIM_RUN_WRONG, SIM_RUN_STUCK, SIM_RUN_CRASHED };
+enum sim_run_outcome { SIM_RUN_CLEAN, SIM_RUN_VIOLATED, SIM_RUN_STUCK, SIM_RUN_CRASHED };
 
 struct sim_run_report {
     enum sim_run_outcome outcome;
@@ -47,7 +47,7 @@ struct sim_run_report {
     uint64_t trace_hash;
     uint64_t events;
     time_ns simulated;
-    uint64_t writes, reads, unknown, nothing_done, keys;
+    uint64_t writes, reads, unknown, rejected, keys;
     uint64_t keys_undecided;    /* if it isn't 0, the run has proven less than it seems */
     uint64_t contents_compared; /* number of keys and changes compared between stores */
     uint64_t elections, checks, crashes, power_losses, stops, failed_starts;
@@ -56,7 +56,7 @@ struct sim_run_report {
 };
 
 /* `logged` counts the nodes' log events over several seeds. May be NULL. */
-void sim_run(const struct sim_run_options *options, struct sim_marks *logged, struct sim_run_report *report);
+void sim_run(const struct sim_run_options *options, struct sim_log_counts *logged, struct sim_run_report *report);
 
 /* Adds the figures of `one` to `sum`. Leaves outcome, texts and trace hash unchanged. */
 void sim_run_report_add(struct sim_run_report *sum, const struct sim_run_report *one);

@@ -51,9 +51,9 @@ void sim_trace_ring_read(const struct sim_trace_ring *ring, struct buffer *out)
     }
     while (from < ring->written) {
         size_t at = (size_t)(from % ring->capacity);
-        uint64_t left = ring->written - from, room = ring->capacity - at;
-        buffer_append(out, ring->data + at, (size_t)(left < room ? left : room));
-        from += left < room ? left : room;
+        uint64_t left = ring->written - from, contiguous = ring->capacity - at;
+        buffer_append(out, ring->data + at, (size_t)(left < contiguous ? left : contiguous));
+        from += left < contiguous ? left : contiguous;
     }
 }
 
@@ -122,7 +122,7 @@ void sim_facts_of(struct bytes text, struct sim_facts *out)
     }
 }
 
-static bool share(const struct sim_facts *a, const struct sim_facts *b, bool nodes)
+static bool facts_overlap(const struct sim_facts *a, const struct sim_facts *b, bool nodes)
 {
     for (unsigned i = 0; i < a->count; i++) {
         for (unsigned j = 0; j < b->count; j++) {
@@ -163,9 +163,9 @@ static enum tier tier_of(struct bytes line, const struct sim_facts *subject)
 {
     struct sim_facts facts;
     sim_facts_of(line, &facts);
-    bool by_node = share(subject, &facts, true);
+    bool by_node = facts_overlap(subject, &facts, true);
     bool node_is_subject = by_node && !names_more_than_nodes(subject);
-    if (share(subject, &facts, false) || node_is_subject) return TIER_SUBJECT;
+    if (facts_overlap(subject, &facts, false) || node_is_subject) return TIER_SUBJECT;
     /* "  12.345678 node-2    text" */
     struct bytes rest = line;
     while (rest.size > 0 && *rest.data == ' ') rest = bytes_of(rest.data + 1, rest.size - 1);

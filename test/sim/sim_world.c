@@ -24,12 +24,12 @@ void sim_world_random(const struct sim_world *world, const char *part, uint64_t 
 
 /* ---- the queue ---- */
 
-static bool before(const struct sim_queue_slot *a, const struct sim_queue_slot *b)
+static bool runs_before(const struct sim_queue_slot *a, const struct sim_queue_slot *b)
 {
     return a->at != b->at ? a->at < b->at : a->sequence < b->sequence;
 }
 
-static void place(struct sim_world *world, uint32_t position, struct sim_queue_slot slot)
+static void heap_set(struct sim_world *world, uint32_t position, struct sim_queue_slot slot)
 {
     world->queue[position] = slot;
     slot.event->position = position;
@@ -37,11 +37,11 @@ static void place(struct sim_world *world, uint32_t position, struct sim_queue_s
 
 static void sift_up(struct sim_world *world, uint32_t position, struct sim_queue_slot slot)
 {
-    while (position > 1 && before(&slot, &world->queue[position / 2])) {
-        place(world, position, world->queue[position / 2]);
+    while (position > 1 && runs_before(&slot, &world->queue[position / 2])) {
+        heap_set(world, position, world->queue[position / 2]);
         position /= 2;
     }
-    place(world, position, slot);
+    heap_set(world, position, slot);
 }
 
 static void sift_down(struct sim_world *world, uint32_t position, struct sim_queue_slot slot)
@@ -49,12 +49,12 @@ static void sift_down(struct sim_world *world, uint32_t position, struct sim_que
     for (;;) {
         uint32_t child = position * 2;
         if (child > world->queue_count) break;
-        if (child < world->queue_count && before(&world->queue[child + 1], &world->queue[child])) child++;
-        if (!before(&world->queue[child], &slot)) break;
-        place(world, position, world->queue[child]);
+        if (child < world->queue_count && runs_before(&world->queue[child + 1], &world->queue[child])) child++;
+        if (!runs_before(&world->queue[child], &slot)) break;
+        heap_set(world, position, world->queue[child]);
         position = child;
     }
-    place(world, position, slot);
+    heap_set(world, position, slot);
 }
 
 void sim_world_cancel(struct sim_world *world, struct sim_event *event)
@@ -65,7 +65,7 @@ void sim_world_cancel(struct sim_world *world, struct sim_event *event)
     event->position = 0;
     struct sim_queue_slot last = world->queue[world->queue_count--];
     if (last.event == event) return;
-    if (position > 1 && before(&last, &world->queue[position / 2])) {
+    if (position > 1 && runs_before(&last, &world->queue[position / 2])) {
         sift_up(world, position, last);
     } else {
         sift_down(world, position, last);
@@ -102,11 +102,11 @@ bool sim_world_step(struct sim_world *world, time_ns until)
             continue;
         }
         /* The end of a turn doesn't start a new turn, and neither does the work of the disk's thread. */
-        bool no_turn = event->kind == SIM_EVENT_TURN || event->kind == SIM_EVENT_DISK_RUN;
+        bool skips_iteration = event->kind == SIM_EVENT_ITERATION_END || event->kind == SIM_EVENT_DISK_RUN;
         world->event_count++;
         sim_world_fold(world, (uint64_t)world->now ^ (uint64_t)event->kind << 56 ^ (uint64_t)process << 40);
         event->run(event); /* this may free the event */
-        if (process < SIM_PROCESSES_MAX && !no_turn && world->touched[process] != NULL) {
+        if (process < SIM_PROCESSES_MAX && !skips_iteration && world->touched[process] != NULL) {
             world->touched[process](world->touched_user[process]);
         }
         return true;

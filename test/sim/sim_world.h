@@ -27,7 +27,7 @@
 /* Kinds of events. The trace hash covers them. */
 enum sim_event_kind {
     SIM_EVENT_TIMER = 1,
-    SIM_EVENT_TURN,
+    SIM_EVENT_ITERATION_END,
     SIM_EVENT_DISK_RUN,
     SIM_EVENT_DISK_DONE,
     SIM_EVENT_CONNECT,
@@ -63,7 +63,7 @@ struct sim_world {
     uint64_t trace_hash;
     struct sim_trace *trace; /* owned by the caller; NULL if no trace is written */
 
-    /* Called after an event of a process, except SIM_EVENT_TURN and SIM_EVENT_DISK_RUN: the process must then end its
+    /* Called after an event of a process, except SIM_EVENT_ITERATION_END and SIM_EVENT_DISK_RUN: the process must then end its
        turn. */
     void (*touched[SIM_PROCESSES_MAX])(void *user);
     void *touched_user[SIM_PROCESSES_MAX];

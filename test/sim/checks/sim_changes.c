@@ -6,7 +6,7 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 
-#define SLICE 64
+#define BATCH_RECORDS 64
 
 void sim_changes_free(struct sim_changes *changes)
 {
@@ -27,12 +27,12 @@ bool sim_change_is_within(const struct sim_change *change, struct bytes first, s
     return bytes_compare(first, key) <= 0 && (to_the_last || bytes_compare(key, range_end) < 0);
 }
 
-bool sim_version_is(const struct sim_version *version, const Mvccpb__KeyValue *told, bool keys_only)
+bool sim_version_is(const struct sim_version *version, const Mvccpb__KeyValue *received, bool keys_only)
 {
     bool has_value = version->version > 0 && !keys_only; /* a deletion has no value */
-    return told->mod_revision == version->revision && told->create_revision == version->create_revision &&
-           told->version == version->version && (uint64_t)told->lease == version->lease &&
-           (has_value ? sim_value_hash(proto_bytes(told->value)) == version->value_hash : told->value.len == 0);
+    return received->mod_revision == version->revision && received->create_revision == version->create_revision &&
+           received->version == version->version && (uint64_t)received->lease == version->lease &&
+           (has_value ? sim_value_hash(proto_bytes(received->value)) == version->value_hash : received->value.len == 0);
 }
 
 static struct sim_version version_of(const struct store_record *record)
@@ -45,7 +45,7 @@ static struct sim_version version_of(const struct store_record *record)
                                 .value_hash = sim_value_hash(store_record_value(record))};
 }
 
-static void add(struct sim_changes *changes, const struct store_record *record)
+static void append_change(struct sim_changes *changes, const struct store_record *record)
 {
     MEM_GROW(changes->list, changes->count, changes->capacity);
     struct sim_change *change = &changes->list[changes->count++];
@@ -58,17 +58,17 @@ static void add(struct sim_changes *changes, const struct store_record *record)
     if (changes->made != NULL) changes->made(changes->user, change);
 }
 
-void sim_changes_look(struct sim_changes *changes, const struct store *store)
+void sim_changes_collect(struct sim_changes *changes, const struct store *store)
 {
     store_revision compacted = store_compacted_revision(store);
     if (compacted > changes->compacted) changes->compacted = compacted;
     if (store_current_revision(store) <= changes->revision) return;
     if (compacted > changes->revision) changes->complete_from = compacted + 1;
-    const struct store_record *records[SLICE];
+    const struct store_record *records[BATCH_RECORDS];
     uint64_t position = 0;
     size_t count;
-    while ((count = store_history_next(store, changes->revision, &position, records, SLICE)) > 0) {
-        for (size_t i = 0; i < count; i++) add(changes, records[i]);
+    while ((count = store_history_next(store, changes->revision, &position, records, BATCH_RECORDS)) > 0) {
+        for (size_t i = 0; i < count; i++) append_change(changes, records[i]);
     }
     changes->revision = store_current_revision(store);
 }

@@ -44,7 +44,7 @@ struct sim_changes {
 
 /* An empty list is all zeros. */
 void sim_changes_free(struct sim_changes *changes);
-void sim_changes_look(struct sim_changes *changes, const struct store *store);
+void sim_changes_collect(struct sim_changes *changes, const struct store *store);
 
 /* Returns the first change of this revision or a later one, or `count` if there is none. */
 uint32_t sim_changes_from(const struct sim_changes *changes, store_revision revision);
@@ -60,6 +60,6 @@ uint64_t sim_value_hash(struct bytes value);
 bool sim_change_is_within(const struct sim_change *change, struct bytes key,
                           struct bytes range_end); /* as in a request */
 /* Returns true if `told` shows this version. If `keys_only` is set, no value was requested. */
-bool sim_version_is(const struct sim_version *version, const Mvccpb__KeyValue *told, bool keys_only);
+bool sim_version_is(const struct sim_version *version, const Mvccpb__KeyValue *received, bool keys_only);
 
 #endif

@@ -91,7 +91,7 @@ static unsigned long long number(uint64_t value)
 }
 
 /* Grows an array so that `index` fits. An element has `size` bytes. New elements are zero. */
-static void *reach(void *array, size_t *capacity, uint64_t index, size_t size)
+static void *grow_array(void *array, size_t *capacity, uint64_t index, size_t size)
 {
     if (index < *capacity) return array;
     size_t larger = *capacity == 0 ? 1024 : *capacity;
@@ -184,7 +184,7 @@ static uint32_t committed_chain(const struct sim_checker *checker, raft_index in
 static void check_entry(struct sim_checker *checker, unsigned node, raft_index index, raft_term term, uint32_t chain)
 {
     checker->entries_compared++;
-    checker->entry_of = reach(checker->entry_of, &checker->entry_of_capacity, index, sizeof *checker->entry_of);
+    checker->entry_of = grow_array(checker->entry_of, &checker->entry_of_capacity, index, sizeof *checker->entry_of);
     for (uint32_t i = checker->entry_of[index]; i != 0; i = checker->entries[i - 1].older) {
         const struct sim_known_entry *entry = &checker->entries[i - 1];
         if (entry->term != term) continue;
@@ -198,7 +198,7 @@ static void check_entry(struct sim_checker *checker, unsigned node, raft_index i
         return;
     }
     checker->entries =
-        reach(checker->entries, &checker->entry_capacity, checker->entry_count, sizeof *checker->entries);
+        grow_array(checker->entries, &checker->entry_capacity, checker->entry_count, sizeof *checker->entries);
     checker->entries[checker->entry_count++] = (struct sim_known_entry){
         .term = term, .chain = chain, .older = checker->entry_of[index], .node = (uint8_t)node};
     checker->entry_of[index] = (uint32_t)checker->entry_count;
@@ -217,25 +217,25 @@ static raft_index committed_before(const struct sim_checker *checker, raft_term 
 }
 
 /* Checks an entry that differs from the one at the last check. */
-static void check_replaced(struct sim_checker *checker, unsigned node, const struct raft_status *raft, bool new_life,
+static void check_replaced(struct sim_checker *checker, unsigned node, const struct raft_status *raft, bool restarted,
                            raft_index index, uint32_t chain)
 {
     const struct sim_checked_node *checked = &checker->nodes[node];
     uint32_t before = checked->chains[index], committed = committed_chain(checker, index);
     if (before == 0 || before == chain) return;
-    if (checked->unaware) return; /* it may have its older entries again */
+    if (checked->stale_undetected) return; /* it may have its older entries again */
     /* A recovering member that lost its entries, and possibly its term, may accept entries of a deposed leader for a
        while. */
     if (raft->recovering && checked->corrupt && checked->first_corrupt != 0 && index >= checked->first_corrupt) return;
     /* If an entry was only in memory, it is lost with its life. An older entry may be on the disk in its place. */
-    if (new_life && index > checked->proven_last) return;
+    if (restarted && index > checked->durable_last) return;
     /* A member that hasn't heard of a later term may hold an entry that was committed in that term, but isn't counted
        for it. The leader of the member's own term, which doesn't know yet that it is deposed, may replace this entry.
        The member may hear of the later term in the same turn. */
     raft_term term = checked->last.term < raft->term ? checked->last.term : raft->term;
     if (before == committed && index <= committed_before(checker, term + 1)) {
         sim_checker_violated(checker, "node-%u replaced entry %llu, which was committed", node + 1, number(index));
-    } else if (new_life && chain != committed) { /* otherwise a snapshot installed before the crash refutes its log */
+    } else if (restarted && chain != committed) { /* otherwise a snapshot installed before the crash refutes its log */
         sim_checker_violated(checker, "node-%u had made entry %llu durable, and has another one after its restart",
                              node + 1, number(index));
     }
@@ -248,49 +248,49 @@ static void check_shorter(struct sim_checker *checker, unsigned node, const stru
     const struct sim_checked_node *checked = &checker->nodes[node];
     raft_term term;
     uint32_t chain, before = chain_of(checked, raft->last_index);
-    if (raft->last_index >= checked->proven_last || before == 0) return;
+    if (raft->last_index >= checked->durable_last || before == 0) return;
     if (!checker->view.entry(checker->user, node, raft->last_index, &term, &chain) || chain != before) return;
     sim_checker_violated(checker, "node-%u had entries up to %llu durable, and dropped those after %llu", node + 1,
-                         number(checked->proven_last), number(raft->last_index));
+                         number(checked->durable_last), number(raft->last_index));
 }
 
 /* Reads what is new in the node's log. The loop goes backwards from the end until it finds an entry that it has seen:
    if chain values are equal, everything before them is equal too. */
-static void look_at_log(struct sim_checker *checker, unsigned node, const struct raft_status *raft, bool new_life)
+static void scan_log(struct sim_checker *checker, unsigned node, const struct raft_status *raft, bool restarted)
 {
     struct sim_checked_node *checked = &checker->nodes[node];
-    checked->chains = reach(checked->chains, &checked->chain_capacity, raft->last_index, sizeof *checked->chains);
-    if (!new_life) check_shorter(checker, node, raft);
-    raft_index index = raft->last_index, proven_last = checked->proven_last;
-    if (new_life && checked->corrupt && proven_last > checked->had_before_corruption)
-        checked->had_before_corruption = proven_last;
+    checked->chains = grow_array(checked->chains, &checked->chain_capacity, raft->last_index, sizeof *checked->chains);
+    if (!restarted) check_shorter(checker, node, raft);
+    raft_index index = raft->last_index, durable_last = checked->durable_last;
+    if (restarted && checked->corrupt && durable_last > checked->had_before_corruption)
+        checked->had_before_corruption = durable_last;
     for (;; index--) {
         raft_term term;
         uint32_t chain;
         if (!checker->view.entry(checker->user, node, index, &term, &chain)) break;
         uint32_t before = checked->chains[index];
         if (before == chain && index <= checked->seen_last) break;
-        check_replaced(checker, node, raft, new_life, index, chain);
-        if (before != chain && proven_last >= index) proven_last = index - 1;
+        check_replaced(checker, node, raft, restarted, index, chain);
+        if (before != chain && durable_last >= index) durable_last = index - 1;
         checked->chains[index] = chain;
         if (index == 0) break;
         check_entry(checker, node, index, term, chain);
     }
-    if (proven_last > raft->last_index) proven_last = raft->last_index; /* damaged, or check_shorter reports it */
-    checked->proven_last = proven_last;
+    if (durable_last > raft->last_index) durable_last = raft->last_index; /* damaged, or check_shorter reports it */
+    checked->durable_last = durable_last;
     /* If an entry was only in memory, the next life may replace it by any other one, even by one of a deposed
        leader. */
-    for (index = raft->last_index + 1; new_life && index <= checked->seen_last; index++) checked->chains[index] = 0;
+    for (index = raft->last_index + 1; restarted && index <= checked->seen_last; index++) checked->chains[index] = 0;
     checked->seen_last = raft->last_index;
-    if (!raft->recovering && raft->durable_index > checked->proven_last) checked->proven_last = raft->durable_index;
+    if (!raft->recovering && raft->durable_index > checked->durable_last) checked->durable_last = raft->durable_index;
 }
 
-static void note_commit(struct sim_checker *checker, raft_term term, raft_index index)
+static void record_commit(struct sim_checker *checker, raft_term term, raft_index index)
 {
     size_t last = checker->committed_in_count;
     if (last == 0 || checker->committed_in[last - 1].term != term) {
         checker->committed_in =
-            reach(checker->committed_in, &checker->committed_in_capacity, last, sizeof *checker->committed_in);
+            grow_array(checker->committed_in, &checker->committed_in_capacity, last, sizeof *checker->committed_in);
         checker->committed_in[checker->committed_in_count++] = (struct sim_committed_in){.term = term};
     }
     checker->committed_in[checker->committed_in_count - 1].index = index;
@@ -308,16 +308,16 @@ static void check_quorum(struct sim_checker *checker, unsigned by)
         struct replog_status status;
         /* The last check of this node may be long ago. */
         if (node != by && checked->running && checker->view.status(checker->user, node, &status)) {
-            look_at_log(checker, node, &status.raft, checker->nodes[node].new_life);
+            scan_log(checker, node, &status.raft, checker->nodes[node].restarted);
         }
-        bool has = checked->proven_last >= checker->commit && chain_of(checked, checker->commit) == chain;
+        bool has = checked->durable_last >= checker->commit && chain_of(checked, checker->commit) == chain;
         /* The node acknowledged this entry, and the leader counted it. The keeper decides what may happen to the node's
            disk afterwards. */
         bool taken = checked->corrupt && checked->first_corrupt != 0 && checker->commit >= checked->first_corrupt &&
                      checker->commit <= checked->had_before_corruption;
         durable |= (unsigned)(has || taken || checked->copied) << node;
-        at +=
-            (size_t)snprintf(where + at, sizeof where - at, " %s%llu", has ? "" : "not ", number(checked->proven_last));
+        at += (size_t)snprintf(where + at, sizeof where - at, " %s%llu", has ? "" : "not ",
+                               number(checked->durable_last));
     }
     struct replog_status leader;
     if (!checker->view.status(checker->user, by, &leader)) return;
@@ -349,16 +349,16 @@ static void check_commit(struct sim_checker *checker, unsigned node, const struc
     }
     if (raft->commit <= checker->commit) return;
     checker->committed =
-        reach(checker->committed, &checker->committed_capacity, raft->commit, sizeof *checker->committed);
+        grow_array(checker->committed, &checker->committed_capacity, raft->commit, sizeof *checker->committed);
     for (raft_index index = checker->commit + 1; index <= raft->commit; index++) {
         checker->committed[index] = chain_of(checked, index);
     }
     checker->commit = raft->commit;
-    note_commit(checker, raft->term, raft->commit);
+    record_commit(checker, raft->term, raft->commit);
     check_quorum(checker, node);
 }
 
-struct disk_look {
+struct disk_check {
     struct sim_checker *checker;
     unsigned node;
     raft_index durable;
@@ -376,20 +376,20 @@ bool sim_checker_segment_begun(const struct sim_disk *disk, const char *path)
 
 static void check_file(void *user, const char *path)
 {
-    const struct disk_look *look = user;
-    const struct sim_disk *disk = look->checker->view.disk(look->checker->user, look->node);
+    const struct disk_check *context = user;
+    const struct sim_disk *disk = context->checker->view.disk(context->checker->user, context->node);
     if (sim_disk_file_is_durable(disk, path)) return;
     /* A spare that is being prepared isn't in use. */
     if (!sim_checker_segment_begun(disk, path)) return;
-    sim_checker_violated(look->checker, "node-%u says that entry %llu is durable, but %s isn't synced", look->node + 1,
-                         number(look->durable), path);
+    sim_checker_violated(context->checker, "node-%u says that entry %llu is durable, but %s isn't synced",
+                         context->node + 1, number(context->durable), path);
 }
 
 static void check_disk(struct sim_checker *checker, unsigned node, const struct raft_status *raft)
 {
     if (checker->view.disk == NULL) return;
-    struct disk_look look = {.checker = checker, .node = node, .durable = raft->durable_index};
-    sim_disk_each_file(checker->view.disk(checker->user, node), checker->log_prefix, check_file, &look);
+    struct disk_check context = {.checker = checker, .node = node, .durable = raft->durable_index};
+    sim_disk_each_file(checker->view.disk(checker->user, node), checker->log_prefix, check_file, &context);
 }
 
 #define SNAPSHOT_PATH_BYTES 128
@@ -453,8 +453,8 @@ static void check_base(struct sim_checker *checker, unsigned witness, struct log
     }
 }
 
-static void check_kept(struct sim_checker *checker, unsigned node, const struct snapshot_metadata *kept,
-                       const char *path)
+static void check_witness_snapshot(struct sim_checker *checker, unsigned node, const struct snapshot_metadata *kept,
+                                   const char *path)
 {
     uint8_t *file = mem_alloc(kept->size_bytes);
     size_t size = sim_disk_read_durable(checker->view.disk(checker->user, node), path, 0, file, kept->size_bytes);
@@ -492,7 +492,8 @@ static void check_witness_files(struct sim_checker *checker, unsigned node, cons
             checked->base_index = state.base.index;
         }
         if (read_snapshot_metadata(checker, disk, &kept, path)) {
-            if (kept.snapshot_id != checked->kept_id && !checked->corrupt) check_kept(checker, node, &kept, path);
+            if (kept.snapshot_id != checked->kept_id && !checked->corrupt)
+                check_witness_snapshot(checker, node, &kept, path);
             checked->kept_id = kept.snapshot_id;
             checked->kept_index = kept.index;
         }
@@ -504,7 +505,7 @@ static void check_witness_files(struct sim_checker *checker, unsigned node, cons
 }
 
 /* Checks a leader that has just told another member to campaign. */
-static void check_handover(struct sim_checker *checker, unsigned leader, const struct raft_status *raft)
+static void check_transfer(struct sim_checker *checker, unsigned leader, const struct raft_status *raft)
 {
     unsigned node;
     if (configuration_is_witness(checker->view.members(checker->user, leader), raft->handed_to)) {
@@ -517,12 +518,12 @@ static void check_handover(struct sim_checker *checker, unsigned leader, const s
 
 /* ---- the rest ---- */
 
-static void check_leader(struct sim_checker *checker, unsigned node, const struct replog_status *whole)
+static void check_leader(struct sim_checker *checker, unsigned node, const struct replog_status *replog_state)
 {
-    const struct raft_status *status = &whole->raft;
+    const struct raft_status *status = &replog_state->raft;
     if (status->role != RAFT_LEADER) return;
     CHECK(status->term < 1u << 24); /* terms must not grow without limit */
-    checker->leaders = reach(checker->leaders, &checker->leader_capacity, status->term, sizeof *checker->leaders);
+    checker->leaders = grow_array(checker->leaders, &checker->leader_capacity, status->term, sizeof *checker->leaders);
     unsigned known = checker->leaders[status->term];
     if (known == node + 1) return;
     if (known != 0) {
@@ -532,7 +533,7 @@ static void check_leader(struct sim_checker *checker, unsigned node, const struc
     }
     checker->leaders[status->term] = node + 1;
     checker->elections++;
-    check_votes(checker, node, status, whole->self);
+    check_votes(checker, node, status, replog_state->self);
     raft_index committed = committed_before(checker, status->term);
     uint32_t own = chain_of(&checker->nodes[node], committed), chain = committed_chain(checker, committed);
     if (status->last_index < committed || (own != 0 && chain != 0 && own != chain)) {
@@ -546,8 +547,8 @@ static void check_hash(struct sim_checker *checker, unsigned node, const struct 
 {
     raft_index applied = status->raft.applied;
     size_t capacity = checker->hash_capacity;
-    checker->hash_from = reach(checker->hash_from, &capacity, applied, sizeof *checker->hash_from);
-    checker->hashes = reach(checker->hashes, &checker->hash_capacity, applied, sizeof *checker->hashes);
+    checker->hash_from = grow_array(checker->hash_from, &capacity, applied, sizeof *checker->hash_from);
+    checker->hashes = grow_array(checker->hashes, &checker->hash_capacity, applied, sizeof *checker->hashes);
     uint64_t hash = status->apply_hash == 0 ? 1 : status->apply_hash;
     if (checker->hashes[applied] == 0) {
         checker->hashes[applied] = hash;
@@ -606,7 +607,7 @@ static void check_restart(struct sim_checker *checker, unsigned node, const stru
         } else if (!excused) {
             sim_checker_violated(checker, "node-%u had made index %llu durable, and has only %llu after its restart",
                                  node + 1, number(checked->last.durable_index), number(raft->last_index));
-        } else if (!raft->recovering && !checked->unaware) {
+        } else if (!raft->recovering && !checked->stale_undetected) {
             sim_checker_violated(checker, "node-%u lost the entries from %llu to %llu, and doesn't know", node + 1,
                                  number(raft->last_index + 1), number(checked->last.durable_index));
         }
@@ -624,33 +625,33 @@ static void check_restart(struct sim_checker *checker, unsigned node, const stru
         checked->was_recovering = true;
         return;
     }
-    if (checked->unaware) return;
+    if (checked->stale_undetected) return;
     checked->was_recovering = false;
     checked->corrupt = false;
     checked->state_corrupt = false;
 }
 
 /* Checks that the read index that ended the recovery was confirmed after the restart. */
-static void check_debt(struct sim_checker *checker, unsigned node, const struct raft_status *raft)
+static void check_caught_up(struct sim_checker *checker, unsigned node, const struct raft_status *raft)
 {
     struct sim_checked_node *checked = &checker->nodes[node];
-    if (raft->recovering || !checked->owes || checked->unaware) return;
-    checked->owes = false;
+    if (raft->recovering || !checked->must_catch_up || checked->stale_undetected) return;
+    checked->must_catch_up = false;
     /* The entry is compared only if the node still has it: a snapshot may have replaced it since the last check. */
     raft_term term;
-    uint32_t own, chain = committed_chain(checker, checked->owed_index);
-    bool has_entry = checker->view.entry(checker->user, node, checked->owed_index, &term, &own);
-    if (raft->durable_index >= checked->owed_index && (!has_entry || chain == 0 || own == chain)) return;
+    uint32_t own, chain = committed_chain(checker, checked->catch_up_index);
+    bool has_entry = checker->view.entry(checker->user, node, checked->catch_up_index, &term, &own);
+    if (raft->durable_index >= checked->catch_up_index && (!has_entry || chain == 0 || own == chain)) return;
     sim_checker_violated(checker,
                          "node-%u takes its log up to %llu for complete, and %llu was committed before it came back",
-                         node + 1, number(raft->durable_index), number(checked->owed_index));
+                         node + 1, number(raft->durable_index), number(checked->catch_up_index));
 }
 
 /* Checks that the node can't vote again in a term in which it voted before it lost its vote. */
 static void check_lost_vote(struct sim_checker *checker, unsigned node, const struct raft_status *raft)
 {
     const struct sim_checked_node *checked = &checker->nodes[node];
-    if (checked->unaware) return;
+    if (checked->stale_undetected) return;
     if (raft->recovering || raft->term > checked->voted_term || raft->no_vote_before_term > checked->voted_term) return;
     if (raft->term == checked->voted_term && raft->vote == checked->voted_for) return;
     sim_checker_violated(checker, "node-%u may vote in term %llu, and did so before it lost its raft state", node + 1,
@@ -701,7 +702,7 @@ static void check_members(struct sim_checker *checker, unsigned node, const stru
     }
     if (at == checker->members_count) checker->newest_members = *members;
     checker->members =
-        reach(checker->members, &checker->members_capacity, checker->members_count, sizeof *checker->members);
+        grow_array(checker->members, &checker->members_capacity, checker->members_count, sizeof *checker->members);
     memmove(checker->members + at + 1, checker->members + at,
             (checker->members_count++ - at) * sizeof *checker->members);
     checker->members[at] = (struct sim_known_members){.index = members->index, .ids = ids};
@@ -710,7 +711,7 @@ static void check_members(struct sim_checker *checker, unsigned node, const stru
     }
 }
 
-void sim_checker_look(struct sim_checker *checker, unsigned node)
+void sim_checker_check(struct sim_checker *checker, unsigned node)
 {
     struct replog_status status;
     struct sim_checked_node *checked = &checker->nodes[node];
@@ -720,7 +721,7 @@ void sim_checker_look(struct sim_checker *checker, unsigned node)
         /* The node's files were beyond repair, and it has joined again as another member. Nothing depends on the old
            one. */
         sim_checker_new_node(checker, node);
-        checked->running = checked->new_life = true;
+        checked->running = checked->restarted = true;
     }
     checked->self = status.self;
     const struct raft_status *raft = &status.raft;
@@ -729,37 +730,37 @@ void sim_checker_look(struct sim_checker *checker, unsigned node)
                              number(raft->applied), number(raft->commit), number(raft->durable_index),
                              number(raft->last_index));
     }
-    if (raft->recovering) checked->unaware = false;
-    bool more_durable = checked->new_life || raft->durable_index > checked->last.durable_index;
-    if (checked->new_life) {
+    if (raft->recovering) checked->stale_undetected = false;
+    bool more_durable = checked->restarted || raft->durable_index > checked->last.durable_index;
+    if (checked->restarted) {
         check_restart(checker, node, raft);
     } else if (checked->known) {
         check_monotone(checker, node, &checked->last, raft);
     }
-    bool new_life = checked->new_life;
+    bool restarted = checked->restarted;
     bool has_reason = checked->corrupt || checked->copied || checked->self == checked->wiped_self;
-    if (!new_life && raft->recovering && !checked->last.recovering && !has_reason) {
+    if (!restarted && raft->recovering && !checked->last.recovering && !has_reason) {
         sim_checker_violated(checker, "node-%u says that it has forgotten something, and nothing happened to its disk",
                              node + 1);
     }
-    checked->new_life = false;
-    look_at_log(checker, node, raft, new_life);
+    checked->restarted = false;
+    scan_log(checker, node, raft, restarted);
     if (more_durable) check_disk(checker, node, raft);
-    if (new_life || status.snapshot_index != checked->snapshot_index) {
+    if (restarted || status.snapshot_index != checked->snapshot_index) {
         checked->snapshot_index = status.snapshot_index;
         check_snapshot(checker, node, status.snapshot_index);
     }
-    if (new_life && raft->recovering) {
-        checked->owes = true;
-        checked->owed_index = checker->commit;
+    if (restarted && raft->recovering) {
+        checked->must_catch_up = true;
+        checked->catch_up_index = checker->commit;
     }
-    check_debt(checker, node, raft);
+    check_caught_up(checker, node, raft);
     check_lost_vote(checker, node, raft);
     check_leader(checker, node, &status);
     checked->witness |= configuration_is_witness(status.members, status.self);
     checked->ever_durable = MAX(checked->ever_durable, raft->durable_index);
     if (!checked->witness) check_hash(checker, node, &status);
-    if (raft->handed_to != 0 && raft->handed_to != checked->last.handed_to) check_handover(checker, node, raft);
+    if (raft->handed_to != 0 && raft->handed_to != checked->last.handed_to) check_transfer(checker, node, raft);
     check_change(checker, node, &status);
     check_members(checker, node, &status);
     if (status.diverged)
@@ -774,8 +775,8 @@ void sim_checker_look(struct sim_checker *checker, unsigned node)
 void sim_checker_started(struct sim_checker *checker, unsigned node)
 {
     checker->nodes[node].running = true;
-    checker->nodes[node].new_life = true;
-    sim_checker_look(checker, node);
+    checker->nodes[node].restarted = true;
+    sim_checker_check(checker, node);
 }
 
 void sim_checker_stopped(struct sim_checker *checker, unsigned node)
@@ -801,9 +802,9 @@ void sim_checker_new_node(struct sim_checker *checker, unsigned node)
     *checked = (struct sim_checked_node){.wiped_self = checked->self != 0 ? checked->self : checked->wiped_self};
 }
 
-void sim_checker_old_disk(struct sim_checker *checker, unsigned node)
+void sim_checker_stale_disk(struct sim_checker *checker, unsigned node)
 {
-    checker->nodes[node].unaware = true;
+    checker->nodes[node].stale_undetected = true;
 }
 
 void sim_checker_copied(struct sim_checker *checker, unsigned node, bool copied)

@@ -48,7 +48,7 @@
 
 struct sim_checked_node {
     bool running;
-    bool new_life;       /* started, but not checked since */
+    bool restarted;      /* started, but not checked since */
     bool known;          /* it has reported a status at least once */
     bool was_recovering; /* it may have crashed before it could save that it is certain */
     /* The member that this node was before its disk was wiped. It becomes that member again if an operator added the member,
@@ -59,15 +59,16 @@ struct sim_checked_node {
     raft_index
         had_before_corruption; /* how far its log was durable before the damage, and may have been acknowledged */
     bool copied;               /* another process acknowledges in its name, or has done so */
-    bool unaware;              /* its disk is an old one, and no other member has told it yet */
-    bool owes; /* it was recovering: it must have the entries committed up to owed_index before it is certain */
-    raft_index owed_index;
+    bool stale_undetected;     /* its disk is an old one, and no other member has told it yet */
+    bool
+        must_catch_up; /* it was recovering: it must have the entries committed up to catch_up_index before it is certain */
+    raft_index catch_up_index;
     struct raft_status last; /* from this life or the previous one */
 
     uint32_t *chains; /* chain values of its log by index, as far as seen; 0 if not seen */
     size_t chain_capacity;
-    raft_index seen_last;   /* the end of its log at the last check */
-    raft_index proven_last; /* the last entry of its log that was ever durable */
+    raft_index seen_last;    /* the end of its log at the last check */
+    raft_index durable_last; /* the last entry of its log that was ever durable */
     raft_index snapshot_index;
     raft_index members_index; /* index of the newest members in its log at the last check */
     raft_index ever_durable;  /* the highest durable index of this member, whatever has happened to its disk since */
@@ -148,7 +149,7 @@ void sim_checker_started(struct sim_checker *checker, unsigned node);
 /* Must be called before the disk loses its unsynced data. */
 void sim_checker_stopped(struct sim_checker *checker, unsigned node);
 /* Checks the node after one of its turns. */
-void sim_checker_look(struct sim_checker *checker, unsigned node);
+void sim_checker_check(struct sim_checker *checker, unsigned node);
 
 /* Tells the checker that the node's disk was damaged. From its next start on, the node may lack entries from
    `first_lost` on (0: none), and also its term and vote if `state` is set. The exemption ends when the node has started
@@ -160,7 +161,7 @@ void sim_checker_new_node(struct sim_checker *checker, unsigned node);
 
 /* Tells the checker that the node's damaged disk is an earlier copy without visible damage. Only another member can
    tell the node. */
-void sim_checker_old_disk(struct sim_checker *checker, unsigned node);
+void sim_checker_stale_disk(struct sim_checker *checker, unsigned node);
 
 /* While `copied` is set, entries that a copy of the node acknowledges count as durable on the node. */
 void sim_checker_copied(struct sim_checker *checker, unsigned node, bool copied);

@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "store/store_leases.h"
 
-#define SLICE 64
+#define BATCH_RECORDS 64
 
 __attribute__((format(printf, 2, 3))) static void violated(struct sim_contents_verdict *verdict, const char *format,
                                                            ...)
@@ -47,59 +47,60 @@ static bool same_record(const struct store_record *a, const struct store_record 
 }
 
 /* Walks over the records of a store, with a cursor or over its changes. The next record is NULL at the end. */
-struct walk {
+struct iterator {
     const struct store *store;
     struct store_cursor cursor;
     bool history;
     uint64_t position;
     store_revision after;
-    const struct store_record *records[SLICE];
+    const struct store_record *records[BATCH_RECORDS];
     size_t count, next;
 };
 
-static const struct store_record *walk_next(struct walk *walk)
+static const struct store_record *iterator_next(struct iterator *iterator)
 {
-    while (walk->next == walk->count) {
-        if (!walk->history && walk->cursor.done) return NULL;
-        walk->next = 0;
-        walk->count = walk->history
-                          ? store_history_next(walk->store, walk->after, &walk->position, walk->records, SLICE)
-                          : store_cursor_next(walk->store, &walk->cursor, walk->records, SLICE);
-        if (walk->history && walk->count == 0) return NULL;
+    while (iterator->next == iterator->count) {
+        if (!iterator->history && iterator->cursor.done) return NULL;
+        iterator->next = 0;
+        iterator->count = iterator->history
+                              ? store_history_next(iterator->store, iterator->after, &iterator->position,
+                                                   iterator->records, BATCH_RECORDS)
+                              : store_cursor_next(iterator->store, &iterator->cursor, iterator->records, BATCH_RECORDS);
+        if (iterator->history && iterator->count == 0) return NULL;
     }
-    return walk->records[walk->next++];
+    return iterator->records[iterator->next++];
 }
 
-static struct walk walk_keys(const struct store *store)
+static struct iterator iterate_keys(const struct store *store)
 {
-    struct walk walk = {.store = store};
-    store_cursor_open(&walk.cursor, bytes_of(NULL, 0), bytes_of(NULL, 0), 0);
-    return walk;
+    struct iterator iterator = {.store = store};
+    store_cursor_open(&iterator.cursor, bytes_of(NULL, 0), bytes_of(NULL, 0), 0);
+    return iterator;
 }
 
-static struct walk walk_changes(const struct store *store, store_revision after)
+static struct iterator iterate_changes(const struct store *store, store_revision after)
 {
-    return (struct walk){.store = store, .history = true, .after = after};
+    return (struct iterator){.store = store, .history = true, .after = after};
 }
 
-static void walk_end(struct walk *walk)
+static void iterator_close(struct iterator *iterator)
 {
-    if (!walk->history) store_cursor_close(&walk->cursor);
+    if (!iterator->history) store_cursor_close(&iterator->cursor);
 }
 
-static void compare_walks(struct walk *a, struct walk *b, const char *what, uint64_t *count,
-                          struct sim_contents_verdict *verdict)
+static void compare_records(struct iterator *a, struct iterator *b, const char *what, uint64_t *count,
+                            struct sim_contents_verdict *verdict)
 {
     while (!verdict->violated) {
-        const struct store_record *left = walk_next(a), *right = walk_next(b);
+        const struct store_record *left = iterator_next(a), *right = iterator_next(b);
         if (left == NULL && right == NULL) break;
         ++*count;
         if (left != NULL && right != NULL && same_record(left, right)) continue;
         violated(verdict, "two members' stores differ: a %s is %s on one, and %s on the other", what,
                  left == NULL ? "missing" : text_of(left).text, right == NULL ? "missing" : text_of(right).text);
     }
-    walk_end(a);
-    walk_end(b);
+    iterator_close(a);
+    iterator_close(b);
 }
 
 void sim_contents_compare(const struct store *a, const struct store *b, struct sim_contents_verdict *verdict)
@@ -113,11 +114,11 @@ void sim_contents_compare(const struct store *a, const struct store *b, struct s
                  (long long)store_compacted_revision(a), (long long)store_compacted_revision(b));
     }
     if (verdict->violated) return;
-    struct walk keys_a = walk_keys(a), keys_b = walk_keys(b);
-    compare_walks(&keys_a, &keys_b, "key", &verdict->keys, verdict);
+    struct iterator keys_a = iterate_keys(a), keys_b = iterate_keys(b);
+    compare_records(&keys_a, &keys_b, "key", &verdict->keys, verdict);
     store_revision after = store_compacted_revision(a);
-    struct walk changes_a = walk_changes(a, after), changes_b = walk_changes(b, after);
-    compare_walks(&changes_a, &changes_b, "change", &verdict->changes, verdict);
+    struct iterator changes_a = iterate_changes(a, after), changes_b = iterate_changes(b, after);
+    compare_records(&changes_a, &changes_b, "change", &verdict->changes, verdict);
 }
 
 /* ---- comparing a store with the history ---- */
@@ -227,7 +228,7 @@ static bool read_record(struct explain *explain, const struct store_record *reco
 static void explain_put(struct explain *explain, const struct store_record *record, uint64_t value)
 {
     struct sim_operation *put = &explain->history->operations[explain->put_of[value] - 1];
-    if (put->outcome == SIM_NOTHING_DONE) {
+    if (put->outcome == SIM_REJECTED) {
         violated(explain->verdict, "a put was answered as not done, and is in the store: value %llu, %s",
                  (unsigned long long)value, text_of(record).text);
     } else if (put->revision != 0 && put->revision != record->mod_revision) {
@@ -264,14 +265,14 @@ static void explain_changes(struct explain *explain)
 {
     store_revision compacted = store_compacted_revision(explain->store);
     store_revision revision = compacted < 1 ? 1 : compacted; /* the revision of an empty store */
-    struct walk walk = walk_changes(explain->store, compacted);
+    struct iterator iterator = iterate_changes(explain->store, compacted);
     const struct store_record *record;
     uint32_t acknowledged = 0;
     bool was_foreign = false;
     while (acknowledged < explain->by_revision_count && explain->by_revision[acknowledged]->revision <= revision) {
         acknowledged++;
     }
-    while (!explain->verdict->violated && (record = walk_next(&walk)) != NULL) {
+    while (!explain->verdict->violated && (record = iterator_next(&iterator)) != NULL) {
         uint32_t key;
         uint64_t value;
         explain->verdict->changes++;
@@ -336,10 +337,10 @@ static void explain_changes(struct explain *explain)
 /* Compares the newest state of each key. Nothing else is known about compacted changes. */
 static void explain_keys(struct explain *explain)
 {
-    struct walk walk = walk_keys(explain->store);
+    struct iterator iterator = iterate_keys(explain->store);
     const struct store_record *record;
     bool *live = mem_alloc_zero((explain->key_count + 1) * sizeof *live);
-    while (!explain->verdict->violated && (record = walk_next(&walk)) != NULL) {
+    while (!explain->verdict->violated && (record = iterator_next(&iterator)) != NULL) {
         uint32_t key;
         uint64_t value;
         explain->verdict->keys++;
@@ -354,7 +355,7 @@ static void explain_keys(struct explain *explain)
                      (long long)newest->revision, text_of(record).text);
         }
     }
-    walk_end(&walk);
+    iterator_close(&iterator);
     for (uint32_t key = 0; key < explain->key_count && !explain->verdict->violated; key++) {
         const struct key_facts *facts = &explain->keys[key];
         if (live[key] || facts->newest == NULL || facts->newest->kind == SIM_DELETE || facts->unknown_deletes > 0)
@@ -378,7 +379,7 @@ void sim_contents_explain(const struct store *store, const struct sim_contents_r
         for (uint32_t i = 0; i < history->count; i++) {
             struct sim_operation *operation = &history->operations[i];
             if (operation->kind == SIM_GET || operation->outcome != SIM_UNKNOWN || operation->revision != 0) continue;
-            operation->outcome = SIM_NOTHING_DONE;
+            operation->outcome = SIM_REJECTED;
         }
         history->order_known = true;
     }

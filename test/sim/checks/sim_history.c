@@ -19,23 +19,23 @@ uint32_t sim_history_send(struct sim_history *history, enum sim_operation_kind k
 {
     MEM_GROW(history->operations, history->count, history->capacity);
     history->operations[history->count] = (struct sim_operation){
-        .kind = kind, .client = client, .key = key, .value = value, .sent = ++history->moments, .sent_time = now};
+        .kind = kind, .client = client, .key = key, .value = value, .sent = ++history->event_count, .sent_time = now};
     return history->count++;
 }
 
-struct sim_operation *sim_history_answer(struct sim_history *history, uint32_t number,
-                                         enum sim_operation_outcome outcome, time_ns now)
+struct sim_operation *sim_history_respond(struct sim_history *history, uint32_t number,
+                                          enum sim_operation_outcome outcome, time_ns now)
 {
     struct sim_operation *operation = &history->operations[number];
     operation->outcome = outcome;
-    operation->answered = ++history->moments;
+    operation->responded = ++history->event_count;
     operation->responded_time = now;
     return operation;
 }
 
 /* ---- describing a violation ---- */
 
-__attribute__((format(printf, 2, 3))) static void say(struct sim_verdict *verdict, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void append_text(struct sim_verdict *verdict, const char *format, ...)
 {
     size_t size = strlen(verdict->text);
     va_list arguments;
@@ -44,33 +44,34 @@ __attribute__((format(printf, 2, 3))) static void say(struct sim_verdict *verdic
     va_end(arguments);
 }
 
-static void say_operation(struct sim_verdict *verdict, const struct sim_operation *operation)
+static void append_operation(struct sim_verdict *verdict, const struct sim_operation *operation)
 {
     static const char *const kinds[] = {"put", "get", "delete"};
-    say(verdict, "\n  %.6f s client-%u %s key %u", (double)operation->sent_time / 1e9, operation->client + 1,
-        kinds[operation->kind], operation->key);
-    if (operation->kind == SIM_PUT) say(verdict, " = %llu", (unsigned long long)operation->value);
-    if (operation->conditional) say(verdict, " if mod %lld", (long long)operation->expected);
+    append_text(verdict, "\n  %.6f s client-%u %s key %u", (double)operation->sent_time / 1e9, operation->client + 1,
+                kinds[operation->kind], operation->key);
+    if (operation->kind == SIM_PUT) append_text(verdict, " = %llu", (unsigned long long)operation->value);
+    if (operation->conditional) append_text(verdict, " if mod %lld", (long long)operation->expected);
     if (operation->outcome == SIM_UNKNOWN) {
-        say(verdict, ": unknown");
-        if (operation->revision != 0) say(verdict, ", but revision %lld", (long long)operation->revision);
+        append_text(verdict, ": unknown");
+        if (operation->revision != 0) append_text(verdict, ", but revision %lld", (long long)operation->revision);
         return;
     }
-    say(verdict, ": at %.6f s", (double)operation->responded_time / 1e9);
-    if (operation->outcome == SIM_NOTHING_DONE) {
-        say(verdict, " nothing was done");
+    append_text(verdict, ": at %.6f s", (double)operation->responded_time / 1e9);
+    if (operation->outcome == SIM_REJECTED) {
+        append_text(verdict, " nothing was done");
     } else if (operation->kind == SIM_GET && operation->value == 0) {
-        say(verdict, " not there");
-        if (operation->revision != 0) say(verdict, " at revision %lld", (long long)operation->revision);
+        append_text(verdict, " not there");
+        if (operation->revision != 0) append_text(verdict, " at revision %lld", (long long)operation->revision);
     } else if (operation->kind == SIM_GET) {
-        say(verdict, " %llu", (unsigned long long)operation->value);
-        if (operation->mod_revision != 0) say(verdict, " mod %lld", (long long)operation->mod_revision);
-        if (operation->create_revision != 0) say(verdict, " create %lld", (long long)operation->create_revision);
-        if (operation->version != 0) say(verdict, " version %lld", (long long)operation->version);
-        if (operation->revision != 0) say(verdict, " at revision %lld", (long long)operation->revision);
+        append_text(verdict, " %llu", (unsigned long long)operation->value);
+        if (operation->mod_revision != 0) append_text(verdict, " mod %lld", (long long)operation->mod_revision);
+        if (operation->create_revision != 0)
+            append_text(verdict, " create %lld", (long long)operation->create_revision);
+        if (operation->version != 0) append_text(verdict, " version %lld", (long long)operation->version);
+        if (operation->revision != 0) append_text(verdict, " at revision %lld", (long long)operation->revision);
     } else {
-        say(verdict, " revision %lld%s", (long long)operation->revision,
-            operation->kind == SIM_DELETE && !operation->existed ? ", nothing there" : "");
+        append_text(verdict, " revision %lld%s", (long long)operation->revision,
+                    operation->kind == SIM_DELETE && !operation->existed ? ", nothing there" : "");
     }
 }
 
@@ -106,64 +107,64 @@ static int by_sent(const void *a, const void *b)
     return left->sent < right->sent ? -1 : 1;
 }
 
-static int by_answered(const void *a, const void *b)
+static int by_responded(const void *a, const void *b)
 {
     const struct sim_operation *left = *(const struct sim_operation *const *)a;
     const struct sim_operation *right = *(const struct sim_operation *const *)b;
-    return left->answered < right->answered ? -1 : 1;
+    return left->responded < right->responded ? -1 : 1;
 }
 
 static void check_revisions(const struct sim_history *history, struct sim_verdict *verdict)
 {
     const struct sim_operation **sent = mem_alloc((history->count + 1) * sizeof *sent);
-    const struct sim_operation **answered = mem_alloc((history->count + 1) * sizeof *answered);
+    const struct sim_operation **responded = mem_alloc((history->count + 1) * sizeof *responded);
     uint32_t count = 0;
     for (uint32_t i = 0; i < history->count; i++) {
         if (has_revision(&history->operations[i])) sent[count++] = &history->operations[i];
     }
-    memcpy(answered, sent, count * sizeof *sent);
-    qsort(answered, count, sizeof *answered, by_revision);
+    memcpy(responded, sent, count * sizeof *sent);
+    qsort(responded, count, sizeof *responded, by_revision);
     for (uint32_t i = 1; i < count && !verdict->violated; i++) {
         /* If several operations have one revision, at most one of them may have changed something. */
-        const struct sim_operation *a = answered[i - 1], *b = answered[i];
+        const struct sim_operation *a = responded[i - 1], *b = responded[i];
         if (a->revision != b->revision || !has_own_revision(a) || !has_own_revision(b)) continue;
         verdict->violated = true;
-        say(verdict, "two writes were acknowledged with one revision:");
-        say_operation(verdict, a);
-        say_operation(verdict, b);
+        append_text(verdict, "two writes were acknowledged with one revision:");
+        append_operation(verdict, a);
+        append_operation(verdict, b);
     }
     qsort(sent, count, sizeof *sent, by_sent);
-    qsort(answered, count, sizeof *answered, by_answered);
+    qsort(responded, count, sizeof *responded, by_responded);
     const struct sim_operation *highest = NULL;
     uint32_t first = 0; /* skips the unanswered ones */
-    while (first < count && answered[first]->answered == 0) first++;
+    while (first < count && responded[first]->responded == 0) first++;
     for (uint32_t i = 0, j = first; i < count && !verdict->violated; i++) {
-        for (; j < count && answered[j]->answered < sent[i]->sent; j++) {
-            if (highest == NULL || answered[j]->revision > highest->revision) highest = answered[j];
+        for (; j < count && responded[j]->responded < sent[i]->sent; j++) {
+            if (highest == NULL || responded[j]->revision > highest->revision) highest = responded[j];
         }
         if (highest == NULL) continue;
         if (sent[i]->revision > highest->revision) continue;
         if (sent[i]->revision == highest->revision && !has_own_revision(sent[i])) continue;
         verdict->violated = true;
-        say(verdict, "a write has a revision that isn't above one that was acknowledged before it was sent:");
-        say_operation(verdict, highest);
-        say_operation(verdict, sent[i]);
+        append_text(verdict, "a write has a revision that isn't above one that was acknowledged before it was sent:");
+        append_operation(verdict, highest);
+        append_operation(verdict, sent[i]);
     }
     mem_free(sent);
-    mem_free(answered);
+    mem_free(responded);
 }
 
 /* ---- one key ---- */
 
 /* The sending or the answer of an operation, in a list sorted by time. */
-struct moment {
+struct event {
     const struct sim_operation *operation;
     uint64_t at;
-    struct moment *response; /* for a sending: its answer, or NULL */
+    struct event *response; /* for a sending: its answer, or NULL */
     bool is_response;
     uint8_t alike;       /* enum alike */
     uint32_t alike_rank; /* position among the operations of the same `alike` */
-    struct moment *previous, *next;
+    struct event *previous, *next;
 };
 
 struct register_state {
@@ -186,7 +187,7 @@ struct register_state {
 enum alike { ALIKE_NONE, ALIKE_PUT, ALIKE_DELETE, ALIKE_COUNT };
 
 struct step {
-    struct moment *moment;
+    struct event *event;
     struct register_state before;
     uint64_t before_set;
     uint32_t before_known;
@@ -211,12 +212,12 @@ static bool hash_set_add(struct hash_set *set, uint64_t hash)
         mem_free(set->slots);
         *set = larger;
     }
-    size_t place = (size_t)(hash & (set->capacity - 1));
-    while (set->slots[place] != 0) {
-        if (set->slots[place] == hash) return false;
-        place = (place + 1) & (set->capacity - 1);
+    size_t index = (size_t)(hash & (set->capacity - 1));
+    while (set->slots[index] != 0) {
+        if (set->slots[index] == hash) return false;
+        index = (index + 1) & (set->capacity - 1);
     }
-    set->slots[place] = hash;
+    set->slots[index] = hash;
     set->count++;
     return true;
 }
@@ -235,11 +236,11 @@ static uint64_t hash_of(uint64_t set, const struct register_state *state)
 
 /* Compares a revision from an answer with the known one, or with the lower limit `*least` if it isn't known. If they
    match, the revision is known from then on. */
-static bool is_told(store_revision told, store_revision *least, bool *known)
+static bool matches_revision(store_revision reported, store_revision *least, bool *known)
 {
-    if (told == 0) return true;
-    if (*known ? told != *least : told < *least) return false;
-    *least = told;
+    if (reported == 0) return true;
+    if (*known ? reported != *least : reported < *least) return false;
+    *least = reported;
     *known = true;
     return true;
 }
@@ -249,20 +250,21 @@ static bool apply_get(const struct sim_operation *get, struct register_state *st
     if (get->value != state->value) return false;
     if (get->value == 0) return true;
     if (get->version != 0 && get->version != state->version) return false;
-    if (!is_told(get->mod_revision, &state->revision, &state->revision_known)) return false;
-    if (state->version == 1) return is_told(get->create_revision, &state->revision, &state->revision_known);
-    return is_told(get->create_revision, &state->create, &state->create_known) && state->create < state->revision;
+    if (!matches_revision(get->mod_revision, &state->revision, &state->revision_known)) return false;
+    if (state->version == 1) return matches_revision(get->create_revision, &state->revision, &state->revision_known);
+    return matches_revision(get->create_revision, &state->create, &state->create_known) &&
+           state->create < state->revision;
 }
 
 /* Returns true if the condition holds. Then the revision that it expects becomes known. */
 static bool condition_holds(const struct sim_operation *put, struct register_state *state)
 {
     if (state->value == 0 || put->expected == 0) return state->value == 0 && put->expected == 0;
-    return is_told(put->expected, &state->revision, &state->revision_known);
+    return matches_revision(put->expected, &state->revision, &state->revision_known);
 }
 
 /* Returns true if the operation can happen in this state. Then *state becomes the state after it. */
-static bool apply(const struct sim_operation *operation, struct register_state *state)
+static bool apply_operation(const struct sim_operation *operation, struct register_state *state)
 {
     if (operation->kind == SIM_GET) return apply_get(operation, state);
     bool done = operation->outcome == SIM_DONE, exists = state->value != 0;
@@ -298,16 +300,16 @@ static bool apply(const struct sim_operation *operation, struct register_state *
     return true;
 }
 
-static void take_out(struct moment *moment)
+static void unlink_event(struct event *event)
 {
-    moment->previous->next = moment->next;
-    if (moment->next != NULL) moment->next->previous = moment->previous;
+    event->previous->next = event->next;
+    if (event->next != NULL) event->next->previous = event->previous;
 }
 
-static void put_back(struct moment *moment)
+static void relink_event(struct event *event)
 {
-    moment->previous->next = moment;
-    if (moment->next != NULL) moment->next->previous = moment;
+    event->previous->next = event;
+    if (event->next != NULL) event->next->previous = event;
 }
 
 static bool seen_by_get(const struct sim_operation *const *operations, uint32_t count, uint64_t value)
@@ -318,43 +320,43 @@ static bool seen_by_get(const struct sim_operation *const *operations, uint32_t 
     return false;
 }
 
-static int by_moment(const void *a, const void *b)
+static int by_event_time(const void *a, const void *b)
 {
-    const struct moment *left = a, *right = b;
+    const struct event *left = a, *right = b;
     return left->at < right->at ? -1 : left->at > right->at;
 }
 
 /* Appends all sendings and answers to the list at `head`. Returns the number of answers. */
-static uint32_t list_moments(const struct sim_operation *const *operations, uint32_t count, struct moment *moments,
-                             struct moment *head)
+static uint32_t list_events(const struct sim_operation *const *operations, uint32_t count, struct event *event_count,
+                            struct event *head)
 {
-    uint32_t moment_count = 0, responses = 0, ranks[ALIKE_COUNT] = {0};
+    uint32_t listed = 0, responses = 0, ranks[ALIKE_COUNT] = {0};
     for (uint32_t i = 0; i < count; i++) {
         const struct sim_operation *operation = operations[i];
         bool open = operation->outcome == SIM_UNKNOWN && operation->revision == 0;
-        struct moment sending = {.operation = operation, .at = operation->sent};
+        struct event sending = {.operation = operation, .at = operation->sent};
         if (open && operation->kind == SIM_DELETE) sending.alike = ALIKE_DELETE;
         if (open && operation->kind == SIM_PUT && !operation->conditional &&
             !seen_by_get(operations, count, operation->value)) {
             sending.alike = ALIKE_PUT;
         }
         if (sending.alike != ALIKE_NONE) sending.alike_rank = ranks[sending.alike]++;
-        moments[moment_count++] = sending;
+        event_count[listed++] = sending;
         if (open) continue;
         /* If an unanswered operation is known to have happened, it did so before the end. */
-        uint64_t at = operation->outcome == SIM_UNKNOWN ? UINT64_MAX : operation->answered;
-        moments[moment_count++] = (struct moment){.operation = operation, .at = at, .is_response = true};
+        uint64_t at = operation->outcome == SIM_UNKNOWN ? UINT64_MAX : operation->responded;
+        event_count[listed++] = (struct event){.operation = operation, .at = at, .is_response = true};
         responses++;
     }
-    qsort(moments, moment_count, sizeof *moments, by_moment);
-    struct moment *last = head;
-    for (uint32_t i = 0; i < moment_count; i++) {
-        last->next = &moments[i];
-        moments[i].previous = last;
-        last = &moments[i];
-        for (uint32_t j = i + 1; !moments[i].is_response && j < moment_count; j++) {
-            if (moments[j].operation == moments[i].operation) {
-                moments[i].response = &moments[j];
+    qsort(event_count, listed, sizeof *event_count, by_event_time);
+    struct event *last = head;
+    for (uint32_t i = 0; i < listed; i++) {
+        last->next = &event_count[i];
+        event_count[i].previous = last;
+        last = &event_count[i];
+        for (uint32_t j = i + 1; !event_count[i].is_response && j < listed; j++) {
+            if (event_count[j].operation == event_count[i].operation) {
+                event_count[i].response = &event_count[j];
                 break;
             }
         }
@@ -366,9 +368,9 @@ enum search_result { SEARCH_FOUND, SEARCH_NONE, SEARCH_TOO_LONG };
 
 /* Searches for moments at which the key's operations may have happened. The operations must be sorted by the time of
    sending. */
-static enum search_result search(const struct sim_operation *const *operations, uint32_t count)
+static enum search_result search_linearization(const struct sim_operation *const *operations, uint32_t count)
 {
-    struct moment *moments = mem_alloc_zero((2 * (size_t)count + 1) * sizeof *moments);
+    struct event *event_count = mem_alloc_zero((2 * (size_t)count + 1) * sizeof *event_count);
     struct step *steps = mem_alloc(((size_t)count + 1) * sizeof *steps);
     /* The operations with a known revision, sorted by it. The first `known` of them have happened. */
     const struct sim_operation **order = mem_alloc(((size_t)count + 1) * sizeof *order);
@@ -378,11 +380,11 @@ static enum search_result search(const struct sim_operation *const *operations, 
     }
     qsort(order, order_count, sizeof *order, by_revision);
     struct hash_set seen = {0};
-    struct moment head = {0};
-    uint32_t responses_left = list_moments(operations, count, moments, &head);
+    struct event head = {0};
+    uint32_t responses_left = list_events(operations, count, event_count, &head);
     struct register_state state = {.revision = 1};
     uint64_t set = 0;
-    struct moment *at = head.next;
+    struct event *at = head.next;
     enum search_result result = SEARCH_FOUND;
     while (responses_left > 0) {
         if (!at->is_response) {
@@ -390,21 +392,21 @@ static enum search_result search(const struct sim_operation *const *operations, 
             struct register_state after = state;
             uint64_t after_set = set ^ random_mix(operation->sent);
             store_revision next = known < order_count ? order[known]->revision : INT64_MAX;
-            bool has_place = has_revision(operation);
-            bool good = !has_place || operation->revision == next;
+            bool is_ordered = has_revision(operation);
+            bool good = !is_ordered || operation->revision == next;
             if (at->alike != ALIKE_NONE && at->alike_rank != used[at->alike]) good = false;
             if (at->alike == ALIKE_DELETE && state.value == 0) good = false;
-            good = good && apply(operation, &after) && (has_place || after.revision <= next);
+            good = good && apply_operation(operation, &after) && (is_ordered || after.revision <= next);
             if (good && hash_set_add(&seen, hash_of(after_set, &after))) {
                 steps[step_count++] =
-                    (struct step){.moment = at, .before = state, .before_set = set, .before_known = known};
+                    (struct step){.event = at, .before = state, .before_set = set, .before_known = known};
                 state = after;
                 set = after_set;
-                known += has_place;
+                known += is_ordered;
                 used[at->alike] += at->alike != ALIKE_NONE;
-                take_out(at);
+                unlink_event(at);
                 if (at->response != NULL) {
-                    take_out(at->response);
+                    unlink_event(at->response);
                     responses_left--;
                 }
                 at = head.next;
@@ -421,16 +423,16 @@ static enum search_result search(const struct sim_operation *const *operations, 
             bool chosen = false;
             while (step_count > 0 && !chosen) {
                 const struct step *step = &steps[--step_count];
-                at = step->moment;
+                at = step->event;
                 state = step->before;
                 set = step->before_set;
                 known = step->before_known;
                 used[at->alike] -= at->alike != ALIKE_NONE;
                 if (at->response != NULL) {
-                    put_back(at->response);
+                    relink_event(at->response);
                     responses_left++;
                 }
-                put_back(at);
+                relink_event(at);
                 chosen = at->operation->kind != SIM_GET;
             }
             if (!chosen) {
@@ -443,7 +445,7 @@ static enum search_result search(const struct sim_operation *const *operations, 
     mem_free(seen.slots);
     mem_free(order);
     mem_free(steps);
-    mem_free(moments);
+    mem_free(event_count);
     return result;
 }
 
@@ -452,15 +454,15 @@ static void check_key(const struct sim_operation *const *all, uint32_t count, st
     const struct sim_operation **operations = mem_alloc((count + 1) * sizeof *operations);
     uint32_t kept = 0;
     /* True if answers tell more about writes than their values. */
-    bool told = false;
+    bool reported = false;
     for (uint32_t i = 0; i < count; i++) {
-        if (all[i]->kind == SIM_DELETE) told |= all[i]->outcome == SIM_DONE || all[i]->revision != 0;
-        told |= all[i]->kind == SIM_GET && (all[i]->version != 0 || all[i]->create_revision != 0);
-        told |= all[i]->conditional;
+        if (all[i]->kind == SIM_DELETE) reported |= all[i]->outcome == SIM_DONE || all[i]->revision != 0;
+        reported |= all[i]->kind == SIM_GET && (all[i]->version != 0 || all[i]->create_revision != 0);
+        reported |= all[i]->conditional;
     }
     for (uint32_t i = 0; i < count; i++) {
         bool matters = all[i]->outcome == SIM_DONE || (all[i]->outcome == SIM_UNKNOWN && all[i]->kind != SIM_GET);
-        if (all[i]->outcome == SIM_UNKNOWN && all[i]->revision == 0 && all[i]->kind == SIM_PUT && !told) {
+        if (all[i]->outcome == SIM_UNKNOWN && all[i]->revision == 0 && all[i]->kind == SIM_PUT && !reported) {
             /* A put that no get saw can be treated as one that never happened. */
             matters = false;
             for (uint32_t j = 0; j < count && !matters; j++) {
@@ -469,7 +471,7 @@ static void check_key(const struct sim_operation *const *all, uint32_t count, st
         }
         if (matters) operations[kept++] = all[i];
     }
-    switch (search(operations, kept)) {
+    switch (search_linearization(operations, kept)) {
     case SEARCH_FOUND:
         break;
     case SEARCH_TOO_LONG:
@@ -487,25 +489,26 @@ static void check_key(const struct sim_operation *const *all, uint32_t count, st
             const struct sim_operation **prefix = mem_alloc(kept * sizeof *prefix);
             uint32_t prefix_count = 0;
             for (uint32_t j = 0; j < kept; j++) {
-                if (operations[j]->sent > operations[i]->answered) continue;
+                if (operations[j]->sent > operations[i]->responded) continue;
                 copies[prefix_count] = *operations[j];
-                if (operations[j]->answered > operations[i]->answered) copies[prefix_count].outcome = SIM_UNKNOWN;
+                if (operations[j]->responded > operations[i]->responded) copies[prefix_count].outcome = SIM_UNKNOWN;
                 if (copies[prefix_count].outcome == SIM_UNKNOWN && copies[prefix_count].kind == SIM_GET) continue;
                 prefix[prefix_count] = &copies[prefix_count];
                 prefix_count++;
             }
-            if (search(prefix, prefix_count) == SEARCH_NONE && (cut_at == 0 || operations[i]->answered < cut_at)) {
-                cut_at = operations[i]->answered;
+            if (search_linearization(prefix, prefix_count) == SEARCH_NONE &&
+                (cut_at == 0 || operations[i]->responded < cut_at)) {
+                cut_at = operations[i]->responded;
             }
             mem_free(copies);
             mem_free(prefix);
         }
-        say(verdict, "the history of key %u is not linearizable:", operations[0]->key);
+        append_text(verdict, "the history of key %u is not linearizable:", operations[0]->key);
         uint32_t relevant = 0;
         for (uint32_t i = 0; i < kept; i++) relevant += cut_at == 0 || operations[i]->sent <= cut_at;
         for (uint32_t i = 0, n = 0; i < kept; i++) {
             if (cut_at != 0 && operations[i]->sent > cut_at) continue;
-            if (n++ + 16 >= relevant) say_operation(verdict, operations[i]);
+            if (n++ + 16 >= relevant) append_operation(verdict, operations[i]);
         }
         break;
     }
@@ -553,30 +556,31 @@ static uint32_t versions_up_to(const struct known_order *order, uint32_t key, st
 /* Returns the key's version at the revision, or NULL if it was never written before. */
 static const struct known_version *version_at(const struct known_order *order, uint32_t key, store_revision revision)
 {
-    uint32_t place = versions_up_to(order, key, revision);
-    if (place == 0 || order->versions[place - 1].write->key != key) return NULL;
-    return &order->versions[place - 1];
+    uint32_t index = versions_up_to(order, key, revision);
+    if (index == 0 || order->versions[index - 1].write->key != key) return NULL;
+    return &order->versions[index - 1];
 }
 
 static const struct known_version *version_after(const struct known_order *order, uint32_t key, store_revision revision)
 {
-    uint32_t place = versions_up_to(order, key, revision);
-    return place < order->count && order->versions[place].write->key == key ? &order->versions[place] : NULL;
+    uint32_t index = versions_up_to(order, key, revision);
+    return index < order->count && order->versions[index].write->key == key ? &order->versions[index] : NULL;
 }
 
-static void say_order(struct sim_verdict *verdict, const struct sim_operation *operation, store_revision least,
-                      const struct sim_operation *because)
+static void report_order_violation(struct sim_verdict *verdict, const struct sim_operation *operation,
+                                   store_revision least, const struct sim_operation *because)
 {
     verdict->violated = true;
-    say(verdict, "an operation can't have happened at or after revision %lld, which was known before it was sent:",
-        (long long)least);
-    if (because != NULL) say_operation(verdict, because);
-    say_operation(verdict, operation);
+    append_text(verdict,
+                "an operation can't have happened at or after revision %lld, which was known before it was sent:",
+                (long long)least);
+    if (because != NULL) append_operation(verdict, because);
+    append_operation(verdict, operation);
 }
 
 /* Returns the lowest revision, from `least` on, at which the operation can have happened, or 0 if there is none. */
-static store_revision place_operation(const struct known_order *order, const struct sim_operation *operation,
-                                      store_revision least)
+static store_revision linearize_operation(const struct known_order *order, const struct sim_operation *operation,
+                                          store_revision least)
 {
     if (has_own_revision(operation)) return operation->revision > least ? operation->revision : 0;
     /* If a get's answer contains the revision of the state that it saw, this is the only possible one. */
@@ -622,40 +626,40 @@ static void check_order(const struct sim_history *history, struct sim_verdict *v
         if (version->write->kind == SIM_DELETE) {
             if (before != NULL && before->version != 0) continue;
             verdict->violated = true;
-            say(verdict, "a delete has a revision at which the key wasn't there:");
-            if (before != NULL) say_operation(verdict, before->write);
-            say_operation(verdict, version->write);
+            append_text(verdict, "a delete has a revision at which the key wasn't there:");
+            if (before != NULL) append_operation(verdict, before->write);
+            append_operation(verdict, version->write);
             continue;
         }
         bool creates = before == NULL || before->version == 0;
         const struct sim_operation *put = version->write;
         if (put->conditional && put->expected != (creates ? 0 : before->write->revision)) {
             verdict->violated = true;
-            say(verdict, "a put was done though its condition didn't hold:");
-            if (before != NULL) say_operation(verdict, before->write);
-            say_operation(verdict, put);
+            append_text(verdict, "a put was done though its condition didn't hold:");
+            if (before != NULL) append_operation(verdict, before->write);
+            append_operation(verdict, put);
             continue;
         }
         version->create = creates ? version->write->revision : before->create;
         version->version = creates ? 1 : before->version + 1;
     }
     /* By moment: the number of the operation that was sent or answered then, plus 1. */
-    uint32_t *operation_at = mem_alloc_zero((history->moments + 1) * sizeof *operation_at);
+    uint32_t *operation_at = mem_alloc_zero((history->event_count + 1) * sizeof *operation_at);
     store_revision *placed = mem_alloc_zero((history->count + 1) * sizeof *placed);
     for (uint32_t i = 0; i < history->count; i++) {
         operation_at[history->operations[i].sent] = i + 1;
-        if (history->operations[i].answered != 0) operation_at[history->operations[i].answered] = i + 1;
+        if (history->operations[i].responded != 0) operation_at[history->operations[i].responded] = i + 1;
     }
     store_revision least = 1;
     const struct sim_operation *because = NULL;
-    for (uint64_t moment = 1; moment <= history->moments && !verdict->violated; moment++) {
-        if (operation_at[moment] == 0) continue;
-        uint32_t number = operation_at[moment] - 1;
+    for (uint64_t event = 1; event <= history->event_count && !verdict->violated; event++) {
+        if (operation_at[event] == 0) continue;
+        uint32_t number = operation_at[event] - 1;
         const struct sim_operation *operation = &history->operations[number];
         if (operation->outcome != SIM_DONE && !has_own_revision(operation)) continue;
-        if (moment == operation->sent) {
-            placed[number] = place_operation(&order, operation, least);
-            if (placed[number] == 0) say_order(verdict, operation, least, because);
+        if (event == operation->sent) {
+            placed[number] = linearize_operation(&order, operation, least);
+            if (placed[number] == 0) report_order_violation(verdict, operation, least, because);
         } else if (placed[number] > least) {
             least = placed[number];
             because = operation;

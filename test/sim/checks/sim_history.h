@@ -26,7 +26,7 @@
 #include "base/types.h"
 
 enum sim_operation_kind { SIM_PUT, SIM_GET, SIM_DELETE };
-enum sim_operation_outcome { SIM_UNKNOWN, SIM_DONE, SIM_NOTHING_DONE };
+enum sim_operation_outcome { SIM_UNKNOWN, SIM_DONE, SIM_REJECTED };
 
 struct sim_operation {
     enum sim_operation_kind kind;
@@ -43,14 +43,14 @@ struct sim_operation {
     store_revision revision;
     store_revision mod_revision, create_revision; /* get: as in the answer; 0 if it didn't say */
     int64_t version;                              /* the same */
-    uint64_t sent, answered; /* positions among all requests and answers, from 1; answered 0: no answer */
+    uint64_t sent, responded; /* positions among all requests and answers, from 1; answered 0: no answer */
     time_ns sent_time, responded_time;
 };
 
 struct sim_history {
     struct sim_operation *operations;
     uint32_t count, capacity;
-    uint64_t moments;
+    uint64_t event_count;
     bool order_known; /* every write that happened has its revision, and no other write happened */
 };
 
@@ -59,8 +59,8 @@ void sim_history_free(struct sim_history *history);
 uint32_t sim_history_send(struct sim_history *history, enum sim_operation_kind kind, uint32_t client, uint32_t key,
                           uint64_t value, time_ns now);
 /* Records the answer of an operation. The caller fills in its other fields. */
-struct sim_operation *sim_history_answer(struct sim_history *history, uint32_t operation,
-                                         enum sim_operation_outcome outcome, time_ns now);
+struct sim_operation *sim_history_respond(struct sim_history *history, uint32_t operation,
+                                          enum sim_operation_outcome outcome, time_ns now);
 
 struct sim_verdict {
     bool violated;

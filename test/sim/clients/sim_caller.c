@@ -24,8 +24,8 @@ static void sim_caller_call_closed(void *user, const struct client_outcome *outc
 static const struct client_handler call_handler = {.message = sim_caller_call_message,
                                                    .closed = sim_caller_call_closed};
 
-void sim_call_ask(struct sim_call *call, struct client *client, enum client_method method,
-                  const ProtobufCMessage *request, time_ns timeout, sim_call_done *done, void *user)
+void sim_call_send(struct sim_call *call, struct client *client, enum client_method method,
+                   const ProtobufCMessage *request, time_ns timeout, sim_call_done *done, void *user)
 {
     const struct client_method_row *row = client_method_row(method);
     call->method = method;
@@ -65,13 +65,13 @@ static void sim_caller_timer(void *user)
     (void)user; /* iteration_end does the work */
 }
 
-static void sim_caller_turn_end(void *user)
+static void sim_caller_iteration_end(void *user)
 {
     struct sim_caller *caller = user;
     loop_set_timer(&caller->loop.loop, client_process(caller->client));
 }
 
-static const struct loop_handler loop_handler = {.timer = sim_caller_timer, .iteration_end = sim_caller_turn_end};
+static const struct loop_handler loop_handler = {.timer = sim_caller_timer, .iteration_end = sim_caller_iteration_end};
 
 void sim_caller_init(struct sim_caller *caller, struct sim_world *world, struct sim_net *network, unsigned process,
                      const struct client_endpoint *endpoints, uint32_t endpoint_count,
@@ -97,7 +97,7 @@ void sim_caller_free(struct sim_caller *caller)
     sim_call_free(&caller->call);
 }
 
-void sim_caller_plan(struct sim_caller *caller, time_ns in)
+void sim_caller_schedule(struct sim_caller *caller, time_ns in)
 {
     sim_world_schedule(caller->world, &caller->plan, caller->world->now + in);
 }

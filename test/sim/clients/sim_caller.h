@@ -26,8 +26,8 @@ struct sim_call {
 };
 
 /* Copies the request. No call may be under way. */
-void sim_call_ask(struct sim_call *call, struct client *client, enum client_method method,
-                  const ProtobufCMessage *request, time_ns timeout, sim_call_done *done, void *user);
+void sim_call_send(struct sim_call *call, struct client *client, enum client_method method,
+                   const ProtobufCMessage *request, time_ns timeout, sim_call_done *done, void *user);
 /* No call may be under way, unless its client has been freed. */
 void sim_call_free(struct sim_call *call);
 
@@ -48,6 +48,6 @@ void sim_caller_init(struct sim_caller *caller, struct sim_world *world, struct 
                      const struct client_endpoint *endpoints, uint32_t endpoint_count,
                      void (*due)(struct sim_caller *caller));
 void sim_caller_free(struct sim_caller *caller);
-void sim_caller_plan(struct sim_caller *caller, time_ns in);
+void sim_caller_schedule(struct sim_caller *caller, time_ns in);
 
 #endif

@@ -14,7 +14,7 @@
 
 /* ---- what must hold ---- */
 
-static void lease_must_be_gone(struct sim_holder *holder, const char *how)
+static void check_lease_may_expire(struct sim_holder *holder, const char *how)
 {
     time_ns now = holder->all->world->now;
     if (now >= holder->protected_until) return;
@@ -24,7 +24,7 @@ static void lease_must_be_gone(struct sim_holder *holder, const char *how)
                          (double)now / 1e9, how, (double)holder->protected_until / 1e9);
 }
 
-static void nobody_else_has_lock(const struct sim_holder *holder)
+static void check_mutual_exclusion(const struct sim_holder *holder)
 {
     const struct sim_holders *all = holder->all;
     time_ns now = all->world->now;
@@ -39,30 +39,30 @@ static void nobody_else_has_lock(const struct sim_holder *holder)
     }
 }
 
-void sim_holders_look(struct sim_holders *holders, const struct sim_change *change)
+void sim_holders_check_change(struct sim_holders *holders, const struct sim_change *change)
 {
     if (!sim_change_deletes(change) || change->before.lease == 0) return;
     for (unsigned i = 0; i < holders->count; i++) {
         if (holders->holders[i].lease == change->before.lease) {
-            lease_must_be_gone(&holders->holders[i], "its keys were deleted");
+            check_lease_may_expire(&holders->holders[i], "its keys were deleted");
         }
     }
 }
 
 /* The lease existed when it was granted or renewed, which was after `since`. */
-static void protect(struct sim_holder *holder, time_ns since)
+static void extend_guarantee(struct sim_holder *holder, time_ns since)
 {
     time_ns ttl = holder->ttl_s * TIME_NS_PER_S;
     time_ns until = since + ttl - ttl / DRIFT_SHARE;
     if (until > holder->protected_until) holder->protected_until = until;
-    nobody_else_has_lock(holder);
+    check_mutual_exclusion(holder);
 }
 
 /* ---- renewals ---- */
 
 static void lost_lease(struct sim_holder *holder, const char *how)
 {
-    lease_must_be_gone(holder, how);
+    check_lease_may_expire(holder, how);
     holder->lease = 0;
     holder->has_lock = false;
 }
@@ -81,13 +81,13 @@ static void renewal_message(void *user, struct bytes message)
                              (unsigned long long)holder->lease);
         return;
     }
-    time_ns asked_at = holder->renewals[holder->first_renewal++ % SIM_RENEWALS_MAX];
+    time_ns sent_at = holder->renewals[holder->first_renewal++ % SIM_RENEWALS_MAX];
     sim_world_fold(all->world, (uint64_t)response->ttl);
     sim_world_note(all->world, holder->caller.process, "renewed lease %016llx, asked at %.6f s: TTL %lld",
-                   (unsigned long long)holder->lease, (double)asked_at / 1e9, (long long)response->ttl);
+                   (unsigned long long)holder->lease, (double)sent_at / 1e9, (long long)response->ttl);
     if (response->ttl != 0) {
         all->renewed++;
-        protect(holder, asked_at);
+        extend_guarantee(holder, sent_at);
     } else {
         lost_lease(holder, "a renewal said so");
     }
@@ -97,7 +97,7 @@ static void renewal_closed(void *user, const struct client_outcome *outcome)
 {
     struct sim_holder *holder = user;
     holder->renewing = NULL;
-    holder->leaves = outcome->error != ERR_OK;
+    holder->switch_endpoint = outcome->error != ERR_OK;
 }
 
 static const struct client_handler renewal_handler = {.message = renewal_message, .closed = renewal_closed};
@@ -114,10 +114,10 @@ static void renew(struct sim_holder *holder)
     /* Too many renewals are unanswered. Another node may answer. */
     if (holder->renewing != NULL && holder->next_renewal - holder->first_renewal == SIM_RENEWALS_MAX) {
         stop_renewing(holder);
-        holder->leaves = true;
+        holder->switch_endpoint = true;
     }
-    if (holder->leaves) client_next_endpoint(client);
-    holder->leaves = false;
+    if (holder->switch_endpoint) client_next_endpoint(client);
+    holder->switch_endpoint = false;
     if (holder->renewing == NULL) {
         holder->first_renewal = holder->next_renewal = 0;
         holder->renewing = client_open(client, &(struct client_request){
@@ -140,12 +140,12 @@ static void renew(struct sim_holder *holder)
 
 /* ---- requests ---- */
 
-static void ask(struct sim_holder *holder, enum client_method method, const ProtobufCMessage *request,
-                sim_call_done *done)
+static void send_request(struct sim_holder *holder, enum client_method method, const ProtobufCMessage *request,
+                         sim_call_done *done)
 {
-    holder->asking = true;
-    holder->asked_at = holder->all->world->now;
-    sim_call_ask(&holder->caller.call, holder->caller.client, method, request, TIMEOUT, done, holder);
+    holder->in_flight = true;
+    holder->sent_at = holder->all->world->now;
+    sim_call_send(&holder->caller.call, holder->caller.client, method, request, TIMEOUT, done, holder);
 }
 
 /* Returns the outcome that the answer stands for. `expected` is an error that is allowed. Reports a violation if no
@@ -154,8 +154,8 @@ static enum sim_operation_outcome outcome_of(struct sim_holder *holder, const ch
                                              const ProtobufCMessage *response, const struct client_outcome *outcome)
 {
     enum sim_operation_outcome result;
-    holder->asking = false;
-    bool good = sim_asker_outcome(outcome->error, &result) || outcome->error == expected;
+    holder->in_flight = false;
+    bool good = sim_outcome_of_error(outcome->error, &result) || outcome->error == expected;
     if (!good || (result == SIM_DONE && response == NULL)) {
         sim_checker_violated(holder->all->checker, "a client got gRPC status %d to %s: %.*s", (int)outcome->status,
                              what, (int)(outcome->text.size < 200 ? outcome->text.size : 200),
@@ -167,7 +167,7 @@ static enum sim_operation_outcome outcome_of(struct sim_holder *holder, const ch
     return result;
 }
 
-static void lock_answered(void *user, const ProtobufCMessage *message, const struct client_outcome *outcome)
+static void on_lock_response(void *user, const ProtobufCMessage *message, const struct client_outcome *outcome)
 {
     struct sim_holder *holder = user;
     enum sim_operation_outcome result = outcome_of(holder, "taking a lock", ERR_LEASE_NOT_FOUND, message, outcome);
@@ -179,7 +179,7 @@ static void lock_answered(void *user, const ProtobufCMessage *message, const str
     } else if (result == SIM_DONE && ((const Etcdserverpb__TxnResponse *)message)->succeeded) {
         holder->all->locks_taken++;
         holder->has_lock = true;
-        nobody_else_has_lock(holder);
+        check_mutual_exclusion(holder);
     }
 }
 
@@ -213,15 +213,15 @@ static void take_lock(struct sim_holder *holder)
     txn.compare = &compares;
     txn.n_success = count;
     txn.success = success;
-    ask(holder, ETCD_TXN, &txn.base, lock_answered);
+    send_request(holder, ETCD_TXN, &txn.base, on_lock_response);
 }
 
-static void revoke_answered(void *user, const ProtobufCMessage *message, const struct client_outcome *outcome)
+static void on_revoke_response(void *user, const ProtobufCMessage *message, const struct client_outcome *outcome)
 {
     outcome_of(user, "revoking", ERR_LEASE_NOT_FOUND, message, outcome);
 }
 
-static void end_lease(struct sim_holder *holder)
+static void release_lease(struct sim_holder *holder)
 {
     stop_renewing(holder);
     holder->silent = true;
@@ -229,10 +229,10 @@ static void end_lease(struct sim_holder *holder)
     holder->protected_until = 0;
     Etcdserverpb__LeaseRevokeRequest request = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
     request.id = (int64_t)holder->lease;
-    ask(holder, ETCD_LEASE_REVOKE, &request.base, revoke_answered);
+    send_request(holder, ETCD_LEASE_REVOKE, &request.base, on_revoke_response);
 }
 
-static void lease_answered(void *user, const ProtobufCMessage *message, const struct client_outcome *outcome)
+static void on_grant_response(void *user, const ProtobufCMessage *message, const struct client_outcome *outcome)
 {
     struct sim_holder *holder = user;
     const Etcdserverpb__LeaseGrantResponse *response = (const Etcdserverpb__LeaseGrantResponse *)message;
@@ -241,12 +241,12 @@ static void lease_answered(void *user, const ProtobufCMessage *message, const st
     holder->lease = (uint64_t)response->id;
     holder->ttl_s = response->ttl;
     holder->protected_until = 0;
-    protect(holder, holder->asked_at);
-    uint64_t life_max = TTLS_HELD_MAX * (uint64_t)response->ttl * TIME_NS_PER_S;
-    holder->ends_at = holder->all->world->now + (time_ns)random_below(&holder->caller.random, life_max);
+    extend_guarantee(holder, holder->sent_at);
+    uint64_t hold_max = TTLS_HELD_MAX * (uint64_t)response->ttl * TIME_NS_PER_S;
+    holder->ends_at = holder->all->world->now + (time_ns)random_below(&holder->caller.random, hold_max);
 }
 
-static void ask_for_lease(struct sim_holder *holder)
+static void request_lease(struct sim_holder *holder)
 {
     struct random *random = &holder->caller.random;
     stop_renewing(holder);
@@ -257,27 +257,27 @@ static void ask_for_lease(struct sim_holder *holder)
     /* Longer leases have their remaining time checkpointed. */
     request.ttl = random_chance(random, 300) ? (int64_t)random_between(random, 10, SIM_HOLDERS_TTL_MAX_S)
                                              : (int64_t)random_between(random, 1, 5);
-    ask(holder, ETCD_LEASE_GRANT, &request.base, lease_answered);
+    send_request(holder, ETCD_LEASE_GRANT, &request.base, on_grant_response);
 }
 
 /* ---- life ---- */
 
-static void due(struct sim_caller *caller)
+static void holder_step(struct sim_caller *caller)
 {
     struct sim_holder *holder = CONTAINER_OF(caller, struct sim_holder, caller);
     time_ns now = holder->all->world->now;
     if (!holder->all->active) return;
     time_ns pause = holder->lease != 0 ? holder->ttl_s * TIME_NS_PER_S / 2 : TIME_NS_PER_S;
-    if (holder->asking) {
+    if (holder->in_flight) {
         pause = TIME_NS_PER_S / 2;
     } else if (holder->lease == 0) {
-        ask_for_lease(holder);
+        request_lease(holder);
         pause = TIME_NS_PER_S / 5;
     } else if (holder->silent) {
         holder->ends_at = 0;
-        if (now >= holder->protected_until) ask_for_lease(holder);
+        if (now >= holder->protected_until) request_lease(holder);
     } else if (now >= holder->ends_at) {
-        end_lease(holder);
+        release_lease(holder);
     } else if (!holder->has_lock) {
         take_lock(holder);
     }
@@ -285,11 +285,11 @@ static void due(struct sim_caller *caller)
     /* Some holders renew in time. Others renew late, or just when the lease expires. */
     if (holder->lazy && holder->lease != 0 && !holder->silent && random_chance(&caller->random, 300)) {
         time_ns around = sim_up_to(&caller->random, 40 * TIME_NS_PER_MS);
-        sim_caller_plan(caller, holder->ttl_s * TIME_NS_PER_S + around);
+        sim_caller_schedule(caller, holder->ttl_s * TIME_NS_PER_S + around);
         return;
     }
     if (holder->lazy) pause += pause / 2;
-    sim_caller_plan(caller, pause / 5 + (time_ns)random_below(&caller->random, (uint64_t)pause));
+    sim_caller_schedule(caller, pause / 5 + (time_ns)random_below(&caller->random, (uint64_t)pause));
 }
 
 void sim_holders_init(struct sim_holders *holders, struct sim_world *world, struct sim_net *network,
@@ -300,7 +300,7 @@ void sim_holders_init(struct sim_holders *holders, struct sim_world *world, stru
     for (unsigned i = 0; i < count; i++) {
         struct sim_holder *holder = &holders->holders[i];
         holder->all = holders;
-        sim_caller_init(&holder->caller, world, network, process + i, endpoints, endpoint_count, due);
+        sim_caller_init(&holder->caller, world, network, process + i, endpoints, endpoint_count, holder_step);
     }
     holders->lock_count = count / 2 + 1;
 }
@@ -316,7 +316,7 @@ void sim_holders_free(struct sim_holders *holders)
 void sim_holders_run(struct sim_holders *holders)
 {
     holders->active = true;
-    for (unsigned i = 0; i < holders->count; i++) sim_caller_plan(&holders->holders[i].caller, 0);
+    for (unsigned i = 0; i < holders->count; i++) sim_caller_schedule(&holders->holders[i].caller, 0);
 }
 
 void sim_holders_quiet(struct sim_holders *holders)

@@ -31,8 +31,8 @@ struct sim_holders;
 struct sim_holder {
     struct sim_caller caller;
     struct sim_holders *all;
-    bool asking;
-    time_ns asked_at;
+    bool in_flight;
+    time_ns sent_at;
     uint64_t lease; /* 0 if there is none */
     int64_t ttl_s;
     time_ns protected_until; /* the lease must exist until then */
@@ -42,7 +42,7 @@ struct sim_holder {
     unsigned lock;
     bool has_lock;
     struct client_call *renewing;
-    bool leaves; /* the next renewal goes through another node */
+    bool switch_endpoint; /* the next renewal goes through another node */
     struct arena arena;
     time_ns renewals[SIM_RENEWALS_MAX]; /* ring of the times when each renewal was sent */
     uint32_t first_renewal, next_renewal;
@@ -66,6 +66,6 @@ void sim_holders_run(struct sim_holders *holders);
 /* Makes the holders send no more requests. */
 void sim_holders_quiet(struct sim_holders *holders);
 /* Must be called for each change of the key space when the first node applies it. */
-void sim_holders_look(struct sim_holders *holders, const struct sim_change *change);
+void sim_holders_check_change(struct sim_holders *holders, const struct sim_change *change);
 
 #endif

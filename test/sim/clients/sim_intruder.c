@@ -87,7 +87,7 @@ static void sim_intruder_due(struct sim_caller *caller)
         if (intruder->attempts_left[node] > 0 && target->state == SIM_NODE_UP && !target->witness)
             attack(intruder, node);
     }
-    sim_caller_plan(caller, INTERVAL);
+    sim_caller_schedule(caller, INTERVAL);
 }
 
 void sim_intruder_init(struct sim_intruder *intruder, struct sim_cluster *cluster, const struct sim_users *users,
@@ -106,5 +106,5 @@ void sim_intruder_free(struct sim_intruder *intruder)
 
 void sim_intruder_run(struct sim_intruder *intruder)
 {
-    if (intruder->cluster != NULL) sim_caller_plan(&intruder->caller, 0);
+    if (intruder->cluster != NULL) sim_caller_schedule(&intruder->caller, 0);
 }

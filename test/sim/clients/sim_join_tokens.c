@@ -29,7 +29,7 @@ static bool has_missed_the_leader(const struct sim_cluster *cluster, unsigned no
            configuration_find(status.members, cluster->checker.nodes[leader].self) == NULL;
 }
 
-static bool must_get_in_by_itself(const struct sim_cluster *cluster, unsigned number, unsigned leader)
+static bool must_join_unaided(const struct sim_cluster *cluster, unsigned number, unsigned leader)
 {
     const struct sim_node *node = &cluster->nodes[number];
     const struct configured_member *entry = entry_of(cluster, number);
@@ -43,14 +43,14 @@ static bool must_get_in_by_itself(const struct sim_cluster *cluster, unsigned nu
     return trusts_addresses || (public_key_is_none(&entry->key) && !node->has_secret);
 }
 
-static void choose_node(struct sim_tokens *tokens)
+static void choose_node(struct sim_join_tokens *tokens)
 {
     struct sim_cluster *cluster = tokens->cluster;
     unsigned leader = sim_cluster_leader(cluster);
     for (unsigned i = 0; i < cluster->node_count && leader < cluster->node_count; i++) {
         struct sim_node *node = &cluster->nodes[i];
-        if (!node->locked_out || node->stay_down || must_get_in_by_itself(cluster, i, leader)) continue;
-        if (!sim_keeper_reinstall(tokens->keeper, i)) continue;
+        if (!node->locked_out || node->stay_down || must_join_unaided(cluster, i, leader)) continue;
+        if (!sim_budget_reinstall(tokens->budget, i)) continue;
         node->awaits_token = true;
         tokens->node = i;
         loop_entropy(&tokens->loop.loop, &tokens->key, sizeof tokens->key);
@@ -60,9 +60,9 @@ static void choose_node(struct sim_tokens *tokens)
 
 /* ---- making it ---- */
 
-static void sim_tokens_responded(void *user, const struct sim_rest_response *response)
+static void on_token_response(void *user, const struct sim_rest_response *response)
 {
-    struct sim_tokens *tokens = user;
+    struct sim_join_tokens *tokens = user;
     sim_world_note(tokens->cluster->world, tokens->loop.process, "request for a join token: %d %.*s", response->status,
                    response->status == 200 ? 0 : (int)response->body.size,
                    response->body.size > 0 ? (const char *)response->body.data : "");
@@ -79,7 +79,7 @@ static long long latest_wall_clock_s(struct sim_cluster *cluster)
     return latest / TIME_NS_PER_S;
 }
 
-static void request_entry(struct sim_tokens *tokens, const struct public_key *key,
+static void request_entry(struct sim_join_tokens *tokens, const struct public_key *key,
                           const struct configured_member *replaced)
 {
     struct sim_cluster *cluster = tokens->cluster;
@@ -96,13 +96,13 @@ static void request_entry(struct sim_tokens *tokens, const struct public_key *ke
     buffer_append_string(&body, "\"}");
 
     sim_rest_send(&tokens->rest, "POST", bytes_of_string("/v1/cluster/members"), buffer_bytes(&body), TIMEOUT,
-                  sim_tokens_responded, tokens);
+                  on_token_response, tokens);
     buffer_free(&body);
 }
 
-static void sim_tokens_poll(struct sim_event *event)
+static void poll_locked_out_nodes(struct sim_event *event)
 {
-    struct sim_tokens *tokens = CONTAINER_OF(event, struct sim_tokens, poll);
+    struct sim_join_tokens *tokens = CONTAINER_OF(event, struct sim_join_tokens, poll);
     struct sim_cluster *cluster = tokens->cluster;
     sim_world_schedule(cluster->world, event, cluster->world->now + POLL_INTERVAL);
     if (tokens->node == SIM_NODES_MAX) choose_node(tokens);
@@ -128,34 +128,36 @@ static void sim_tokens_poll(struct sim_event *event)
 
 /* ---- the process ---- */
 
-static void sim_tokens_timer(void *user)
+static void sim_join_tokens_timer(void *user)
 {
     (void)user; /* iteration_end does the work */
 }
 
-static void sim_tokens_turn_end(void *user)
+static void sim_join_tokens_iteration_end(void *user)
 {
-    struct sim_tokens *tokens = user;
-    loop_set_timer(&tokens->loop.loop, sim_rest_turn(&tokens->rest));
+    struct sim_join_tokens *tokens = user;
+    loop_set_timer(&tokens->loop.loop, sim_rest_process(&tokens->rest));
 }
 
-static const struct loop_handler loop_handler = {.timer = sim_tokens_timer, .iteration_end = sim_tokens_turn_end};
+static const struct loop_handler loop_handler = {.timer = sim_join_tokens_timer,
+                                                 .iteration_end = sim_join_tokens_iteration_end};
 
-void sim_tokens_init(struct sim_tokens *tokens, struct sim_keeper *keeper, unsigned process,
-                     const struct client_endpoint *endpoints, uint32_t endpoint_count)
+void sim_join_tokens_init(struct sim_join_tokens *tokens, struct sim_fault_budget *budget, unsigned process,
+                          const struct client_endpoint *endpoints, uint32_t endpoint_count)
 {
-    struct sim_cluster *cluster = keeper->cluster;
-    *tokens = (struct sim_tokens){.cluster = cluster, .keeper = keeper, .node = SIM_NODES_MAX};
+    struct sim_cluster *cluster = budget->cluster;
+    *tokens = (struct sim_join_tokens){.cluster = cluster, .budget = budget, .node = SIM_NODES_MAX};
     sim_loop_init(&tokens->loop, cluster->world, process);
     struct net *net = sim_net_host(cluster->network, process, "operator");
     sim_rest_init(&tokens->rest, net, &tokens->loop.loop, endpoints, endpoint_count, 0);
     loop_attach(&tokens->loop.loop, &loop_handler, tokens);
 
-    tokens->poll = (struct sim_event){.run = sim_tokens_poll, .kind = SIM_EVENT_CLIENT, .process = (uint16_t)process};
+    tokens->poll =
+        (struct sim_event){.run = poll_locked_out_nodes, .kind = SIM_EVENT_CLIENT, .process = (uint16_t)process};
     sim_world_schedule(cluster->world, &tokens->poll, cluster->world->now + POLL_INTERVAL);
 }
 
-void sim_tokens_free(struct sim_tokens *tokens)
+void sim_join_tokens_free(struct sim_join_tokens *tokens)
 {
     if (tokens->cluster == NULL) return;
     sim_world_cancel(tokens->cluster->world, &tokens->poll);

@@ -13,9 +13,9 @@
 #include "test/sim/clients/sim_rest.h"
 #include "test/sim/faults/sim_fault_budget.h"
 
-struct sim_tokens {
+struct sim_join_tokens {
     struct sim_cluster *cluster; /* NULL if there is no such operator */
-    struct sim_keeper *keeper;
+    struct sim_fault_budget *budget;
     struct sim_loop loop;
     struct sim_rest rest;
     struct sim_event poll;
@@ -24,8 +24,8 @@ struct sim_tokens {
 };
 
 /* The struct must not move until it is freed. No other process may have the number `process`. */
-void sim_tokens_init(struct sim_tokens *tokens, struct sim_keeper *keeper, unsigned process,
-                     const struct client_endpoint *endpoints, uint32_t endpoint_count);
-void sim_tokens_free(struct sim_tokens *tokens);
+void sim_join_tokens_init(struct sim_join_tokens *tokens, struct sim_fault_budget *budget, unsigned process,
+                          const struct client_endpoint *endpoints, uint32_t endpoint_count);
+void sim_join_tokens_free(struct sim_join_tokens *tokens);
 
 #endif

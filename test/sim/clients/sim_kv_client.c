@@ -9,44 +9,44 @@
 #include "base/mem.h"
 #include "test/sim/clients/sim_caller.h"
 
-struct sim_asker {
+struct sim_kv_client {
     struct client *etcd; /* NULL if it speaks REST */
     struct sim_rest rest;
     enum sim_operation_kind kind;
     bool conditional;
     struct sim_call call; /* for the etcd interface */
-    sim_answered *answered;
+    sim_response_callback *callback;
     void *user;
     char problem[512];
 };
 
 /* Sets the answer's `problem`, with the beginning of the received data. */
-__attribute__((format(printf, 3, 4))) static void complain(struct sim_asker *asker, struct sim_response *response,
-                                                           const char *format, ...)
+__attribute__((format(printf, 3, 4))) static void
+report_bad_response(struct sim_kv_client *kv_client, struct sim_response *response, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(asker->problem, sizeof asker->problem, format, arguments);
+    vsnprintf(kv_client->problem, sizeof kv_client->problem, format, arguments);
     va_end(arguments);
-    response->problem = asker->problem;
+    response->problem = kv_client->problem;
 }
 
-static int shown(struct bytes text)
+static int excerpt_bytes(struct bytes text)
 {
     return (int)(text.size < 200 ? text.size : 200);
 }
 
-bool sim_asker_outcome(enum error error, enum sim_operation_outcome *outcome)
+bool sim_outcome_of_error(enum error error, enum sim_operation_outcome *outcome)
 {
     *outcome = SIM_UNKNOWN;
     if (error == ERR_OK) *outcome = SIM_DONE;
-    if (error_may_retry(error)) *outcome = SIM_NOTHING_DONE;
+    if (error_may_retry(error)) *outcome = SIM_REJECTED;
     return *outcome != SIM_UNKNOWN || error == ERR_TIMEOUT || error == ERR_LEADER_CHANGED;
 }
 
 /* ---- REST ---- */
 
-bool sim_asker_read_number(struct bytes body, const char *name, int64_t *out)
+bool sim_read_json_number(struct bytes body, const char *name, int64_t *out)
 {
     size_t size = strlen(name);
     for (size_t i = 0; i + size < body.size; i++) {
@@ -78,33 +78,35 @@ static struct bytes value_in(struct bytes body)
     return end != NULL ? bytes_of(at, (size_t)(end - at)) : bytes_of(NULL, 0);
 }
 
-static void read_rest(struct sim_asker *asker, struct bytes body, struct sim_response *response)
+static void read_rest(struct sim_kv_client *kv_client, struct bytes body, struct sim_response *response)
 {
     bool good;
-    if (asker->kind == SIM_GET) {
+    if (kv_client->kind == SIM_GET) {
         response->value = value_in(body);
         good = response->existed = response->value.data != NULL;
     } else {
-        response->existed = asker->kind == SIM_DELETE && contains(body, "\"deleted\":true");
-        good = sim_asker_read_number(body, "\"revision\":", &response->revision);
-        if (asker->kind == SIM_DELETE && !response->existed) good = good && contains(body, "\"deleted\":false");
+        response->existed = kv_client->kind == SIM_DELETE && contains(body, "\"deleted\":true");
+        good = sim_read_json_number(body, "\"revision\":", &response->revision);
+        if (kv_client->kind == SIM_DELETE && !response->existed) good = good && contains(body, "\"deleted\":false");
     }
-    if (!good) complain(asker, response, "an answer can't be read: %.*s", shown(body), (const char *)body.data);
+    if (!good)
+        report_bad_response(kv_client, response, "an answer can't be read: %.*s", excerpt_bytes(body),
+                            (const char *)body.data);
 }
 
-static void rest_answered(void *user, const struct sim_rest_response *rest)
+static void on_rest_response(void *user, const struct sim_rest_response *rest)
 {
-    struct sim_asker *asker = user;
+    struct sim_kv_client *kv_client = user;
     struct sim_response response = {.status = rest->status, .error = rest->error, .endpoint = rest->endpoint};
-    if (asker->kind == SIM_GET && rest->error == ERR_NOT_FOUND) {
+    if (kv_client->kind == SIM_GET && rest->error == ERR_NOT_FOUND) {
         response.outcome = SIM_DONE;
-    } else if (!sim_asker_outcome(rest->error, &response.outcome)) {
-        complain(asker, &response, "a client got status %d: %.*s", rest->status, shown(rest->body),
-                 (const char *)rest->body.data);
+    } else if (!sim_outcome_of_error(rest->error, &response.outcome)) {
+        report_bad_response(kv_client, &response, "a client got status %d: %.*s", rest->status,
+                            excerpt_bytes(rest->body), (const char *)rest->body.data);
     } else if (response.outcome == SIM_DONE) {
-        read_rest(asker, rest->body, &response);
+        read_rest(kv_client, rest->body, &response);
     }
-    asker->answered(asker->user, &response);
+    kv_client->callback(kv_client->user, &response);
 }
 
 /* Quotes are the only characters in simulated keys and values that must be escaped. */
@@ -118,23 +120,23 @@ static void append_json(struct bytes text, struct buffer *out)
     buffer_append_byte(out, '"');
 }
 
-static void ask_rest(struct sim_asker *asker, const struct sim_question *question)
+static void send_rest(struct sim_kv_client *kv_client, const struct sim_request *request)
 {
     struct buffer path = {0}, body = {0};
-    const char *method = question->kind == SIM_PUT ? "POST" : question->kind == SIM_GET ? "GET" : "DELETE";
+    const char *method = request->kind == SIM_PUT ? "POST" : request->kind == SIM_GET ? "GET" : "DELETE";
     buffer_append_string(&path, "/v1/data");
-    if (question->kind == SIM_PUT) {
+    if (request->kind == SIM_PUT) {
         buffer_append_string(&body, "{\"k\":");
-        append_json(question->key, &body);
+        append_json(request->key, &body);
         buffer_append_string(&body, ",\"v\":");
-        append_json(question->value, &body);
+        append_json(request->value, &body);
         buffer_append_byte(&body, '}');
     } else {
         buffer_append_byte(&path, '/');
-        for (size_t i = 0; i < question->key.size; i++) buffer_append_format(&path, "%%%02X", question->key.data[i]);
+        for (size_t i = 0; i < request->key.size; i++) buffer_append_format(&path, "%%%02X", request->key.data[i]);
     }
-    sim_rest_send(&asker->rest, method, buffer_bytes(&path), buffer_bytes(&body), question->timeout, rest_answered,
-                  asker);
+    sim_rest_send(&kv_client->rest, method, buffer_bytes(&path), buffer_bytes(&body), request->timeout,
+                  on_rest_response, kv_client);
     buffer_free(&path);
     buffer_free(&body);
 }
@@ -153,18 +155,19 @@ static void read_range(const Etcdserverpb__RangeResponse *range, struct sim_resp
 }
 
 /* Returns the revision in the answer's header, or 0 if the answer is malformed. */
-static store_revision read_etcd(struct sim_asker *asker, const ProtobufCMessage *message, struct sim_response *response)
+static store_revision read_etcd(struct sim_kv_client *kv_client, const ProtobufCMessage *message,
+                                struct sim_response *response)
 {
     const Etcdserverpb__ResponseHeader *header;
-    if (asker->kind == SIM_GET) {
+    if (kv_client->kind == SIM_GET) {
         const Etcdserverpb__RangeResponse *range = (const Etcdserverpb__RangeResponse *)message;
         read_range(range, response);
         header = range->header;
-    } else if (asker->kind == SIM_DELETE) {
+    } else if (kv_client->kind == SIM_DELETE) {
         const Etcdserverpb__DeleteRangeResponse *deleted = (const Etcdserverpb__DeleteRangeResponse *)message;
         response->existed = deleted->deleted > 0;
         header = deleted->header;
-    } else if (!asker->conditional) {
+    } else if (!kv_client->conditional) {
         header = ((const Etcdserverpb__PutResponse *)message)->header;
     } else {
         const Etcdserverpb__TxnResponse *txn = (const Etcdserverpb__TxnResponse *)message;
@@ -181,36 +184,37 @@ static store_revision read_etcd(struct sim_asker *asker, const ProtobufCMessage 
     return header != NULL ? header->revision : 0;
 }
 
-static void etcd_answered(void *user, const ProtobufCMessage *message, const struct client_outcome *outcome)
+static void on_etcd_response(void *user, const ProtobufCMessage *message, const struct client_outcome *outcome)
 {
-    struct sim_asker *asker = user;
+    struct sim_kv_client *kv_client = user;
     struct sim_response response = {
         .status = (int)outcome->status, .error = outcome->error, .endpoint = outcome->endpoint};
-    if (!sim_asker_outcome(outcome->error, &response.outcome)) {
-        complain(asker, &response, "a client got gRPC status %d: %.*s", (int)outcome->status, shown(outcome->text),
-                 (const char *)outcome->text.data);
+    if (!sim_outcome_of_error(outcome->error, &response.outcome)) {
+        report_bad_response(kv_client, &response, "a client got gRPC status %d: %.*s", (int)outcome->status,
+                            excerpt_bytes(outcome->text), (const char *)outcome->text.data);
     } else if (response.outcome == SIM_DONE) {
-        if (message != NULL) response.revision = read_etcd(asker, message, &response);
-        if (response.revision <= 0) complain(asker, &response, "an answer of the etcd interface can't be read");
+        if (message != NULL) response.revision = read_etcd(kv_client, message, &response);
+        if (response.revision <= 0)
+            report_bad_response(kv_client, &response, "an answer of the etcd interface can't be read");
     }
-    asker->answered(asker->user, &response);
+    kv_client->callback(kv_client->user, &response);
 }
 
-static void ask_etcd_for(struct sim_asker *asker, const struct sim_question *question, enum client_method method,
-                         const ProtobufCMessage *request)
+static void send_etcd_call(struct sim_kv_client *kv_client, const struct sim_request *request,
+                           enum client_method method, const ProtobufCMessage *message)
 {
-    sim_call_ask(&asker->call, asker->etcd, method, request, question->timeout, etcd_answered, asker);
+    sim_call_send(&kv_client->call, kv_client->etcd, method, message, request->timeout, on_etcd_response, kv_client);
 }
 
 /* Sends a transaction: the put if `expected` is the key's mod revision, otherwise a get. */
-static void ask_conditional(struct sim_asker *asker, const struct sim_question *question, Etcdserverpb__PutRequest *put,
-                            Etcdserverpb__RangeRequest *range)
+static void send_conditional_put(struct sim_kv_client *kv_client, const struct sim_request *request,
+                                 Etcdserverpb__PutRequest *put, Etcdserverpb__RangeRequest *range)
 {
     Etcdserverpb__Compare compare = ETCDSERVERPB__COMPARE__INIT, *compares = &compare;
     compare.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
-    compare.key = proto_binary(question->key);
+    compare.key = proto_binary(request->key);
     compare.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
-    compare.mod_revision = question->expected;
+    compare.mod_revision = request->expected;
     Etcdserverpb__RequestOp then = ETCDSERVERPB__REQUEST_OP__INIT, *success = &then;
     then.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
     then.request_put = put;
@@ -222,74 +226,75 @@ static void ask_conditional(struct sim_asker *asker, const struct sim_question *
     txn.compare = &compares;
     txn.success = &success;
     txn.failure = &failure;
-    ask_etcd_for(asker, question, ETCD_TXN, &txn.base);
+    send_etcd_call(kv_client, request, ETCD_TXN, &txn.base);
 }
 
-static void ask_etcd(struct sim_asker *asker, const struct sim_question *question)
+static void send_etcd(struct sim_kv_client *kv_client, const struct sim_request *request)
 {
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
     Etcdserverpb__DeleteRangeRequest remove = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
-    range.key = put.key = remove.key = proto_binary(question->key);
-    put.value = proto_binary(question->value);
-    if (question->kind == SIM_GET) {
-        ask_etcd_for(asker, question, ETCD_RANGE, &range.base);
-    } else if (question->kind == SIM_DELETE) {
-        ask_etcd_for(asker, question, ETCD_DELETE, &remove.base);
-    } else if (question->conditional) {
-        ask_conditional(asker, question, &put, &range);
+    range.key = put.key = remove.key = proto_binary(request->key);
+    put.value = proto_binary(request->value);
+    if (request->kind == SIM_GET) {
+        send_etcd_call(kv_client, request, ETCD_RANGE, &range.base);
+    } else if (request->kind == SIM_DELETE) {
+        send_etcd_call(kv_client, request, ETCD_DELETE, &remove.base);
+    } else if (request->conditional) {
+        send_conditional_put(kv_client, request, &put, &range);
     } else {
-        ask_etcd_for(asker, question, ETCD_PUT, &put.base);
+        send_etcd_call(kv_client, request, ETCD_PUT, &put.base);
     }
 }
 
 /* ---- both ---- */
 
-struct sim_asker *sim_asker_new(struct net *net, struct loop *loop, const struct client_endpoint *endpoints,
-                                uint32_t endpoint_count, uint32_t first, bool etcd)
+struct sim_kv_client *sim_kv_client_new(struct net *net, struct loop *loop, const struct client_endpoint *endpoints,
+                                        uint32_t endpoint_count, uint32_t first, bool etcd)
 {
-    struct sim_asker *asker = mem_alloc_zero(sizeof *asker);
-    if (etcd) asker->etcd = client_new(net, loop, endpoints, endpoint_count, first);
-    sim_rest_init(&asker->rest, net, loop, endpoints, endpoint_count, first);
-    return asker;
+    struct sim_kv_client *kv_client = mem_alloc_zero(sizeof *kv_client);
+    if (etcd) kv_client->etcd = client_new(net, loop, endpoints, endpoint_count, first);
+    sim_rest_init(&kv_client->rest, net, loop, endpoints, endpoint_count, first);
+    return kv_client;
 }
 
-void sim_asker_set_user(struct sim_asker *asker, const char *name, const char *password)
+void sim_kv_client_set_user(struct sim_kv_client *kv_client, const char *name, const char *password)
 {
-    if (asker->etcd != NULL) client_set_user(asker->etcd, name, password);
-    sim_rest_set_user(&asker->rest, name, password);
+    if (kv_client->etcd != NULL) client_set_user(kv_client->etcd, name, password);
+    sim_rest_set_user(&kv_client->rest, name, password);
 }
 
-void sim_asker_free(struct sim_asker *asker)
+void sim_kv_client_free(struct sim_kv_client *kv_client)
 {
-    client_free(asker->etcd);
-    sim_rest_free(&asker->rest);
-    sim_call_free(&asker->call);
-    mem_free(asker);
+    client_free(kv_client->etcd);
+    sim_rest_free(&kv_client->rest);
+    sim_call_free(&kv_client->call);
+    mem_free(kv_client);
 }
 
-void sim_asker_ask(struct sim_asker *asker, const struct sim_question *question, sim_answered *answered, void *user)
+void sim_kv_client_send(struct sim_kv_client *kv_client, const struct sim_request *request,
+                        sim_response_callback *callback, void *user)
 {
-    CHECK(!question->conditional || (asker->etcd != NULL && question->kind == SIM_PUT));
-    asker->kind = question->kind;
-    asker->conditional = question->conditional;
-    asker->answered = answered;
-    asker->user = user;
-    if (asker->etcd != NULL) {
-        ask_etcd(asker, question);
+    CHECK(!request->conditional || (kv_client->etcd != NULL && request->kind == SIM_PUT));
+    kv_client->kind = request->kind;
+    kv_client->conditional = request->conditional;
+    kv_client->callback = callback;
+    kv_client->user = user;
+    if (kv_client->etcd != NULL) {
+        send_etcd(kv_client, request);
     } else {
-        ask_rest(asker, question);
+        send_rest(kv_client, request);
     }
 }
 
-void sim_asker_post(struct sim_asker *asker, const char *path, const char *body, time_ns timeout, sim_rest_done *done,
-                    void *user)
+void sim_kv_client_post(struct sim_kv_client *kv_client, const char *path, const char *body, time_ns timeout,
+                        sim_rest_done *done, void *user)
 {
-    CHECK(asker->etcd == NULL);
-    sim_rest_send(&asker->rest, "POST", bytes_of_string(path), bytes_of_string(body), timeout, done, user);
+    CHECK(kv_client->etcd == NULL);
+    sim_rest_send(&kv_client->rest, "POST", bytes_of_string(path), bytes_of_string(body), timeout, done, user);
 }
 
-time_ns sim_asker_turn(struct sim_asker *asker)
+time_ns sim_kv_client_process(struct sim_kv_client *kv_client)
 {
-    return asker->etcd != NULL ? client_process(asker->etcd) : sim_rest_turn(&asker->rest);
+    return kv_client->etcd != NULL ? client_process(kv_client->etcd) : sim_rest_process(&kv_client->rest);
 }

@@ -11,7 +11,7 @@
 #include "test/sim/checks/sim_history.h"
 #include "test/sim/clients/sim_rest.h"
 
-struct sim_question {
+struct sim_request {
     enum sim_operation_kind kind;
     struct bytes key, value; /* copied */
     /* Makes a put happen only if `expected` is the key's mod revision, or is 0 and the key doesn't exist. Otherwise the
@@ -35,29 +35,30 @@ struct sim_response {
 };
 
 /* The callback may send the next request, but must not free the asker. */
-typedef void sim_answered(void *user, const struct sim_response *response);
+typedef void sim_response_callback(void *user, const struct sim_response *response);
 
-struct sim_asker;
+struct sim_kv_client;
 
 /* `net` and `loop` are borrowed. The endpoints are copied; `first` is the index of the first one to try. */
-struct sim_asker *sim_asker_new(struct net *net, struct loop *loop, const struct client_endpoint *endpoints,
-                                uint32_t endpoint_count, uint32_t first, bool etcd);
+struct sim_kv_client *sim_kv_client_new(struct net *net, struct loop *loop, const struct client_endpoint *endpoints,
+                                        uint32_t endpoint_count, uint32_t first, bool etcd);
 /* Sets the user for all requests. Both strings are copied. */
-void sim_asker_set_user(struct sim_asker *asker, const char *name, const char *password);
+void sim_kv_client_set_user(struct sim_kv_client *kv_client, const char *name, const char *password);
 /* A request that is under way gets no answer. */
-void sim_asker_free(struct sim_asker *asker);
-void sim_asker_ask(struct sim_asker *asker, const struct sim_question *question, sim_answered *answered, void *user);
+void sim_kv_client_free(struct sim_kv_client *kv_client);
+void sim_kv_client_send(struct sim_kv_client *kv_client, const struct sim_request *request,
+                        sim_response_callback *callback, void *user);
 /* Sends any other request over REST, in JSON. */
-void sim_asker_post(struct sim_asker *asker, const char *path, const char *body, time_ns timeout, sim_rest_done *done,
-                    void *user);
+void sim_kv_client_post(struct sim_kv_client *kv_client, const char *path, const char *body, time_ns timeout,
+                        sim_rest_done *done, void *user);
 /* Must be called at the end of each turn of the loop. Does what is due, and returns the time of the next call at the
    latest. */
-time_ns sim_asker_turn(struct sim_asker *asker);
+time_ns sim_kv_client_process(struct sim_kv_client *kv_client);
 
 /* Sets the outcome that an error of the etcd interface stands for. Returns false, with SIM_UNKNOWN, if no server should
    answer with this error. */
-bool sim_asker_outcome(enum error error, enum sim_operation_outcome *outcome);
+bool sim_outcome_of_error(enum error error, enum sim_operation_outcome *outcome);
 /* Reads the number after `name` in a flat JSON object. Returns false if there is none. */
-bool sim_asker_read_number(struct bytes body, const char *name, int64_t *out);
+bool sim_read_json_number(struct bytes body, const char *name, int64_t *out);
 
 #endif

@@ -27,9 +27,9 @@ static int by_key_and_time(const void *a, const void *b)
 static void find_expected(struct sim_listing *listing)
 {
     const struct sim_changes *changes = listing->changes;
-    uint32_t end = sim_changes_from(changes, listing->revision + 1), count = 0;
-    const struct sim_change **found = mem_alloc((end + 1) * sizeof *found);
-    for (uint32_t i = 0; i < end; i++) {
+    uint32_t end_listing = sim_changes_from(changes, listing->revision + 1), count = 0;
+    const struct sim_change **found = mem_alloc((end_listing + 1) * sizeof *found);
+    for (uint32_t i = 0; i < end_listing; i++) {
         bool within = sim_change_is_within(&changes->list[i], buffer_bytes(&listing->key), listing->range_end);
         if (within) found[count++] = &changes->list[i];
     }
@@ -47,12 +47,12 @@ static void find_expected(struct sim_listing *listing)
 
 /* ---- checking the answers ---- */
 
-static void told_of_key(struct sim_listing *listing, const Mvccpb__KeyValue *pair)
+static void check_key(struct sim_listing *listing, const Mvccpb__KeyValue *pair)
 {
     struct bytes key = proto_bytes(pair->key);
     const struct sim_change *expected =
-        listing->told < listing->expected_count ? &listing->expected[listing->told] : NULL;
-    listing->told++;
+        listing->received < listing->expected_count ? &listing->expected[listing->received] : NULL;
+    listing->received++;
     if (!listing->known) return;
     if (expected != NULL && bytes_equal(key, sim_change_key(expected)) &&
         sim_version_is(&expected->now, pair, listing->keys_only)) {
@@ -70,24 +70,24 @@ static void told_of_key(struct sim_listing *listing, const Mvccpb__KeyValue *pai
         (long long)then->create_revision, (long long)then->version, (long long)then->lease, (uint32_t)then->value_hash);
 }
 
-static void ask_for_page(struct sim_listing *listing);
+static void request_page(struct sim_listing *listing);
 
-static void end(struct sim_listing *listing, store_revision revision)
+static void end_listing(struct sim_listing *listing, store_revision revision)
 {
-    sim_world_note(listing->caller->world, listing->caller->process, "listed %u keys of revision %lld%s", listing->told,
-                   (long long)listing->revision, revision == 0 ? ", and gave up" : "");
+    sim_world_note(listing->caller->world, listing->caller->process, "listed %u keys of revision %lld%s",
+                   listing->received, (long long)listing->revision, revision == 0 ? ", and gave up" : "");
     listing->done(listing->user, revision);
 }
 
-static void told_of_page(struct sim_listing *listing, const Etcdserverpb__RangeResponse *page)
+static void check_page(struct sim_listing *listing, const Etcdserverpb__RangeResponse *page)
 {
     if (listing->revision == 0) {
         listing->revision = page->header->revision;
         find_expected(listing);
     }
-    uint32_t left = listing->expected_count - listing->told;
-    for (size_t i = 0; i < page->n_kvs; i++) told_of_key(listing, page->kvs[i]);
-    bool more = listing->told < listing->expected_count;
+    uint32_t left = listing->expected_count - listing->received;
+    for (size_t i = 0; i < page->n_kvs; i++) check_key(listing, page->kvs[i]);
+    bool more = listing->received < listing->expected_count;
     if (listing->known && (page->count != left || page->more != more)) {
         sim_checker_violated(listing->checker,
                              "client-%u lists revision %lld, and was told of %lld keys%s, where %u were left",
@@ -95,7 +95,7 @@ static void told_of_page(struct sim_listing *listing, const Etcdserverpb__RangeR
                              page->more ? " and more" : "", left);
     }
     if (!page->more || page->n_kvs == 0) {
-        end(listing, listing->revision);
+        end_listing(listing, listing->revision);
         return;
     }
     struct bytes last = proto_bytes(page->kvs[page->n_kvs - 1]->key);
@@ -103,31 +103,31 @@ static void told_of_page(struct sim_listing *listing, const Etcdserverpb__RangeR
     buffer_append(&listing->key, last.data, last.size);
     buffer_append_byte(&listing->key, 0);
     if (random_chance(&listing->caller->random, 200)) client_next_endpoint(listing->caller->client);
-    ask_for_page(listing);
+    request_page(listing);
 }
 
-static void page_answered(void *user, const ProtobufCMessage *message, const struct client_outcome *outcome)
+static void on_page_response(void *user, const ProtobufCMessage *message, const struct client_outcome *outcome)
 {
     struct sim_listing *listing = user;
     const Etcdserverpb__RangeResponse *page = (const Etcdserverpb__RangeResponse *)message;
     enum sim_operation_outcome result;
     bool compacted = outcome->error == ERR_COMPACTED && listing->revision < listing->changes->compacted;
     if (outcome->error == ERR_OK && page != NULL && page->header != NULL) {
-        told_of_page(listing, page);
+        check_page(listing, page);
         return;
     }
-    if (!compacted && (outcome->error == ERR_OK || !sim_asker_outcome(outcome->error, &result))) {
+    if (!compacted && (outcome->error == ERR_OK || !sim_outcome_of_error(outcome->error, &result))) {
         sim_checker_violated(listing->checker, "client-%u lists revision %lld, and got gRPC status %d: %.*s",
                              number_of(listing), (long long)listing->revision, (int)outcome->status,
                              (int)(outcome->text.size < 200 ? outcome->text.size : 200),
                              (const char *)outcome->text.data);
     }
-    end(listing, 0);
+    end_listing(listing, 0);
 }
 
 /* ---- requests ---- */
 
-static void ask_for_page(struct sim_listing *listing)
+static void request_page(struct sim_listing *listing)
 {
     struct random *random = &listing->caller->random;
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
@@ -137,8 +137,8 @@ static void ask_for_page(struct sim_listing *listing)
     request.limit = (int64_t)random_between(random, 1, PAGE_KEYS_MAX);
     request.serializable = random_chance(random, 300);
     request.keys_only = listing->keys_only;
-    sim_call_ask(&listing->call, listing->caller->client, ETCD_RANGE, &request.base, PAGE_TIMEOUT, page_answered,
-                 listing);
+    sim_call_send(&listing->call, listing->caller->client, ETCD_RANGE, &request.base, PAGE_TIMEOUT, on_page_response,
+                  listing);
 }
 
 void sim_listing_begin(struct sim_listing *listing, struct bytes key, struct bytes range_end, sim_listed *done,
@@ -151,8 +151,8 @@ void sim_listing_begin(struct sim_listing *listing, struct bytes key, struct byt
     listing->range_end = range_end;
     listing->keys_only = random_chance(&listing->caller->random, 200);
     listing->revision = 0;
-    listing->expected_count = listing->told = 0;
-    ask_for_page(listing);
+    listing->expected_count = listing->received = 0;
+    request_page(listing);
 }
 
 void sim_listing_free(struct sim_listing *listing)

@@ -31,7 +31,7 @@ struct sim_listing {
     store_revision revision; /* of all pages; 0 before the first page */
     bool known;              /* `expected` is set: the state at this revision */
     struct sim_change *expected;
-    uint32_t expected_count, told;
+    uint32_t expected_count, received;
 };
 
 /* No listing may be under way. The caller must have set caller, checker and changes. `done` may start the next

@@ -4,9 +4,9 @@
 #include <string.h>
 
 #define TIMEOUT (2 * TIME_NS_PER_S)
-#define LOOK_EVERY (100 * TIME_NS_PER_MS)
+#define POLL_INTERVAL (100 * TIME_NS_PER_MS)
 /* An orchestrator looks less often. But then most moments at which a node is ready too early would be missed. */
-#define READY_LOOK_EVERY (1 * TIME_NS_PER_MS)
+#define READY_POLL_INTERVAL (1 * TIME_NS_PER_MS)
 #define DOWN_NS_MAX (500 * TIME_NS_PER_MS)
 
 /* ---- observations ---- */
@@ -53,7 +53,7 @@ static bool draw_witness(struct sim_members *members, unsigned node)
 }
 
 /* Stores the smaller of the current and the next number of voters. The keeper calculates with it (sim_fault_budget.h). */
-static void note_voters(struct sim_members *members)
+static void update_voter_count(struct sim_members *members)
 {
     const struct configuration *newest = sim_cluster_members(members->cluster);
     if (newest == NULL) return;
@@ -64,17 +64,17 @@ static void note_voters(struct sim_members *members)
     members->cluster->voters = voters - (leaves && voters > 1);
 }
 
-static void look(struct sim_members *members)
+static void observe_membership(struct sim_members *members)
 {
-    note_voters(members);
-    if (members->coming < SIM_NODES_MAX && is_voter(members, members->coming)) {
-        members->coming = SIM_NODES_MAX;
+    update_voter_count(members);
+    if (members->joining < SIM_NODES_MAX && is_voter(members, members->joining)) {
+        members->joining = SIM_NODES_MAX;
         members->joined++;
     }
     const struct configuration *newest = sim_cluster_members(members->cluster);
     if (members->leaving < SIM_NODES_MAX && configuration_find(newest, members->leaving_id) == NULL) {
         if (members->cluster->checker.nodes[members->leaving].self == members->leaving_id)
-            sim_keeper_forget(members->keeper, members->leaving);
+            sim_budget_forget(members->budget, members->leaving);
         members->leaving = SIM_NODES_MAX;
         members->removed++;
     }
@@ -82,28 +82,28 @@ static void look(struct sim_members *members)
 
 bool sim_members_are_settled(const struct sim_members *members)
 {
-    return !members->asking;
+    return !members->in_flight;
 }
 
 /* ---- changes ---- */
 
-static void answered(void *user, const ProtobufCMessage *response, const struct client_outcome *outcome)
+static void on_change_response(void *user, const ProtobufCMessage *response, const struct client_outcome *outcome)
 {
     struct sim_members *members = user;
     (void)response;
-    members->asking = false;
+    members->in_flight = false;
     sim_world_note(members->cluster->world, members->caller.process, "a change of the members: %s%.*s",
                    error_code(outcome->error), (int)outcome->text.size, (const char *)outcome->text.data);
-    look(members);
+    observe_membership(members);
 }
 
-static void ask(struct sim_members *members, enum client_method method, const ProtobufCMessage *request)
+static void send_request(struct sim_members *members, enum client_method method, const ProtobufCMessage *request)
 {
-    members->asking = true;
-    sim_call_ask(&members->caller.call, members->caller.client, method, request, TIMEOUT, answered, members);
+    members->in_flight = true;
+    sim_call_send(&members->caller.call, members->caller.client, method, request, TIMEOUT, on_change_response, members);
 }
 
-static void add(struct sim_members *members, unsigned node)
+static void request_add(struct sim_members *members, unsigned node)
 {
     char url[48], *urls[] = {url};
     snprintf(url, sizeof url, "http://node-%u:%u", node + 1, members->cluster->nodes[node].rpc_port);
@@ -111,7 +111,7 @@ static void add(struct sim_members *members, unsigned node)
     request.n_peerurls = 1;
     request.peerurls = urls;
     request.islearner = members->learns;
-    ask(members, ETCD_MEMBER_ADD, &request.base);
+    send_request(members, ETCD_MEMBER_ADD, &request.base);
 }
 
 static void begin_to_add(struct sim_members *members)
@@ -122,12 +122,13 @@ static void begin_to_add(struct sim_members *members)
     for (unsigned i = 0; i < cluster->node_count; i++) {
         unsigned node = (first + i) % cluster->node_count;
         if (!cluster->nodes[node].absent || cluster->nodes[node].state != SIM_NODE_DOWN) continue;
-        members->coming = node;
+        members->joining = node;
         members->learns = random_chance(random, 300) || cluster->config.serves_as_learner;
-        sim_keeper_new_node(members->keeper, node);
+        sim_budget_new_node(members->budget, node);
         cluster->nodes[node].witness = !members->learns && draw_witness(members, node);
         /* The etcd interface can't add a witness. */
-        if (!cluster->nodes[node].witness && (members->learns || random_chance(random, 300))) add(members, node);
+        if (!cluster->nodes[node].witness && (members->learns || random_chance(random, 300)))
+            request_add(members, node);
         sim_cluster_start(cluster, node);
         return;
     }
@@ -137,7 +138,7 @@ static void remove_member(struct sim_members *members)
 {
     Etcdserverpb__MemberRemoveRequest request = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
     request.id = members->leaving_id;
-    ask(members, ETCD_MEMBER_REMOVE, &request.base);
+    send_request(members, ETCD_MEMBER_REMOVE, &request.base);
 }
 
 static void begin_to_remove(struct sim_members *members)
@@ -147,47 +148,49 @@ static void begin_to_remove(struct sim_members *members)
     unsigned node = (unsigned)random_below(&members->caller.random, cluster->node_count);
     if (newest == NULL || !is_voter(members, node) || configuration_count_voters(newest, UINT32_MAX) < 2) return;
     if (sim_cluster_had_witness(cluster) && !has_other_data_member(members, node)) return;
-    if (!sim_keeper_can_spare(members->keeper, node, configuration_count_voters(newest, UINT32_MAX) - 1)) return;
+    if (!sim_budget_can_spare(members->budget, node, configuration_count_voters(newest, UINT32_MAX) - 1)) return;
     members->leaving = node;
     members->leaving_id = members->cluster->checker.nodes[node].self;
-    note_voters(members);
+    update_voter_count(members);
     remove_member(members);
 }
 
 /* ---- machines that are replaced in a row ---- */
 
-static void replace(struct sim_members *members, unsigned node)
+static void replace_node(struct sim_members *members, unsigned node)
 {
     time_ns down_for = (time_ns)random_below(&members->caller.random, (uint64_t)DOWN_NS_MAX);
     if (!is_voter(members, node)) return;
     bool witness = draw_witness(members, node);
-    if (!sim_keeper_replace(members->keeper, node, down_for)) return;
+    if (!sim_budget_replace(members->budget, node, down_for)) return;
     members->replaced = node;
     members->cluster->nodes[node].witness = witness;
 }
 
-static void begin_a_row(struct sim_members *members)
+static void begin_rolling_replacement(struct sim_members *members)
 {
-    replace(members, (unsigned)random_below(&members->caller.random, members->cluster->node_count));
-    members->row_left = (unsigned)random_between(&members->caller.random, 1, 2 * (uint64_t)members->cluster->voters);
+    replace_node(members, (unsigned)random_below(&members->caller.random, members->cluster->node_count));
+    members->replacements_left =
+        (unsigned)random_between(&members->caller.random, 1, 2 * (uint64_t)members->cluster->voters);
 }
 
-static void go_on_with_row(struct sim_members *members)
+static void continue_rolling_replacement(struct sim_members *members)
 {
     unsigned node = members->replaced, count = members->cluster->node_count;
-    if (!sim_keeper_trust(members->keeper, node)) return;
+    if (!sim_budget_trust_readiness(members->budget, node)) return;
     members->replaced = SIM_NODES_MAX;
-    if (members->row_left == 0 || !members->active) return;
-    members->row_left--;
-    for (unsigned i = 1; i < count && members->replaced == SIM_NODES_MAX; i++) replace(members, (node + i) % count);
+    if (members->replacements_left == 0 || !members->active) return;
+    members->replacements_left--;
+    for (unsigned i = 1; i < count && members->replaced == SIM_NODES_MAX; i++)
+        replace_node(members, (node + i) % count);
 }
 
-static void begin_a_change(struct sim_members *members)
+static void begin_change(struct sim_members *members)
 {
     if (members->cluster->config.serves_as_learner) {
         begin_to_add(members);
     } else if (random_chance(&members->caller.random, 200)) {
-        begin_a_row(members);
+        begin_rolling_replacement(members);
     } else if (random_chance(&members->caller.random, 550)) {
         begin_to_add(members);
     } else {
@@ -196,7 +199,7 @@ static void begin_a_change(struct sim_members *members)
 }
 
 /* Sometimes gives another address to the node that moves in this cluster, if there is one. Returns true if it did. */
-static bool moves_one(struct sim_members *members)
+static bool maybe_move_node(struct sim_members *members)
 {
     if (members->mover == SIM_NODES_MAX || !random_chance(&members->moves, 300)) return false;
     if (members->cluster->nodes[members->mover].state != SIM_NODE_UP) return false;
@@ -206,45 +209,45 @@ static bool moves_one(struct sim_members *members)
 }
 
 /* Only the operator promotes a learner. */
-static void promote(struct sim_members *members)
+static void request_promotion(struct sim_members *members)
 {
-    const struct configured_member *member = member_at(members, members->coming);
+    const struct configured_member *member = member_at(members, members->joining);
     if (member == NULL || member->role != MEMBER_LEARNER) return;
     Etcdserverpb__MemberPromoteRequest request = ETCDSERVERPB__MEMBER_PROMOTE_REQUEST__INIT;
     request.id = member->id;
-    ask(members, ETCD_MEMBER_PROMOTE, &request.base);
+    send_request(members, ETCD_MEMBER_PROMOTE, &request.base);
 }
 
 static void sim_members_due(struct sim_caller *caller)
 {
     struct sim_members *members = CONTAINER_OF(caller, struct sim_members, caller);
-    look(members);
-    time_ns next = LOOK_EVERY;
+    observe_membership(members);
+    time_ns next = POLL_INTERVAL;
     bool idle =
-        members->coming == SIM_NODES_MAX && members->leaving == SIM_NODES_MAX && members->replaced == SIM_NODES_MAX;
+        members->joining == SIM_NODES_MAX && members->leaving == SIM_NODES_MAX && members->replaced == SIM_NODES_MAX;
     if (members->replaced < SIM_NODES_MAX) {
-        go_on_with_row(members);
-        next = READY_LOOK_EVERY;
-    } else if (!members->asking && members->leaving < SIM_NODES_MAX) {
+        continue_rolling_replacement(members);
+        next = READY_POLL_INTERVAL;
+    } else if (!members->in_flight && members->leaving < SIM_NODES_MAX) {
         if (members->active) remove_member(members);
-    } else if (!members->asking && members->coming < SIM_NODES_MAX && members->learns) {
-        if (!members->active || !members->cluster->config.serves_as_learner) promote(members);
-    } else if (!members->asking && idle && members->active && members->cluster->checker.commit > 0) {
-        if (!moves_one(members)) begin_a_change(members);
+    } else if (!members->in_flight && members->joining < SIM_NODES_MAX && members->learns) {
+        if (!members->active || !members->cluster->config.serves_as_learner) request_promotion(members);
+    } else if (!members->in_flight && idle && members->active && members->cluster->checker.commit > 0) {
+        if (!maybe_move_node(members)) begin_change(members);
         next = (time_ns)random_below(&caller->random, 2 * (uint64_t)members->pause);
     }
-    if (members->active || !idle || members->asking) sim_caller_plan(caller, next);
+    if (members->active || !idle || members->in_flight) sim_caller_schedule(caller, next);
 }
 
 /* ---- life ---- */
 
 void sim_members_init(struct sim_members *members, struct sim_cluster *cluster, struct sim_net *network,
-                      struct sim_keeper *keeper, unsigned process, const struct client_endpoint *endpoints,
+                      struct sim_fault_budget *budget, unsigned process, const struct client_endpoint *endpoints,
                       uint32_t endpoint_count)
 {
     *members = (struct sim_members){.cluster = cluster,
-                                    .keeper = keeper,
-                                    .coming = SIM_NODES_MAX,
+                                    .budget = budget,
+                                    .joining = SIM_NODES_MAX,
                                     .leaving = SIM_NODES_MAX,
                                     .replaced = SIM_NODES_MAX};
     sim_caller_init(&members->caller, cluster->world, network, process, endpoints, endpoint_count, sim_members_due);
@@ -264,7 +267,7 @@ void sim_members_run(struct sim_members *members)
 {
     if (members->cluster == NULL) return;
     members->active = true;
-    sim_caller_plan(&members->caller, members->cluster->config.serves_as_learner ? 0 : members->pause);
+    sim_caller_schedule(&members->caller, members->cluster->config.serves_as_learner ? 0 : members->pause);
 }
 
 void sim_members_quiet(struct sim_members *members)

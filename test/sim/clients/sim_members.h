@@ -27,15 +27,15 @@
 struct sim_members {
     struct sim_caller caller;
     struct sim_cluster *cluster;
-    struct sim_keeper *keeper;
-    bool active, asking;
-    unsigned coming, leaving; /* SIM_NODES_MAX if there is none */
-    member_id leaving_id;     /* the node may be another member when this one is removed */
-    bool learns;              /* the coming node is a learner until it is promoted */
-    unsigned replaced;        /* the last machine of a row that isn't ready yet; SIM_NODES_MAX if there is none */
-    unsigned row_left;        /* how many machines follow in the row */
-    time_ns pause;            /* mean time between two changes */
-    unsigned mover;           /* the node that sometimes gets another address; SIM_NODES_MAX if there is none */
+    struct sim_fault_budget *budget;
+    bool active, in_flight;
+    unsigned joining, leaving;  /* SIM_NODES_MAX if there is none */
+    member_id leaving_id;       /* the node may be another member when this one is removed */
+    bool learns;                /* the coming node is a learner until it is promoted */
+    unsigned replaced;          /* the last machine of a row that isn't ready yet; SIM_NODES_MAX if there is none */
+    unsigned replacements_left; /* how many machines follow in the row */
+    time_ns pause;              /* mean time between two changes */
+    unsigned mover;             /* the node that sometimes gets another address; SIM_NODES_MAX if there is none */
     struct random moves;
     uint64_t joined, removed;
 };
@@ -43,7 +43,7 @@ struct sim_members {
 /* The cluster's nodes beyond its founders are the ones that may join. No other process may have the number
    `process`. */
 void sim_members_init(struct sim_members *members, struct sim_cluster *cluster, struct sim_net *network,
-                      struct sim_keeper *keeper, unsigned process, const struct client_endpoint *endpoints,
+                      struct sim_fault_budget *budget, unsigned process, const struct client_endpoint *endpoints,
                       uint32_t endpoint_count);
 void sim_members_free(struct sim_members *members);
 void sim_members_run(struct sim_members *members);

@@ -14,7 +14,7 @@ static void drop_connection(struct sim_rest *rest)
     rest->connected = false;
 }
 
-static void finish(struct sim_rest *rest, enum error error, int status, struct bytes body)
+static void complete_request(struct sim_rest *rest, enum error error, int status, struct bytes body)
 {
     const struct sim_rest_response response = {error, status, body, &rest->endpoints.list[rest->endpoints.current]};
     sim_rest_done *done = rest->done;
@@ -30,7 +30,7 @@ static void send_request(struct sim_rest *rest)
     net_write(rest->net, rest->stream, &bytes, 1);
 }
 
-static void try_next(struct sim_rest *rest)
+static void retry_next_endpoint(struct sim_rest *rest)
 {
     drop_connection(rest);
     client_endpoints_next(&rest->endpoints);
@@ -79,9 +79,9 @@ static void sim_rest_received(void *user, struct bytes bytes)
     if (memmem(response.data, head, "\r\nConnection: close", 19) != NULL) drop_connection(rest);
     /* A member that doesn't know the users yet ignores the password, and says that it is missing. */
     if (error_may_retry(error) || (error == ERR_ANONYMOUS && rest->authorization.size > 0)) {
-        try_next(rest);
+        retry_next_endpoint(rest);
     } else {
-        finish(rest, error, status, body);
+        complete_request(rest, error, status, body);
     }
     buffer_free(&response);
     buffer_free(&message);
@@ -103,9 +103,9 @@ static void sim_rest_closed(void *user, enum net_close_reason reason)
     if (rest->sent) {
         rest->sent = false;
         client_endpoints_next(&rest->endpoints);
-        finish(rest, ERR_TIMEOUT, 0, bytes_of(NULL, 0));
+        complete_request(rest, ERR_TIMEOUT, 0, bytes_of(NULL, 0));
     } else if (rest->done != NULL) {
-        try_next(rest);
+        retry_next_endpoint(rest);
     }
 }
 
@@ -174,7 +174,7 @@ void sim_rest_send(struct sim_rest *rest, const char *method, struct bytes path,
     }
 }
 
-time_ns sim_rest_turn(struct sim_rest *rest)
+time_ns sim_rest_process(struct sim_rest *rest)
 {
     time_ns now = loop_now(rest->loop);
     if (rest->done != NULL && now >= rest->deadline) {
@@ -182,7 +182,7 @@ time_ns sim_rest_turn(struct sim_rest *rest)
         rest->sent = false;
         drop_connection(rest);
         client_endpoints_next(&rest->endpoints);
-        finish(rest, error, 0, bytes_of(NULL, 0));
+        complete_request(rest, error, 0, bytes_of(NULL, 0));
     } else if (rest->done != NULL && now >= rest->next_at) {
         if (rest->stream != NULL) client_endpoints_next(&rest->endpoints);
         drop_connection(rest);

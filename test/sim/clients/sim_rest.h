@@ -48,6 +48,6 @@ void sim_rest_set_user(struct sim_rest *rest, const char *name, const char *pass
 void sim_rest_send(struct sim_rest *rest, const char *method, struct bytes path, struct bytes body, time_ns timeout,
                    sim_rest_done *done, void *user);
 /* Must be called at the end of each turn of the loop. Returns the time of the next call at the latest. */
-time_ns sim_rest_turn(struct sim_rest *rest);
+time_ns sim_rest_process(struct sim_rest *rest);
 
 #endif

@@ -77,18 +77,18 @@ static store_revision revision_of(const ProtobufCMessage *response)
 
 /* Gives the visitor some time, with or without the permission. The visitor asks at once, before all members know of the
    change. */
-static void rest(struct sim_users *users)
+static void pause_administrator(struct sim_users *users)
 {
     time_ns pause = (time_ns)random_below(&users->root.random, PAUSE_MAX_MS) * TIME_NS_PER_MS;
-    sim_caller_plan(&users->root, RETRY_IN + pause);
-    sim_caller_plan(&users->visitor, 0);
+    sim_caller_schedule(&users->root, RETRY_IN + pause);
+    sim_caller_schedule(&users->visitor, 0);
 }
 
-static void sim_users_answered(void *user, const ProtobufCMessage *response, const struct client_outcome *outcome)
+static void on_admin_response(void *user, const ProtobufCMessage *response, const struct client_outcome *outcome)
 {
     struct sim_users *users = user;
     enum step step = (enum step)users->step;
-    users->asking = false;
+    users->in_flight = false;
     bool reached = is_reached(step, outcome);
     sim_world_note(users->root.world, users->root.process, "users, step %u of round %u: %s", step, users->round,
                    error_code(outcome->error));
@@ -97,10 +97,10 @@ static void sim_users_answered(void *user, const ProtobufCMessage *response, con
         if (step == ENABLE) users->is_enabled = true;
         if (step == GRANT_ROLE) set_permissions(users, SIM_PERMISSIONS_HELD);
         if (step == GRANT_ROLE) users->granted++;
-        if (step == GRANT_ROLE || step == DELETE_ROLE) rest(users);
+        if (step == GRANT_ROLE || step == DELETE_ROLE) pause_administrator(users);
         if (step == DELETE_ROLE && outcome->error == ERR_OK && response != NULL) {
-            users->gone_at = revision_of(response);
-            set_permissions(users, SIM_PERMISSIONS_GONE);
+            users->revoked_at = revision_of(response);
+            set_permissions(users, SIM_PERMISSIONS_REVOKED);
         }
         if (step == CHANGE_PASSWORD) new_password(users);
     } else if (step >= ADD_ROLE && step < DELETE_ROLE) {
@@ -112,10 +112,10 @@ static void sim_users_answered(void *user, const ProtobufCMessage *response, con
     users->round++;
 }
 
-static void ask(struct sim_users *users, enum client_method method, const ProtobufCMessage *request)
+static void send_admin_request(struct sim_users *users, enum client_method method, const ProtobufCMessage *request)
 {
-    users->asking = true;
-    sim_call_ask(&users->root.call, users->root.client, method, request, TIMEOUT, sim_users_answered, users);
+    users->in_flight = true;
+    sim_call_send(&users->root.call, users->root.client, method, request, TIMEOUT, on_admin_response, users);
 }
 
 static void add_user(struct sim_users *users, const char *name, const char *password)
@@ -123,7 +123,7 @@ static void add_user(struct sim_users *users, const char *name, const char *pass
     Etcdserverpb__AuthUserAddRequest request = ETCDSERVERPB__AUTH_USER_ADD_REQUEST__INIT;
     request.name = (char *)name;
     request.password = (char *)password;
-    ask(users, ETCD_USER_ADD, &request.base);
+    send_admin_request(users, ETCD_USER_ADD, &request.base);
 }
 
 static void grant_role(struct sim_users *users, const char *name, const char *role)
@@ -131,7 +131,7 @@ static void grant_role(struct sim_users *users, const char *name, const char *ro
     Etcdserverpb__AuthUserGrantRoleRequest request = ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
     request.user = (char *)name;
     request.role = (char *)role;
-    ask(users, ETCD_USER_GRANT_ROLE, &request.base);
+    send_admin_request(users, ETCD_USER_GRANT_ROLE, &request.base);
 }
 
 static void grant_permission(struct sim_users *users, const char *role)
@@ -143,15 +143,15 @@ static void grant_permission(struct sim_users *users, const char *role)
     Etcdserverpb__AuthRoleGrantPermissionRequest request = ETCDSERVERPB__AUTH_ROLE_GRANT_PERMISSION_REQUEST__INIT;
     request.name = (char *)role;
     request.perm = &permission;
-    ask(users, ETCD_ROLE_GRANT_PERMISSION, &request.base);
+    send_admin_request(users, ETCD_ROLE_GRANT_PERMISSION, &request.base);
 }
 
-static void put(struct sim_users *users, struct sim_caller *caller, const char *key, sim_call_done *done)
+static void send_put(struct sim_users *users, struct sim_caller *caller, const char *key, sim_call_done *done)
 {
     Etcdserverpb__PutRequest request = ETCDSERVERPB__PUT_REQUEST__INIT;
     request.key = proto_binary(bytes_of_string(key));
     request.value = proto_binary(bytes_of_string("1"));
-    sim_call_ask(&caller->call, caller->client, ETCD_PUT, &request.base, TIMEOUT, done, users);
+    sim_call_send(&caller->call, caller->client, ETCD_PUT, &request.base, TIMEOUT, done, users);
 }
 
 static void change_password(struct sim_users *users)
@@ -162,7 +162,7 @@ static void change_password(struct sim_users *users)
     Etcdserverpb__AuthUserChangePasswordRequest request = ETCDSERVERPB__AUTH_USER_CHANGE_PASSWORD_REQUEST__INIT;
     request.name = "visitor";
     request.password = password;
-    ask(users, ETCD_USER_CHANGE_PASSWORD, &request.base);
+    send_admin_request(users, ETCD_USER_CHANGE_PASSWORD, &request.base);
 }
 
 static void take_step(struct sim_users *users)
@@ -185,25 +185,25 @@ static void take_step(struct sim_users *users)
         add_user(users, "visitor", password);
         break;
     case ENABLE:
-        ask(users, ETCD_AUTH_ENABLE, &enable.base);
+        send_admin_request(users, ETCD_AUTH_ENABLE, &enable.base);
         break;
     case ADD_ROLE:
-        ask(users, ETCD_ROLE_ADD, &add.base);
+        send_admin_request(users, ETCD_ROLE_ADD, &add.base);
         break;
     case GRANT_PERMISSION:
         grant_permission(users, role);
         break;
     case GRANT_ROLE:
-        set_permissions(users, SIM_PERMISSIONS_UNSURE);
+        set_permissions(users, SIM_PERMISSIONS_UNKNOWN);
         grant_role(users, "visitor", role);
         break;
     case DELETE_ROLE:
-        set_permissions(users, SIM_PERMISSIONS_UNSURE);
-        ask(users, ETCD_ROLE_DELETE, &delete.base);
+        set_permissions(users, SIM_PERMISSIONS_UNKNOWN);
+        send_admin_request(users, ETCD_ROLE_DELETE, &delete.base);
         break;
     case WRITE:
-        users->asking = true;
-        put(users, &users->root, SIM_USERS_PREFIX "root", sim_users_answered);
+        users->in_flight = true;
+        send_put(users, &users->root, SIM_USERS_PREFIX "root", on_admin_response);
         break;
     case CHANGE_PASSWORD:
         change_password(users);
@@ -216,36 +216,36 @@ static void take_step(struct sim_users *users)
 static void sim_users_root_due(struct sim_caller *caller)
 {
     struct sim_users *users = CONTAINER_OF(caller, struct sim_users, root);
-    if (!users->asking && users->active) take_step(users);
-    if (users->active) sim_caller_plan(caller, RETRY_IN);
+    if (!users->in_flight && users->active) take_step(users);
+    if (users->active) sim_caller_schedule(caller, RETRY_IN);
 }
 
 /* ---- the visitor ---- */
 
-static bool is_rejection(const struct client_outcome *outcome)
+static bool is_denied(const struct client_outcome *outcome)
 {
     return is_text(outcome, "etcdserver: permission denied");
 }
 
-static void judge(struct sim_users *users, const struct client_outcome *outcome)
+static void check_authorization(struct sim_users *users, const struct client_outcome *outcome)
 {
     bool known = users->began_at == users->changes;
     if (outcome->error == ERR_OK) {
         users->allowed++;
-        if (users->goes_too_far) {
+        if (users->exceeds_range) {
             sim_checker_violated(users->checker, "a user read a range of which it may read only the beginning");
-        } else if (known && users->permissions == SIM_PERMISSIONS_GONE) {
+        } else if (known && users->permissions == SIM_PERMISSIONS_REVOKED) {
             sim_checker_violated(users->checker, "a user used a right that was gone before it asked");
         }
-    } else if (is_rejection(outcome)) {
+    } else if (is_denied(outcome)) {
         users->denied++;
-        if (known && users->permissions == SIM_PERMISSIONS_HELD && !users->goes_too_far) {
+        if (known && users->permissions == SIM_PERMISSIONS_HELD && !users->exceeds_range) {
             sim_checker_violated(users->checker, "a user was denied what it had a right to");
         }
     }
 }
 
-static void sim_users_visited(void *user, const ProtobufCMessage *response, const struct client_outcome *outcome)
+static void on_visitor_response(void *user, const ProtobufCMessage *response, const struct client_outcome *outcome)
 {
     struct sim_users *users = user;
     (void)response;
@@ -253,11 +253,11 @@ static void sim_users_visited(void *user, const ProtobufCMessage *response, cons
     sim_world_note(users->visitor.world, users->visitor.process, "the visitor: %s %.*s", error_code(outcome->error),
                    (int)outcome->text.size, (const char *)outcome->text.data);
     if (!users->has_old_token) {
-        judge(users, outcome);
+        check_authorization(users, outcome);
         return;
     }
     /* A denied permission would mean that the token was accepted. */
-    if (outcome->error == ERR_OK || is_rejection(outcome)) {
+    if (outcome->error == ERR_OK || is_denied(outcome)) {
         sim_checker_violated(users->checker, "a token was taken that was made for an old password");
     }
     if (!is_text(outcome, "etcdserver: invalid auth token")) return; /* no node has checked the token yet */
@@ -267,13 +267,13 @@ static void sim_users_visited(void *user, const ProtobufCMessage *response, cons
     client_set_user(users->visitor.client, "visitor", password);
 }
 
-static void range(struct sim_users *users, const char *range_end)
+static void send_range(struct sim_users *users, const char *range_end)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = proto_binary(bytes_of_string(SIM_USERS_PREFIX));
     request.range_end = proto_binary(bytes_of_string(range_end));
-    sim_call_ask(&users->visitor.call, users->visitor.client, ETCD_RANGE, &request.base, TIMEOUT, sim_users_visited,
-                 users);
+    sim_call_send(&users->visitor.call, users->visitor.client, ETCD_RANGE, &request.base, TIMEOUT, on_visitor_response,
+                  users);
 }
 
 /* The watch must not send changes from after the revision at which the permission was removed. */
@@ -284,11 +284,11 @@ static void sim_users_watch_message(void *user, struct bytes message)
     const Etcdserverpb__WatchResponse *response = (const Etcdserverpb__WatchResponse *)client_unpack(
         client_method_row(ETCD_WATCH)->response, message, &users->arena);
     for (size_t i = 0; response != NULL && i < response->n_events; i++) {
-        if (users->permissions != SIM_PERMISSIONS_GONE || response->events[i]->kv->mod_revision <= users->gone_at)
+        if (users->permissions != SIM_PERMISSIONS_REVOKED || response->events[i]->kv->mod_revision <= users->revoked_at)
             continue;
         sim_checker_violated(users->checker,
                              "a user was told of revision %lld, and its right to watch was gone at %lld",
-                             (long long)response->events[i]->kv->mod_revision, (long long)users->gone_at);
+                             (long long)response->events[i]->kv->mod_revision, (long long)users->revoked_at);
     }
 }
 
@@ -320,19 +320,19 @@ static void watch(struct sim_users *users)
     buffer_free(&packed);
 }
 
-static void visit(struct sim_users *users)
+static void send_visitor_request(struct sim_users *users)
 {
     struct random *random = &users->visitor.random;
     if (random_chance(random, 200)) client_next_endpoint(users->visitor.client); /* continues through another node */
     users->visiting = true;
     users->began_at = users->changes;
-    users->goes_too_far = !users->has_old_token && random_chance(random, 200);
-    if (users->goes_too_far) {
-        range(users, "v");
+    users->exceeds_range = !users->has_old_token && random_chance(random, 200);
+    if (users->exceeds_range) {
+        send_range(users, "v");
     } else if (users->has_old_token || random_chance(random, 500)) {
-        range(users, "users0");
+        send_range(users, "users0");
     } else {
-        put(users, &users->visitor, SIM_USERS_PREFIX "visitor", sim_users_visited);
+        send_put(users, &users->visitor, SIM_USERS_PREFIX "visitor", on_visitor_response);
     }
     if (users->permissions == SIM_PERMISSIONS_HELD && !users->has_old_token && random_chance(random, 100)) watch(users);
 }
@@ -340,9 +340,9 @@ static void visit(struct sim_users *users)
 static void sim_users_visitor_due(struct sim_caller *caller)
 {
     struct sim_users *users = CONTAINER_OF(caller, struct sim_users, visitor);
-    if (!users->visiting && users->active && users->step > ENABLE) visit(users);
+    if (!users->visiting && users->active && users->step > ENABLE) send_visitor_request(users);
     time_ns pause = (time_ns)random_below(&caller->random, VISIT_PAUSE_MAX_MS) * TIME_NS_PER_MS;
-    if (users->active) sim_caller_plan(caller, pause + TIME_NS_PER_MS);
+    if (users->active) sim_caller_schedule(caller, pause + TIME_NS_PER_MS);
 }
 
 /* ---- life ---- */
@@ -372,8 +372,8 @@ void sim_users_run(struct sim_users *users)
 {
     if (users->checker == NULL) return;
     users->active = true;
-    sim_caller_plan(&users->root, 0);
-    sim_caller_plan(&users->visitor, TIME_NS_PER_MS);
+    sim_caller_schedule(&users->root, 0);
+    sim_caller_schedule(&users->visitor, TIME_NS_PER_MS);
 }
 
 void sim_users_quiet(struct sim_users *users)
@@ -385,5 +385,5 @@ void sim_users_quiet(struct sim_users *users)
 
 bool sim_users_are_settled(const struct sim_users *users)
 {
-    return !users->asking && !users->visiting;
+    return !users->in_flight && !users->visiting;
 }

@@ -23,7 +23,7 @@
 #define SIM_USERS_PREFIX "users/"
 #define SIM_USERS_ROOT_PASSWORD "root's"
 
-enum sim_permissions { SIM_PERMISSIONS_UNSURE, SIM_PERMISSIONS_HELD, SIM_PERMISSIONS_GONE };
+enum sim_permissions { SIM_PERMISSIONS_UNKNOWN, SIM_PERMISSIONS_HELD, SIM_PERMISSIONS_REVOKED };
 
 struct sim_users {
     struct sim_caller root, visitor;
@@ -32,16 +32,16 @@ struct sim_users {
     bool is_enabled; /* `auth enable` was acknowledged */
     unsigned step;   /* of the administrator's current round */
     unsigned round;  /* the round's number, which its role has too */
-    bool asking;
+    bool in_flight;
     unsigned password; /* number in the visitor's current password */
 
     enum sim_permissions permissions; /* the visitor's permissions, as far as the administrator knows */
     uint64_t changes;                 /* number of changes of `rights` */
-    store_revision gone_at;           /* the store's revision when the permission was removed */
+    store_revision revoked_at;        /* the store's revision when the permission was removed */
 
     bool visiting;      /* the visitor waits for an answer */
     uint64_t began_at;  /* value of `changes` when the visitor asked */
-    bool goes_too_far;  /* it asked for more than it may ever read */
+    bool exceeds_range; /* it asked for more than it may ever read */
     bool has_old_token; /* it asks with the token of its previous password */
     struct client_call *watch;
     struct arena arena;

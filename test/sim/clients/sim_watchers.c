@@ -37,7 +37,7 @@ static const struct sim_change *next_wanted(struct sim_watcher *watcher)
     return wanted_from(watcher, &watcher->at);
 }
 
-static void goes_on_from(struct sim_watcher *watcher, store_revision next)
+static void resume_from(struct sim_watcher *watcher, store_revision next)
 {
     watcher->next = next;
     watcher->at = sim_changes_from(watcher->all->changes, next);
@@ -56,15 +56,16 @@ static bool is_change(const Mvccpb__Event *event, const struct sim_change *chang
 static bool previous_is_right(const struct sim_watcher *watcher, const Mvccpb__Event *event,
                               const struct sim_change *change)
 {
-    const Mvccpb__KeyValue *told = event->prev_kv;
+    const Mvccpb__KeyValue *received = event->prev_kv;
     bool created = change->now.version == 1;
-    if (!watcher->wants_previous || created) return told == NULL;
+    if (!watcher->wants_previous || created) return received == NULL;
     if (change->before.revision == 0) return true; /* the list doesn't contain it either */
-    if (told == NULL) return watcher->all->changes->compacted >= change->now.revision;
-    return bytes_equal(proto_bytes(told->key), sim_change_key(change)) && sim_version_is(&change->before, told, false);
+    if (received == NULL) return watcher->all->changes->compacted >= change->now.revision;
+    return bytes_equal(proto_bytes(received->key), sim_change_key(change)) &&
+           sim_version_is(&change->before, received, false);
 }
 
-static void told_of_event(struct sim_watcher *watcher, const Mvccpb__Event *event)
+static void check_event(struct sim_watcher *watcher, const Mvccpb__Event *event)
 {
     struct sim_checker *checker = watcher->all->checker;
     store_revision revision = event->kv->mod_revision;
@@ -92,10 +93,10 @@ static void told_of_event(struct sim_watcher *watcher, const Mvccpb__Event *even
     watcher->at++;
 }
 
-static void told_of_events(struct sim_watcher *watcher, const Etcdserverpb__WatchResponse *response)
+static void check_events(struct sim_watcher *watcher, const Etcdserverpb__WatchResponse *response)
 {
     store_revision last = response->events[response->n_events - 1]->kv->mod_revision;
-    for (size_t i = 0; i < response->n_events; i++) told_of_event(watcher, response->events[i]);
+    for (size_t i = 0; i < response->n_events; i++) check_event(watcher, response->events[i]);
     if (response->fragment && watcher->fragments) return;
     const struct sim_change *change = next_wanted(watcher);
     if (response->fragment || response->header->revision < last || (change != NULL && change->now.revision == last)) {
@@ -105,7 +106,7 @@ static void told_of_events(struct sim_watcher *watcher, const Etcdserverpb__Watc
     watcher->next = last + 1;
 }
 
-static void told_of_progress(struct sim_watcher *watcher, store_revision revision)
+static void check_progress(struct sim_watcher *watcher, store_revision revision)
 {
     const struct sim_change *change = next_wanted(watcher);
     watcher->all->notified++;
@@ -131,7 +132,7 @@ static void stop_watching(struct sim_watcher *watcher)
     watcher->created = false;
 }
 
-static void told_of_end(struct sim_watcher *watcher, const Etcdserverpb__WatchResponse *response)
+static void check_cancellation(struct sim_watcher *watcher, const Etcdserverpb__WatchResponse *response)
 {
     store_revision compacted = response->compact_revision;
     if (client_needs_auth_token(client_cancel_reason(response->cancel_reason))) {
@@ -146,8 +147,8 @@ static void told_of_end(struct sim_watcher *watcher, const Etcdserverpb__WatchRe
             number_of(watcher), (long long)watcher->next, (long long)compacted, response->cancel_reason);
     }
     watcher->all->cancelled++;
-    watcher->created = watcher->asked = false;
-    goes_on_from(watcher, compacted);
+    watcher->created = watcher->requested = false;
+    resume_from(watcher, compacted);
 }
 
 static void sim_watchers_stream_message(void *user, struct bytes message)
@@ -170,14 +171,14 @@ static void sim_watchers_stream_message(void *user, struct bytes message)
                    (long long)response->compact_revision);
     if (response->created) {
         watcher->created = true;
-        if (watcher->next == 0) goes_on_from(watcher, revision + 1);
+        if (watcher->next == 0) resume_from(watcher, revision + 1);
     }
     if (response->canceled) {
-        told_of_end(watcher, response);
+        check_cancellation(watcher, response);
     } else if (response->n_events > 0) {
-        told_of_events(watcher, response);
+        check_events(watcher, response);
     } else if (!response->created) {
-        told_of_progress(watcher, revision);
+        check_progress(watcher, revision);
     }
 }
 
@@ -186,8 +187,8 @@ static void sim_watchers_stream_closed(void *user, const struct client_outcome *
     struct sim_watcher *watcher = user;
     enum sim_operation_outcome result;
     watcher->stream = NULL;
-    watcher->leaves = true;
-    if (sim_asker_outcome(outcome->error, &result)) return;
+    watcher->switch_endpoint = true;
+    if (sim_outcome_of_error(outcome->error, &result)) return;
     sim_checker_violated(watcher->all->checker, "client-%u got gRPC status %d to a watch: %.*s", number_of(watcher),
                          (int)outcome->status, (int)(outcome->text.size < 200 ? outcome->text.size : 200),
                          (const char *)outcome->text.data);
@@ -198,7 +199,7 @@ static const struct client_handler stream_handler = {.message = sim_watchers_str
 
 /* ---- requests ---- */
 
-static void send(struct sim_watcher *watcher, const Etcdserverpb__WatchRequest *request)
+static void send_watch_request(struct sim_watcher *watcher, const Etcdserverpb__WatchRequest *request)
 {
     struct buffer packed = {0};
     protobuf_pack(&request->base, &packed);
@@ -206,20 +207,20 @@ static void send(struct sim_watcher *watcher, const Etcdserverpb__WatchRequest *
     buffer_free(&packed);
 }
 
-static void ask_for_progress(struct sim_watcher *watcher)
+static void request_progress(struct sim_watcher *watcher)
 {
     Etcdserverpb__WatchProgressRequest progress = ETCDSERVERPB__WATCH_PROGRESS_REQUEST__INIT;
     Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
     request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST;
     request.progress_request = &progress;
-    send(watcher, &request);
+    send_watch_request(watcher, &request);
 }
 
-static void watch(struct sim_watcher *watcher)
+static void create_watch(struct sim_watcher *watcher)
 {
-    if (watcher->leaves) client_next_endpoint(watcher->caller.client);
-    watcher->leaves = false;
-    watcher->asked = true;
+    if (watcher->switch_endpoint) client_next_endpoint(watcher->caller.client);
+    watcher->switch_endpoint = false;
+    watcher->requested = true;
     if (watcher->stream == NULL) {
         watcher->stream = client_open(watcher->caller.client, &(struct client_request){
                                                                   .path = client_method_row(ETCD_WATCH)->path,
@@ -244,10 +245,10 @@ static void watch(struct sim_watcher *watcher)
     Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
     request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
     request.create_request = &create;
-    send(watcher, &request);
-    if (watcher->next != 0) goes_on_from(watcher, watcher->next);
+    send_watch_request(watcher, &request);
+    if (watcher->next != 0) resume_from(watcher, watcher->next);
     /* The request may come before the watcher has received what it missed. */
-    if (random_chance(&watcher->caller.random, 300)) ask_for_progress(watcher);
+    if (random_chance(&watcher->caller.random, 300)) request_progress(watcher);
     sim_world_note(watcher->all->world, watcher->caller.process, "watches \"%.*s\" from revision %lld on%s%s%s%s",
                    (int)watcher->key.size, (const char *)watcher->key.data, (long long)watcher->next,
                    watcher->no_put ? ", no puts" : "", watcher->no_delete ? ", no deletes" : "",
@@ -255,7 +256,7 @@ static void watch(struct sim_watcher *watcher)
 }
 
 /* Starts with another range, from another revision on. */
-static void begin_anew(struct sim_watcher *watcher)
+static void draw_new_watch(struct sim_watcher *watcher)
 {
     static const struct {
         struct bytes key, range_end;
@@ -292,71 +293,71 @@ static void listed(void *user, store_revision revision)
     watcher->lists = watcher->listing = false;
 }
 
-static void compaction_answered(void *user, const ProtobufCMessage *response, const struct client_outcome *outcome)
+static void on_compaction_response(void *user, const ProtobufCMessage *response, const struct client_outcome *outcome)
 {
     struct sim_watcher *watcher = user;
     enum sim_operation_outcome result;
-    watcher->asking = false;
+    watcher->in_flight = false;
     sim_world_note(watcher->all->world, watcher->caller.process, "compaction: %s", error_code(outcome->error));
-    if (sim_asker_outcome(outcome->error, &result) && (result != SIM_DONE || response != NULL)) return;
+    if (sim_outcome_of_error(outcome->error, &result) && (result != SIM_DONE || response != NULL)) return;
     if (outcome->error == ERR_COMPACTED) return;
     sim_checker_violated(watcher->all->checker, "client-%u got gRPC status %d to a compaction: %.*s",
                          number_of(watcher), (int)outcome->status,
                          (int)(outcome->text.size < 200 ? outcome->text.size : 200), (const char *)outcome->text.data);
 }
 
-static void ask_for_compaction(struct sim_watcher *watcher)
+static void request_compaction(struct sim_watcher *watcher)
 {
     Etcdserverpb__CompactionRequest request = ETCDSERVERPB__COMPACTION_REQUEST__INIT;
     request.revision = watcher->seen - (store_revision)random_below(&watcher->caller.random, KEPT_REVISIONS_MAX);
-    if (watcher->asking || request.revision <= 0) return;
+    if (watcher->in_flight || request.revision <= 0) return;
     request.physical = random_chance(&watcher->caller.random, 300);
-    watcher->asking = true;
-    sim_call_ask(&watcher->caller.call, watcher->caller.client, ETCD_COMPACT, &request.base, COMPACT_TIMEOUT,
-                 compaction_answered, watcher);
+    watcher->in_flight = true;
+    sim_call_send(&watcher->caller.call, watcher->caller.client, ETCD_COMPACT, &request.base, COMPACT_TIMEOUT,
+                  on_compaction_response, watcher);
 }
 
 /* ---- what they do ---- */
 
-static void do_something(struct sim_watcher *watcher)
+static void take_random_action(struct sim_watcher *watcher)
 {
     struct random *random = &watcher->caller.random;
     bool hold = random_chance(random, 100);
-    if (watcher->held != hold) client_pause(watcher->caller.client, hold);
-    watcher->held = hold;
+    if (watcher->paused != hold) client_pause(watcher->caller.client, hold);
+    watcher->paused = hold;
     switch (random_below(random, 12)) {
     case 0:
-        if (!watcher->listing) begin_anew(watcher);
+        if (!watcher->listing) draw_new_watch(watcher);
         break;
     case 1:
     case 2: /* resumes through another node */
         stop_watching(watcher);
-        watcher->leaves = true;
+        watcher->switch_endpoint = true;
         watcher->all->resumed++;
         break;
     case 3:
-        if (watcher->all->compact) ask_for_compaction(watcher);
+        if (watcher->all->compact) request_compaction(watcher);
         break;
     case 4:
     case 5:
-        if (watcher->created && watcher->stream != NULL) ask_for_progress(watcher);
+        if (watcher->created && watcher->stream != NULL) request_progress(watcher);
         break;
     default:
         break;
     }
 }
 
-static void due(struct sim_caller *caller)
+static void watcher_step(struct sim_caller *caller)
 {
     struct sim_watcher *watcher = CONTAINER_OF(caller, struct sim_watcher, caller);
-    if (watcher->all->active) do_something(watcher);
-    if (watcher->stream == NULL) watcher->created = watcher->asked = false;
+    if (watcher->all->active) take_random_action(watcher);
+    if (watcher->stream == NULL) watcher->created = watcher->requested = false;
     if (watcher->lists && !watcher->listing) {
         watcher->listing = true;
         sim_listing_begin(&watcher->list, watcher->key, watcher->range_end, listed, watcher);
     }
-    if (!watcher->lists && !watcher->asked) watch(watcher);
-    sim_caller_plan(caller, (time_ns)random_below(&caller->random, 2 * (uint64_t)TIME_NS_PER_S) + TIME_NS_PER_MS);
+    if (!watcher->lists && !watcher->requested) create_watch(watcher);
+    sim_caller_schedule(caller, (time_ns)random_below(&caller->random, 2 * (uint64_t)TIME_NS_PER_S) + TIME_NS_PER_MS);
 }
 
 void sim_watchers_init(struct sim_watchers *watchers, struct sim_world *world, struct sim_net *network,
@@ -369,8 +370,8 @@ void sim_watchers_init(struct sim_watchers *watchers, struct sim_world *world, s
         struct sim_watcher *watcher = &watchers->watchers[i];
         watcher->all = watchers;
         watcher->list = (struct sim_listing){.caller = &watcher->caller, .checker = checker, .changes = changes};
-        sim_caller_init(&watcher->caller, world, network, process + i, endpoints, endpoint_count, due);
-        begin_anew(watcher);
+        sim_caller_init(&watcher->caller, world, network, process + i, endpoints, endpoint_count, watcher_step);
+        draw_new_watch(watcher);
     }
 }
 
@@ -386,7 +387,7 @@ void sim_watchers_free(struct sim_watchers *watchers)
 void sim_watchers_run(struct sim_watchers *watchers)
 {
     watchers->active = true;
-    for (unsigned i = 0; i < watchers->count; i++) sim_caller_plan(&watchers->watchers[i].caller, 0);
+    for (unsigned i = 0; i < watchers->count; i++) sim_caller_schedule(&watchers->watchers[i].caller, 0);
 }
 
 void sim_watchers_quiet(struct sim_watchers *watchers)
@@ -394,8 +395,8 @@ void sim_watchers_quiet(struct sim_watchers *watchers)
     watchers->active = false;
     for (unsigned i = 0; i < watchers->count; i++) {
         struct sim_watcher *watcher = &watchers->watchers[i];
-        if (watcher->held) client_pause(watcher->caller.client, false);
-        watcher->held = false;
+        if (watcher->paused) client_pause(watcher->caller.client, false);
+        watcher->paused = false;
     }
 }
 

@@ -36,11 +36,11 @@ struct sim_watcher {
     struct sim_listing list;
     struct client_call *stream;
     struct arena arena;
-    bool leaves;  /* the next stream goes through another node */
-    bool asked;   /* the watch was requested on this stream */
-    bool created; /* the server confirmed the watch */
-    bool held;    /* reads nothing at the moment */
-    bool asking;  /* a compaction request is under way */
+    bool switch_endpoint; /* the next stream goes through another node */
+    bool requested;       /* the watch was requested on this stream */
+    bool created;         /* the server confirmed the watch */
+    bool paused;          /* reads nothing at the moment */
+    bool in_flight;       /* a compaction request is under way */
     /* All changes before this revision were received, or weren't requested. 0 if the watch starts with the next change,
        whatever its revision is. */
     store_revision next;

@@ -10,9 +10,9 @@
 #define CATCH_UP (200 * TIME_NS_PER_MS)
 #define OLD_KEY_PER_MILLE 50
 /* The pause before a failed operation is repeated in the last phase. */
-#define READ_AGAIN (50 * TIME_NS_PER_MS)
+#define RETRY_PAUSE (50 * TIME_NS_PER_MS)
 
-static void begin(struct sim_client *client);
+static void start_operation(struct sim_client *client);
 static void go_to_node(struct sim_client *client, unsigned node);
 
 __attribute__((format(printf, 2, 3))) static void violated(struct sim_workload *workload, const char *format, ...)
@@ -138,8 +138,8 @@ static store_revision *last_write_of(struct sim_workload *workload, uint32_t key
 }
 
 /* Copies the server's answer about a key to the history. */
-static void get_answered(struct sim_workload *workload, struct sim_operation *operation,
-                         const struct sim_response *response)
+static void record_get(struct sim_workload *workload, struct sim_operation *operation,
+                       const struct sim_response *response)
 {
     workload->gets_done++;
     operation->value = 0;
@@ -154,7 +154,8 @@ static void get_answered(struct sim_workload *workload, struct sim_operation *op
     if (response->revision != 0) *last_write_of(workload, operation->key) = response->mod_revision;
 }
 
-static void done(struct sim_workload *workload, struct sim_operation *operation, const struct sim_response *response)
+static void record_success(struct sim_workload *workload, struct sim_operation *operation,
+                           const struct sim_response *response)
 {
     if (response->condition_failed) {
         if (response->mod_revision == operation->expected) {
@@ -166,7 +167,7 @@ static void done(struct sim_workload *workload, struct sim_operation *operation,
         workload->conditions_failed++;
     }
     if (operation->kind == SIM_GET) {
-        get_answered(workload, operation, response);
+        record_get(workload, operation, response);
         return;
     }
     operation->revision = response->revision;
@@ -179,7 +180,7 @@ static void done(struct sim_workload *workload, struct sim_operation *operation,
     *last_write_of(workload, operation->key) = operation->kind == SIM_PUT ? response->revision : 0;
 }
 
-static void sim_workload_answered(void *user, const struct sim_response *response)
+static void on_response(void *user, const struct sim_response *response)
 {
     struct sim_client *client = user;
     struct sim_workload *workload = client->workload;
@@ -190,12 +191,12 @@ static void sim_workload_answered(void *user, const struct sim_response *respons
     if (response->problem != NULL) violated(workload, "%s", response->problem);
     sim_world_fold(world, (uint64_t)outcome << 32 | (uint64_t)response->status);
     if (outcome != SIM_UNKNOWN) {
-        operation = sim_history_answer(&workload->history, client->operation, outcome, world->now);
+        operation = sim_history_respond(&workload->history, client->operation, outcome, world->now);
     } else {
         workload->unknown++;
     }
-    if (outcome == SIM_NOTHING_DONE) workload->nothing_done++;
-    if (outcome == SIM_DONE) done(workload, operation, response);
+    if (outcome == SIM_REJECTED) workload->rejected++;
+    if (outcome == SIM_DONE) record_success(workload, operation, response);
     static const char *const kinds[] = {"put", "get", "delete"};
     static const char *const outcomes[] = {"unknown", "done", "nothing done"};
     sim_world_note(world, SIM_NODES_MAX + client->number, "%s key %u value %llu: %s, revision %lld%s%s (%s, %d, %s)",
@@ -207,40 +208,40 @@ static void sim_workload_answered(void *user, const struct sim_response *respons
         schedule_next(client);
     } else if (workload->phase == SIM_WORKLOAD_READING) {
         if (outcome == SIM_DONE) workload->read_left--;
-        sim_world_schedule(world, &client->next, world->now + (outcome == SIM_DONE ? 0 : READ_AGAIN));
+        sim_world_schedule(world, &client->next, world->now + (outcome == SIM_DONE ? 0 : RETRY_PAUSE));
         if (outcome == SIM_DONE) client->key = UINT32_MAX;
     } else if (workload->phase == SIM_WORKLOAD_WRITING) {
         if (outcome == SIM_DONE) workload->written_through |= 1u << client->node;
-        sim_world_schedule(world, &client->next, world->now + (outcome == SIM_DONE ? 0 : READ_AGAIN));
+        sim_world_schedule(world, &client->next, world->now + (outcome == SIM_DONE ? 0 : RETRY_PAUSE));
     }
 }
 
 /* ---- operations ---- */
 
-static void send(struct sim_client *client, enum sim_operation_kind kind, uint32_t key)
+static void send_operation(struct sim_client *client, enum sim_operation_kind kind, uint32_t key)
 {
     struct sim_workload *workload = client->workload;
     struct buffer key_text = {0}, value = {0};
     uint64_t number = kind == SIM_PUT ? ++workload->last_value : 0;
     sim_workload_write_key(&key_text, key);
-    struct sim_question question = {.kind = kind, .timeout = workload->options.timeout};
+    struct sim_request request = {.kind = kind, .timeout = workload->options.timeout};
     if (kind == SIM_PUT) {
         const struct sim_workload_options *options = &workload->options;
         uint32_t limit = random_chance(&client->random, options->large_per_mille) ? options->value_bytes_large
                                                                                   : options->value_bytes_max;
         sim_workload_write_value(&value, number, (size_t)random_below(&client->random, (uint64_t)limit + 1));
-        question.conditional = client->etcd && workload->phase == SIM_WORKLOAD_RUNNING &&
-                               random_chance(&client->random, options->conditional_per_mille);
-        if (question.conditional) question.expected = *last_write_of(workload, key);
+        request.conditional = client->etcd && workload->phase == SIM_WORKLOAD_RUNNING &&
+                              random_chance(&client->random, options->conditional_per_mille);
+        if (request.conditional) request.expected = *last_write_of(workload, key);
     }
-    question.key = buffer_bytes(&key_text);
-    question.value = buffer_bytes(&value);
+    request.key = buffer_bytes(&key_text);
+    request.value = buffer_bytes(&value);
     client->operation = sim_history_send(&workload->history, kind, client->number, key, number, workload->world->now);
     struct sim_operation *operation = &workload->history.operations[client->operation];
-    operation->conditional = question.conditional;
-    operation->expected = question.expected;
+    operation->conditional = request.conditional;
+    operation->expected = request.expected;
     client->busy = true;
-    sim_asker_ask(client->asker, &question, sim_workload_answered, client);
+    sim_kv_client_send(client->kv_client, &request, on_response, client);
     buffer_free(&key_text);
     buffer_free(&value);
 }
@@ -257,24 +258,25 @@ static uint32_t choose_key(struct sim_client *client)
     return key;
 }
 
-static void connect(struct sim_client *client, const struct client_endpoint *endpoints, uint32_t endpoint_count,
-                    uint32_t first)
+static void connect_client(struct sim_client *client, const struct client_endpoint *endpoints, uint32_t endpoint_count,
+                           uint32_t first)
 {
-    client->asker = sim_asker_new(client->net, &client->loop.loop, endpoints, endpoint_count, first, client->etcd);
+    client->kv_client =
+        sim_kv_client_new(client->net, &client->loop.loop, endpoints, endpoint_count, first, client->etcd);
     const char *password = client->workload->options.root_password;
-    if (password != NULL) sim_asker_set_user(client->asker, "root", password);
+    if (password != NULL) sim_kv_client_set_user(client->kv_client, "root", password);
 }
 
 /* Closes the connection and opens another one. */
-static void move(struct sim_client *client)
+static void switch_node(struct sim_client *client)
 {
     struct sim_workload *workload = client->workload;
-    sim_asker_free(client->asker);
+    sim_kv_client_free(client->kv_client);
     uint32_t first = (uint32_t)random_below(&client->random, workload->endpoint_count);
-    connect(client, workload->endpoints, workload->endpoint_count, first);
+    connect_client(client, workload->endpoints, workload->endpoint_count, first);
 }
 
-static void begin(struct sim_client *client)
+static void start_operation(struct sim_client *client)
 {
     struct sim_workload *workload = client->workload;
     const struct sim_workload_options *options = &workload->options;
@@ -282,17 +284,17 @@ static void begin(struct sim_client *client)
         if (workload->written_through & 1u << client->node) {
             go_to_node(client, client->node + workload->options.client_count);
         } else {
-            send(client, SIM_PUT, choose_key(client));
+            send_operation(client, SIM_PUT, choose_key(client));
         }
         return;
     }
-    if (random_chance(&client->random, MOVE_PER_MILLE)) move(client);
+    if (random_chance(&client->random, MOVE_PER_MILLE)) switch_node(client);
     if (workload->phase == SIM_WORKLOAD_READING) {
         if (client->key == UINT32_MAX) {
             if (workload->read_next == workload->key_count) return;
             client->key = workload->read_next++;
         }
-        send(client, SIM_GET, client->key);
+        send_operation(client, SIM_GET, client->key);
         return;
     }
     unsigned weights = options->put_weight + options->get_weight + options->delete_weight;
@@ -304,13 +306,13 @@ static void begin(struct sim_client *client)
         kind = SIM_GET;
     }
     workload->operations++;
-    send(client, kind, choose_key(client));
+    send_operation(client, kind, choose_key(client));
 }
 
 static void sim_workload_next_event(struct sim_event *event)
 {
     struct sim_client *client = CONTAINER_OF(event, struct sim_client, next);
-    if (client->workload->phase != SIM_WORKLOAD_IDLE && !client->busy) begin(client);
+    if (client->workload->phase != SIM_WORKLOAD_IDLE && !client->busy) start_operation(client);
 }
 
 static void sim_workload_timer(void *user)
@@ -318,13 +320,14 @@ static void sim_workload_timer(void *user)
     (void)user; /* iteration_end does the work */
 }
 
-static void sim_workload_turn_end(void *user)
+static void sim_workload_iteration_end(void *user)
 {
     struct sim_client *client = user;
-    loop_set_timer(&client->loop.loop, sim_asker_turn(client->asker));
+    loop_set_timer(&client->loop.loop, sim_kv_client_process(client->kv_client));
 }
 
-static const struct loop_handler loop_handler = {.timer = sim_workload_timer, .iteration_end = sim_workload_turn_end};
+static const struct loop_handler loop_handler = {.timer = sim_workload_timer,
+                                                 .iteration_end = sim_workload_iteration_end};
 
 void sim_workload_init(struct sim_workload *workload, struct sim_world *world, struct sim_net *network,
                        const struct sim_workload_options *options, const struct client_endpoint *endpoints,
@@ -336,8 +339,8 @@ void sim_workload_init(struct sim_workload *workload, struct sim_world *world, s
     workload->options = *options;
     memcpy(workload->endpoints, endpoints, endpoint_count * sizeof *endpoints);
     workload->endpoint_count = endpoint_count;
-    struct random speech;
-    sim_world_random(world, "speech", 0, &speech);
+    struct random protocol_random;
+    sim_world_random(world, "speech", 0, &protocol_random);
     for (unsigned i = 0; i < options->client_count; i++) {
         struct sim_client *client = &workload->clients[i];
         unsigned process = SIM_NODES_MAX + i;
@@ -350,8 +353,8 @@ void sim_workload_init(struct sim_workload *workload, struct sim_world *world, s
         sim_world_random(world, "client", i, &client->random);
         client->next =
             (struct sim_event){.run = sim_workload_next_event, .kind = SIM_EVENT_CLIENT, .process = (uint16_t)process};
-        client->etcd = random_chance(&speech, options->etcd_per_mille);
-        connect(client, workload->endpoints, endpoint_count, i);
+        client->etcd = random_chance(&protocol_random, options->etcd_per_mille);
+        connect_client(client, workload->endpoints, endpoint_count, i);
         loop_attach(&client->loop.loop, &loop_handler, client);
     }
 }
@@ -361,7 +364,7 @@ void sim_workload_free(struct sim_workload *workload)
     for (unsigned i = 0; i < workload->options.client_count; i++) {
         sim_world_cancel(workload->world, &workload->clients[i].next);
         sim_loop_detach(&workload->clients[i].loop);
-        sim_asker_free(workload->clients[i].asker);
+        sim_kv_client_free(workload->clients[i].kv_client);
     }
     mem_free(workload->last_writes);
     sim_history_free(&workload->history);
@@ -387,7 +390,7 @@ void sim_workload_cancel(struct sim_workload *workload, unsigned number)
     client->busy = false; /* the operation stays in the history without an answer */
     workload->unknown++;
     workload->cancelled++;
-    move(client);
+    switch_node(client);
     sim_world_schedule(workload->world, &client->next, workload->world->now);
 }
 
@@ -430,8 +433,8 @@ static void go_to_node(struct sim_client *client, unsigned node)
     }
     if (node >= workload->endpoint_count) return;
     client->node = node;
-    sim_asker_free(client->asker);
-    connect(client, &workload->endpoints[node], 1, 0);
+    sim_kv_client_free(client->kv_client);
+    connect_client(client, &workload->endpoints[node], 1, 0);
     sim_world_schedule(workload->world, &client->next, workload->world->now);
 }
 

@@ -40,7 +40,7 @@ struct sim_client {
     unsigned number;
     struct sim_loop loop;
     struct net *net;
-    struct sim_asker *asker;
+    struct sim_kv_client *kv_client;
     bool etcd;
     struct sim_event next; /* starts the next operation */
     time_ns due;           /* when the next operation should start, however long the last one takes */
@@ -66,7 +66,7 @@ struct sim_workload {
     uint32_t last_write_capacity;
     uint32_t read_next, read_left;           /* in the reading phase */
     uint32_t write_through, written_through; /* in the writing phase: bit masks of nodes */
-    uint64_t puts_done, gets_done, deletes_done, unknown, nothing_done, cancelled, conditions_failed;
+    uint64_t puts_done, gets_done, deletes_done, unknown, rejected, cancelled, conditions_failed;
     bool violated;
     char text[512];
 };

@@ -4,10 +4,10 @@
 
 /* The most disk operations, or the longest time, between the moment and the crash. */
 #define OPERATIONS_MAX 24
-#define STRIKE_NS_MAX (30 * TIME_NS_PER_MS)
+#define CRASH_DELAY_NS_MAX (30 * TIME_NS_PER_MS)
 #define DOWN_NS_MAX (500 * TIME_NS_PER_MS)
 
-static const char *const moments[] = {
+static const char *const trigger_events[] = {
     "the log is damaged; taking what is missing from the other members", /* the first one: see below */
     "snapshot begins",
     "snapshot counts",
@@ -22,48 +22,50 @@ static const char *const moments[] = {
     "log recovered",
     "log is complete again",
 };
-_Static_assert(ARRAY_COUNT(moments) <= 32, "`waiting` has a bit for each");
+_Static_assert(ARRAY_COUNT(trigger_events) <= 32, "`waiting` has a bit for each");
 
-static void strike_event(struct sim_event *event)
+static void on_crash_due(struct sim_event *event)
 {
-    struct sim_strike *strike = CONTAINER_OF(event, struct sim_strike, event);
-    struct sim_ambush *ambush = strike->ambush;
-    sim_world_note(ambush->cluster->world, SIM_NO_PROCESS, "fault: the ambush strikes (node-%u)", strike->node + 1);
-    sim_cluster_crash(ambush->cluster, strike->node, strike->power_loss, sim_up_to(&ambush->random, DOWN_NS_MAX));
+    struct sim_pending_crash *crash = CONTAINER_OF(event, struct sim_pending_crash, event);
+    struct sim_crash_points *crash_points = crash->crash_points;
+    sim_world_note(crash_points->cluster->world, SIM_NO_PROCESS, "fault: the ambush strikes (node-%u)",
+                   crash->node + 1);
+    sim_cluster_crash(crash_points->cluster, crash->node, crash->power_loss,
+                      sim_up_to(&crash_points->random, DOWN_NS_MAX));
 }
 
-void sim_ambush_init(struct sim_ambush *ambush, struct sim_cluster *cluster)
+void sim_crash_points_init(struct sim_crash_points *crash_points, struct sim_cluster *cluster)
 {
-    *ambush = (struct sim_ambush){.cluster = cluster};
-    sim_world_random(cluster->world, "ambush", 0, &ambush->random);
+    *crash_points = (struct sim_crash_points){.cluster = cluster};
+    sim_world_random(cluster->world, "ambush", 0, &crash_points->random);
     for (unsigned i = 0; i < cluster->node_count; i++) {
-        ambush->strikes[i] = (struct sim_strike){
-            .event = {.run = strike_event, .kind = SIM_EVENT_NEMESIS, .process = SIM_NO_PROCESS},
-            .ambush = ambush,
+        crash_points->crashes[i] = (struct sim_pending_crash){
+            .event = {.run = on_crash_due, .kind = SIM_EVENT_NEMESIS, .process = SIM_NO_PROCESS},
+            .crash_points = crash_points,
             .node = i,
         };
     }
 }
 
-void sim_ambush_lay(struct sim_ambush *ambush)
+void sim_crash_points_arm(struct sim_crash_points *crash_points)
 {
-    ambush->waiting |= 1u << random_below(&ambush->random, ARRAY_COUNT(moments));
+    crash_points->armed |= 1u << random_below(&crash_points->random, ARRAY_COUNT(trigger_events));
 }
 
-void sim_ambush_lay_for_recovering(struct sim_ambush *ambush)
+void sim_crash_points_arm_recovery(struct sim_crash_points *crash_points)
 {
-    ambush->waiting |= 1;
+    crash_points->armed |= 1;
 }
 
-void sim_ambush_logged(struct sim_ambush *ambush, unsigned number, const char *event)
+void sim_crash_points_on_log(struct sim_crash_points *crash_points, unsigned number, const char *event)
 {
-    if (ambush->waiting == 0) return;
-    struct random *random = &ambush->random;
-    struct sim_node *node = &ambush->cluster->nodes[number];
-    for (unsigned i = 0; i < ARRAY_COUNT(moments); i++) {
-        if ((ambush->waiting >> i & 1) == 0 || strcmp(event, moments[i]) != 0) continue;
-        ambush->waiting &= ~(1u << i);
-        ambush->struck++;
+    if (crash_points->armed == 0) return;
+    struct random *random = &crash_points->random;
+    struct sim_node *node = &crash_points->cluster->nodes[number];
+    for (unsigned i = 0; i < ARRAY_COUNT(trigger_events); i++) {
+        if ((crash_points->armed >> i & 1) == 0 || strcmp(event, trigger_events[i]) != 0) continue;
+        crash_points->armed &= ~(1u << i);
+        crash_points->crash_count++;
         bool power_loss = random_chance(random, 600);
         if (random_chance(random, 650)) {
             node->crash_is_kill = !power_loss;
@@ -71,17 +73,18 @@ void sim_ambush_logged(struct sim_ambush *ambush, unsigned number, const char *e
                 node->disk.counters.operations + random_between(random, 1, OPERATIONS_MAX >> random_below(random, 3));
             return;
         }
-        struct sim_world *world = ambush->cluster->world;
-        ambush->strikes[number].power_loss = power_loss;
-        sim_world_schedule(world, &ambush->strikes[number].event, world->now + sim_up_to(random, STRIKE_NS_MAX));
+        struct sim_world *world = crash_points->cluster->world;
+        crash_points->crashes[number].power_loss = power_loss;
+        sim_world_schedule(world, &crash_points->crashes[number].event,
+                           world->now + sim_up_to(random, CRASH_DELAY_NS_MAX));
         return;
     }
 }
 
-void sim_ambush_end(struct sim_ambush *ambush)
+void sim_crash_points_disarm(struct sim_crash_points *crash_points)
 {
-    ambush->waiting = 0;
-    for (unsigned i = 0; i < ambush->cluster->node_count; i++) {
-        sim_world_cancel(ambush->cluster->world, &ambush->strikes[i].event);
+    crash_points->armed = 0;
+    for (unsigned i = 0; i < crash_points->cluster->node_count; i++) {
+        sim_world_cancel(crash_points->cluster->world, &crash_points->crashes[i].event);
     }
 }

@@ -10,31 +10,31 @@
 
 #include "test/sim/sim_cluster.h"
 
-struct sim_ambush;
+struct sim_crash_points;
 
-struct sim_strike {
+struct sim_pending_crash {
     struct sim_event event;
-    struct sim_ambush *ambush;
+    struct sim_crash_points *crash_points;
     unsigned node;
     bool power_loss;
 };
 
-struct sim_ambush {
+struct sim_crash_points {
     struct sim_cluster *cluster;
     struct random random;
-    uint32_t waiting; /* bit mask of the moments that it waits for */
-    struct sim_strike strikes[SIM_NODES_MAX];
-    uint64_t struck;
+    uint32_t armed; /* bit mask of the moments that it waits for */
+    struct sim_pending_crash crashes[SIM_NODES_MAX];
+    uint64_t crash_count;
 };
 
-void sim_ambush_init(struct sim_ambush *ambush, struct sim_cluster *cluster);
+void sim_crash_points_init(struct sim_crash_points *crash_points, struct sim_cluster *cluster);
 /* Waits for a random moment on any node. The first node that reaches it crashes. */
-void sim_ambush_lay(struct sim_ambush *ambush);
+void sim_crash_points_arm(struct sim_crash_points *crash_points);
 /* Waits for a member that starts recovering. The crash must not make it forget that it has to recover. */
-void sim_ambush_lay_for_recovering(struct sim_ambush *ambush);
+void sim_crash_points_arm_recovery(struct sim_crash_points *crash_points);
 /* Must be called when a node logged a line, within an event of its process. */
-void sim_ambush_logged(struct sim_ambush *ambush, unsigned node, const char *event);
+void sim_crash_points_on_log(struct sim_crash_points *crash_points, unsigned node, const char *event);
 /* Stops waiting for any moment. */
-void sim_ambush_end(struct sim_ambush *ambush);
+void sim_crash_points_disarm(struct sim_crash_points *crash_points);
 
 #endif

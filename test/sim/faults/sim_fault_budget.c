@@ -7,12 +7,12 @@
 #include "replog/snapshot/snapshot_format.h"
 #include "test/sim/ports/sim_corruption.h"
 
-#define LOOK_EVERY (200 * TIME_NS_PER_MS)
+#define POLL_INTERVAL (200 * TIME_NS_PER_MS)
 #define OPERATOR_NS_MAX (2 * TIME_NS_PER_S)
 #define TRIES_MAX 20
 /* An upper limit for how many operations that change nothing still succeed before one fails. Most happen during a
    start. */
-#define LOOKS_AHEAD_MAX 60
+#define READS_AHEAD_MAX 60
 #define FILES_MAX 256
 #define LOG_DIRECTORY "/data/log/"
 #define LOG_METADATA_FILE "/data/log/metadata"
@@ -21,8 +21,8 @@
 #define SNAPSHOT_METADATA_FILE "/data/snapshot/metadata"
 #define SLOT_SECTORS (SLOT_BYTES / SIM_SECTOR_BYTES)
 
-struct place {
-    char path[SIM_KEEPER_PATH_BYTES];
+struct location {
+    char path[SIM_BUDGET_PATH_BYTES];
     uint64_t sector;
 };
 
@@ -56,9 +56,9 @@ static enum file_kind kind_of(const char *path)
     return strncmp(path, SNAPSHOT_DIRECTORY, strlen(SNAPSHOT_DIRECTORY)) == 0 ? FILE_SNAPSHOT : FILE_OTHER;
 }
 
-static struct sim_disk *disk_of(struct sim_keeper *keeper, unsigned node)
+static struct sim_disk *disk_of(struct sim_fault_budget *budget, unsigned node)
 {
-    return &keeper->cluster->nodes[node].disk;
+    return &budget->cluster->nodes[node].disk;
 }
 
 /* ---- what the device has ---- */
@@ -103,7 +103,7 @@ struct later_search {
     bool found;
 };
 
-static void look_for_later(void *user, const char *path)
+static void find_later_batch(void *user, const char *path)
 {
     struct later_search *search = user;
     struct wal_file file;
@@ -122,82 +122,82 @@ static void look_for_later(void *user, const char *path)
 }
 
 /* The same, but in a later segment. */
-static bool has_later_segment_batch(const struct sim_disk *disk, const struct place *place)
+static bool has_later_segment_batch(const struct sim_disk *disk, const struct location *location)
 {
     struct raft_state state;
     struct later_search search = {.disk = disk, .sector = UINT64_MAX - 1};
-    if (!device_state(disk, &state) || !wal_segment_name_parse(name_of(place->path), &search.file)) return false;
+    if (!device_state(disk, &state) || !wal_segment_name_parse(name_of(location->path), &search.file)) return false;
     search.log_id = state.log_id;
-    sim_disk_each_file(disk, LOG_DIRECTORY, look_for_later, &search);
+    sim_disk_each_file(disk, LOG_DIRECTORY, find_later_batch, &search);
     return search.found;
 }
 
-static bool has_later_batch(const struct sim_disk *disk, const struct place *place)
+static bool has_later_batch(const struct sim_disk *disk, const struct location *location)
 {
     struct raft_state state;
-    struct later_search search = {.disk = disk, .sector = place->sector};
-    if (!device_state(disk, &state) || !wal_segment_name_parse(name_of(place->path), &search.file)) return false;
+    struct later_search search = {.disk = disk, .sector = location->sector};
+    if (!device_state(disk, &state) || !wal_segment_name_parse(name_of(location->path), &search.file)) return false;
     search.log_id = state.log_id;
-    sim_disk_each_file(disk, LOG_DIRECTORY, look_for_later, &search);
+    sim_disk_each_file(disk, LOG_DIRECTORY, find_later_batch, &search);
     return search.found;
 }
 
 /* ---- the rules ---- */
 
-static bool is_absent(const struct sim_keeper *keeper, unsigned number)
+static bool is_absent(const struct sim_fault_budget *budget, unsigned number)
 {
-    return keeper->cluster->nodes[number].absent;
+    return budget->cluster->nodes[number].absent;
 }
 
-static unsigned suspects(const struct sim_keeper *keeper)
+static unsigned suspects(const struct sim_fault_budget *budget)
 {
     unsigned count = 0;
-    for (unsigned i = 0; i < keeper->cluster->node_count; i++) count += keeper->nodes[i].suspect;
+    for (unsigned i = 0; i < budget->cluster->node_count; i++) count += budget->nodes[i].suspect;
     return count;
 }
 
 /* Returns how many members may be lost. */
-static unsigned limit_of(const struct sim_keeper *keeper)
+static unsigned limit_of(const struct sim_fault_budget *budget)
 {
-    return (keeper->cluster->voters - 1) / 2;
+    return (budget->cluster->voters - 1) / 2;
 }
 
-static bool is_well(const struct sim_keeper *keeper, unsigned number)
+static bool is_healthy(const struct sim_fault_budget *budget, unsigned number)
 {
     struct replog_status status;
-    return !keeper->nodes[number].suspect && sim_cluster_status(keeper->cluster, number, &status) &&
+    return !budget->nodes[number].suspect && sim_cluster_status(budget->cluster, number, &status) &&
            !status.raft.recovering;
 }
 
-static bool has_joined(struct sim_keeper *keeper, unsigned number)
+static bool has_joined(struct sim_fault_budget *budget, unsigned number)
 {
-    struct sim_keeper_node *kept = &keeper->nodes[number];
+    struct sim_budget_node *tracked = &budget->nodes[number];
     struct replog_status status;
-    if (kept->joined || !sim_cluster_status(keeper->cluster, number, &status) || status.raft.recovering) {
-        return kept->joined;
+    if (tracked->joined || !sim_cluster_status(budget->cluster, number, &status) || status.raft.recovering) {
+        return tracked->joined;
     }
-    uint64_t starts = keeper->cluster->nodes[number].starts;
-    if (kept->joining_start != starts) {
-        kept->joining_start = starts;
-        kept->joining_index = status.raft.durable_index;
+    uint64_t starts = budget->cluster->nodes[number].starts;
+    if (tracked->joining_start != starts) {
+        tracked->joining_start = starts;
+        tracked->joining_index = status.raft.durable_index;
     }
-    kept->joined = status.raft.durable_index > kept->joining_index;
-    return kept->joined;
+    tracked->joined = status.raft.durable_index > tracked->joining_index;
+    return tracked->joined;
 }
 
-static bool all_have_joined(struct sim_keeper *keeper)
+static bool all_have_joined(struct sim_fault_budget *budget)
 {
     bool all = true;
-    for (unsigned i = 0; i < keeper->cluster->node_count; i++) all &= is_absent(keeper, i) || has_joined(keeper, i);
+    for (unsigned i = 0; i < budget->cluster->node_count; i++) all &= is_absent(budget, i) || has_joined(budget, i);
     return all;
 }
 
 /* Returns false while the node is listed twice: as the member that it was before its disk was emptied, and as the new
    one. The cluster would have to do without both. */
-static bool is_only_one(const struct sim_keeper *keeper, unsigned number)
+static bool is_listed_once(const struct sim_fault_budget *budget, unsigned number)
 {
-    const struct configuration *members = sim_cluster_members(keeper->cluster);
-    const char *host = keeper->cluster->network->hosts[number].name; /* an entry with a token has no name yet */
+    const struct configuration *members = sim_cluster_members(budget->cluster);
+    const char *host = budget->cluster->network->hosts[number].name; /* an entry with a token has no name yet */
     unsigned count = 0;
     for (uint32_t i = 0; members != NULL && i < members->count; i++)
         count += strcmp(members->items[i].peer_urls.items[0].host, host) == 0;
@@ -205,11 +205,11 @@ static bool is_only_one(const struct sim_keeper *keeper, unsigned number)
 }
 
 /* Rule 1. */
-static bool may_be_suspect(struct sim_keeper *keeper, unsigned node)
+static bool may_be_suspect(struct sim_fault_budget *budget, unsigned node)
 {
-    if (!all_have_joined(keeper) || is_absent(keeper, node) || !is_only_one(keeper, node)) return false;
-    if (keeper->rule == SIM_KEEPER_ANYBODY && keeper->cluster->voters > 1) return true;
-    return keeper->nodes[node].suspect || suspects(keeper) < limit_of(keeper);
+    if (!all_have_joined(budget) || is_absent(budget, node) || !is_listed_once(budget, node)) return false;
+    if (budget->rule == SIM_BUDGET_UNLIMITED && budget->cluster->voters > 1) return true;
+    return budget->nodes[node].suspect || suspects(budget) < limit_of(budget);
 }
 
 /* Returns the last index that is covered by the valid snapshot on the device, or 0 if there is no snapshot. */
@@ -218,7 +218,7 @@ static raft_index snapshot_index(const struct sim_disk *disk)
     uint8_t file[SLOT_COUNT * SLOT_BYTES];
     struct snapshot_metadata metadata;
     uint64_t generation;
-    char corruption[SLOT_CORRUPTION_BYTES], path[SIM_KEEPER_PATH_BYTES], name[SNAPSHOT_NAME_BYTES];
+    char corruption[SLOT_CORRUPTION_BYTES], path[SIM_BUDGET_PATH_BYTES], name[SNAPSHOT_NAME_BYTES];
     for (uint64_t sector = 0; sector < SLOT_COUNT * SLOT_SECTORS; sector++) {
         if (!sim_corruption_read(disk, SNAPSHOT_METADATA_FILE, sector, file + sector * SIM_SECTOR_BYTES)) return 0;
     }
@@ -240,7 +240,7 @@ static raft_index covered_index(const struct sim_disk *disk)
 }
 
 /* Returns true if the log no longer uses the file. The file may become a spare without being checked again. */
-static bool is_given_up(const struct sim_disk *disk, struct wal_file file)
+static bool is_retired(const struct sim_disk *disk, struct wal_file file)
 {
     uint8_t slots[SLOT_COUNT * SLOT_BYTES];
     struct wal_metadata metadata;
@@ -260,7 +260,7 @@ struct successor_search {
     raft_index first_index;
 };
 
-static void look_for_successor(void *user, const char *path)
+static void find_successor(void *user, const char *path)
 {
     struct successor_search *search = user;
     struct wal_segment_header header;
@@ -274,87 +274,87 @@ static void look_for_successor(void *user, const char *path)
 }
 
 /* Returns true if only lagging peers need this sector. */
-static bool is_harmless(const struct sim_keeper *keeper, unsigned node, const struct place *place)
+static bool is_harmless(const struct sim_fault_budget *budget, unsigned node, const struct location *location)
 {
-    const struct sim_disk *disk = &keeper->cluster->nodes[node].disk;
+    const struct sim_disk *disk = &budget->cluster->nodes[node].disk;
     struct successor_search search = {.disk = disk};
-    if (keeper->nodes[node].suspect || kind_of(place->path) != FILE_LOG) return false;
+    if (budget->nodes[node].suspect || kind_of(location->path) != FILE_LOG) return false;
     /* A copy under way may have taken an older snapshot. Then it needs the sector, and has no peer to get it from. */
-    if (disk->copied && keeper->cluster->node_count == 1) return false;
+    if (disk->copied && budget->cluster->node_count == 1) return false;
     struct wal_file file;
-    if (!wal_segment_name_parse(name_of(place->path), &file) || is_given_up(disk, file)) return false;
+    if (!wal_segment_name_parse(name_of(location->path), &file) || is_retired(disk, file)) return false;
     search.number = file.number;
-    sim_disk_each_file(disk, LOG_DIRECTORY, look_for_successor, &search);
+    sim_disk_each_file(disk, LOG_DIRECTORY, find_successor, &search);
     return search.first_index != 0 && search.first_index <= covered_index(disk) + 1 &&
-           has_later_segment_batch(disk, place);
+           has_later_segment_batch(disk, location);
 }
 
 /* Returns true if the member has been part of the cluster. */
-static bool is_settled(struct sim_keeper *keeper, unsigned node)
+static bool has_been_member(struct sim_fault_budget *budget, unsigned node)
 {
     struct raft_state state;
-    if (keeper->nodes[node].suspect) return true; /* it has, and its state may be lost since */
-    return keeper->cluster->checker.commit > 0 && device_state(disk_of(keeper, node), &state) &&
+    if (budget->nodes[node].suspect) return true; /* it has, and its state may be lost since */
+    return budget->cluster->checker.commit > 0 && device_state(disk_of(budget, node), &state) &&
            state.cluster_id != 0 && state.term > 0;
 }
 
 /* Returns true if a log sector with this content looks as if it was never written, or as if its write was
    interrupted. */
-static bool looks_unwritten(const struct sim_disk *disk, const struct place *place, const uint8_t *content)
+static bool looks_unwritten(const struct sim_disk *disk, const struct location *location, const uint8_t *content)
 {
     struct raft_state state;
     struct wal_file file;
     struct wal_segment_header header;
     struct wal_block_header block;
-    if (!device_state(disk, &state) || !wal_segment_name_parse(name_of(place->path), &file)) return true;
+    if (!device_state(disk, &state) || !wal_segment_name_parse(name_of(location->path), &file)) return true;
     if (wal_block_is_zero(content) || wal_block_is_partial(file.number, content)) return true;
-    if (place->sector > 0) {
-        return wal_block_verify(state.log_id, file, (uint32_t)place->sector, content, &block) == WAL_BLOCK_UNWRITTEN;
+    if (location->sector > 0) {
+        return wal_block_verify(state.log_id, file, (uint32_t)location->sector, content, &block) == WAL_BLOCK_UNWRITTEN;
     }
     return wal_segment_header_decode(content, &header) == ERR_OK &&
            wal_segment_header_is_stale(&header, state.log_id, file);
 }
 
 /* Rule 2, for a log sector that would have this content. */
-static bool leaves_evidence(const struct sim_disk *disk, const struct place *place, const uint8_t *content)
+static bool leaves_evidence(const struct sim_disk *disk, const struct location *location, const uint8_t *content)
 {
-    if (kind_of(place->path) != FILE_LOG) return true;
-    return !looks_unwritten(disk, place, content) || has_later_batch(disk, place);
+    if (kind_of(location->path) != FILE_LOG) return true;
+    return !looks_unwritten(disk, location, content) || has_later_batch(disk, location);
 }
 
 /* Rule 3: returns true if this slot may be damaged or replaced by an older one. */
-static bool other_slot_does(struct sim_disk *disk, const struct place *place)
+static bool other_slot_suffices(struct sim_disk *disk, const struct location *location)
 {
-    if (kind_of(place->path) != FILE_SLOTS) return true;
-    unsigned slot = (unsigned)(place->sector / SLOT_SECTORS);
+    if (kind_of(location->path) != FILE_SLOTS) return true;
+    unsigned slot = (unsigned)(location->sector / SLOT_SECTORS);
     for (uint64_t i = 0; i < SLOT_SECTORS; i++) {
-        if (sim_corruption_is_unreadable(disk, place->path, (1 - slot) * SLOT_SECTORS + i)) return false;
+        if (sim_corruption_is_unreadable(disk, location->path, (1 - slot) * SLOT_SECTORS + i)) return false;
     }
-    uint64_t other = slot_generation(disk, place->path, 1 - slot);
-    return other != 0 && other >= slot_generation(disk, place->path, slot);
+    uint64_t other = slot_generation(disk, location->path, 1 - slot);
+    return other != 0 && other >= slot_generation(disk, location->path, slot);
 }
 
-static bool may_read_so(struct sim_disk *disk, const struct place *place, const uint8_t *content)
+static bool is_content_allowed(struct sim_disk *disk, const struct location *location, const uint8_t *content)
 {
-    return leaves_evidence(disk, place, content) && other_slot_does(disk, place);
+    return leaves_evidence(disk, location, content) && other_slot_suffices(disk, location);
 }
 
-static void now_suspect(struct sim_keeper *keeper, unsigned number)
+static void set_suspect(struct sim_fault_budget *budget, unsigned number)
 {
-    struct sim_cluster *cluster = keeper->cluster;
-    keeper->nodes[number].suspect = true;
-    keeper->nodes[number].starts = cluster->nodes[number].starts;
+    struct sim_cluster *cluster = budget->cluster;
+    budget->nodes[number].suspect = true;
+    budget->nodes[number].starts = cluster->nodes[number].starts;
     cluster->nodes[number].corrupt = true;
     sim_checker_corrupt(&cluster->checker, number, 1, true);
-    if (!sim_event_scheduled(&keeper->look)) {
-        sim_world_schedule(cluster->world, &keeper->look, cluster->world->now + LOOK_EVERY);
+    if (!sim_event_scheduled(&budget->poll)) {
+        sim_world_schedule(cluster->world, &budget->poll, cluster->world->now + POLL_INTERVAL);
     }
 }
 
 /* ---- where ---- */
 
 struct file_list {
-    char paths[FILES_MAX][SIM_KEEPER_PATH_BYTES];
+    char paths[FILES_MAX][SIM_BUDGET_PATH_BYTES];
     unsigned count;
     enum file_kind kind;
 };
@@ -362,28 +362,28 @@ struct file_list {
 static void list_file(void *user, const char *path)
 {
     struct file_list *list = user;
-    if (kind_of(path) != list->kind || list->count == FILES_MAX || strlen(path) >= SIM_KEEPER_PATH_BYTES) return;
+    if (kind_of(path) != list->kind || list->count == FILES_MAX || strlen(path) >= SIM_BUDGET_PATH_BYTES) return;
     strcpy(list->paths[list->count++], path);
 }
 
-unsigned sim_keeper_segments(const struct sim_keeper *keeper, unsigned node)
+unsigned sim_budget_segment_count(const struct sim_fault_budget *budget, unsigned node)
 {
-    const struct sim_disk *disk = &keeper->cluster->nodes[node].disk;
+    const struct sim_disk *disk = &budget->cluster->nodes[node].disk;
     struct file_list list = {.kind = FILE_LOG};
     sim_disk_each_file(disk, LOG_DIRECTORY, list_file, &list);
     unsigned count = 0;
     for (unsigned i = 0; i < list.count; i++) {
         struct wal_file file;
-        count += wal_segment_name_parse(name_of(list.paths[i]), &file) && !is_given_up(disk, file) &&
+        count += wal_segment_name_parse(name_of(list.paths[i]), &file) && !is_retired(disk, file) &&
                  sim_checker_segment_begun(disk, list.paths[i]);
     }
     return count;
 }
 
-static bool any_place_in(struct sim_keeper *keeper, unsigned node, enum file_kind kind, struct place *out)
+static bool pick_location_in(struct sim_fault_budget *budget, unsigned node, enum file_kind kind, struct location *out)
 {
-    struct random *random = &keeper->random;
-    const struct sim_disk *disk = disk_of(keeper, node);
+    struct random *random = &budget->random;
+    const struct sim_disk *disk = disk_of(budget, node);
     struct file_list list = {.kind = kind};
     sim_disk_each_file(disk, "/data/", list_file, &list);
     if (list.count == 0) return false;
@@ -403,10 +403,10 @@ static bool any_place_in(struct sim_keeper *keeper, unsigned node, enum file_kin
     return true;
 }
 
-static bool any_place(struct sim_keeper *keeper, unsigned node, struct place *out)
+static bool pick_location(struct sim_fault_budget *budget, unsigned node, struct location *out)
 {
     static const enum file_kind kinds[] = {FILE_LOG, FILE_LOG, FILE_LOG, FILE_SLOTS, FILE_SNAPSHOT};
-    return any_place_in(keeper, node, kinds[random_below(&keeper->random, ARRAY_COUNT(kinds))], out);
+    return pick_location_in(budget, node, kinds[random_below(&budget->random, ARRAY_COUNT(kinds))], out);
 }
 
 /* ---- at rest ---- */
@@ -417,49 +417,51 @@ static void flip_bit(struct random *random, uint8_t *content)
     content[random_below(random, SIM_SECTOR_BYTES)] ^= bit;
 }
 
-static void flip(struct random *random, uint8_t *content)
+static void flip_bits(struct random *random, uint8_t *content)
 {
     unsigned bits = random_chance(random, 700) ? 1 : (unsigned)random_between(random, 2, 64);
     for (unsigned i = 0; i < bits; i++) flip_bit(random, content);
 }
 
 /* Records damage that is about to happen at this place. Does nothing and returns false if it isn't allowed. */
-static bool account(struct sim_keeper *keeper, unsigned node, const struct place *place)
+static bool charge_budget(struct sim_fault_budget *budget, unsigned node, const struct location *location)
 {
-    if (is_harmless(keeper, node, place)) {
-        keeper->harmless++;
+    if (is_harmless(budget, node, location)) {
+        budget->harmless++;
         return true;
     }
-    if (!may_be_suspect(keeper, node)) return false;
-    now_suspect(keeper, node);
-    if (strcmp(place->path, STATE_FILE) == 0) keeper->nodes[node].votes_lost = true;
+    if (!may_be_suspect(budget, node)) return false;
+    set_suspect(budget, node);
+    if (strcmp(location->path, STATE_FILE) == 0) budget->nodes[node].votes_lost = true;
     return true;
 }
 
-static void put(struct sim_keeper *keeper, unsigned node, const struct place *place, const uint8_t *content)
+static void corrupt_sector(struct sim_fault_budget *budget, unsigned node, const struct location *location,
+                           const uint8_t *content)
 {
-    struct sim_cluster *cluster = keeper->cluster;
-    if (!account(keeper, node, place)) return;
-    sim_corruption_write(disk_of(keeper, node), place->path, place->sector, content,
-                         random_chance(&keeper->random, 500));
-    sim_world_note(cluster->world, node, "disk: damage at %s, offset %llu", place->path,
-                   (unsigned long long)place->sector * SIM_SECTOR_BYTES);
+    struct sim_cluster *cluster = budget->cluster;
+    if (!charge_budget(budget, node, location)) return;
+    sim_corruption_write(disk_of(budget, node), location->path, location->sector, content,
+                         random_chance(&budget->random, 500));
+    sim_world_note(cluster->world, node, "disk: damage at %s, offset %llu", location->path,
+                   (unsigned long long)location->sector * SIM_SECTOR_BYTES);
 }
 
 /* Damages one place, or a run of sectors from there. */
-static bool corruption_at_rest(struct sim_keeper *keeper, unsigned node, enum sim_corruption kind)
+static bool corrupt_at_rest(struct sim_fault_budget *budget, unsigned node, enum sim_corruption kind)
 {
-    struct random *random = &keeper->random;
-    struct sim_disk *disk = disk_of(keeper, node);
-    struct place place, source;
+    struct random *random = &budget->random;
+    struct sim_disk *disk = disk_of(budget, node);
+    struct location location, source;
     uint8_t content[SIM_SECTOR_BYTES];
-    if (!any_place(keeper, node, &place)) return false;
-    if (kind == SIM_CORRUPTION_MISPLACED && !any_place(keeper, node, &source)) return false;
+    if (!pick_location(budget, node, &location)) return false;
+    if (kind == SIM_CORRUPTION_MISPLACED && !pick_location(budget, node, &source)) return false;
     unsigned run = random_chance(random, 700) ? 1 : (unsigned)random_between(random, 2, 16);
     bool done = false;
-    for (unsigned i = 0; i < run && sim_corruption_read(disk, place.path, place.sector, content); i++, place.sector++) {
+    for (unsigned i = 0; i < run && sim_corruption_read(disk, location.path, location.sector, content);
+         i++, location.sector++) {
         if (kind == SIM_CORRUPTION_FLIP) {
-            flip(random, content);
+            flip_bits(random, content);
         } else if (kind == SIM_CORRUPTION_ZERO) {
             memset(content, 0, sizeof content);
         } else if (kind == SIM_CORRUPTION_MISPLACED) {
@@ -467,59 +469,59 @@ static bool corruption_at_rest(struct sim_keeper *keeper, unsigned node, enum si
         } else {
             memset(content, 0xff, sizeof content); /* an unreadable sector doesn't look unwritten */
         }
-        if (!may_read_so(disk, &place, content)) continue;
-        if (!is_harmless(keeper, node, &place) && !may_be_suspect(keeper, node)) continue;
+        if (!is_content_allowed(disk, &location, content)) continue;
+        if (!is_harmless(budget, node, &location) && !may_be_suspect(budget, node)) continue;
         if (kind == SIM_CORRUPTION_UNREADABLE) {
-            account(keeper, node, &place);
-            sim_corruption_make_unreadable(disk, place.path, place.sector);
-            sim_world_note(keeper->cluster->world, node, "disk: can't read %s, offset %llu", place.path,
-                           (unsigned long long)place.sector * SIM_SECTOR_BYTES);
+            charge_budget(budget, node, &location);
+            sim_corruption_make_unreadable(disk, location.path, location.sector);
+            sim_world_note(budget->cluster->world, node, "disk: can't read %s, offset %llu", location.path,
+                           (unsigned long long)location.sector * SIM_SECTOR_BYTES);
         } else {
-            put(keeper, node, &place, content);
+            corrupt_sector(budget, node, &location, content);
         }
         done = true;
     }
     return done;
 }
 
-static bool corruption_state(struct sim_keeper *keeper, unsigned node)
+static bool corrupt_raft_state(struct sim_fault_budget *budget, unsigned node)
 {
     uint8_t content[SIM_SECTOR_BYTES];
-    struct place place = {.path = STATE_FILE};
+    struct location location = {.path = STATE_FILE};
     for (unsigned slot = 0; slot < SLOT_COUNT; slot++) {
-        place.sector = slot * SLOT_SECTORS;
-        if (!sim_corruption_read(disk_of(keeper, node), place.path, place.sector, content)) return false;
+        location.sector = slot * SLOT_SECTORS;
+        if (!sim_corruption_read(disk_of(budget, node), location.path, location.sector, content)) return false;
         /* Changes a byte that the slot's checksum covers, and never restores the old content. */
-        content[random_below(&keeper->random, SLOT_HEADER_BYTES)] ^= 0xa5;
-        put(keeper, node, &place, content);
+        content[random_below(&budget->random, SLOT_HEADER_BYTES)] ^= 0xa5;
+        corrupt_sector(budget, node, &location, content);
     }
     return true;
 }
 
-bool sim_keeper_corruption(struct sim_keeper *keeper, unsigned node, enum sim_corruption kind)
+bool sim_budget_corrupt(struct sim_fault_budget *budget, unsigned node, enum sim_corruption kind)
 {
     bool done = false, at_rest = kind < SIM_CORRUPTION_LOST;
-    if (is_settled(keeper, node) && (at_rest || may_be_suspect(keeper, node))) {
+    if (has_been_member(budget, node) && (at_rest || may_be_suspect(budget, node))) {
         if (kind == SIM_CORRUPTION_LOST) {
-            done = keeper->nodes[node].lose_armed = true;
+            done = budget->nodes[node].lose_armed = true;
         } else if (kind == SIM_CORRUPTION_MISREAD) {
-            done = keeper->nodes[node].misread_armed = true;
-        } else if (kind == SIM_CORRUPTION_LOOK) {
-            struct sim_disk *disk = disk_of(keeper, node);
-            disk->fail_look_at = disk->counters.looks + random_between(&keeper->random, 1, LOOKS_AHEAD_MAX);
-            keeper->cluster->nodes[node].may_fail = true;
-            now_suspect(keeper, node);
-            keeper->nodes[node].votes_lost = done = true;
+            done = budget->nodes[node].misread_armed = true;
+        } else if (kind == SIM_CORRUPTION_READ_ERROR) {
+            struct sim_disk *disk = disk_of(budget, node);
+            disk->fail_read_at = disk->counters.reads + random_between(&budget->random, 1, READS_AHEAD_MAX);
+            budget->cluster->nodes[node].may_fail = true;
+            set_suspect(budget, node);
+            budget->nodes[node].votes_lost = done = true;
         } else if (kind == SIM_CORRUPTION_STATE) {
-            done = corruption_state(keeper, node);
+            done = corrupt_raft_state(budget, node);
         } else {
-            for (unsigned i = 0; i < TRIES_MAX && !done; i++) done = corruption_at_rest(keeper, node, kind);
+            for (unsigned i = 0; i < TRIES_MAX && !done; i++) done = corrupt_at_rest(budget, node, kind);
         }
     }
     if (done) {
-        keeper->counts[kind]++;
+        budget->counts[kind]++;
     } else {
-        keeper->rejected++;
+        budget->rejected++;
     }
     return done;
 }
@@ -529,14 +531,14 @@ bool sim_keeper_corruption(struct sim_keeper *keeper, unsigned node, enum sim_co
 /* Makes the sync lose a sector. The sector may be written elsewhere instead. */
 static void syncing(void *user, unsigned node, const char *path)
 {
-    struct sim_keeper *keeper = user;
-    struct random *random = &keeper->random;
-    struct sim_disk *disk = disk_of(keeper, node);
-    struct place place, elsewhere;
+    struct sim_fault_budget *budget = user;
+    struct random *random = &budget->random;
+    struct sim_disk *disk = disk_of(budget, node);
+    struct location location, elsewhere;
     enum file_kind kind = kind_of(path);
-    if (!keeper->nodes[node].lose_armed || (kind != FILE_SLOTS && kind != FILE_SNAPSHOT)) return;
-    if (!may_be_suspect(keeper, node) || strlen(path) >= sizeof place.path) return;
-    strcpy(place.path, path);
+    if (!budget->nodes[node].lose_armed || (kind != FILE_SLOTS && kind != FILE_SNAPSHOT)) return;
+    if (!may_be_suspect(budget, node) || strlen(path) >= sizeof location.path) return;
+    strcpy(location.path, path);
     uint64_t sectors = sim_corruption_sectors(disk, path);
     uint64_t first = random_below(random, sectors == 0 ? 1 : sectors), chosen = UINT64_MAX;
     for (uint64_t i = 0; i < sectors && chosen == UINT64_MAX; i++) {
@@ -544,202 +546,206 @@ static void syncing(void *user, unsigned node, const char *path)
         if (sim_corruption_is_unsynced(disk, path, sector)) chosen = sector;
     }
     if (chosen == UINT64_MAX) return;
-    place.sector = chosen;
+    location.sector = chosen;
     if (kind == FILE_SLOTS) {
         /* The write of the second slot must not be lost: if a crash then interrupted the next save's first write, only
            an old save would be left. */
         if (chosen >= SLOT_SECTORS || slot_generation(disk, path, 1) == 0) return;
     }
-    now_suspect(keeper, node);
-    keeper->nodes[node].lose_armed = false;
-    if (strcmp(path, STATE_FILE) == 0) keeper->nodes[node].votes_lost = true;
+    set_suspect(budget, node);
+    budget->nodes[node].lose_armed = false;
+    if (strcmp(path, STATE_FILE) == 0) budget->nodes[node].votes_lost = true;
     uint8_t content[SIM_SECTOR_BYTES];
     sim_corruption_read_cached(disk, path, chosen, content);
     sim_corruption_lose(disk, path, chosen);
-    sim_world_note(keeper->cluster->world, node, "disk: the write of %s, offset %llu, gets lost", path,
+    sim_world_note(budget->cluster->world, node, "disk: the write of %s, offset %llu, gets lost", path,
                    (unsigned long long)chosen * SIM_SECTOR_BYTES);
-    if (random_chance(random, 500) && any_place(keeper, node, &elsewhere) && may_read_so(disk, &elsewhere, content)) {
-        put(keeper, node, &elsewhere, content);
+    if (random_chance(random, 500) && pick_location(budget, node, &elsewhere) &&
+        is_content_allowed(disk, &elsewhere, content)) {
+        corrupt_sector(budget, node, &elsewhere, content);
     }
 }
 
 /* Replaces a sector of the bytes that were read by another one. */
 static void reading(void *user, unsigned node, const char *path, uint64_t offset, uint8_t *data, size_t size)
 {
-    struct sim_keeper *keeper = user;
-    struct sim_disk *disk = disk_of(keeper, node);
-    struct place place, source;
+    struct sim_fault_budget *budget = user;
+    struct sim_disk *disk = disk_of(budget, node);
+    struct location location, source;
     uint8_t content[SIM_SECTOR_BYTES];
-    if (!keeper->nodes[node].misread_armed || size < SIM_SECTOR_BYTES || kind_of(path) == FILE_OTHER) return;
-    if (strlen(path) >= sizeof place.path || !may_be_suspect(keeper, node)) return;
-    if (!random_chance(&keeper->random, 300) || !any_place(keeper, node, &source)) return;
-    strcpy(place.path, path);
-    uint64_t within = random_below(&keeper->random, size / SIM_SECTOR_BYTES);
-    place.sector = offset / SIM_SECTOR_BYTES + within;
-    if (!sim_corruption_read(disk, source.path, source.sector, content) || !may_read_so(disk, &place, content)) return;
-    now_suspect(keeper, node);
-    keeper->nodes[node].misread_armed = false;
-    if (strcmp(path, STATE_FILE) == 0) keeper->nodes[node].votes_lost = true;
+    if (!budget->nodes[node].misread_armed || size < SIM_SECTOR_BYTES || kind_of(path) == FILE_OTHER) return;
+    if (strlen(path) >= sizeof location.path || !may_be_suspect(budget, node)) return;
+    if (!random_chance(&budget->random, 300) || !pick_location(budget, node, &source)) return;
+    strcpy(location.path, path);
+    uint64_t within = random_below(&budget->random, size / SIM_SECTOR_BYTES);
+    location.sector = offset / SIM_SECTOR_BYTES + within;
+    if (!sim_corruption_read(disk, source.path, source.sector, content) ||
+        !is_content_allowed(disk, &location, content))
+        return;
+    set_suspect(budget, node);
+    budget->nodes[node].misread_armed = false;
+    if (strcmp(path, STATE_FILE) == 0) budget->nodes[node].votes_lost = true;
     memcpy(data + within * SIM_SECTOR_BYTES, content, SIM_SECTOR_BYTES);
-    sim_world_note(keeper->cluster->world, node, "disk: reads %s, offset %llu, in the place of %s, offset %llu",
+    sim_world_note(budget->cluster->world, node, "disk: reads %s, offset %llu, in the place of %s, offset %llu",
                    source.path, (unsigned long long)source.sector * SIM_SECTOR_BYTES, path,
-                   (unsigned long long)place.sector * SIM_SECTOR_BYTES);
+                   (unsigned long long)location.sector * SIM_SECTOR_BYTES);
 }
 
 static const struct sim_disk_hooks hooks = {.reading = reading, .syncing = syncing};
 
 /* ---- operator ---- */
 
-static void begin_anew(struct sim_keeper *keeper, unsigned number)
+static void reset_disk(struct sim_fault_budget *budget, unsigned number)
 {
-    struct sim_cluster *cluster = keeper->cluster;
+    struct sim_cluster *cluster = budget->cluster;
     struct sim_node *node = &cluster->nodes[number];
     sim_disk_wipe(&node->disk);
-    if (keeper->photo_of == number) keeper->photo_of = SIM_NODES_MAX;
+    if (budget->saved_disk_node == number) budget->saved_disk_node = SIM_NODES_MAX;
     /* If the node had founded the cluster alone, it would found another one. So its operator starts it with --join. */
     if (cluster->config.member.members.count == 1 && cluster->node_count > 1) node->joins = true;
     if (node->joins) sim_checker_new_node(&cluster->checker, number);
 }
 
-void sim_keeper_new_node(struct sim_keeper *keeper, unsigned number)
+void sim_budget_new_node(struct sim_fault_budget *budget, unsigned number)
 {
-    struct sim_node *node = &keeper->cluster->nodes[number];
+    struct sim_node *node = &budget->cluster->nodes[number];
     node->joins = true;
-    begin_anew(keeper, number);
-    keeper->nodes[number] = (struct sim_keeper_node){.had_nothing = true};
+    reset_disk(budget, number);
+    budget->nodes[number] = (struct sim_budget_node){.was_empty = true};
     node->absent = node->stay_down = node->corrupt = node->beyond_repair = false;
     node->has_token = node->locked_out = false;
 }
 
-bool sim_keeper_can_spare(const struct sim_keeper *keeper, unsigned number, unsigned voters)
+bool sim_budget_can_spare(const struct sim_fault_budget *budget, unsigned number, unsigned voters)
 {
-    return suspects(keeper) - keeper->nodes[number].suspect <= (voters - 1) / 2;
+    return suspects(budget) - budget->nodes[number].suspect <= (voters - 1) / 2;
 }
 
-void sim_keeper_forget(struct sim_keeper *keeper, unsigned number)
+void sim_budget_forget(struct sim_fault_budget *budget, unsigned number)
 {
-    keeper->nodes[number] = (struct sim_keeper_node){.suspect = false};
-    keeper->cluster->nodes[number].absent = keeper->cluster->nodes[number].stay_down = true;
+    budget->nodes[number] = (struct sim_budget_node){.suspect = false};
+    budget->cluster->nodes[number].absent = budget->cluster->nodes[number].stay_down = true;
 }
 
-static void wipe(struct sim_keeper *keeper, unsigned number, time_ns down_for)
+static void wipe_node(struct sim_fault_budget *budget, unsigned number, time_ns down_for)
 {
-    struct sim_cluster *cluster = keeper->cluster;
+    struct sim_cluster *cluster = budget->cluster;
     struct sim_node *node = &cluster->nodes[number];
     sim_cluster_crash(cluster, number, true, down_for);
     sim_world_note(cluster->world, number, "gets an empty disk");
-    begin_anew(keeper, number);
-    now_suspect(keeper, number);
-    keeper->nodes[number].votes_lost = true;
-    keeper->wipes++;
+    reset_disk(budget, number);
+    set_suspect(budget, number);
+    budget->nodes[number].votes_lost = true;
+    budget->wipes++;
     if (!node->stay_down) {
         sim_world_schedule(cluster->world, &node->start, cluster->world->now + down_for);
     }
 }
 
-static bool all_others_are_well(const struct sim_keeper *keeper, unsigned number)
+static bool others_are_healthy(const struct sim_fault_budget *budget, unsigned number)
 {
-    if (!is_only_one(keeper, number)) return false;
-    for (unsigned i = 0; i < keeper->cluster->node_count; i++) {
-        if (i != number && !is_absent(keeper, i) && !is_well(keeper, i)) return false;
+    if (!is_listed_once(budget, number)) return false;
+    for (unsigned i = 0; i < budget->cluster->node_count; i++) {
+        if (i != number && !is_absent(budget, i) && !is_healthy(budget, i)) return false;
     }
     return true;
 }
 
-bool sim_keeper_wipe(struct sim_keeper *keeper, unsigned number, time_ns down_for)
+bool sim_budget_wipe(struct sim_fault_budget *budget, unsigned number, time_ns down_for)
 {
-    if (!is_settled(keeper, number) || !may_be_suspect(keeper, number) || !all_others_are_well(keeper, number)) {
-        keeper->rejected++;
+    if (!has_been_member(budget, number) || !may_be_suspect(budget, number) || !others_are_healthy(budget, number)) {
+        budget->rejected++;
         return false;
     }
-    wipe(keeper, number, down_for);
+    wipe_node(budget, number, down_for);
     return true;
 }
 
-bool sim_keeper_replace(struct sim_keeper *keeper, unsigned number, time_ns down_for)
+bool sim_budget_replace(struct sim_fault_budget *budget, unsigned number, time_ns down_for)
 {
-    bool joined = keeper->cluster->nodes[number].joins;
-    keeper->cluster->nodes[number].joins = true;
-    bool replaced = sim_keeper_wipe(keeper, number, down_for);
-    if (!replaced) keeper->cluster->nodes[number].joins = joined;
+    bool joined = budget->cluster->nodes[number].joins;
+    budget->cluster->nodes[number].joins = true;
+    bool replaced = sim_budget_wipe(budget, number, down_for);
+    if (!replaced) budget->cluster->nodes[number].joins = joined;
     return replaced;
 }
 
-bool sim_keeper_reinstall(struct sim_keeper *keeper, unsigned number)
+bool sim_budget_reinstall(struct sim_fault_budget *budget, unsigned number)
 {
-    struct sim_cluster *cluster = keeper->cluster;
-    bool is_new = !keeper->nodes[number].suspect && !cluster->checker.nodes[number].known;
-    bool is_lost = keeper->nodes[number].votes_lost && suspects(keeper) <= limit_of(keeper);
-    if (keeper->ruined || !(is_new || is_lost || (keeper->ended && suspects(keeper) == keeper->nodes[number].suspect)))
+    struct sim_cluster *cluster = budget->cluster;
+    bool is_new = !budget->nodes[number].suspect && !cluster->checker.nodes[number].known;
+    bool is_lost = budget->nodes[number].votes_lost && suspects(budget) <= limit_of(budget);
+    if (budget->all_corrupt ||
+        !(is_new || is_lost || (budget->ended && suspects(budget) == budget->nodes[number].suspect)))
         return false;
 
     cluster->nodes[number].joins = true;
     if (is_new) {
         sim_cluster_crash(cluster, number, true, 0);
-        begin_anew(keeper, number);
+        reset_disk(budget, number);
     } else {
-        wipe(keeper, number, 0);
+        wipe_node(budget, number, 0);
     }
     return true;
 }
 
 /* Returns true if all other nodes durably know the newest life of this node, and that life isn't `incarnation`. */
-static bool all_others_know(struct sim_keeper *keeper, unsigned number, uint64_t incarnation)
+static bool others_know_incarnation(struct sim_fault_budget *budget, unsigned number, uint64_t incarnation)
 {
     struct raft_state own, other;
-    if (!device_state(disk_of(keeper, number), &own) || own.incarnation == incarnation) return false;
-    for (unsigned i = 0; i < keeper->cluster->node_count; i++) {
-        if (i == number || is_absent(keeper, i)) continue;
-        if (!device_state(disk_of(keeper, i), &other)) return false;
+    if (!device_state(disk_of(budget, number), &own) || own.incarnation == incarnation) return false;
+    for (unsigned i = 0; i < budget->cluster->node_count; i++) {
+        if (i == number || is_absent(budget, i)) continue;
+        if (!device_state(disk_of(budget, i), &other)) return false;
         const struct incarnation_record *known = raft_state_peer_record(&other, own.member);
         if (known == NULL || known->incarnation != own.incarnation) return false;
     }
     return true;
 }
 
-static bool may_forget(struct sim_keeper *keeper, unsigned number)
+static bool may_lose_state(struct sim_fault_budget *budget, unsigned number)
 {
-    if (is_settled(keeper, number) && may_be_suspect(keeper, number) && all_others_are_well(keeper, number))
+    if (has_been_member(budget, number) && may_be_suspect(budget, number) && others_are_healthy(budget, number))
         return true;
-    keeper->rejected++;
+    budget->rejected++;
     return false;
 }
 
-static void has_forgotten(struct sim_keeper *keeper, unsigned number)
+static void set_state_lost(struct sim_fault_budget *budget, unsigned number)
 {
-    now_suspect(keeper, number);
-    keeper->nodes[number].votes_lost = true;
-    keeper->nodes[number].life_forgotten = true;
+    set_suspect(budget, number);
+    budget->nodes[number].votes_lost = true;
+    budget->nodes[number].incarnation_lost = true;
 }
 
-bool sim_keeper_old_disk(struct sim_keeper *keeper, unsigned number, time_ns down_for)
+bool sim_budget_roll_back_disk(struct sim_fault_budget *budget, unsigned number, time_ns down_for)
 {
-    struct sim_cluster *cluster = keeper->cluster;
+    struct sim_cluster *cluster = budget->cluster;
     struct sim_node *node = &cluster->nodes[number];
-    struct raft_state photo;
-    if (!may_forget(keeper, number)) return false;
-    if (keeper->photo_of != number) {
-        keeper->photo_of = number;
-        sim_disk_copy(&keeper->photo, &node->disk, true);
+    struct raft_state saved_disk;
+    if (!may_lose_state(budget, number)) return false;
+    if (budget->saved_disk_node != number) {
+        budget->saved_disk_node = number;
+        sim_disk_copy(&budget->saved_disk, &node->disk, true);
         return false;
     }
-    if (!device_state(&keeper->photo, &photo) || photo.cluster_id == 0) return false;
-    bool known = all_others_know(keeper, number, photo.incarnation);
-    if (!known && photo.stopped) return false; /* the old disk looks complete to the node */
-    bool same_files = known && random_chance(&keeper->random, 500);
+    if (!device_state(&budget->saved_disk, &saved_disk) || saved_disk.cluster_id == 0) return false;
+    bool known = others_know_incarnation(budget, number, saved_disk.incarnation);
+    if (!known && saved_disk.stopped) return false; /* the old disk looks complete to the node */
+    bool same_files = known && random_chance(&budget->random, 500);
     sim_cluster_crash(cluster, number, true, down_for);
     sim_world_note(cluster->world, number, "gets its disk of an earlier time%s", same_files ? "" : ", copied");
-    sim_disk_copy(&node->disk, &keeper->photo, same_files);
-    has_forgotten(keeper, number);
-    if (photo.stopped || same_files) sim_checker_old_disk(&cluster->checker, number);
+    sim_disk_copy(&node->disk, &budget->saved_disk, same_files);
+    set_state_lost(budget, number);
+    if (saved_disk.stopped || same_files) sim_checker_stale_disk(&cluster->checker, number);
     if (!node->stay_down) sim_world_schedule(cluster->world, &node->start, cluster->world->now + down_for);
     return true;
 }
 
 /* Nobody else has what a cluster of one has acknowledged. */
-static void check_copy(struct sim_keeper *keeper, bool started)
+static void check_copy(struct sim_fault_budget *budget, bool started)
 {
-    struct sim_cluster *cluster = keeper->cluster;
+    struct sim_cluster *cluster = budget->cluster;
     const struct sim_node *copy = &cluster->nodes[cluster->node_count];
     if (!started) {
         if (!copy->disk.dead) sim_checker_violated(&cluster->checker, "a copy of the only node doesn't start");
@@ -749,141 +755,142 @@ static void check_copy(struct sim_keeper *keeper, bool started)
     raft_term term;
     uint32_t chain;
     struct replog_status status = replog_status(log);
-    bool has = replog_entry_at(log, keeper->copied_index, &term, &chain) ? chain == keeper->copied_chain
-                                                                         : status.raft.applied >= keeper->copied_index;
+    bool has = replog_entry_at(log, budget->copied_index, &term, &chain) ? chain == budget->copied_chain
+                                                                         : status.raft.applied >= budget->copied_index;
     if (!has) {
         sim_checker_violated(&cluster->checker, "a copy of the only node lacks entry %llu",
-                             (unsigned long long)keeper->copied_index);
+                             (unsigned long long)budget->copied_index);
     }
 }
 
-static void run_copy(struct sim_copier *copier)
+static void run_copy(struct sim_live_copy *live_copy)
 {
-    struct sim_keeper *keeper = CONTAINER_OF(copier, struct sim_keeper, copier);
-    struct sim_cluster *cluster = keeper->cluster;
-    unsigned number = copier->node;
+    struct sim_fault_budget *budget = CONTAINER_OF(live_copy, struct sim_fault_budget, live_copy);
+    struct sim_cluster *cluster = budget->cluster;
+    unsigned number = live_copy->node;
     struct raft_state state;
     if (cluster->node_count == 1) {
-        check_copy(keeper, sim_cluster_run_copy(cluster, number, keeper->copy_duration));
+        check_copy(budget, sim_cluster_run_copy(cluster, number, budget->copy_duration));
         return;
     }
-    if (!may_forget(keeper, number)) return;
-    if (!device_state(disk_of(keeper, cluster->node_count), &state) || state.cluster_id == 0 || state.stopped) return;
-    sim_cluster_run_copy(cluster, number, keeper->copy_duration);
+    if (!may_lose_state(budget, number)) return;
+    if (!device_state(disk_of(budget, cluster->node_count), &state) || state.cluster_id == 0 || state.stopped) return;
+    sim_cluster_run_copy(cluster, number, budget->copy_duration);
     /* The original restarts at once, or when the copy has ended. */
-    bool beside = random_chance(&keeper->random, 500);
-    sim_cluster_crash(cluster, number, false, beside ? keeper->copy_duration / 50 : keeper->copy_duration);
-    has_forgotten(keeper, number); /* the messages that the copy will send */
+    bool beside = random_chance(&budget->random, 500);
+    sim_cluster_crash(cluster, number, false, beside ? budget->copy_duration / 50 : budget->copy_duration);
+    set_state_lost(budget, number); /* the messages that the copy will send */
     sim_checker_copied(&cluster->checker, number, true);
 }
 
-bool sim_keeper_copy(struct sim_keeper *keeper, unsigned number, time_ns duration)
+bool sim_budget_clone(struct sim_fault_budget *budget, unsigned number, time_ns duration)
 {
-    struct sim_cluster *cluster = keeper->cluster;
+    struct sim_cluster *cluster = budget->cluster;
     struct replog_status status;
-    if (!sim_cluster_status(cluster, number, &status) || !sim_copier_begin(&keeper->copier, number)) return false;
-    keeper->copy_duration = duration;
-    keeper->copied_index = status.raft.applied;
-    keeper->copied_chain = replog_applied_chain(server_replog(cluster->nodes[number].server));
+    if (!sim_cluster_status(cluster, number, &status) || !sim_live_copy_begin(&budget->live_copy, number)) return false;
+    budget->copy_duration = duration;
+    budget->copied_index = status.raft.applied;
+    budget->copied_chain = replog_applied_chain(server_replog(cluster->nodes[number].server));
     return true;
 }
 
-static void now_well(struct sim_keeper *keeper, unsigned number)
+static void set_healthy(struct sim_fault_budget *budget, unsigned number)
 {
-    struct sim_keeper_node *kept = &keeper->nodes[number];
-    if (!kept->suspect) return;
-    kept->life_forgotten = kept->suspect = kept->votes_lost = false;
-    sim_checker_copied(&keeper->cluster->checker, number, false);
-    keeper->cluster->nodes[number].corrupt = false;
-    keeper->repaired++;
-    sim_world_note(keeper->cluster->world, number, "is well again");
+    struct sim_budget_node *tracked = &budget->nodes[number];
+    if (!tracked->suspect) return;
+    tracked->incarnation_lost = tracked->suspect = tracked->votes_lost = false;
+    sim_checker_copied(&budget->cluster->checker, number, false);
+    budget->cluster->nodes[number].corrupt = false;
+    budget->repaired++;
+    sim_world_note(budget->cluster->world, number, "is well again");
 }
 
-bool sim_keeper_trust(struct sim_keeper *keeper, unsigned number)
+bool sim_budget_trust_readiness(struct sim_fault_budget *budget, unsigned number)
 {
     struct replog_status status;
-    if (!sim_cluster_status(keeper->cluster, number, &status) || status.raft.leader == 0) return false;
+    if (!sim_cluster_status(budget->cluster, number, &status) || status.raft.leader == 0) return false;
     if (api_vote_problem(&status) != NULL) return false;
     /* A node knows nothing of damage that came after its start. Only its next start finds that. */
-    if (keeper->cluster->nodes[number].starts != keeper->nodes[number].starts) now_well(keeper, number);
+    if (budget->cluster->nodes[number].starts != budget->nodes[number].starts) set_healthy(budget, number);
     return true;
 }
 
-static void look_at(struct sim_keeper *keeper, unsigned number)
+static void poll_node(struct sim_fault_budget *budget, unsigned number)
 {
-    struct sim_keeper_node *kept = &keeper->nodes[number];
-    struct sim_node *node = &keeper->cluster->nodes[number];
+    struct sim_budget_node *tracked = &budget->nodes[number];
+    struct sim_node *node = &budget->cluster->nodes[number];
     struct replog_status status;
-    if (node->beyond_repair && node->state == SIM_NODE_DOWN && !keeper->ruined && keeper->cluster->voters >= 3 &&
-        all_others_are_well(keeper, number)) {
+    if (node->beyond_repair && node->state == SIM_NODE_DOWN && !budget->all_corrupt && budget->cluster->voters >= 3 &&
+        others_are_healthy(budget, number)) {
         node->beyond_repair = false;
-        wipe(keeper, number, (time_ns)random_below(&keeper->random, (uint64_t)OPERATOR_NS_MAX));
+        wipe_node(budget, number, (time_ns)random_below(&budget->random, (uint64_t)OPERATOR_NS_MAX));
         return;
     }
-    if (sim_cluster_is_copied(keeper->cluster, number)) return;
-    if (!kept->suspect || node->starts == kept->starts || !sim_cluster_status(keeper->cluster, number, &status)) return;
-    if (status.raft.recovering || kept->certain_start != node->starts) {
-        kept->certain_start = status.raft.recovering ? 0 : node->starts;
-        kept->certain_index = status.raft.durable_index;
+    if (sim_cluster_is_copied(budget->cluster, number)) return;
+    if (!tracked->suspect || node->starts == tracked->starts || !sim_cluster_status(budget->cluster, number, &status))
+        return;
+    if (status.raft.recovering || tracked->recovered_start != node->starts) {
+        tracked->recovered_start = status.raft.recovering ? 0 : node->starts;
+        tracked->recovered_index = status.raft.durable_index;
         return;
     }
-    if (status.raft.durable_index < keeper->cluster->checker.commit) return;
+    if (status.raft.durable_index < budget->cluster->checker.commit) return;
     /* Only the next batch records that the member is certain. If it crashed before, it would be recovering again. */
-    if (status.raft.durable_index == kept->certain_index) return;
+    if (status.raft.durable_index == tracked->recovered_index) return;
     /* Another member that was away may be the only one that knows of a life that the node's files don't contain. Then
        the node would start recovering again (docs/RECOVERY.md). */
-    if (kept->life_forgotten && !all_others_know(keeper, number, 0)) return;
-    const struct configuration *members = sim_cluster_members(keeper->cluster);
+    if (tracked->incarnation_lost && !others_know_incarnation(budget, number, 0)) return;
+    const struct configuration *members = sim_cluster_members(budget->cluster);
     const struct configured_member *member = configuration_find(members, status.self);
     if (member == NULL || member->role != MEMBER_VOTER || member->replaces != 0) return;
-    now_well(keeper, number);
+    set_healthy(budget, number);
 }
 
-static void look_event(struct sim_event *event)
+static void on_poll(struct sim_event *event)
 {
-    struct sim_keeper *keeper = CONTAINER_OF(event, struct sim_keeper, look);
-    bool joined = all_have_joined(keeper);
-    for (unsigned i = 0; i < keeper->cluster->node_count; i++) {
-        if (!is_absent(keeper, i)) look_at(keeper, i);
+    struct sim_fault_budget *budget = CONTAINER_OF(event, struct sim_fault_budget, poll);
+    bool joined = all_have_joined(budget);
+    for (unsigned i = 0; i < budget->cluster->node_count; i++) {
+        if (!is_absent(budget, i)) poll_node(budget, i);
     }
-    if (suspects(keeper) == 0 && joined) return;
-    sim_world_schedule(keeper->cluster->world, &keeper->look, keeper->cluster->world->now + LOOK_EVERY);
+    if (suspects(budget) == 0 && joined) return;
+    sim_world_schedule(budget->cluster->world, &budget->poll, budget->cluster->world->now + POLL_INTERVAL);
 }
 
-void sim_keeper_init(struct sim_keeper *keeper, struct sim_cluster *cluster)
+void sim_budget_init(struct sim_fault_budget *budget, struct sim_cluster *cluster)
 {
-    memset(keeper, 0, sizeof *keeper);
-    keeper->cluster = cluster;
-    keeper->look = (struct sim_event){.run = look_event, .kind = SIM_EVENT_NEMESIS, .process = SIM_NO_PROCESS};
-    sim_world_random(cluster->world, "keeper", 0, &keeper->random);
-    sim_disk_init(&keeper->photo, cluster->world, SIM_NODES_MAX);
-    keeper->photo_of = SIM_NODES_MAX;
-    sim_copier_init(&keeper->copier, cluster, run_copy);
+    memset(budget, 0, sizeof *budget);
+    budget->cluster = cluster;
+    budget->poll = (struct sim_event){.run = on_poll, .kind = SIM_EVENT_NEMESIS, .process = SIM_NO_PROCESS};
+    sim_world_random(cluster->world, "keeper", 0, &budget->random);
+    sim_disk_init(&budget->saved_disk, cluster->world, SIM_NODES_MAX);
+    budget->saved_disk_node = SIM_NODES_MAX;
+    sim_live_copy_init(&budget->live_copy, cluster, run_copy);
     for (unsigned i = 0; i < cluster->node_count; i++) {
         cluster->nodes[i].disk.hooks = &hooks;
-        cluster->nodes[i].disk.hooks_user = keeper;
+        cluster->nodes[i].disk.hooks_user = budget;
     }
-    sim_world_schedule(cluster->world, &keeper->look, cluster->world->now + LOOK_EVERY);
+    sim_world_schedule(cluster->world, &budget->poll, cluster->world->now + POLL_INTERVAL);
 }
 
-void sim_keeper_free(struct sim_keeper *keeper)
+void sim_budget_free(struct sim_fault_budget *budget)
 {
-    sim_disk_free(&keeper->photo);
-    sim_copier_free(&keeper->copier);
+    sim_disk_free(&budget->saved_disk);
+    sim_live_copy_free(&budget->live_copy);
 }
 
-unsigned sim_keeper_spare(const struct sim_keeper *keeper)
+unsigned sim_budget_remaining(const struct sim_fault_budget *budget)
 {
-    unsigned limit = limit_of(keeper), used = 0;
+    unsigned limit = limit_of(budget), used = 0;
     /* The founding needs all members. */
-    if (keeper->cluster->checker.commit == 0) return 0;
-    for (unsigned i = 0; i < keeper->cluster->node_count; i++) {
-        if (is_absent(keeper, i)) continue;
+    if (budget->cluster->checker.commit == 0) return 0;
+    for (unsigned i = 0; i < budget->cluster->node_count; i++) {
+        if (is_absent(budget, i)) continue;
         struct replog_status status;
-        bool recovering = sim_cluster_status(keeper->cluster, i, &status) && status.raft.recovering;
-        used += keeper->nodes[i].suspect;
+        bool recovering = sim_cluster_status(budget->cluster, i, &status) && status.raft.recovering;
+        used += budget->nodes[i].suspect;
         /* A member that lost its votes must hear from every other member, and so must a founder that came late. */
-        if (keeper->nodes[i].votes_lost || (recovering && !keeper->nodes[i].suspect)) return 0;
+        if (budget->nodes[i].votes_lost || (recovering && !budget->nodes[i].suspect)) return 0;
     }
     return used < limit ? limit - used : 0;
 }
@@ -892,80 +899,80 @@ unsigned sim_keeper_spare(const struct sim_keeper *keeper)
 
 /* Returns true if the node is a founder that still waits for the others: it isn't a member yet, and hasn't lost its
    membership either. */
-static bool has_nothing(const struct sim_disk *disk)
+static bool awaits_bootstrap(const struct sim_disk *disk)
 {
     struct raft_state state;
     if (sim_corruption_sectors(disk, STATE_FILE) == 0) return true;
     return device_state(disk, &state) && state.cluster_id == 0 && state.bootstrap_nonce != 0;
 }
 
-static void now_ruined(struct sim_keeper *keeper)
+static void set_all_corrupt(struct sim_fault_budget *budget)
 {
-    keeper->ruined = true;
-    for (unsigned i = 0; i < keeper->cluster->node_count; i++) {
+    budget->all_corrupt = true;
+    for (unsigned i = 0; i < budget->cluster->node_count; i++) {
         /* A joiner that is still waiting doesn't read its files, so it can't know that they are corrupt. */
-        const struct sim_node *node = &keeper->cluster->nodes[i];
+        const struct sim_node *node = &budget->cluster->nodes[i];
         struct replog_status status;
         bool waits_to_join =
-            node->joins && node->state == SIM_NODE_UP && !sim_cluster_status(keeper->cluster, i, &status);
-        keeper->nodes[i].had_nothing = waits_to_join || has_nothing(disk_of(keeper, i));
+            node->joins && node->state == SIM_NODE_UP && !sim_cluster_status(budget->cluster, i, &status);
+        budget->nodes[i].was_empty = waits_to_join || awaits_bootstrap(disk_of(budget, i));
     }
 }
 
-struct ruin {
-    struct sim_keeper *keeper;
+struct corruption_plan {
+    struct sim_fault_budget *budget;
     unsigned node;
     unsigned per_mille;
     bool slots_too;
 };
 
-static void ruin_file(void *user, const char *path)
+static void corrupt_file(void *user, const char *path)
 {
-    struct ruin *ruin = user;
-    struct random *random = &ruin->keeper->random;
-    struct sim_disk *disk = disk_of(ruin->keeper, ruin->node);
+    struct corruption_plan *plan = user;
+    struct random *random = &plan->budget->random;
+    struct sim_disk *disk = disk_of(plan->budget, plan->node);
     enum file_kind kind = kind_of(path);
-    if (kind == FILE_OTHER || (kind == FILE_SLOTS && !ruin->slots_too)) return;
+    if (kind == FILE_OTHER || (kind == FILE_SLOTS && !plan->slots_too)) return;
     uint64_t used = sim_corruption_used_sectors(disk, path);
     for (uint64_t sector = 0; sector < used; sector++) {
         uint8_t content[SIM_SECTOR_BYTES];
-        if (!random_chance(random, ruin->per_mille) || !sim_corruption_read(disk, path, sector, content)) continue;
+        if (!random_chance(random, plan->per_mille) || !sim_corruption_read(disk, path, sector, content)) continue;
         flip_bit(random, content);
         sim_corruption_write(disk, path, sector, content, random_chance(random, 500));
     }
 }
 
-void sim_keeper_ruin(struct sim_keeper *keeper)
+void sim_budget_corrupt_all(struct sim_fault_budget *budget)
 {
     static const unsigned chances[] = {3, 20, 200, 1000};
-    struct random *random = &keeper->random;
-    struct ruin ruin = {.keeper = keeper,
-                        .per_mille = chances[random_below(random, ARRAY_COUNT(chances))],
-                        .slots_too = random_chance(random, 400)};
-    now_ruined(keeper);
-    for (unsigned i = 0; i < keeper->cluster->node_count; i++) {
-        if (is_absent(keeper, i)) continue;
-        ruin.node = i;
-        now_suspect(keeper, i);
-        keeper->cluster->nodes[i].complaint[0] = 0; /* earlier messages don't explain the new damage */
-        sim_disk_each_file(disk_of(keeper, i), "/data/", ruin_file, &ruin);
-        sim_world_note(keeper->cluster->world, i, "disk: damage in %u of 1000 sectors", ruin.per_mille);
-        sim_cluster_crash(keeper->cluster, i, true, (time_ns)random_below(random, (uint64_t)OPERATOR_NS_MAX));
+    struct random *random = &budget->random;
+    struct corruption_plan plan = {.budget = budget,
+                                   .per_mille = chances[random_below(random, ARRAY_COUNT(chances))],
+                                   .slots_too = random_chance(random, 400)};
+    set_all_corrupt(budget);
+    for (unsigned i = 0; i < budget->cluster->node_count; i++) {
+        if (is_absent(budget, i)) continue;
+        plan.node = i;
+        set_suspect(budget, i);
+        budget->cluster->nodes[i].corruption_log[0] = 0; /* earlier messages don't explain the new damage */
+        sim_disk_each_file(disk_of(budget, i), "/data/", corrupt_file, &plan);
+        sim_world_note(budget->cluster->world, i, "disk: damage in %u of 1000 sectors", plan.per_mille);
+        sim_cluster_crash(budget->cluster, i, true, (time_ns)random_below(random, (uint64_t)OPERATOR_NS_MAX));
     }
 }
 
-const char *sim_keeper_complaint(const struct sim_keeper *keeper, unsigned node)
+const char *sim_budget_halt_reason(const struct sim_fault_budget *budget, unsigned node)
 {
-    const struct sim_node *said = &keeper->cluster->nodes[node];
-    return said->complaint[0] == 0 && keeper->nodes[node].had_nothing ? said->waits_for : said->complaint;
+    const struct sim_node *host = &budget->cluster->nodes[node];
+    return host->corruption_log[0] == 0 && budget->nodes[node].was_empty ? host->waiting_log : host->corruption_log;
 }
 
-void sim_keeper_end(struct sim_keeper *keeper)
+void sim_budget_end(struct sim_fault_budget *budget)
 {
-    keeper->ended = true;
-    if (suspects(keeper) > limit_of(keeper) && !keeper->ruined) now_ruined(keeper);
-    for (unsigned i = 0; i < keeper->cluster->node_count; i++) {
-        keeper->nodes[i].lose_armed = false;
-        keeper->nodes[i].misread_armed = false;
+    budget->ended = true;
+    if (suspects(budget) > limit_of(budget) && !budget->all_corrupt) set_all_corrupt(budget);
+    for (unsigned i = 0; i < budget->cluster->node_count; i++) {
+        budget->nodes[i].lose_armed = false;
+        budget->nodes[i].misread_armed = false;
     }
 }

@@ -13,7 +13,7 @@
 #define SIM_FAULT_GROUPS(X)                                                                                            \
     X(CRASHES, "crashes")                                                                                              \
     X(NETWORK, "network")                                                                                              \
-    X(DISK, "disk") X(CLOCK, "clock") X(PROCESS, "process") X(STORMS, "storms") X(OPERATOR, "operator")
+    X(DISK, "disk") X(CLOCK, "clock") X(PROCESS, "process") X(SCENARIO, "storms") X(OPERATOR, "operator")
 
 #define SIM_FAULTS(X)                                                                                                  \
     X(KILL_ONE, "kill", CRASHES, "one node killed")                                                                    \
@@ -21,20 +21,20 @@
     X(KILL_ALL, "kill-all", CRASHES, "all nodes killed at once")                                                       \
     X(POWER_ALL, "power-all", CRASHES, "all nodes without power at once")                                              \
     X(CRASH_AT_WRITE, "crash-at-write", CRASHES, "power lost at a disk operation")                                     \
-    X(AMBUSH, "ambush", CRASHES, "a crash at a critical moment")                                                       \
-    X(IN_TURNS, "in-turns", CRASHES, "beside a witness, a member down for long, then the leader")                      \
+    X(CRASH_POINT, "ambush", CRASHES, "a crash at a critical moment")                                                  \
+    X(ALTERNATE_OUTAGE, "in-turns", CRASHES, "beside a witness, a member down for long, then the leader")              \
     X(ISOLATE, "isolate", NETWORK, "one node cut off")                                                                 \
     X(ONE_WAY, "one-way", NETWORK, "a link blocked one way")                                                           \
     X(BRIDGE, "bridge", NETWORK, "two nodes that reach each other only through others")                                \
     X(CLOG, "clog", NETWORK, "a link clogged")                                                                         \
     X(RESET, "reset", NETWORK, "connections reset")                                                                    \
-    X(CLIENTS_CUT, "clients-cut", NETWORK, "a node cut off from clients")                                              \
+    X(ISOLATE_CLIENTS, "clients-cut", NETWORK, "a node cut off from clients")                                          \
     X(PARTITION, "partition", NETWORK, "the nodes in two groups")                                                      \
     X(CLOG_ALL, "clog-all", NETWORK, "all links clogged, each by a different delay")                                   \
     X(HALF_OPEN, "half-open", NETWORK, "connections half open")                                                        \
     X(HANG, "hang", NETWORK, "attempts to connect hang")                                                               \
     X(SLOW_READER, "slow-reader", NETWORK, "a host that reads slowly")                                                 \
-    X(MEDDLE, "meddle", NETWORK, "frames between members dropped, duplicated, delayed or swapped")                     \
+    X(TAMPER, "meddle", NETWORK, "frames between members dropped, duplicated, delayed or swapped")                     \
     X(CANCEL, "cancel", NETWORK, "clients that give up")                                                               \
     X(DISK_ERROR, "disk-error", DISK, "a disk operation failed")                                                       \
     X(DISK_SLOW, "disk-slow", DISK, "a disk slow for a while")                                                         \
@@ -48,17 +48,17 @@
     X(LOST_WRITE, "lost-write", DISK, "a synced write lost, or landed elsewhere")                                      \
     X(MISREAD, "misread", DISK, "a read that got another sector")                                                      \
     X(STATE_LOST, "state-lost", DISK, "term and vote of a node damaged")                                               \
-    X(RUIN, "ruin", DISK, "every copy damaged, on all nodes")                                                          \
+    X(CORRUPT_ALL, "ruin", DISK, "every copy damaged, on all nodes")                                                   \
     X(CLOCK_JUMP, "clock-jump", CLOCK, "a wall clock jumped")                                                          \
     X(STOP, "stop", PROCESS, "one node stopped in order")                                                              \
     X(PAUSE, "pause", PROCESS, "a process paused")                                                                     \
     X(WIPE, "wipe", PROCESS, "a node with an empty disk")                                                              \
-    X(OLD_DISK, "old-disk", PROCESS, "a node with its disk of an earlier time")                                        \
+    X(STALE_DISK, "old-disk", PROCESS, "a node with its disk of an earlier time")                                      \
     X(COPY, "copy", PROCESS, "a copy of a node beside it, or in its place")                                            \
     X(OTHER_VERSION, "version", PROCESS, "a node restarted with another version of the protocol")                      \
-    X(REIGNS, "reigns", STORMS, "each new leader soon cut off, the previous one back")                                 \
-    X(HOLD_BACK, "hold-back", STORMS, "frames between members held back one by one")                                   \
-    X(OVERTAKE, "overtake", STORMS, "a snapshot overtaken by the next leader's log")                                   \
+    X(LEADER_CHURN, "reigns", SCENARIO, "each new leader soon cut off, the previous one back")                         \
+    X(FRAME_DELAY, "hold-back", SCENARIO, "frames between members held back one by one")                               \
+    X(SNAPSHOT_RACE, "overtake", SCENARIO, "a snapshot overtaken by the next leader's log")                            \
     X(ATTACKER, "attacker", NETWORK, "a connection between a node and an attacker")                                    \
     X(MEMBERS, "members", OPERATOR, "a member that joined, or was removed")
 

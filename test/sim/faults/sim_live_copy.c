@@ -7,90 +7,90 @@
 /* The longest time between two parts. */
 #define WAIT_NS_MAX (300 * TIME_NS_PER_MS)
 
-static struct sim_node *source_of(const struct sim_copier *copier)
+static struct sim_node *source_of(const struct sim_live_copy *live_copy)
 {
-    return &copier->cluster->nodes[copier->node];
+    return &live_copy->cluster->nodes[live_copy->node];
 }
 
-static void end(struct sim_copier *copier)
+static void stop_copying(struct sim_live_copy *live_copy)
 {
-    source_of(copier)->disk.copied = false;
-    while (copier->path_count > 0) mem_free(copier->paths[--copier->path_count]);
-    sim_world_cancel(copier->cluster->world, &copier->next);
+    source_of(live_copy)->disk.copied = false;
+    while (live_copy->path_count > 0) mem_free(live_copy->paths[--live_copy->path_count]);
+    sim_world_cancel(live_copy->cluster->world, &live_copy->next);
 }
 
 /* Copies the next part. Returns false if the file has no more. */
-static bool copy_part(struct sim_copier *copier)
+static bool copy_part(struct sim_live_copy *live_copy)
 {
-    struct sim_disk *to = &copier->cluster->nodes[copier->cluster->node_count].disk;
+    struct sim_disk *to = &live_copy->cluster->nodes[live_copy->cluster->node_count].disk;
     /* Small parts are as likely as large ones, so that the log often grows between two parts. */
-    uint64_t size = (uint64_t)sim_up_to(&copier->random, PART_BYTES_MAX) / SIM_SECTOR_BYTES + 1;
+    uint64_t size = (uint64_t)sim_up_to(&live_copy->random, PART_BYTES_MAX) / SIM_SECTOR_BYTES + 1;
     size *= SIM_SECTOR_BYTES; /* the device writes whole sectors */
-    const char *path = copier->paths[copier->path_count - 1];
-    bool more = sim_disk_copy_part(to, &source_of(copier)->disk, path, copier->offset, size);
-    copier->offset += size;
+    const char *path = live_copy->paths[live_copy->path_count - 1];
+    bool more = sim_disk_copy_part(to, &source_of(live_copy)->disk, path, live_copy->offset, size);
+    live_copy->offset += size;
     return more;
 }
 
-static void sim_copier_next_event(struct sim_event *event)
+static void on_copy_step(struct sim_event *event)
 {
-    struct sim_copier *copier = CONTAINER_OF(event, struct sim_copier, next);
-    const struct sim_node *source = source_of(copier);
-    bool vanished = sim_disk_find(&source->disk, copier->paths[copier->path_count - 1]) == NULL;
-    if (source->state != SIM_NODE_UP || source->starts != copier->starts || (vanished && copier->disk_was_full)) {
-        end(copier);
+    struct sim_live_copy *live_copy = CONTAINER_OF(event, struct sim_live_copy, next);
+    const struct sim_node *source = source_of(live_copy);
+    bool vanished = sim_disk_find(&source->disk, live_copy->paths[live_copy->path_count - 1]) == NULL;
+    if (source->state != SIM_NODE_UP || source->starts != live_copy->starts || (vanished && live_copy->disk_was_full)) {
+        stop_copying(live_copy);
         return;
     }
-    if (!copy_part(copier)) {
-        mem_free(copier->paths[--copier->path_count]);
-        copier->offset = 0;
+    if (!copy_part(live_copy)) {
+        mem_free(live_copy->paths[--live_copy->path_count]);
+        live_copy->offset = 0;
     }
-    if (copier->path_count > 0) {
-        struct sim_world *world = copier->cluster->world;
-        sim_world_schedule(world, event, world->now + sim_up_to(&copier->random, WAIT_NS_MAX));
+    if (live_copy->path_count > 0) {
+        struct sim_world *world = live_copy->cluster->world;
+        sim_world_schedule(world, event, world->now + sim_up_to(&live_copy->random, WAIT_NS_MAX));
         return;
     }
-    end(copier);
-    copier->done(copier);
+    stop_copying(live_copy);
+    live_copy->done(live_copy);
 }
 
 /* Adds the file at a random place of the list. */
 static void add_file(void *user, const char *path)
 {
-    struct sim_copier *copier = user;
-    if (copier->path_count == SIM_COPIER_FILES_MAX) return;
-    uint64_t place = random_below(&copier->random, copier->path_count + 1);
-    copier->paths[copier->path_count++] = copier->paths[place];
-    copier->paths[place] = mem_copy_string(path);
+    struct sim_live_copy *live_copy = user;
+    if (live_copy->path_count == SIM_LIVE_COPY_FILES_MAX) return;
+    uint64_t index = random_below(&live_copy->random, live_copy->path_count + 1);
+    live_copy->paths[live_copy->path_count++] = live_copy->paths[index];
+    live_copy->paths[index] = mem_copy_string(path);
 }
 
-void sim_copier_init(struct sim_copier *copier, struct sim_cluster *cluster, void (*done)(struct sim_copier *copier))
+void sim_live_copy_init(struct sim_live_copy *live_copy, struct sim_cluster *cluster,
+                        void (*done)(struct sim_live_copy *live_copy))
 {
-    *copier = (struct sim_copier){.cluster = cluster, .done = done};
-    copier->next =
-        (struct sim_event){.run = sim_copier_next_event, .kind = SIM_EVENT_NEMESIS, .process = SIM_NO_PROCESS};
-    sim_world_random(cluster->world, "copier", 0, &copier->random);
+    *live_copy = (struct sim_live_copy){.cluster = cluster, .done = done};
+    live_copy->next = (struct sim_event){.run = on_copy_step, .kind = SIM_EVENT_NEMESIS, .process = SIM_NO_PROCESS};
+    sim_world_random(cluster->world, "copier", 0, &live_copy->random);
 }
 
-void sim_copier_free(struct sim_copier *copier)
+void sim_live_copy_free(struct sim_live_copy *live_copy)
 {
-    end(copier);
+    stop_copying(live_copy);
 }
 
-bool sim_copier_begin(struct sim_copier *copier, unsigned node)
+bool sim_live_copy_begin(struct sim_live_copy *live_copy, unsigned node)
 {
-    struct sim_cluster *cluster = copier->cluster;
+    struct sim_cluster *cluster = live_copy->cluster;
     struct sim_node *source = &cluster->nodes[node], *copy = &cluster->nodes[cluster->node_count];
-    if (copier->path_count > 0 || copy->state != SIM_NODE_DOWN) return false;
+    if (live_copy->path_count > 0 || copy->state != SIM_NODE_DOWN) return false;
     CHECK(source->state == SIM_NODE_UP);
     sim_world_note(cluster->world, node, "is copied");
-    copier->node = node;
-    copier->starts = source->starts;
-    copier->offset = 0;
-    copier->disk_was_full = source->disk.capacity_bytes != 0;
+    live_copy->node = node;
+    live_copy->starts = source->starts;
+    live_copy->offset = 0;
+    live_copy->disk_was_full = source->disk.capacity_bytes != 0;
     source->disk.copied = true;
     sim_disk_wipe(&copy->disk);
-    sim_disk_each_file(&source->disk, "/data/", add_file, copier);
-    sim_world_schedule(cluster->world, &copier->next, cluster->world->now);
+    sim_disk_each_file(&source->disk, "/data/", add_file, live_copy);
+    sim_world_schedule(cluster->world, &live_copy->next, cluster->world->now);
     return true;
 }

@@ -10,24 +10,25 @@
 
 #include "test/sim/sim_cluster.h"
 
-#define SIM_COPIER_FILES_MAX 256u
+#define SIM_LIVE_COPY_FILES_MAX 256u
 
-struct sim_copier {
+struct sim_live_copy {
     struct sim_cluster *cluster;
     struct random random;
     struct sim_event next;
-    void (*done)(struct sim_copier *copier); /* the files are on the disk of the cluster's copy */
+    void (*done)(struct sim_live_copy *live_copy); /* the files are on the disk of the cluster's copy */
     unsigned node;
     uint64_t starts;    /* the number of the node's starts when the copy began */
     bool disk_was_full; /* at some time since the copy began; whoever fills the disk sets it */
-    char *paths[SIM_COPIER_FILES_MAX];
+    char *paths[SIM_LIVE_COPY_FILES_MAX];
     unsigned path_count;
     uint64_t offset; /* in the last one of `paths` */
 };
 
-void sim_copier_init(struct sim_copier *copier, struct sim_cluster *cluster, void (*done)(struct sim_copier *copier));
-void sim_copier_free(struct sim_copier *copier);
+void sim_live_copy_init(struct sim_live_copy *live_copy, struct sim_cluster *cluster,
+                        void (*done)(struct sim_live_copy *live_copy));
+void sim_live_copy_free(struct sim_live_copy *live_copy);
 /* Returns false if the copier is busy, or if the cluster's copy is running. The node must be up. */
-bool sim_copier_begin(struct sim_copier *copier, unsigned node);
+bool sim_live_copy_begin(struct sim_live_copy *live_copy, unsigned node);
 
 #endif

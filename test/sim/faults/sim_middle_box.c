@@ -15,7 +15,7 @@ struct held {
 struct sim_box {
     struct buffer partial;   /* an incomplete frame */
     TAILQ_HEAD(, held) held; /* in the order of arrival */
-    bool confused;           /* the data doesn't consist of frames: it passes unchanged */
+    bool unframed;           /* the data doesn't consist of frames: it passes unchanged */
 };
 
 struct sim_box *sim_box_new(void)
@@ -46,8 +46,8 @@ static void hold(struct sim_box *box, struct bytes frame, time_ns at)
 }
 
 /* Releases the frames for which `chosen` returns true. */
-static void release(struct sim_box *box, bool (*chosen)(const struct held *held, time_ns now), time_ns now,
-                    struct buffer *out)
+static void release_frames(struct sim_box *box, bool (*chosen)(const struct held *held, time_ns now), time_ns now,
+                           struct buffer *out)
 {
     for (struct held *held = TAILQ_FIRST(&box->held), *next; held != NULL; held = next) {
         next = TAILQ_NEXT(held, in_box);
@@ -69,7 +69,7 @@ static bool waits_for_the_next(const struct held *held, time_ns now)
     return held->at == TIME_NS_NEVER;
 }
 
-static bool any(const struct held *held, time_ns now)
+static bool any_frame(const struct held *held, time_ns now)
 {
     (void)held;
     (void)now;
@@ -106,14 +106,14 @@ static bool is_append(const struct peer_frame *frame)
     return append;
 }
 
-static bool is_meant(const struct sim_box_rules *rules, const struct peer_frame *frame)
+static bool rules_apply(const struct sim_box_rules *rules, const struct peer_frame *frame)
 {
     struct handshake_message message;
     if (frame->kind == PEER_FRAME_HANDSHAKE) return rules->authenticate_too && read_authenticate(frame, &message);
     switch (rules->frames) {
-    case SIM_BOX_LOADED:
+    case SIM_BOX_WITH_PAYLOAD:
         return frame->trailer.size > 0;
-    case SIM_BOX_BARE:
+    case SIM_BOX_WITHOUT_PAYLOAD:
         return frame->trailer.size == 0;
     case SIM_BOX_APPENDS:
         return is_append(frame);
@@ -123,9 +123,9 @@ static bool is_meant(const struct sim_box_rules *rules, const struct peer_frame 
     return true;
 }
 
-static void take_frame(struct sim_box *box, const struct sim_box_rules *rules, struct random *random, time_ns now,
-                       struct bytes bytes, const struct peer_frame *frame, struct buffer *out,
-                       struct sim_box_counters *counters)
+static void process_frame(struct sim_box *box, const struct sim_box_rules *rules, struct random *random, time_ns now,
+                          struct bytes bytes, const struct peer_frame *frame, struct buffer *out,
+                          struct sim_box_counters *counters)
 {
     struct buffer changed = {0};
     counters->frames++;
@@ -133,7 +133,7 @@ static void take_frame(struct sim_box *box, const struct sim_box_rules *rules, s
         counters->versions_changed++;
         bytes = buffer_bytes(&changed);
     }
-    bool spared = !is_meant(rules, frame);
+    bool spared = !rules_apply(rules, frame);
     if (!spared && random_chance(random, rules->drop)) {
         counters->dropped++;
     } else if (!spared && random_chance(random, rules->hold)) {
@@ -144,7 +144,7 @@ static void take_frame(struct sim_box *box, const struct sim_box_rules *rules, s
         hold(box, bytes, TIME_NS_NEVER);
     } else {
         buffer_append(out, bytes.data, bytes.size);
-        release(box, waits_for_the_next, now, out);
+        release_frames(box, waits_for_the_next, now, out);
         if (!spared && random_chance(random, rules->duplicate)) {
             counters->duplicated++;
             if (random_chance(random, 500)) {
@@ -157,10 +157,10 @@ static void take_frame(struct sim_box *box, const struct sim_box_rules *rules, s
     buffer_free(&changed);
 }
 
-void sim_box_take(struct sim_box *box, const struct sim_box_rules *rules, struct random *random, time_ns now,
+void sim_box_feed(struct sim_box *box, const struct sim_box_rules *rules, struct random *random, time_ns now,
                   struct bytes bytes, struct buffer *out, struct sim_box_counters *counters)
 {
-    if (box->confused) {
+    if (box->unframed) {
         buffer_append(out, bytes.data, bytes.size);
         return;
     }
@@ -176,12 +176,12 @@ void sim_box_take(struct sim_box *box, const struct sim_box_rules *rules, struct
         enum error error = peer_frame_next(rest, &frame, &size);
         if (error == ERR_NOT_READY) break;
         if (error != ERR_OK) {
-            box->confused = true;
+            box->unframed = true;
             buffer_append(out, rest.data, rest.size);
             taken = bytes.size;
             break;
         }
-        take_frame(box, rules, random, now, bytes_of(rest.data, size), &frame, out, counters);
+        process_frame(box, rules, random, now, bytes_of(rest.data, size), &frame, out, counters);
         taken += size;
     }
     if (box->partial.size > 0) {
@@ -203,5 +203,5 @@ time_ns sim_box_deadline(const struct sim_box *box)
 
 void sim_box_release(struct sim_box *box, time_ns now, bool all, struct buffer *out)
 {
-    release(box, all ? any : is_due, now, out);
+    release_frames(box, all ? any_frame : is_due, now, out);
 }

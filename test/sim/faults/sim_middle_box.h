@@ -17,7 +17,7 @@
 
 /* The frames that the rules apply to. LOADED: frames with entries or a part of a snapshot. BARE: all others, such as
    heartbeats, answers and votes. APPENDS: a leader's appends, including heartbeats. */
-enum sim_box_frames { SIM_BOX_ALL, SIM_BOX_LOADED, SIM_BOX_BARE, SIM_BOX_APPENDS };
+enum sim_box_frames { SIM_BOX_ALL, SIM_BOX_WITH_PAYLOAD, SIM_BOX_WITHOUT_PAYLOAD, SIM_BOX_APPENDS };
 
 /* Chances per mille of a frame, drawn separately and in this order. If all are zero, every frame passes. */
 struct sim_box_rules {
@@ -41,7 +41,7 @@ struct sim_box *sim_box_new(void);
 void sim_box_free(struct sim_box *box);
 
 /* Processes incoming bytes, and appends what passes to `out`. */
-void sim_box_take(struct sim_box *box, const struct sim_box_rules *rules, struct random *random, time_ns now,
+void sim_box_feed(struct sim_box *box, const struct sim_box_rules *rules, struct random *random, time_ns now,
                   struct bytes bytes, struct buffer *out, struct sim_box_counters *counters);
 /* Returns when the next held frame must be released, or TIME_NS_NEVER if none has a time. */
 time_ns sim_box_deadline(const struct sim_box *box);

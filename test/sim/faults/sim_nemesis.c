@@ -12,11 +12,11 @@
 /* The most disk operations until the injected fault. */
 #define OPERATIONS_AHEAD_MAX 40
 /* Share of seeds that end by damaging every copy. */
-#define RUIN_PER_MILLE 30
+#define CORRUPT_ALL_PER_MILLE 30
 /* Share of seeds in which most faults are storms of one kind. */
 #define FOCUS_PER_MILLE 250
 /* Share of seeds in which all members may be damaged at a time. */
-#define ANYBODY_PER_MILLE 60
+#define UNLIMITED_BUDGET_PER_MILLE 60
 
 static time_ns up_to(struct sim_nemesis *nemesis, time_ns limit)
 {
@@ -29,7 +29,7 @@ static unsigned any_node(struct sim_nemesis *nemesis)
 }
 
 /* Returns the leader in half of the cases, otherwise any node. */
-static unsigned victim(struct sim_nemesis *nemesis)
+static unsigned pick_victim(struct sim_nemesis *nemesis)
 {
     unsigned leader = sim_cluster_leader(nemesis->cluster);
     return leader < nemesis->cluster->node_count && random_chance(&nemesis->random, 500) ? leader : any_node(nemesis);
@@ -61,7 +61,7 @@ static void block_both(struct sim_nemesis *nemesis, unsigned a, unsigned b)
 /* ---- the network ---- */
 
 /* Splits the nodes into two groups. The link between them fails in both directions, or in one. */
-static void partition(struct sim_nemesis *nemesis)
+static void inject_partition(struct sim_nemesis *nemesis)
 {
     struct random *random = &nemesis->random;
     unsigned count = nemesis->cluster->node_count;
@@ -87,7 +87,7 @@ static void clog_all(struct sim_nemesis *nemesis)
     }
 }
 
-static void half_open(struct sim_nemesis *nemesis, unsigned node)
+static void inject_half_open(struct sim_nemesis *nemesis, unsigned node)
 {
     struct random *random = &nemesis->random;
     unsigned hosts = (unsigned)random_between(random, 1, 4);
@@ -95,7 +95,7 @@ static void half_open(struct sim_nemesis *nemesis, unsigned node)
     for (unsigned i = 0; i < hosts; i++) sim_net_half_open(nemesis->network, node, any_host(nemesis), per_mille);
 }
 
-static void hang(struct sim_nemesis *nemesis, unsigned node)
+static void inject_hang(struct sim_nemesis *nemesis, unsigned node)
 {
     time_ns until = nemesis->cluster->world->now + up_to(nemesis, HEAL_NS_MAX);
     for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
@@ -107,7 +107,7 @@ static void hang(struct sim_nemesis *nemesis, unsigned node)
     }
 }
 
-static void slow_reader(struct sim_nemesis *nemesis)
+static void inject_slow_reader(struct sim_nemesis *nemesis)
 {
     static const unsigned sizes[] = {100, 1000, 10000, 100000};
     size_t bytes = sizes[random_below(&nemesis->random, ARRAY_COUNT(sizes))];
@@ -116,7 +116,7 @@ static void slow_reader(struct sim_nemesis *nemesis)
                  nemesis->cluster->world->now + up_to(nemesis, HEAL_NS_MAX));
 }
 
-static void meddle(struct sim_nemesis *nemesis, unsigned node)
+static void inject_tampering(struct sim_nemesis *nemesis, unsigned node)
 {
     struct random *random = &nemesis->random;
     /* Each draw has its own statement, because the order within one statement depends on the compiler. */
@@ -132,7 +132,7 @@ static void meddle(struct sim_nemesis *nemesis, unsigned node)
     time_ns until = nemesis->cluster->world->now + up_to(nemesis, HEAL_NS_MAX);
     for (unsigned from = 0; from < nemesis->cluster->node_count; from++) {
         for (unsigned to = 0; to < nemesis->cluster->node_count; to++) {
-            if (everywhere || from == node || to == node) sim_net_meddle(nemesis->network, from, to, &rules, until);
+            if (everywhere || from == node || to == node) sim_net_tamper(nemesis->network, from, to, &rules, until);
         }
     }
 }
@@ -140,7 +140,7 @@ static void meddle(struct sim_nemesis *nemesis, unsigned node)
 /* ---- processes ---- */
 
 /* Restarts the node with an older or newer protocol version, which is compatible with ours or not. */
-static void other_version(struct sim_nemesis *nemesis, unsigned node)
+static void inject_other_version(struct sim_nemesis *nemesis, unsigned node)
 {
     static const struct {
         uint32_t version_min, version_max;
@@ -179,10 +179,10 @@ static void versions_heal_event(struct sim_event *event)
 
 /* Takes as many data members down as the cluster can spare. The others lose power just before these are back. Then the
    witness has entries that no running data member has. */
-static void begin_turns(struct sim_nemesis *nemesis, unsigned first)
+static void begin_alternate_outage(struct sim_nemesis *nemesis, unsigned first)
 {
     struct sim_cluster *cluster = nemesis->cluster;
-    if (sim_event_scheduled(&nemesis->turn)) return;
+    if (sim_event_scheduled(&nemesis->second_outage)) return;
     time_ns absence = up_to(nemesis, ABSENCE_NS_MAX);
     unsigned left = (cluster->voters - 1) / 2;
     for (unsigned i = 0; i < cluster->node_count && left > 0; i++) {
@@ -191,12 +191,12 @@ static void begin_turns(struct sim_nemesis *nemesis, unsigned first)
         sim_cluster_crash(cluster, number, true, absence + 1);
         left--;
     }
-    sim_world_schedule(cluster->world, &nemesis->turn, cluster->world->now + absence);
+    sim_world_schedule(cluster->world, &nemesis->second_outage, cluster->world->now + absence);
 }
 
-static void turn_event(struct sim_event *event)
+static void on_second_outage(struct sim_event *event)
 {
-    struct sim_nemesis *nemesis = CONTAINER_OF(event, struct sim_nemesis, turn);
+    struct sim_nemesis *nemesis = CONTAINER_OF(event, struct sim_nemesis, second_outage);
     for (unsigned i = 0; i < nemesis->cluster->node_count; i++) {
         if (!nemesis->cluster->nodes[i].witness)
             sim_cluster_crash(nemesis->cluster, i, true, up_to(nemesis, HEAL_NS_MAX));
@@ -206,23 +206,23 @@ static void turn_event(struct sim_event *event)
 /* ---- disks ---- */
 
 /* Restarts the node in half of the cases, so that it finds the damage soon. */
-static void corruption(struct sim_nemesis *nemesis, unsigned node, enum sim_corruption kind)
+static void inject_corruption(struct sim_nemesis *nemesis, unsigned node, enum sim_corruption kind)
 {
-    if (!sim_keeper_corruption(&nemesis->keeper, node, kind) || random_chance(&nemesis->random, 500)) return;
+    if (!sim_budget_corrupt(&nemesis->budget, node, kind) || random_chance(&nemesis->random, 500)) return;
     bool power_loss = random_chance(&nemesis->random, 500);
-    if (random_chance(&nemesis->random, 400) && sim_faults_have(nemesis->allowed, SIM_FAULT_AMBUSH))
-        sim_ambush_lay_for_recovering(&nemesis->ambush);
+    if (random_chance(&nemesis->random, 400) && sim_faults_have(nemesis->allowed, SIM_FAULT_CRASH_POINT))
+        sim_crash_points_arm_recovery(&nemesis->crash_points);
     sim_cluster_crash(nemesis->cluster, node, power_loss, up_to(nemesis, DOWN_NS_MAX));
 }
 
 /* ---- all of them ---- */
 
-static void inject(struct sim_nemesis *nemesis, enum sim_fault fault)
+static void inject_fault(struct sim_nemesis *nemesis, enum sim_fault fault)
 {
     struct sim_cluster *cluster = nemesis->cluster;
     struct sim_world *world = cluster->world;
     struct random *random = &nemesis->random;
-    unsigned count = cluster->node_count, number = victim(nemesis);
+    unsigned count = cluster->node_count, number = pick_victim(nemesis);
     struct sim_node *node = &cluster->nodes[number];
     sim_world_note(world, SIM_NO_PROCESS, "fault: %s (node-%u)", sim_fault_text(fault), number + 1);
     nemesis->counts[fault]++;
@@ -243,16 +243,16 @@ static void inject(struct sim_nemesis *nemesis, enum sim_fault fault)
         node->crash_is_kill = false;
         node->disk.crash_at = node->disk.counters.operations + random_between(random, 1, OPERATIONS_AHEAD_MAX);
         break;
-    case SIM_FAULT_AMBUSH:
-        sim_ambush_lay(&nemesis->ambush);
+    case SIM_FAULT_CRASH_POINT:
+        sim_crash_points_arm(&nemesis->crash_points);
         break;
-    case SIM_FAULT_IN_TURNS:
-        begin_turns(nemesis, number);
+    case SIM_FAULT_ALTERNATE_OUTAGE:
+        begin_alternate_outage(nemesis, number);
         break;
-    case SIM_FAULT_REIGNS:
-    case SIM_FAULT_HOLD_BACK:
-    case SIM_FAULT_OVERTAKE:
-        sim_storm_begin(&nemesis->storm, fault);
+    case SIM_FAULT_LEADER_CHURN:
+    case SIM_FAULT_FRAME_DELAY:
+    case SIM_FAULT_SNAPSHOT_RACE:
+        sim_scenario_begin(&nemesis->scenario, fault);
         break;
     case SIM_FAULT_STOP:
         sim_cluster_stop(cluster, number, up_to(nemesis, DOWN_NS_MAX));
@@ -274,7 +274,7 @@ static void inject(struct sim_nemesis *nemesis, enum sim_fault fault)
     case SIM_FAULT_DISK_FULL:
         node->may_fail = true;
         node->disk.capacity_bytes = sim_disk_used_bytes(&node->disk) + random_below(random, 512 * 1024);
-        if (node->disk.copied) nemesis->keeper.copier.disk_was_full = true;
+        if (node->disk.copied) nemesis->budget.live_copy.disk_was_full = true;
         if (!sim_event_scheduled(&nemesis->disks_heal)) {
             sim_world_schedule(world, &nemesis->disks_heal, world->now + up_to(nemesis, HEAL_NS_MAX));
         }
@@ -302,7 +302,7 @@ static void inject(struct sim_nemesis *nemesis, enum sim_fault fault)
             if (i != number && random_chance(random, 500)) sim_net_reset(nemesis->network, number, i);
         }
         break;
-    case SIM_FAULT_CLIENTS_CUT: {
+    case SIM_FAULT_ISOLATE_CLIENTS: {
         bool to = random_chance(random, 700), from = !to || random_chance(random, 500);
         for (unsigned i = 0; i < nemesis->workload->options.client_count; i++) {
             if (to) sim_net_block(nemesis->network, SIM_NODES_MAX + i, number, true);
@@ -312,22 +312,22 @@ static void inject(struct sim_nemesis *nemesis, enum sim_fault fault)
         break;
     }
     case SIM_FAULT_PARTITION:
-        partition(nemesis);
+        inject_partition(nemesis);
         break;
     case SIM_FAULT_CLOG_ALL:
         clog_all(nemesis);
         break;
     case SIM_FAULT_HALF_OPEN:
-        half_open(nemesis, number);
+        inject_half_open(nemesis, number);
         break;
     case SIM_FAULT_HANG:
-        hang(nemesis, number);
+        inject_hang(nemesis, number);
         break;
     case SIM_FAULT_SLOW_READER:
-        slow_reader(nemesis);
+        inject_slow_reader(nemesis);
         break;
-    case SIM_FAULT_MEDDLE:
-        meddle(nemesis, number);
+    case SIM_FAULT_TAMPER:
+        inject_tampering(nemesis, number);
         break;
     case SIM_FAULT_CANCEL:
         for (unsigned i = 0; i < nemesis->workload->options.client_count; i++) {
@@ -335,41 +335,41 @@ static void inject(struct sim_nemesis *nemesis, enum sim_fault fault)
         }
         break;
     case SIM_FAULT_OTHER_VERSION:
-        other_version(nemesis, number);
+        inject_other_version(nemesis, number);
         break;
     case SIM_FAULT_READ_ERROR:
         sim_cluster_crash(cluster, number, false, up_to(nemesis, DOWN_NS_MAX));
-        sim_keeper_corruption(&nemesis->keeper, number, SIM_CORRUPTION_LOOK);
+        sim_budget_corrupt(&nemesis->budget, number, SIM_CORRUPTION_READ_ERROR);
         break;
     case SIM_FAULT_BIT_FLIP:
-        corruption(nemesis, number, SIM_CORRUPTION_FLIP);
+        inject_corruption(nemesis, number, SIM_CORRUPTION_FLIP);
         break;
     case SIM_FAULT_ZEROED:
-        corruption(nemesis, number, SIM_CORRUPTION_ZERO);
+        inject_corruption(nemesis, number, SIM_CORRUPTION_ZERO);
         break;
     case SIM_FAULT_MISPLACED:
-        corruption(nemesis, number, SIM_CORRUPTION_MISPLACED);
+        inject_corruption(nemesis, number, SIM_CORRUPTION_MISPLACED);
         break;
     case SIM_FAULT_UNREADABLE:
-        corruption(nemesis, number, SIM_CORRUPTION_UNREADABLE);
+        inject_corruption(nemesis, number, SIM_CORRUPTION_UNREADABLE);
         break;
     case SIM_FAULT_LOST_WRITE:
-        corruption(nemesis, number, SIM_CORRUPTION_LOST);
+        inject_corruption(nemesis, number, SIM_CORRUPTION_LOST);
         break;
     case SIM_FAULT_MISREAD:
-        corruption(nemesis, number, SIM_CORRUPTION_MISREAD);
+        inject_corruption(nemesis, number, SIM_CORRUPTION_MISREAD);
         break;
     case SIM_FAULT_STATE_LOST:
-        corruption(nemesis, number, SIM_CORRUPTION_STATE);
+        inject_corruption(nemesis, number, SIM_CORRUPTION_STATE);
         break;
     case SIM_FAULT_WIPE:
-        sim_keeper_wipe(&nemesis->keeper, number, up_to(nemesis, DOWN_NS_MAX));
+        sim_budget_wipe(&nemesis->budget, number, up_to(nemesis, DOWN_NS_MAX));
         break;
-    case SIM_FAULT_OLD_DISK:
-        sim_keeper_old_disk(&nemesis->keeper, number, up_to(nemesis, DOWN_NS_MAX));
+    case SIM_FAULT_STALE_DISK:
+        sim_budget_roll_back_disk(&nemesis->budget, number, up_to(nemesis, DOWN_NS_MAX));
         break;
     case SIM_FAULT_COPY:
-        sim_keeper_copy(&nemesis->keeper, number, up_to(nemesis, HEAL_NS_MAX));
+        sim_budget_clone(&nemesis->budget, number, up_to(nemesis, HEAL_NS_MAX));
         break;
     case SIM_FAULT_CLOCK_JUMP: {
         time_ns by = up_to(nemesis, random_chance(random, 100) ? JUMP_NS_FAR : JUMP_NS_MAX);
@@ -379,9 +379,9 @@ static void inject(struct sim_nemesis *nemesis, enum sim_fault fault)
     case SIM_FAULT_PAUSE:
         sim_world_pause(world, number, world->now + up_to(nemesis, PAUSE_NS_MAX));
         break;
-    case SIM_FAULT_RUIN:     /* not drawn by weight: it is the last fault of a run, if it happens */
-    case SIM_FAULT_ATTACKER: /* sim_attacker.h */
-    case SIM_FAULT_MEMBERS:  /* sim_members.h */
+    case SIM_FAULT_CORRUPT_ALL: /* not drawn by weight: it is the last fault of a run, if it happens */
+    case SIM_FAULT_ATTACKER:    /* sim_attacker.h */
+    case SIM_FAULT_MEMBERS:     /* sim_members.h */
     case SIM_FAULT_COUNT:
         CHECK(false);
     }
@@ -405,7 +405,7 @@ static void sim_nemesis_next_event(struct sim_event *event)
     if (total == 0) return;
     unsigned choice = (unsigned)random_below(&nemesis->random, total), fault = 0;
     while (choice >= nemesis->weights[fault]) choice -= nemesis->weights[fault++];
-    inject(nemesis, (enum sim_fault)fault);
+    inject_fault(nemesis, (enum sim_fault)fault);
     schedule_next(nemesis);
 }
 
@@ -440,23 +440,23 @@ static bool is_possible(enum sim_fault fault, unsigned node_count)
     case SIM_FAULT_ONE_WAY:
     case SIM_FAULT_PARTITION:
     case SIM_FAULT_CLOG_ALL:
-    case SIM_FAULT_MEDDLE:
+    case SIM_FAULT_TAMPER:
     case SIM_FAULT_OTHER_VERSION:
         return node_count >= 2;
-    case SIM_FAULT_REIGNS:
-    case SIM_FAULT_HOLD_BACK:
-    case SIM_FAULT_OVERTAKE:
+    case SIM_FAULT_LEADER_CHURN:
+    case SIM_FAULT_FRAME_DELAY:
+    case SIM_FAULT_SNAPSHOT_RACE:
     case SIM_FAULT_BRIDGE:
     case SIM_FAULT_READ_ERROR:
     case SIM_FAULT_LOST_WRITE:
     case SIM_FAULT_MISREAD:
     case SIM_FAULT_STATE_LOST:
     case SIM_FAULT_WIPE:
-    case SIM_FAULT_OLD_DISK:
+    case SIM_FAULT_STALE_DISK:
         return node_count >= 3;
     case SIM_FAULT_COPY:
         return node_count != 2;
-    case SIM_FAULT_RUIN:
+    case SIM_FAULT_CORRUPT_ALL:
         return false;
     default:
         return true;
@@ -468,34 +468,35 @@ static void sim_nemesis_logged(void *user, unsigned node, enum logger_level leve
 {
     struct sim_nemesis *nemesis = user;
     (void)level;
-    sim_ambush_logged(&nemesis->ambush, node, event);
-    sim_storm_logged(&nemesis->storm, node, event, fields);
+    sim_crash_points_on_log(&nemesis->crash_points, node, event);
+    sim_scenario_on_log(&nemesis->scenario, node, event, fields);
 }
 
-static void turned(void *user, unsigned node)
+static void iteration_ended(void *user, unsigned node)
 {
     struct sim_nemesis *nemesis = user;
-    sim_storm_turned(&nemesis->storm, node);
+    sim_scenario_on_iteration(&nemesis->scenario, node);
 }
 
-static const struct sim_cluster_hooks hooks = {.logged = sim_nemesis_logged, .turned = turned};
+static const struct sim_cluster_hooks hooks = {.logged = sim_nemesis_logged, .iteration_ended = iteration_ended};
 
 /* Returns true if the seed draws how often this fault comes. */
 static bool has_weight(const struct sim_nemesis *nemesis, unsigned fault)
 {
-    if (fault == SIM_FAULT_IN_TURNS) return sim_cluster_had_witness(nemesis->cluster);
+    if (fault == SIM_FAULT_ALTERNATE_OUTAGE) return sim_cluster_had_witness(nemesis->cluster);
     return fault != SIM_FAULT_ATTACKER && fault != SIM_FAULT_MEMBERS;
 }
 
 /* Gives most of the weight to one kind of storm, or to absences beside a witness, and reduces the others. */
-static void focus(struct sim_nemesis *nemesis)
+static void focus_weights(struct sim_nemesis *nemesis)
 {
-    static const enum sim_fault kinds[] = {SIM_FAULT_REIGNS, SIM_FAULT_HOLD_BACK, SIM_FAULT_OVERTAKE, SIM_FAULT_AMBUSH};
+    static const enum sim_fault kinds[] = {SIM_FAULT_LEADER_CHURN, SIM_FAULT_FRAME_DELAY, SIM_FAULT_SNAPSHOT_RACE,
+                                           SIM_FAULT_CRASH_POINT};
     struct random *random = &nemesis->random;
     enum sim_fault kind = kinds[random_below(random, ARRAY_COUNT(kinds))];
-    if (sim_cluster_had_witness(nemesis->cluster) && sim_faults_have(nemesis->allowed, SIM_FAULT_IN_TURNS) &&
+    if (sim_cluster_had_witness(nemesis->cluster) && sim_faults_have(nemesis->allowed, SIM_FAULT_ALTERNATE_OUTAGE) &&
         random_chance(random, 400))
-        kind = SIM_FAULT_IN_TURNS;
+        kind = SIM_FAULT_ALTERNATE_OUTAGE;
     unsigned others = 0;
     for (unsigned fault = 0; fault < SIM_FAULT_COUNT; fault++) {
         if (!has_weight(nemesis, fault)) continue;
@@ -513,17 +514,18 @@ void sim_nemesis_init(struct sim_nemesis *nemesis, struct sim_cluster *cluster, 
     nemesis->allowed = allowed;
     nemesis->network = network;
     nemesis->workload = workload;
-    sim_keeper_init(&nemesis->keeper, cluster);
+    sim_budget_init(&nemesis->budget, cluster);
     nemesis->next =
         (struct sim_event){.run = sim_nemesis_next_event, .kind = SIM_EVENT_NEMESIS, .process = SIM_NO_PROCESS};
     nemesis->heal = (struct sim_event){.run = heal_event, .kind = SIM_EVENT_NEMESIS, .process = SIM_NO_PROCESS};
-    nemesis->turn = (struct sim_event){.run = turn_event, .kind = SIM_EVENT_NEMESIS, .process = SIM_NO_PROCESS};
+    nemesis->second_outage =
+        (struct sim_event){.run = on_second_outage, .kind = SIM_EVENT_NEMESIS, .process = SIM_NO_PROCESS};
     nemesis->disks_heal =
         (struct sim_event){.run = disks_heal_event, .kind = SIM_EVENT_NEMESIS, .process = SIM_NO_PROCESS};
     nemesis->versions_heal =
         (struct sim_event){.run = versions_heal_event, .kind = SIM_EVENT_NEMESIS, .process = SIM_NO_PROCESS};
-    sim_ambush_init(&nemesis->ambush, cluster);
-    sim_storm_init(&nemesis->storm, cluster, network);
+    sim_crash_points_init(&nemesis->crash_points, cluster);
+    sim_scenario_init(&nemesis->scenario, cluster, network);
     cluster->hooks = &hooks;
     cluster->hooks_user = nemesis;
     struct random *random = &nemesis->random;
@@ -534,11 +536,12 @@ void sim_nemesis_init(struct sim_nemesis *nemesis, struct sim_cluster *cluster, 
         if (!sim_faults_have(allowed, (enum sim_fault)fault)) continue;
         if (is_possible((enum sim_fault)fault, cluster->node_count)) nemesis->weights[fault] = weight;
     }
-    sim_fault_set storms = sim_fault_group_set(SIM_FAULTS_STORMS) | (sim_fault_set)1 << SIM_FAULT_AMBUSH;
-    if (random_chance(random, FOCUS_PER_MILLE) && (allowed & storms) == storms && cluster->node_count >= 3)
-        focus(nemesis);
-    nemesis->will_ruin = random_chance(random, RUIN_PER_MILLE) && sim_faults_have(allowed, SIM_FAULT_RUIN);
-    if (random_chance(random, ANYBODY_PER_MILLE)) nemesis->keeper.rule = SIM_KEEPER_ANYBODY;
+    sim_fault_set scenarios = sim_fault_group_set(SIM_FAULTS_SCENARIO) | (sim_fault_set)1 << SIM_FAULT_CRASH_POINT;
+    if (random_chance(random, FOCUS_PER_MILLE) && (allowed & scenarios) == scenarios && cluster->node_count >= 3)
+        focus_weights(nemesis);
+    nemesis->will_corrupt_all =
+        random_chance(random, CORRUPT_ALL_PER_MILLE) && sim_faults_have(allowed, SIM_FAULT_CORRUPT_ALL);
+    if (random_chance(random, UNLIMITED_BUDGET_PER_MILLE)) nemesis->budget.rule = SIM_BUDGET_UNLIMITED;
     static const time_ns intervals[] = {0, 200, 500, 1000, 2000, 4000};
     nemesis->interval = random_chance(random, 50)
                             ? 0
@@ -554,7 +557,7 @@ void sim_nemesis_start(struct sim_nemesis *nemesis)
 }
 
 /* The node continues to run, but only the other members of the minority can reach it, and possibly clients. */
-static void cut_off_for_good(struct sim_nemesis *nemesis, unsigned number, unsigned first_down, unsigned down)
+static void partition_permanently(struct sim_nemesis *nemesis, unsigned number, unsigned first_down, unsigned down)
 {
     unsigned count = nemesis->cluster->node_count;
     bool from_clients = random_chance(&nemesis->random, 500);
@@ -569,36 +572,36 @@ void sim_nemesis_end(struct sim_nemesis *nemesis, bool minority_down)
     struct sim_cluster *cluster = nemesis->cluster;
     struct sim_world *world = cluster->world;
     sim_world_cancel(world, &nemesis->next);
-    sim_world_cancel(world, &nemesis->turn);
+    sim_world_cancel(world, &nemesis->second_outage);
     sim_world_cancel(world, &nemesis->heal);
     sim_world_cancel(world, &nemesis->disks_heal);
     sim_world_cancel(world, &nemesis->versions_heal);
-    sim_ambush_end(&nemesis->ambush);
-    sim_storm_end(&nemesis->storm);
+    sim_crash_points_disarm(&nemesis->crash_points);
+    sim_scenario_end(&nemesis->scenario);
     heal_versions(nemesis);
     sim_net_heal(nemesis->network);
     heal_disks(nemesis);
-    sim_keeper_end(&nemesis->keeper);
-    if (nemesis->will_ruin && !nemesis->keeper.ruined) {
-        nemesis->counts[SIM_FAULT_RUIN]++;
-        sim_world_note(world, SIM_NO_PROCESS, "fault: %s", sim_fault_text(SIM_FAULT_RUIN));
-        sim_keeper_ruin(&nemesis->keeper);
+    sim_budget_end(&nemesis->budget);
+    if (nemesis->will_corrupt_all && !nemesis->budget.all_corrupt) {
+        nemesis->counts[SIM_FAULT_CORRUPT_ALL]++;
+        sim_world_note(world, SIM_NO_PROCESS, "fault: %s", sim_fault_text(SIM_FAULT_CORRUPT_ALL));
+        sim_budget_corrupt_all(&nemesis->budget);
     }
-    unsigned down = minority_down && !nemesis->keeper.ruined ? sim_keeper_spare(&nemesis->keeper) : 0;
+    unsigned down = minority_down && !nemesis->budget.all_corrupt ? sim_budget_remaining(&nemesis->budget) : 0;
     unsigned first_down = any_node(nemesis);
-    bool cut_off = random_chance(&nemesis->random, 400);
+    bool partitioned = random_chance(&nemesis->random, 400);
     for (unsigned i = 0; i < cluster->node_count; i++) {
         struct sim_node *node = &cluster->nodes[i];
         node->disk.crash_at = 0;
         node->disk.fail_at = 0;
-        node->disk.fail_look_at = 0;
+        node->disk.fail_read_at = 0;
         node->queue.stalled_until = 0;
         if (node->absent) continue;
-        if (node->state != SIM_NODE_ENDING) sim_world_pause(world, i, 0);
+        if (node->state != SIM_NODE_EXITING) sim_world_pause(world, i, 0);
         if (down > 0 && (i + cluster->node_count - first_down) % cluster->node_count < down) {
             node->stay_down = true;
-            if (cut_off && node->state == SIM_NODE_UP) {
-                cut_off_for_good(nemesis, i, first_down, down);
+            if (partitioned && node->state == SIM_NODE_UP) {
+                partition_permanently(nemesis, i, first_down, down);
             } else {
                 sim_cluster_crash(cluster, i, true, 0);
             }

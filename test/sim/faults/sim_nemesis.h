@@ -15,16 +15,16 @@ struct sim_nemesis {
     struct sim_cluster *cluster;
     struct sim_net *network;
     struct sim_workload *workload;
-    struct sim_keeper keeper;
-    struct sim_ambush ambush;
-    struct sim_storm storm;
+    struct sim_fault_budget budget;
+    struct sim_crash_points crash_points;
+    struct sim_scenario scenario;
     struct random random;
-    struct sim_event next, turn, heal, disks_heal, versions_heal;
+    struct sim_event next, second_outage, heal, disks_heal, versions_heal;
     sim_fault_set allowed;
     unsigned weights[SIM_FAULT_COUNT];
     time_ns interval; /* mean time between faults; 0: no faults */
     time_ns disk_latency_max;
-    bool will_ruin; /* the last fault of the run damages every copy */
+    bool will_corrupt_all; /* the last fault of the run damages every copy */
     uint64_t counts[SIM_FAULT_COUNT];
 };
 

@@ -22,42 +22,42 @@
 #include "test/sim/sim_cluster.h"
 
 /* The steps of an overtake. */
-enum sim_overtake {
-    SIM_OVERTAKE_MAKING,  /* the leader starts a snapshot, while the member gets no entries */
-    SIM_OVERTAKE_COUNTS,  /* the snapshot counts */
-    SIM_OVERTAKE_ARRIVES, /* the member receives it */
-    SIM_OVERTAKE_LOG,     /* the member's log grows beyond the snapshot */
-    SIM_OVERTAKE_LAST,    /* the member reads the snapshot, while nobody tells it the commit index */
+enum sim_race_stage {
+    SIM_RACE_AWAIT_SNAPSHOT, /* the leader starts a snapshot, while the member gets no entries */
+    SIM_RACE_AWAIT_DURABLE,  /* the snapshot counts */
+    SIM_RACE_AWAIT_TRANSFER, /* the member receives it */
+    SIM_RACE_AWAIT_LOG,      /* the member's log grows beyond the snapshot */
+    SIM_RACE_INSTALL,        /* the member reads the snapshot, while nobody tells it the commit index */
 };
 
-struct sim_storm {
+struct sim_scenario {
     struct sim_cluster *cluster;
     struct sim_net *network;
     struct random random;
     struct sim_event step, end;
-    bool under_way;
+    bool active;
     enum sim_fault kind;
 
     /* For reigns. */
     unsigned leader;
     raft_term term;
     raft_index commit_before; /* the leader's commit index when it was elected */
-    uint64_t reigns;
+    uint64_t leader_count;
 
     /* For an overtake. */
-    enum sim_overtake stage;
+    enum sim_race_stage stage;
     unsigned from, to;
     raft_index index;
-    uint64_t overtaken;
+    uint64_t race_count;
 };
 
-void sim_storm_init(struct sim_storm *storm, struct sim_cluster *cluster, struct sim_net *network);
+void sim_scenario_init(struct sim_scenario *scenario, struct sim_cluster *cluster, struct sim_net *network);
 /* Has no effect if a storm is under way. */
-void sim_storm_begin(struct sim_storm *storm, enum sim_fault kind);
+void sim_scenario_begin(struct sim_scenario *scenario, enum sim_fault kind);
 /* Must be called when a node logged a line, or when its turn ended, within an event of its process. */
-void sim_storm_logged(struct sim_storm *storm, unsigned node, const char *event, const char *fields);
-void sim_storm_turned(struct sim_storm *storm, unsigned node);
+void sim_scenario_on_log(struct sim_scenario *scenario, unsigned node, const char *event, const char *fields);
+void sim_scenario_on_iteration(struct sim_scenario *scenario, unsigned node);
 /* Ends the storm. The caller must heal the links. */
-void sim_storm_end(struct sim_storm *storm);
+void sim_scenario_end(struct sim_scenario *scenario);
 
 #endif

@@ -22,14 +22,14 @@ struct sim_directory_change {
     TAILQ_ENTRY(sim_directory_change) in_disk;
 };
 
-static struct sim_disk *of(struct disk *disk)
+static struct sim_disk *sim_disk_of(struct disk *disk)
 {
     return CONTAINER_OF(disk, struct sim_disk, disk);
 }
 
 /* ---- names ---- */
 
-static uint32_t names_place(const struct sim_names *names, const char *path)
+static uint32_t names_lower_bound(const struct sim_names *names, const char *path)
 {
     uint32_t low = 0, high = names->count;
     while (low < high) {
@@ -45,18 +45,18 @@ static uint32_t names_place(const struct sim_names *names, const char *path)
 
 static struct sim_inode *names_find(const struct sim_names *names, const char *path)
 {
-    uint32_t place = names_place(names, path);
-    if (place == names->count || strcmp(names->names[place].path, path) != 0) return NULL;
-    return names->names[place].inode;
+    uint32_t index = names_lower_bound(names, path);
+    if (index == names->count || strcmp(names->names[index].path, path) != 0) return NULL;
+    return names->names[index].inode;
 }
 
 static void names_remove(struct sim_disk *disk, struct sim_names *names, const char *path)
 {
-    uint32_t place = names_place(names, path);
-    if (place == names->count || strcmp(names->names[place].path, path) != 0) return;
-    struct sim_name name = names->names[place];
+    uint32_t index = names_lower_bound(names, path);
+    if (index == names->count || strcmp(names->names[index].path, path) != 0) return;
+    struct sim_name name = names->names[index];
     names->count--;
-    memmove(names->names + place, names->names + place + 1, (names->count - place) * sizeof *names->names);
+    memmove(names->names + index, names->names + index + 1, (names->count - index) * sizeof *names->names);
     mem_free(name.path);
     sim_inode_unref(disk, name.inode, names == &disk->current);
 }
@@ -66,9 +66,9 @@ static void names_set(struct sim_disk *disk, struct sim_names *names, const char
     sim_inode_ref(inode, names == &disk->current);
     names_remove(disk, names, path);
     MEM_GROW(names->names, names->count, names->capacity);
-    uint32_t place = names_place(names, path);
-    memmove(names->names + place + 1, names->names + place, (names->count - place) * sizeof *names->names);
-    names->names[place] = (struct sim_name){.path = mem_copy_string(path), .inode = inode};
+    uint32_t index = names_lower_bound(names, path);
+    memmove(names->names + index + 1, names->names + index, (names->count - index) * sizeof *names->names);
+    names->names[index] = (struct sim_name){.path = mem_copy_string(path), .inode = inode};
     names->count++;
 }
 
@@ -146,8 +146,8 @@ static void changes_sync(struct sim_disk *disk, const char *directory, size_t di
 
 /* ---- operations ---- */
 
-__attribute__((format(printf, 3, 4))) static enum error fail(struct sim_disk *disk, enum error error,
-                                                             const char *format, ...)
+__attribute__((format(printf, 3, 4))) static enum error disk_fail(struct sim_disk *disk, enum error error,
+                                                                  const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -180,72 +180,72 @@ static enum fate fate_of(struct sim_disk *disk, const char *operation, const cha
 }
 
 /* Returns true if an operation that changes nothing must fail. */
-static bool look_fails(struct sim_disk *disk)
+static bool read_must_fail(struct sim_disk *disk)
 {
-    uint64_t number = ++disk->counters.looks;
-    if (disk->fail_look_at == 0 || number < disk->fail_look_at) return false;
-    disk->fail_look_at = 0;
+    uint64_t number = ++disk->counters.reads;
+    if (disk->fail_read_at == 0 || number < disk->fail_read_at) return false;
+    disk->fail_read_at = 0;
     disk->counters.failures++;
     sim_world_note(disk->world, disk->node, "disk: look %llu fails", (unsigned long long)number);
     return true;
 }
 
-static void tell_failing(const struct sim_disk *disk, const char *operation, const char *path, bool looks)
+static void call_failing_hook(const struct sim_disk *disk, const char *operation, const char *path, bool reads)
 {
     if (disk->hooks == NULL || disk->hooks->failing == NULL) return;
-    disk->hooks->failing(disk->hooks_user, disk->node, operation, path, looks);
+    disk->hooks->failing(disk->hooks_user, disk->node, operation, path, reads);
 }
 
-static enum error look_failed(struct sim_disk *disk, const char *operation, const char *path)
+static enum error fail_read(struct sim_disk *disk, const char *operation, const char *path)
 {
-    tell_failing(disk, operation, path, true);
-    return fail(disk, ERR_IO, "%s %s: Input/output error (injected)", operation, path);
+    call_failing_hook(disk, operation, path, true);
+    return disk_fail(disk, ERR_IO, "%s %s: Input/output error (injected)", operation, path);
 }
 
-static enum error crash(struct sim_disk *disk, const char *operation, const char *path)
+static enum error fail_with_crash(struct sim_disk *disk, const char *operation, const char *path)
 {
     sim_world_note(disk->world, disk->node, "disk: power fails at %s %s", operation, path);
     disk->dead = true;
     if (disk->crashed != NULL) disk->crashed(disk->crashed_user, disk->node);
-    return fail(disk, ERR_IO, "%s %s: Input/output error (the power failed)", operation, path);
+    return disk_fail(disk, ERR_IO, "%s %s: Input/output error (the power failed)", operation, path);
 }
 
 static enum error dead(struct sim_disk *disk, const char *operation, const char *path)
 {
-    return fail(disk, ERR_IO, "%s %s: Input/output error (no power)", operation, path);
+    return disk_fail(disk, ERR_IO, "%s %s: Input/output error (no power)", operation, path);
 }
 
-static enum error injected(struct sim_disk *disk, const char *operation, const char *path)
+static enum error fail_injected(struct sim_disk *disk, const char *operation, const char *path)
 {
     enum error error = disk->fail_with == ERR_OK ? ERR_IO : disk->fail_with;
-    tell_failing(disk, operation, path, false);
-    return fail(disk, error, "%s %s: %s (injected)", operation, path,
-                error == ERR_NO_SPACE ? "No space left on device" : "Input/output error");
+    call_failing_hook(disk, operation, path, false);
+    return disk_fail(disk, error, "%s %s: %s (injected)", operation, path,
+                     error == ERR_NO_SPACE ? "No space left on device" : "Input/output error");
 }
 
 static enum error operation_open(struct disk *port, const char *path, unsigned flags, struct disk_file **out)
 {
-    struct sim_disk *disk = of(port);
+    struct sim_disk *disk = sim_disk_of(port);
     *out = NULL;
     if (disk->dead) return dead(disk, "open", path);
-    if (has_directory(disk, path, strlen(path))) return fail(disk, ERR_IO, "open %s: Is a directory", path);
+    if (has_directory(disk, path, strlen(path))) return disk_fail(disk, ERR_IO, "open %s: Is a directory", path);
     struct sim_inode *inode = names_find(&disk->current, path);
     if (inode != NULL && (flags & DISK_CREATE) && (flags & DISK_EXCLUSIVE)) {
-        return fail(disk, ERR_EXISTS, "open %s: File exists", path);
+        return disk_fail(disk, ERR_EXISTS, "open %s: File exists", path);
     }
     if (inode == NULL) {
         if (!(flags & DISK_CREATE) || !has_directory(disk, path, parent_bytes(path))) {
-            return fail(disk, ERR_NO_FILE, "open %s: No such file or directory", path);
+            return disk_fail(disk, ERR_NO_FILE, "open %s: No such file or directory", path);
         }
         enum fate fate = fate_of(disk, "open", path, 0, 0);
-        if (fate == FATE_CRASH_BEFORE) return crash(disk, "open", path);
-        if (fate == FATE_FAILS) return injected(disk, "open", path);
+        if (fate == FATE_CRASH_BEFORE) return fail_with_crash(disk, "open", path);
+        if (fate == FATE_FAILS) return fail_injected(disk, "open", path);
         inode = sim_inode_new(disk);
         names_set(disk, &disk->current, path, inode);
         change_add(disk, NULL, path, inode);
-        if (fate == FATE_CRASH_AFTER) return crash(disk, "open", path);
+        if (fate == FATE_CRASH_AFTER) return fail_with_crash(disk, "open", path);
     }
-    if (look_fails(disk)) return look_failed(disk, "open", path);
+    if (read_must_fail(disk)) return fail_read(disk, "open", path);
     struct disk_file *file = mem_alloc_zero(sizeof *file);
     file->inode = inode;
     file->flags = flags;
@@ -258,7 +258,7 @@ static enum error operation_open(struct disk *port, const char *path, unsigned f
 
 static void sim_disk_operation_close(struct disk *port, struct disk_file *file)
 {
-    struct sim_disk *disk = of(port);
+    struct sim_disk *disk = sim_disk_of(port);
     LIST_REMOVE(file, in_disk);
     sim_inode_unref(disk, file->inode, true);
     mem_free(file->path);
@@ -267,8 +267,8 @@ static void sim_disk_operation_close(struct disk *port, struct disk_file *file)
 
 static enum error operation_size(struct disk *port, struct disk_file *file, uint64_t *out)
 {
-    if (of(port)->dead) return dead(of(port), "stat", file->path);
-    if (look_fails(of(port))) return look_failed(of(port), "stat", file->path);
+    if (sim_disk_of(port)->dead) return dead(sim_disk_of(port), "stat", file->path);
+    if (read_must_fail(sim_disk_of(port))) return fail_read(sim_disk_of(port), "stat", file->path);
     *out = file->inode->size;
     return ERR_OK;
 }
@@ -276,10 +276,10 @@ static enum error operation_size(struct disk *port, struct disk_file *file, uint
 static enum error operation_read(struct disk *port, struct disk_file *file, uint64_t offset, void *data, size_t size,
                                  size_t *got)
 {
-    struct sim_disk *disk = of(port);
+    struct sim_disk *disk = sim_disk_of(port);
     *got = 0;
     if (disk->dead) return dead(disk, "read", file->path);
-    if (look_fails(disk)) return look_failed(disk, "read", file->path);
+    if (read_must_fail(disk)) return fail_read(disk, "read", file->path);
     CHECK(file->flags & DISK_READ);
     bool uncached = file->flags & DISK_UNCACHED;
     if (uncached) {
@@ -290,7 +290,7 @@ static enum error operation_read(struct disk *port, struct disk_file *file, uint
     if (size > inode->size - offset) size = (size_t)(inode->size - offset);
     if (sim_inode_is_unreadable(inode, offset, size)) {
         disk->counters.unreadable++;
-        return fail(disk, ERR_IO, "read %s: Input/output error (unreadable sector)", file->path);
+        return disk_fail(disk, ERR_IO, "read %s: Input/output error (unreadable sector)", file->path);
     }
     if (uncached) sim_inode_drop_uncached(inode, offset, size);
     sim_inode_read(inode, uncached, offset, data, size);
@@ -301,7 +301,7 @@ static enum error operation_read(struct disk *port, struct disk_file *file, uint
 }
 
 /* Returns true if the file may grow to `size`. */
-static bool has_room(const struct sim_disk *disk, const struct sim_inode *inode, uint64_t size)
+static bool has_capacity(const struct sim_disk *disk, const struct sim_inode *inode, uint64_t size)
 {
     if (disk->capacity_bytes == 0 || size <= inode->size) return true;
     return sim_disk_used_bytes(disk) + (size - inode->size) <= disk->capacity_bytes;
@@ -310,14 +310,14 @@ static bool has_room(const struct sim_disk *disk, const struct sim_inode *inode,
 static enum error sim_disk_operation_write(struct disk *port, struct disk_file *file, uint64_t offset, const void *data,
                                            size_t size)
 {
-    struct sim_disk *disk = of(port);
+    struct sim_disk *disk = sim_disk_of(port);
     if (disk->dead) return dead(disk, "write", file->path);
     CHECK(file->flags & DISK_WRITE);
     struct sim_inode *inode = file->inode;
     enum fate fate = fate_of(disk, "write", file->path, offset, size);
-    bool full = fate == FATE_HAPPENS && !has_room(disk, inode, offset + size);
+    bool full = fate == FATE_HAPPENS && !has_capacity(disk, inode, offset + size);
     if (full && offset >= inode->size) {
-        return fail(disk, ERR_NO_SPACE, "write %s: No space left on device", file->path);
+        return disk_fail(disk, ERR_NO_SPACE, "write %s: No space left on device", file->path);
     }
     /* A write that fails, or that is interrupted by a power loss, writes a part of its data. */
     size_t part = size;
@@ -333,9 +333,9 @@ static enum error sim_disk_operation_write(struct disk *port, struct disk_file *
         if (uncached) sim_inode_mark_uncached(inode, offset, part);
         if (offset + part > inode->size) inode->size = offset + part;
     }
-    if (fate == FATE_CRASH_BEFORE || fate == FATE_CRASH_AFTER) return crash(disk, "write", file->path);
-    if (fate == FATE_FAILS) return injected(disk, "write", file->path);
-    if (full) return fail(disk, ERR_NO_SPACE, "write %s: No space left on device", file->path);
+    if (fate == FATE_CRASH_BEFORE || fate == FATE_CRASH_AFTER) return fail_with_crash(disk, "write", file->path);
+    if (fate == FATE_FAILS) return fail_injected(disk, "write", file->path);
+    if (full) return disk_fail(disk, ERR_NO_SPACE, "write %s: No space left on device", file->path);
     return ERR_OK;
 }
 
@@ -343,70 +343,70 @@ static enum error sync_range(struct sim_disk *disk, struct disk_file *file, uint
 {
     if (disk->dead) return dead(disk, "fdatasync", file->path);
     enum fate fate = fate_of(disk, "fdatasync", file->path, 0, 0);
-    if (fate == FATE_CRASH_BEFORE) return crash(disk, "fdatasync", file->path);
+    if (fate == FATE_CRASH_BEFORE) return fail_with_crash(disk, "fdatasync", file->path);
     disk->counters.syncs++;
     if (disk->hooks != NULL && disk->hooks->syncing != NULL)
         disk->hooks->syncing(disk->hooks_user, disk->node, file->path);
     sim_inode_sync(disk, file->inode, offset, end, fate == FATE_FAILS);
-    if (fate == FATE_FAILS) return injected(disk, "fdatasync", file->path);
-    if (fate == FATE_CRASH_AFTER) return crash(disk, "fdatasync", file->path);
+    if (fate == FATE_FAILS) return fail_injected(disk, "fdatasync", file->path);
+    if (fate == FATE_CRASH_AFTER) return fail_with_crash(disk, "fdatasync", file->path);
     return ERR_OK;
 }
 
 static enum error operation_sync(struct disk *port, struct disk_file *file)
 {
-    return sync_range(of(port), file, 0, UINT64_MAX);
+    return sync_range(sim_disk_of(port), file, 0, UINT64_MAX);
 }
 
 static enum error operation_write_through(struct disk *port, struct disk_file *file, uint64_t offset, const void *data,
                                           size_t size)
 {
     enum error error = sim_disk_operation_write(port, file, offset, data, size);
-    return error == ERR_OK ? sync_range(of(port), file, offset, offset + size) : error;
+    return error == ERR_OK ? sync_range(sim_disk_of(port), file, offset, offset + size) : error;
 }
 
 static enum error operation_truncate(struct disk *port, struct disk_file *file, uint64_t size)
 {
-    struct sim_disk *disk = of(port);
+    struct sim_disk *disk = sim_disk_of(port);
     if (disk->dead) return dead(disk, "ftruncate", file->path);
     CHECK(file->flags & DISK_WRITE);
     struct sim_inode *inode = file->inode;
     enum fate fate = fate_of(disk, "ftruncate", file->path, size, 0);
-    if (fate == FATE_CRASH_BEFORE) return crash(disk, "ftruncate", file->path);
-    if (fate == FATE_FAILS) return injected(disk, "ftruncate", file->path);
-    if (!has_room(disk, inode, size)) {
-        return fail(disk, ERR_NO_SPACE, "ftruncate %s: No space left on device", file->path);
+    if (fate == FATE_CRASH_BEFORE) return fail_with_crash(disk, "ftruncate", file->path);
+    if (fate == FATE_FAILS) return fail_injected(disk, "ftruncate", file->path);
+    if (!has_capacity(disk, inode, size)) {
+        return disk_fail(disk, ERR_NO_SPACE, "ftruncate %s: No space left on device", file->path);
     }
     if (size < inode->size) sim_inode_write(disk, inode, size, NULL, inode->size - size);
     inode->size = size;
-    if (fate == FATE_CRASH_AFTER) return crash(disk, "ftruncate", file->path);
+    if (fate == FATE_CRASH_AFTER) return fail_with_crash(disk, "ftruncate", file->path);
     return ERR_OK;
 }
 
 static enum error operation_sync_directory(struct disk *port, const char *path)
 {
-    struct sim_disk *disk = of(port);
+    struct sim_disk *disk = sim_disk_of(port);
     if (disk->dead) return dead(disk, "fsync", path);
     if (!has_directory(disk, path, trimmed_bytes(path))) {
-        return fail(disk, ERR_NO_FILE, "fsync %s: No such file or directory", path);
+        return disk_fail(disk, ERR_NO_FILE, "fsync %s: No such file or directory", path);
     }
     enum fate fate = fate_of(disk, "fsync", path, 0, 0);
-    if (fate == FATE_CRASH_BEFORE) return crash(disk, "fsync", path);
-    if (fate == FATE_FAILS) return injected(disk, "fsync", path);
+    if (fate == FATE_CRASH_BEFORE) return fail_with_crash(disk, "fsync", path);
+    if (fate == FATE_FAILS) return fail_injected(disk, "fsync", path);
     changes_sync(disk, path, trimmed_bytes(path));
-    if (fate == FATE_CRASH_AFTER) return crash(disk, "fsync", path);
+    if (fate == FATE_CRASH_AFTER) return fail_with_crash(disk, "fsync", path);
     return ERR_OK;
 }
 
 static enum error operation_rename(struct disk *port, const char *from, const char *to)
 {
-    struct sim_disk *disk = of(port);
+    struct sim_disk *disk = sim_disk_of(port);
     if (disk->dead) return dead(disk, "rename", from);
     struct sim_inode *inode = names_find(&disk->current, from);
-    if (inode == NULL) return fail(disk, ERR_NO_FILE, "rename %s: No such file or directory", from);
+    if (inode == NULL) return disk_fail(disk, ERR_NO_FILE, "rename %s: No such file or directory", from);
     enum fate fate = fate_of(disk, "rename", to, 0, 0);
-    if (fate == FATE_CRASH_BEFORE) return crash(disk, "rename", from);
-    if (fate == FATE_FAILS) return injected(disk, "rename", from);
+    if (fate == FATE_CRASH_BEFORE) return fail_with_crash(disk, "rename", from);
+    if (fate == FATE_FAILS) return fail_injected(disk, "rename", from);
     if (strcmp(from, to) != 0) {
         sim_inode_ref(inode, false);
         names_set(disk, &disk->current, to, inode);
@@ -414,28 +414,28 @@ static enum error operation_rename(struct disk *port, const char *from, const ch
         change_add(disk, from, to, inode);
         sim_inode_unref(disk, inode, false);
     }
-    if (fate == FATE_CRASH_AFTER) return crash(disk, "rename", from);
+    if (fate == FATE_CRASH_AFTER) return fail_with_crash(disk, "rename", from);
     return ERR_OK;
 }
 
 static enum error operation_remove(struct disk *port, const char *path)
 {
-    struct sim_disk *disk = of(port);
+    struct sim_disk *disk = sim_disk_of(port);
     if (disk->dead) return dead(disk, "unlink", path);
     struct sim_inode *inode = names_find(&disk->current, path);
-    if (inode == NULL) return fail(disk, ERR_NO_FILE, "unlink %s: No such file or directory", path);
+    if (inode == NULL) return disk_fail(disk, ERR_NO_FILE, "unlink %s: No such file or directory", path);
     enum fate fate = fate_of(disk, "unlink", path, 0, 0);
-    if (fate == FATE_CRASH_BEFORE) return crash(disk, "unlink", path);
-    if (fate == FATE_FAILS) return injected(disk, "unlink", path);
+    if (fate == FATE_CRASH_BEFORE) return fail_with_crash(disk, "unlink", path);
+    if (fate == FATE_FAILS) return fail_injected(disk, "unlink", path);
     change_add(disk, path, NULL, inode);
     names_remove(disk, &disk->current, path);
-    if (fate == FATE_CRASH_AFTER) return crash(disk, "unlink", path);
+    if (fate == FATE_CRASH_AFTER) return fail_with_crash(disk, "unlink", path);
     return ERR_OK;
 }
 
 static enum error operation_make_directories(struct disk *port, const char *path)
 {
-    struct sim_disk *disk = of(port);
+    struct sim_disk *disk = sim_disk_of(port);
     if (disk->dead) return dead(disk, "mkdir", path);
     size_t size = trimmed_bytes(path);
     for (size_t end = 1; end <= size; end++) {
@@ -446,7 +446,7 @@ static enum error operation_make_directories(struct disk *port, const char *path
         directory[end] = 0;
         if (names_find(&disk->current, directory) != NULL) {
             mem_free(directory);
-            return fail(disk, ERR_EXISTS, "mkdir %s: File exists", path);
+            return disk_fail(disk, ERR_EXISTS, "mkdir %s: File exists", path);
         }
         MEM_GROW(disk->directories, disk->directory_count, disk->directory_capacity);
         disk->directories[disk->directory_count++] = directory;
@@ -457,11 +457,12 @@ static enum error operation_make_directories(struct disk *port, const char *path
 static enum error operation_list(struct disk *port, const char *path, void (*visit)(void *user, const char *name),
                                  void *user)
 {
-    struct sim_disk *disk = of(port);
+    struct sim_disk *disk = sim_disk_of(port);
     if (disk->dead) return dead(disk, "opendir", path);
-    if (look_fails(disk)) return look_failed(disk, "opendir", path);
+    if (read_must_fail(disk)) return fail_read(disk, "opendir", path);
     size_t size = trimmed_bytes(path);
-    if (!has_directory(disk, path, size)) return fail(disk, ERR_NO_FILE, "opendir %s: No such file or directory", path);
+    if (!has_directory(disk, path, size))
+        return disk_fail(disk, ERR_NO_FILE, "opendir %s: No such file or directory", path);
     /* The names are copied first, because the visitor may rename and remove files. */
     struct sim_names found = {0};
     for (uint32_t i = 0; i < disk->current.count; i++) {
@@ -475,20 +476,20 @@ static enum error operation_list(struct disk *port, const char *path, void (*vis
 
 static bool operation_is_directory(struct disk *port, const char *path)
 {
-    return !of(port)->dead && has_directory(of(port), path, trimmed_bytes(path));
+    return !sim_disk_of(port)->dead && has_directory(sim_disk_of(port), path, trimmed_bytes(path));
 }
 
 static enum error operation_lock(struct disk *port, const char *path, struct disk_lock **out)
 {
-    struct sim_disk *disk = of(port);
+    struct sim_disk *disk = sim_disk_of(port);
     *out = NULL;
     if (disk->dead) return dead(disk, "lock", path);
     if (!has_directory(disk, path, parent_bytes(path))) {
-        return fail(disk, ERR_NO_FILE, "lock %s: No such file or directory", path);
+        return disk_fail(disk, ERR_NO_FILE, "lock %s: No such file or directory", path);
     }
     struct disk_lock *lock;
     LIST_FOREACH (lock, &disk->locks, in_disk) {
-        if (strcmp(lock->path, path) == 0) return fail(disk, ERR_LOCKED, "lock %s: held by another process", path);
+        if (strcmp(lock->path, path) == 0) return disk_fail(disk, ERR_LOCKED, "lock %s: held by another process", path);
     }
     lock = mem_alloc_zero(sizeof *lock);
     lock->path = mem_copy_string(path);
@@ -507,9 +508,9 @@ static void operation_unlock(struct disk *port, struct disk_lock *lock)
 
 static enum error operation_free_space(struct disk *port, const char *path, uint64_t *out)
 {
-    struct sim_disk *disk = of(port);
+    struct sim_disk *disk = sim_disk_of(port);
     if (disk->dead) return dead(disk, "statvfs", path);
-    if (look_fails(disk)) return look_failed(disk, "statvfs", path);
+    if (read_must_fail(disk)) return fail_read(disk, "statvfs", path);
     uint64_t used = sim_disk_used_bytes(disk);
     uint64_t capacity = disk->capacity_bytes == 0 ? UINT64_C(1) << 40 : disk->capacity_bytes;
     *out = used < capacity ? capacity - used : 0;
@@ -518,14 +519,14 @@ static enum error operation_free_space(struct disk *port, const char *path, uint
 
 static uint64_t operation_identity(struct disk *port, const char *path)
 {
-    const struct sim_inode *inode = of(port)->dead ? NULL : sim_disk_find(of(port), path);
+    const struct sim_inode *inode = sim_disk_of(port)->dead ? NULL : sim_disk_find(sim_disk_of(port), path);
     return inode == NULL ? 0 : inode->identity;
 }
 
 static bool operation_is_copied(struct disk *port, const char *path)
 {
     (void)path;
-    const struct sim_disk *disk = of(port);
+    const struct sim_disk *disk = sim_disk_of(port);
     uint64_t capacity = disk->capacity_bytes;
     bool nearly_full = capacity != 0 && sim_disk_used_bytes(disk) + capacity / DISK_NEARLY_FULL_DIVISOR > capacity;
     return disk->copied && !disk->dead && !nearly_full;
@@ -567,10 +568,10 @@ void sim_disk_kill(struct sim_disk *disk)
     disk->dead = true;
     disk->crash_at = 0;
     disk->fail_at = 0;
-    disk->fail_look_at = 0;
+    disk->fail_read_at = 0;
 }
 
-static void process_ends(struct sim_disk *disk)
+static void release_process_handles(struct sim_disk *disk)
 {
     while (!LIST_EMPTY(&disk->files)) sim_disk_operation_close(&disk->disk, LIST_FIRST(&disk->files));
     while (!LIST_EMPTY(&disk->locks)) operation_unlock(&disk->disk, LIST_FIRST(&disk->locks));
@@ -578,11 +579,11 @@ static void process_ends(struct sim_disk *disk)
 
 void sim_disk_restart(struct sim_disk *disk, bool power_loss)
 {
-    process_ends(disk);
+    release_process_handles(disk);
     disk->dead = false;
     disk->crash_at = 0;
     disk->fail_at = 0;
-    disk->fail_look_at = 0;
+    disk->fail_read_at = 0;
     if (!power_loss) return;
     disk->counters.power_losses++;
     static const unsigned survivals[] = {0, 200, 500, 500, 800, 1000};
@@ -748,7 +749,7 @@ void sim_disk_sync_all(struct sim_disk *disk)
 
 void sim_disk_free(struct sim_disk *disk)
 {
-    process_ends(disk);
+    release_process_handles(disk);
     sim_disk_wipe(disk);
     mem_free(disk->directories);
     while (disk->free_pages != NULL) {

@@ -53,13 +53,13 @@ struct sim_disk_counters {
     uint64_t operations, writes, syncs, power_losses;
     uint64_t sectors_lost, sectors_kept, sectors_older, sectors_cut; /* of unsynced ones, at power losses */
     uint64_t directory_changes_lost, sizes_lost, failures;
-    uint64_t looks, unreadable; /* operations that change nothing; reads that hit an unreadable sector */
+    uint64_t reads, unreadable; /* operations that change nothing; reads that hit an unreadable sector */
 };
 
 /* Called from within an operation, for damage that happens with a read or a write. Each may be NULL. */
 struct sim_disk_hooks {
-    /* An operation is about to fail because of fail_at or fail_look_at. */
-    void (*failing)(void *user, unsigned node, const char *operation, const char *path, bool looks);
+    /* An operation is about to fail because of fail_at or fail_read_at. */
+    void (*failing)(void *user, unsigned node, const char *operation, const char *path, bool reads);
     /* Gets the bytes that a read returns, and may change them. */
     void (*reading)(void *user, unsigned node, const char *path, uint64_t offset, uint8_t *data, size_t size);
     /* A sync of the file begins. The hook may call sim_corruption_lose. */
@@ -75,7 +75,7 @@ struct sim_disk {
     uint64_t crash_at; /* the power fails when the count of operations reaches this; 0: never */
     uint64_t fail_at;  /* this operation fails with fail_with; 0: none */
     enum error fail_with;
-    uint64_t fail_look_at;   /* the same for operations that change nothing; they fail with ERR_IO */
+    uint64_t fail_read_at;   /* the same for operations that change nothing; they fail with ERR_IO */
     uint64_t capacity_bytes; /* 0 if there is no limit */
     bool dead;               /* the power failed or the process ended: every operation fails until the restart */
     void (*crashed)(void *user, unsigned node); /* called from within the operation that reached crash_at */

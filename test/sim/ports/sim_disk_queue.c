@@ -5,12 +5,12 @@
 /* The longest time from the end of a job's work until the core thread hears of it. The process may die in between. */
 #define DONE_NS_MAX ((time_ns)50 * 1000)
 
-static struct sim_disk_queue *of(struct disk_queue *queue)
+static struct sim_disk_queue *sim_queue_of(struct disk_queue *queue)
 {
     return CONTAINER_OF(queue, struct sim_disk_queue, queue);
 }
 
-static struct disk_job *take(struct disk_jobs *jobs)
+static struct disk_job *pop_job(struct disk_jobs *jobs)
 {
     struct disk_job *job = STAILQ_FIRST(jobs);
     STAILQ_REMOVE_HEAD(jobs, in_queue);
@@ -22,12 +22,12 @@ static void start_next(struct sim_disk_queue *queue)
     struct sim_world *world = queue->disk->world;
     if (queue->running != NULL) return;
     if (!STAILQ_EMPTY(&queue->urgent)) {
-        queue->running = take(&queue->urgent);
+        queue->running = pop_job(&queue->urgent);
     } else if (!STAILQ_EMPTY(&queue->normal) && queue->normal_held_until > world->now) {
         sim_world_schedule(world, &queue->held_event, queue->normal_held_until);
         return;
     } else if (!STAILQ_EMPTY(&queue->normal)) {
-        queue->running = take(&queue->normal);
+        queue->running = pop_job(&queue->normal);
     } else {
         return;
     }
@@ -52,7 +52,7 @@ void sim_disk_queue_hold_normal(struct sim_disk_queue *queue, time_ns until)
 
 static void submit(struct disk_queue *port, struct disk_job *job)
 {
-    struct sim_disk_queue *queue = of(port);
+    struct sim_disk_queue *queue = sim_queue_of(port);
     queue->jobs++;
     if (job->urgent) {
         STAILQ_INSERT_TAIL(&queue->urgent, job, in_queue);
@@ -85,7 +85,7 @@ static void done_event(struct sim_event *event)
 {
     struct sim_disk_queue *queue = CONTAINER_OF(event, struct sim_disk_queue, done_event);
     while (!STAILQ_EMPTY(&queue->finished)) {
-        struct disk_job *job = take(&queue->finished);
+        struct disk_job *job = pop_job(&queue->finished);
         job->done(job); /* this may submit the job again, or free it */
     }
 }

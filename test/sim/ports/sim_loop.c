@@ -4,7 +4,7 @@
 
 #define WALL_CLOCK_START ((time_ns)1700000000 * TIME_NS_PER_S)
 
-static struct sim_loop *of(struct loop *loop)
+static struct sim_loop *sim_loop_of(struct loop *loop)
 {
     return CONTAINER_OF(loop, struct sim_loop, loop);
 }
@@ -30,17 +30,17 @@ static time_ns to_world(const struct sim_loop *loop, time_ns local)
 
 static time_ns loop_operation_now(struct loop *loop)
 {
-    return to_local(of(loop), of(loop)->world->now);
+    return to_local(sim_loop_of(loop), sim_loop_of(loop)->world->now);
 }
 
 static time_ns loop_operation_wall_clock(struct loop *loop)
 {
-    return WALL_CLOCK_START + of(loop)->wall_offset + of(loop)->world->now;
+    return WALL_CLOCK_START + sim_loop_of(loop)->wall_offset + sim_loop_of(loop)->world->now;
 }
 
 static void loop_operation_set_timer(struct loop *port, time_ns deadline)
 {
-    struct sim_loop *loop = of(port);
+    struct sim_loop *loop = sim_loop_of(port);
     if (deadline == TIME_NS_NEVER) {
         sim_world_cancel(loop->world, &loop->timer);
         return;
@@ -54,19 +54,19 @@ static void loop_operation_set_timer(struct loop *port, time_ns deadline)
 static void touched(void *user)
 {
     struct sim_loop *loop = user;
-    if (loop->handler == NULL || loop->stopped || sim_event_scheduled(&loop->turn)) return;
+    if (loop->handler == NULL || loop->stopped || sim_event_scheduled(&loop->iteration_event)) return;
     if (loop->process >= SIM_NODES_MAX) { /* a client has nothing to collect */
         loop->handler->iteration_end(loop->user);
         return;
     }
     time_ns delay = 0;
-    if (random_chance(&loop->random, 400)) delay = (time_ns)random_below(&loop->random, (uint64_t)SIM_TURN_NS_MAX);
-    sim_world_schedule(loop->world, &loop->turn, loop->world->now + delay);
+    if (random_chance(&loop->random, 400)) delay = (time_ns)random_below(&loop->random, (uint64_t)SIM_ITERATION_NS_MAX);
+    sim_world_schedule(loop->world, &loop->iteration_event, loop->world->now + delay);
 }
 
 static void loop_operation_attach(struct loop *port, const struct loop_handler *handler, void *user)
 {
-    struct sim_loop *loop = of(port);
+    struct sim_loop *loop = sim_loop_of(port);
     loop->handler = handler;
     loop->user = user;
     loop->stopped = false;
@@ -78,12 +78,12 @@ static void loop_operation_attach(struct loop *port, const struct loop_handler *
 
 static void loop_operation_stop(struct loop *port)
 {
-    of(port)->stopped = true;
+    sim_loop_of(port)->stopped = true;
 }
 
 static void loop_operation_entropy(struct loop *port, void *data, size_t size)
 {
-    struct sim_loop *loop = of(port);
+    struct sim_loop *loop = sim_loop_of(port);
     uint8_t *at = data;
     while (size > 0) {
         uint64_t value = random_u64(&loop->entropy_random);
@@ -111,12 +111,12 @@ static void timer_event(struct sim_event *event)
     loop->handler->timer(loop->user);
 }
 
-static void turn_event(struct sim_event *event)
+static void on_iteration_end(struct sim_event *event)
 {
-    struct sim_loop *loop = CONTAINER_OF(event, struct sim_loop, turn);
+    struct sim_loop *loop = CONTAINER_OF(event, struct sim_loop, iteration_event);
     CHECK(loop->handler != NULL);
     loop->handler->iteration_end(loop->user);
-    if (loop->turn_ended != NULL) loop->turn_ended(loop->turn_ended_user, loop->process);
+    if (loop->iteration_ended != NULL) loop->iteration_ended(loop->iteration_ended_user, loop->process);
 }
 
 void sim_loop_init(struct sim_loop *loop, struct sim_world *world, unsigned process)
@@ -124,7 +124,8 @@ void sim_loop_init(struct sim_loop *loop, struct sim_world *world, unsigned proc
     CHECK(process < SIM_PROCESSES_MAX);
     *loop = (struct sim_loop){.loop.operations = &operations, .world = world, .process = process};
     loop->timer = (struct sim_event){.run = timer_event, .kind = SIM_EVENT_TIMER, .process = (uint16_t)process};
-    loop->turn = (struct sim_event){.run = turn_event, .kind = SIM_EVENT_TURN, .process = (uint16_t)process};
+    loop->iteration_event =
+        (struct sim_event){.run = on_iteration_end, .kind = SIM_EVENT_ITERATION_END, .process = (uint16_t)process};
     sim_world_random(world, "loop", process, &loop->random);
     sim_world_random(world, "entropy", process, &loop->entropy_random);
     loop->offset = (time_ns)random_below(&loop->random, 1000000) * TIME_NS_PER_MS;
@@ -134,7 +135,7 @@ void sim_loop_init(struct sim_loop *loop, struct sim_world *world, unsigned proc
 void sim_loop_detach(struct sim_loop *loop)
 {
     sim_world_cancel(loop->world, &loop->timer);
-    sim_world_cancel(loop->world, &loop->turn);
+    sim_world_cancel(loop->world, &loop->iteration_event);
     loop->handler = NULL;
     loop->world->touched[loop->process] = NULL; /* its memory may be freed before the last event of the process */
     loop->offset += (time_ns)random_below(&loop->random, 1000) * TIME_NS_PER_MS;

@@ -5,7 +5,7 @@
 
 #define FIRST_FREE_PORT 40000u
 /* When TCP first repeats a lost SYN, and when the caller gives up. */
-#define SYN_AGAIN (1 * TIME_NS_PER_S)
+#define SYN_RETRY_NS (1 * TIME_NS_PER_S)
 #define CONNECT_NS_MAX (5 * TIME_NS_PER_S)
 /* The longest time until lost bytes arrive after a link is repaired. */
 #define RESEND_NS_MAX (300 * TIME_NS_PER_MS)
@@ -26,7 +26,7 @@ struct segment {
 struct pipe {
     struct sim_event event; /* the next arrival */
     struct buffer bytes;    /* from `start` on: first `handed` bytes under way, then queued ones */
-    size_t start, handed;
+    size_t start, in_flight;
     struct segment *segments;
     uint32_t segment_first, segment_count, segment_capacity; /* a ring buffer */
     time_ns last_arrival;
@@ -56,13 +56,13 @@ struct sim_connection {
     struct sim_net *network;
     uint64_t id; /* unique in the network */
     struct sim_event syn, established;
-    time_ns give_up_at;
+    time_ns timeout_at;
     uint16_t port;
     bool accepted;
     bool rejected;
     bool orphan;    /* the machine of one end lost power, and the other end doesn't know */
     bool half_open; /* nothing passes any more */
-    bool buried;
+    bool retired;
     LIST_ENTRY(sim_connection) in_network;
 };
 
@@ -116,13 +116,13 @@ static time_ns latency(struct sim_net *network, unsigned from, unsigned to)
 static void pipe_clear(struct pipe *pipe)
 {
     buffer_clear(&pipe->bytes);
-    pipe->start = pipe->handed = 0;
+    pipe->start = pipe->in_flight = 0;
     pipe->segment_first = pipe->segment_count = 0;
 }
 
 static size_t pipe_queued(const struct pipe *pipe)
 {
-    return pipe->bytes.size - pipe->start - pipe->handed;
+    return pipe->bytes.size - pipe->start - pipe->in_flight;
 }
 
 static void pipe_add_segment(struct pipe *pipe, time_ns arrival, size_t size)
@@ -138,8 +138,8 @@ static void pipe_add_segment(struct pipe *pipe, time_ns arrival, size_t size)
         pipe->segment_capacity = capacity;
         pipe->segment_first = 0;
     }
-    uint32_t place = (pipe->segment_first + pipe->segment_count++) % pipe->segment_capacity;
-    pipe->segments[place] = (struct segment){.arrival = arrival, .size = size};
+    uint32_t slot = (pipe->segment_first + pipe->segment_count++) % pipe->segment_capacity;
+    pipe->segments[slot] = (struct segment){.arrival = arrival, .size = size};
 }
 
 /* Schedules the next arrival at `to`. */
@@ -163,16 +163,16 @@ static void pipe_schedule(struct net_stream *to)
     sim_world_schedule(world, &pipe->event, at);
 }
 
-static void connection_bury(struct sim_connection *connection)
+static void connection_retire(struct sim_connection *connection)
 {
-    if (connection->buried) return;
+    if (connection->retired) return;
     for (unsigned side = 0; side < 2; side++) {
         struct net_stream *end = &connection->ends[side];
         if (!end->gone || end->zombie) return;
     }
     if (sim_event_scheduled(&connection->syn)) return; /* the other side hasn't been asked yet */
     struct sim_net *network = connection->network;
-    connection->buried = true;
+    connection->retired = true;
     sim_world_cancel(network->world, &connection->established);
     for (unsigned side = 0; side < 2; side++) {
         sim_world_cancel(network->world, &connection->ends[side].in.event);
@@ -180,14 +180,14 @@ static void connection_bury(struct sim_connection *connection)
         sim_world_cancel(network->world, &connection->ends[side].drained);
     }
     LIST_REMOVE(connection, in_network);
-    LIST_INSERT_HEAD(&network->grave, connection, in_network);
+    LIST_INSERT_HEAD(&network->retired, connection, in_network);
 }
 
 /* Frees the closed connections. Must not be called from within a callback. */
-static void reap(struct sim_net *network)
+static void free_retired_connections(struct sim_net *network)
 {
     struct sim_connection *connection;
-    while ((connection = LIST_FIRST(&network->grave)) != NULL) {
+    while ((connection = LIST_FIRST(&network->retired)) != NULL) {
         LIST_REMOVE(connection, in_network);
         for (unsigned side = 0; side < 2; side++) {
             buffer_free(&connection->ends[side].in.bytes);
@@ -199,19 +199,19 @@ static void reap(struct sim_net *network)
 }
 
 /* Gives the network as many bytes as fit into the window. */
-static void pipe_hand_over(struct net_stream *to)
+static void pipe_transmit(struct net_stream *to)
 {
     struct pipe *pipe = &to->in;
     struct net_stream *from = other_of(to);
     struct sim_net *network = to->connection->network;
     size_t queued = pipe_queued(pipe);
-    if (queued == 0 || pipe->handed >= SIM_NET_WINDOW_BYTES || !from->connected) return;
-    size_t part = SIM_NET_WINDOW_BYTES - pipe->handed < queued ? SIM_NET_WINDOW_BYTES - pipe->handed : queued;
+    if (queued == 0 || pipe->in_flight >= SIM_NET_WINDOW_BYTES || !from->connected) return;
+    size_t part = SIM_NET_WINDOW_BYTES - pipe->in_flight < queued ? SIM_NET_WINDOW_BYTES - pipe->in_flight : queued;
     time_ns at = network->world->now + latency(network, from->host, to->host);
     if (at < pipe->last_arrival) at = pipe->last_arrival;
     at += (time_ns)(part * NS_PER_KB / 1024);
     pipe->last_arrival = at;
-    pipe->handed += part;
+    pipe->in_flight += part;
     pipe_add_segment(pipe, at, part);
     pipe_schedule(to);
 }
@@ -240,7 +240,7 @@ static void pipe_reset(struct net_stream *to, bool lose)
     pipe_schedule(to);
 }
 
-static void tell_closed(struct net_stream *stream, enum net_close_reason reason)
+static void notify_closed(struct net_stream *stream, enum net_close_reason reason)
 {
     stream->gone = true;
     sim_world_cancel(stream->connection->network->world, &stream->drained);
@@ -255,15 +255,15 @@ static void receive_event(struct sim_event *event)
     struct net_stream *from = other_of(to);
     struct pipe *pipe = &to->in;
     time_ns now = network->world->now;
-    reap(network);
+    free_retired_connections(network);
     if (to->gone || to->zombie || to->paused || connection->half_open) return;
     if (!passes(network, from->host, to->host)) {
         pipe->stalled = true;
         return;
     }
     if (pipe->end == END_RESET && pipe->end_at <= now) {
-        tell_closed(to, NET_RESET);
-        connection_bury(connection);
+        notify_closed(to, NET_RESET);
+        connection_retire(connection);
         return;
     }
     size_t arrived = 0;
@@ -286,11 +286,11 @@ static void receive_event(struct sim_event *event)
         network->counters.bytes += part;
         to->handler->received(to->user, bytes);
         if (to->gone) {
-            connection_bury(connection);
+            connection_retire(connection);
             return;
         }
         pipe->start += part;
-        pipe->handed -= part;
+        pipe->in_flight -= part;
         for (size_t left = part; left > 0;) {
             struct segment *segment = &pipe->segments[pipe->segment_first];
             size_t taken = segment->size < left ? segment->size : left;
@@ -323,13 +323,13 @@ static void receive_event(struct sim_event *event)
             pipe->start = 0;
         }
         if (pipe_queued(pipe) > 0) {
-            pipe_hand_over(to);
+            pipe_transmit(to);
             if (pipe_queued(pipe) == 0) schedule_drained(from);
         }
         if (pipe->end == END_ORDERLY && pipe->end_at < pipe->last_arrival) pipe->end_at = pipe->last_arrival;
     } else if (pipe->end == END_ORDERLY && pipe->segment_count == 0 && pipe->end_at <= now) {
-        tell_closed(to, NET_CLOSED_BY_PEER);
-        connection_bury(connection);
+        notify_closed(to, NET_CLOSED_BY_PEER);
+        connection_retire(connection);
         return;
     }
     pipe_schedule(to);
@@ -338,14 +338,14 @@ static void receive_event(struct sim_event *event)
 static void drained_event(struct sim_event *event)
 {
     struct net_stream *stream = CONTAINER_OF(event, struct net_stream, drained);
-    reap(stream->connection->network);
+    free_retired_connections(stream->connection->network);
     if (stream->gone || stream->zombie || pipe_queued(&other_of(stream)->in) > 0) return;
     if (stream->handler != NULL && stream->handler->drained != NULL) stream->handler->drained(stream->user);
 }
 
 /* ---- connecting ---- */
 
-static void reject(struct sim_connection *connection, time_ns at)
+static void fail_connect(struct sim_connection *connection, time_ns at)
 {
     connection->rejected = true;
     connection->network->counters.rejected++;
@@ -358,21 +358,21 @@ static void syn_event(struct sim_event *event)
     struct sim_net *network = connection->network;
     struct sim_world *world = network->world;
     struct net_stream *client = &connection->ends[0], *server = &connection->ends[1];
-    reap(network);
+    free_retired_connections(network);
     if (client->gone) { /* it was given up before the other side was asked */
-        connection_bury(connection);
+        connection_retire(connection);
         return;
     }
     bool hangs = link_between(network, client->host, server->host)->hangs_until > world->now;
     if (hangs) {
-        sim_world_schedule(world, &connection->syn, world->now + SYN_AGAIN);
+        sim_world_schedule(world, &connection->syn, world->now + SYN_RETRY_NS);
         return;
     }
     if (!passes(network, client->host, server->host) || !passes(network, server->host, client->host)) {
-        if (world->now >= connection->give_up_at) {
-            reject(connection, world->now);
+        if (world->now >= connection->timeout_at) {
+            fail_connect(connection, world->now);
         } else {
-            sim_world_schedule(world, &connection->syn, world->now + SYN_AGAIN);
+            sim_world_schedule(world, &connection->syn, world->now + SYN_RETRY_NS);
         }
         return;
     }
@@ -382,7 +382,7 @@ static void syn_event(struct sim_event *event)
         if (listener->port == connection->port && !listener->zombie) break;
     }
     if (listener == NULL) {
-        reject(connection, back);
+        fail_connect(connection, back);
         return;
     }
     connection->accepted = true;
@@ -392,7 +392,7 @@ static void syn_event(struct sim_event *event)
     sim_world_schedule(world, &connection->established, back);
     listener->handler->accepted(listener->user, server, network->hosts[client->host].name);
     CHECK(server->gone || server->handler != NULL); /* the port requires that it was attached or closed */
-    if (server->gone) connection_bury(connection);
+    if (server->gone) connection_retire(connection);
 }
 
 static void established_event(struct sim_event *event)
@@ -400,15 +400,15 @@ static void established_event(struct sim_event *event)
     struct sim_connection *connection = CONTAINER_OF(event, struct sim_connection, established);
     struct sim_net *network = connection->network;
     struct net_stream *client = &connection->ends[0];
-    reap(network);
+    free_retired_connections(network);
     if (client->gone || client->zombie) return;
     if (connection->rejected) {
-        tell_closed(client, NET_CONNECT_FAILED);
-        connection_bury(connection);
+        notify_closed(client, NET_CONNECT_FAILED);
+        connection_retire(connection);
         return;
     }
     if (!passes(network, connection->ends[1].host, client->host)) {
-        sim_world_schedule(network->world, &connection->established, network->world->now + SYN_AGAIN);
+        sim_world_schedule(network->world, &connection->established, network->world->now + SYN_RETRY_NS);
         return;
     }
     client->connected = true;
@@ -416,7 +416,7 @@ static void established_event(struct sim_event *event)
     if (client->gone) return;
     struct net_stream *server = &connection->ends[1];
     if (pipe_queued(&server->in) > 0) {
-        pipe_hand_over(server);
+        pipe_transmit(server);
         if (pipe_queued(&server->in) == 0) schedule_drained(client);
     }
     pipe_schedule(client);
@@ -464,10 +464,10 @@ static struct net_stream *operation_connect(struct net *net, const char *name, u
     connection->ends[1].gone = true; /* until it is accepted */
     time_ns now = network->world->now;
     time_ns there = latency(network, host->number, target);
-    connection->give_up_at =
+    connection->timeout_at =
         now + (time_ns)random_between(&network->random, (uint64_t)CONNECT_NS_MAX / 4, (uint64_t)CONNECT_NS_MAX);
     if (unknown) {
-        reject(connection, now + there);
+        fail_connect(connection, now + there);
     } else {
         sim_world_schedule(network->world, &connection->syn, now + there);
     }
@@ -538,7 +538,7 @@ static void box_event(struct sim_event *event)
     if (to->gone || to->zombie || pipe->end != END_NONE) return;
     size_t before = pipe->bytes.size;
     sim_box_release(pipe->box, world->now, false, &pipe->bytes);
-    if (pipe->bytes.size > before) pipe_hand_over(to);
+    if (pipe->bytes.size > before) pipe_transmit(to);
     time_ns next = sim_box_deadline(pipe->box);
     if (next != TIME_NS_NEVER) sim_world_schedule(world, &pipe->box_event, next);
 }
@@ -558,7 +558,7 @@ static void pass_box(struct net_stream *to, struct bytes bytes)
         pipe->box = sim_box_new();
         pipe->box_event = (struct sim_event){.run = box_event, .kind = SIM_EVENT_OTHER, .process = SIM_NO_PROCESS};
     }
-    sim_box_take(pipe->box, &rules, &network->random, network->world->now, bytes, &pipe->bytes, &network->counters.box);
+    sim_box_feed(pipe->box, &rules, &network->random, network->world->now, bytes, &pipe->bytes, &network->counters.box);
     time_ns next = sim_box_deadline(pipe->box);
     if (next != TIME_NS_NEVER) sim_world_schedule(network->world, &pipe->box_event, next);
 }
@@ -594,7 +594,7 @@ static void sim_net_operation_write(struct net_stream *stream, const struct byte
             buffer_append(&to->in.bytes, parts[i].data, parts[i].size);
         }
     }
-    if (to->in.bytes.size > before) pipe_hand_over(to);
+    if (to->in.bytes.size > before) pipe_transmit(to);
 }
 
 static size_t operation_queued_bytes(const struct net_stream *stream)
@@ -613,7 +613,7 @@ static void operation_pause(struct net_stream *stream, bool paused)
     }
 }
 
-static void leave(struct net_stream *stream)
+static void detach_stream(struct net_stream *stream)
 {
     struct sim_net *network = stream->connection->network;
     stream->gone = true;
@@ -628,23 +628,23 @@ static void sim_net_operation_close(struct net_stream *stream)
     struct sim_connection *connection = stream->connection;
     struct sim_net *network = connection->network;
     bool was_zombie = stream->zombie;
-    leave(stream);
+    detach_stream(stream);
     if (!was_zombie && !to->gone && !to->zombie && to->in.end == END_NONE && !connection->orphan) {
         to->in.end = END_ORDERLY;
         to->in.end_at = network->world->now + latency(network, stream->host, to->host);
         if (to->in.end_at < to->in.last_arrival) to->in.end_at = to->in.last_arrival;
         pipe_schedule(to);
     }
-    connection_bury(connection);
+    connection_retire(connection);
 }
 
 static void operation_abort(struct net_stream *stream)
 {
     struct net_stream *to = other_of(stream);
     bool was_zombie = stream->zombie;
-    leave(stream);
+    detach_stream(stream);
     if (!was_zombie && !stream->connection->orphan) pipe_reset(to, false);
-    connection_bury(stream->connection);
+    connection_retire(stream->connection);
 }
 
 static bool operation_exporter(const struct net_stream *stream, uint8_t out[static NET_EXPORTER_BYTES])
@@ -686,7 +686,7 @@ void sim_net_init(struct sim_net *network, struct sim_world *world)
 
 void sim_net_free(struct sim_net *network)
 {
-    reap(network);
+    free_retired_connections(network);
     struct sim_connection *connection;
     while ((connection = LIST_FIRST(&network->connections)) != NULL) {
         sim_world_cancel(network->world, &connection->syn);
@@ -694,9 +694,9 @@ void sim_net_free(struct sim_net *network)
             connection->ends[side].gone = true;
             connection->ends[side].zombie = false;
         }
-        connection_bury(connection);
+        connection_retire(connection);
     }
-    reap(network);
+    free_retired_connections(network);
     for (unsigned host = 0; host < SIM_HOSTS_MAX; host++) {
         while (!LIST_EMPTY(&network->hosts[host].listeners)) {
             operation_stop_listening(LIST_FIRST(&network->hosts[host].listeners));
@@ -720,7 +720,7 @@ struct net *sim_net_host(struct sim_net *network, unsigned number, const char *n
 }
 
 /* Schedules the arrival of data that waited for links that are open again. */
-static void wake(struct sim_net *network)
+static void resume_stalled_pipes(struct sim_net *network)
 {
     time_ns now = network->world->now;
     struct sim_connection *connection;
@@ -744,7 +744,7 @@ static void wake(struct sim_net *network)
 void sim_net_block(struct sim_net *network, unsigned from, unsigned to, bool blocked)
 {
     network->links[from][to].blocked = blocked;
-    if (!blocked) wake(network);
+    if (!blocked) resume_stalled_pipes(network);
 }
 
 void sim_net_heal(struct sim_net *network)
@@ -765,10 +765,10 @@ void sim_net_heal(struct sim_net *network)
             struct pipe *pipe = &to->in;
             if (pipe->box == NULL || to->gone || to->zombie || pipe->end != END_NONE) continue;
             sim_box_release(pipe->box, network->world->now, true, &pipe->bytes);
-            pipe_hand_over(to);
+            pipe_transmit(to);
         }
     }
-    wake(network);
+    resume_stalled_pipes(network);
 }
 
 void sim_net_clog(struct sim_net *network, unsigned from, unsigned to, time_ns extra, time_ns until)
@@ -815,7 +815,7 @@ void sim_net_slow(struct sim_net *network, unsigned host, size_t bytes, time_ns 
     network->hosts[host].slow_until = until;
 }
 
-void sim_net_meddle(struct sim_net *network, unsigned from, unsigned to, const struct sim_box_rules *rules,
+void sim_net_tamper(struct sim_net *network, unsigned from, unsigned to, const struct sim_box_rules *rules,
                     time_ns until)
 {
     network->links[from][to].box = *rules;
@@ -838,7 +838,7 @@ void sim_net_host_down(struct sim_net *network, unsigned host, bool power_loss)
             if (end->gone && !(side == 0 || connection->accepted)) continue; /* not accepted yet */
             /* Bytes that weren't handed to the network yet are lost, even if the process had closed the stream. */
             struct pipe *out = &peer->in;
-            out->bytes.size = out->start + out->handed;
+            out->bytes.size = out->start + out->in_flight;
             if (out->end == END_ORDERLY && out->end_at < out->last_arrival) out->end_at = out->last_arrival;
             if (!end->gone) {
                 end->gone = true;
@@ -871,7 +871,7 @@ void sim_net_host_forget(struct sim_net *network, unsigned host)
         for (unsigned side = 0; side < 2; side++) {
             if (connection->ends[side].host == host) connection->ends[side].zombie = false;
         }
-        connection_bury(connection);
+        connection_retire(connection);
     }
     while (!LIST_EMPTY(&network->hosts[host].listeners)) {
         operation_stop_listening(LIST_FIRST(&network->hosts[host].listeners));
@@ -895,5 +895,5 @@ void sim_net_host_up(struct sim_net *network, unsigned host)
             }
         }
     }
-    wake(network);
+    resume_stalled_pipes(network);
 }

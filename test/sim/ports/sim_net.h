@@ -77,7 +77,7 @@ struct sim_net {
     void *route_user;
     struct sim_host hosts[SIM_HOSTS_MAX];
     struct sim_link links[SIM_HOSTS_MAX][SIM_HOSTS_MAX];
-    LIST_HEAD(, sim_connection) connections, grave;
+    LIST_HEAD(, sim_connection) connections, retired;
     uint64_t last_connection_id;
     struct sim_net_counters counters;
 };
@@ -101,7 +101,7 @@ void sim_net_half_open(struct sim_net *network, unsigned a, unsigned b, unsigned
 void sim_net_hang(struct sim_net *network, unsigned from, unsigned to, time_ns until);
 void sim_net_slow(struct sim_net *network, unsigned host, size_t bytes, time_ns gap, time_ns until);
 /* Puts a middle box on streams to the peer port, in this direction. */
-void sim_net_meddle(struct sim_net *network, unsigned from, unsigned to, const struct sim_box_rules *rules,
+void sim_net_tamper(struct sim_net *network, unsigned from, unsigned to, const struct sim_box_rules *rules,
                     time_ns until);
 
 /* Must be called when the host's process has ended, or the machine if `power_loss` is set. The owner may still close

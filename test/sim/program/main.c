@@ -20,7 +20,7 @@
 #include "test/sim/program/sim_seeds.h"
 #include "test/sim/program/sim_state.h"
 
-enum sim_exit { SIM_EXIT_WRONG = 3, SIM_EXIT_STUCK = 4, SIM_EXIT_CRASHED = 5 };
+enum sim_exit { SIM_EXIT_VIOLATED = 3, SIM_EXIT_STUCK = 4, SIM_EXIT_CRASHED = 5 };
 
 /* The number of seeds after which the state is saved. */
 #define CHUNK_SEEDS 500u
@@ -216,8 +216,8 @@ static int exit_code_of(enum sim_run_outcome outcome)
     switch (outcome) {
     case SIM_RUN_CLEAN:
         return CLI_OK;
-    case SIM_RUN_WRONG:
-        return SIM_EXIT_WRONG;
+    case SIM_RUN_VIOLATED:
+        return SIM_EXIT_VIOLATED;
     case SIM_RUN_STUCK:
         return SIM_EXIT_STUCK;
     case SIM_RUN_CRASHED:
@@ -274,19 +274,19 @@ static int report(struct simulation *simulation)
     }
     /* Without --keep-going, only the first failure is reported, since the others depend on how many jobs ran at
        once. */
-    size_t told = options->keep_going || simulation->failure_count == 0 ? simulation->failure_count : 1;
+    size_t reported = options->keep_going || simulation->failure_count == 0 ? simulation->failure_count : 1;
     bool explained = options->mutant == MUTANT_NONE || !options->quiet;
-    if (told > 0 && explained) explain(options, &simulation->failures[0]);
-    int exit_code = told > 0 ? exit_code_of(simulation->failures[0].report.outcome) : CLI_OK;
-    bool unreached = options->require_marks && told == 0 && sim_totals_marks_missed(&simulation->totals) > 0;
-    if (unreached || (interrupted && told == 0)) exit_code = CLI_FAILED;
+    if (reported > 0 && explained) explain(options, &simulation->failures[0]);
+    int exit_code = reported > 0 ? exit_code_of(simulation->failures[0].report.outcome) : CLI_OK;
+    bool unreached = options->require_probes && reported == 0 && sim_totals_probes_missed(&simulation->totals) > 0;
+    if (unreached || (interrupted && reported == 0)) exit_code = CLI_FAILED;
     if (options->json) {
-        sim_report_json(&simulation->totals, simulation->failures, told, options->mutant, &text);
+        sim_report_json(&simulation->totals, simulation->failures, reported, options->mutant, &text);
         cli_print_and_free(&text);
         return exit_code;
     }
-    if (!options->quiet) sim_report_text(&simulation->totals, options->marks, &text);
-    for (size_t i = 0; i < told; i++) sim_report_failure(&simulation->failures[i], options->mutant, &text);
+    if (!options->quiet) sim_report_text(&simulation->totals, options->probes, &text);
+    for (size_t i = 0; i < reported; i++) sim_report_failure(&simulation->failures[i], options->mutant, &text);
     if (unreached) {
         sim_totals_missed(&simulation->totals, PROBE_COUNT, &missed);
         buffer_append_format(&text, "no seed reached %.*s\n", (int)missed.size, (const char *)missed.data);

@@ -27,5 +27,5 @@ int main(int count, char **arguments)
     };
     sim_run(&options, NULL, &report);
     printf("%s\n", report.outcome == SIM_RUN_CLEAN ? "clean" : report.text);
-    return report.outcome == SIM_RUN_CLEAN ? 0 : report.outcome == SIM_RUN_WRONG ? 3 : 4;
+    return report.outcome == SIM_RUN_CLEAN ? 0 : report.outcome == SIM_RUN_VIOLATED ? 3 : 4;
 }

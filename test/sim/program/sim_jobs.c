@@ -24,7 +24,7 @@
 struct worker {
     pid_t pid;
     int jobs, results; /* our ends of its pipes */
-    FILE *complaints;  /* its stderr */
+    FILE *stderr_file; /* its stderr */
     struct sim_job given[JOBS_AHEAD];
     unsigned given_count;
     bool any_done;
@@ -41,7 +41,7 @@ struct pool {
 
 /* ---- in the worker ---- */
 
-static bool read_whole(int file, void *data, size_t size)
+static bool read_all(int file, void *data, size_t size)
 {
     for (size_t at = 0; at < size;) {
         ssize_t part = read(file, (char *)data + at, size - at);
@@ -52,7 +52,7 @@ static bool read_whole(int file, void *data, size_t size)
     return true;
 }
 
-static bool write_whole(int file, const void *data, size_t size)
+static bool write_all(int file, const void *data, size_t size)
 {
     for (size_t at = 0; at < size;) {
         ssize_t part = write(file, (const char *)data + at, size - at);
@@ -71,14 +71,14 @@ static void run_job(const struct sim_job *job, struct sim_trace *trace, struct s
     options.trace = trace;
     probe_reset();
     sim_run(&options, &result->logged, report);
-    for (unsigned i = 0; i < PROBE_COUNT; i++) result->marks[i] = probe_count((enum probe)i);
+    for (unsigned i = 0; i < PROBE_COUNT; i++) result->probes[i] = probe_count((enum probe)i);
     if (!job->twice || report->outcome != SIM_RUN_CLEAN) return;
     struct sim_run_report again;
     options.trace = NULL;
     sim_run(&options, NULL, &again);
     if (again.outcome == report->outcome && again.trace_hash == report->trace_hash && again.events == report->events)
         return;
-    report->outcome = SIM_RUN_WRONG;
+    report->outcome = SIM_RUN_VIOLATED;
     snprintf(report->text, sizeof report->text,
              SIM_RUNS_DIFFER ": trace hash %016llx after %llu events, then %016llx after %llu",
              (unsigned long long)report->trace_hash, (unsigned long long)report->events,
@@ -86,25 +86,25 @@ static void run_job(const struct sim_job *job, struct sim_trace *trace, struct s
 }
 
 /* Prepares a child process, which dies with its parent, and after seed_timeout_s at the latest. */
-static void become_child(int complaints, unsigned seed_timeout_s)
+static void become_child(int stderr_file, unsigned seed_timeout_s)
 {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     signal(SIGINT, SIG_IGN);
     signal(SIGALRM, SIG_DFL);
-    dup2(complaints, STDERR_FILENO);
+    dup2(stderr_file, STDERR_FILENO);
     alarm(seed_timeout_s);
 }
 
-static _Noreturn void work(int jobs, int results, unsigned seed_timeout_s)
+static _Noreturn void worker_main(int jobs, int results, unsigned seed_timeout_s)
 {
     struct sim_result *result = mem_alloc_zero(sizeof *result);
     struct sim_job job;
     for (;;) {
         alarm(0);
-        if (!read_whole(jobs, &job, sizeof job)) break;
+        if (!read_all(jobs, &job, sizeof job)) break;
         alarm(seed_timeout_s);
         run_job(&job, NULL, result);
-        if (!write_whole(results, result, sizeof *result)) break;
+        if (!write_all(results, result, sizeof *result)) break;
     }
     mem_free(result);
     exit(0);
@@ -112,7 +112,7 @@ static _Noreturn void work(int jobs, int results, unsigned seed_timeout_s)
 
 /* ---- in the parent ---- */
 
-static _Noreturn void cannot(const char *what)
+static _Noreturn void exit_with_errno(const char *what)
 {
     perror(what);
     exit(CLI_FAILED);
@@ -121,12 +121,12 @@ static _Noreturn void cannot(const char *what)
 static void start_worker(struct pool *pool, struct worker *worker)
 {
     int jobs[2], results[2];
-    *worker = (struct worker){.complaints = tmpfile()};
-    if (worker->complaints == NULL) cannot("coracle: a temporary file");
-    if (pipe2(jobs, O_CLOEXEC) != 0 || pipe2(results, O_CLOEXEC) != 0) cannot("coracle: a pipe");
+    *worker = (struct worker){.stderr_file = tmpfile()};
+    if (worker->stderr_file == NULL) exit_with_errno("coracle: a temporary file");
+    if (pipe2(jobs, O_CLOEXEC) != 0 || pipe2(results, O_CLOEXEC) != 0) exit_with_errno("coracle: a pipe");
     fflush(NULL);
     worker->pid = fork();
-    if (worker->pid < 0) cannot("coracle: fork");
+    if (worker->pid < 0) exit_with_errno("coracle: fork");
     if (worker->pid == 0) {
         /* The other workers' ends are closed too, since a pipe ends only when all its writers are gone. */
         for (unsigned i = 0; i < pool->count; i++) {
@@ -136,8 +136,8 @@ static void start_worker(struct pool *pool, struct worker *worker)
         }
         close(jobs[1]);
         close(results[0]);
-        become_child(fileno(worker->complaints), pool->seed_timeout_s);
-        work(jobs[0], results[1], pool->seed_timeout_s);
+        become_child(fileno(worker->stderr_file), pool->seed_timeout_s);
+        worker_main(jobs[0], results[1], pool->seed_timeout_s);
     }
     worker->jobs = jobs[1];
     worker->results = results[0];
@@ -145,14 +145,14 @@ static void start_worker(struct pool *pool, struct worker *worker)
     close(results[1]);
 }
 
-static void describe_death(int status, FILE *complaints, unsigned seed_timeout_s, struct sim_run_report *report)
+static void describe_death(int status, FILE *stderr_file, unsigned seed_timeout_s, struct sim_run_report *report)
 {
-    char said[2048] = "";
+    char stderr_text[2048] = "";
     size_t size = 0;
-    rewind(complaints);
-    size = fread(said, 1, sizeof said - 1, complaints);
-    said[size] = '\0';
-    while (size > 0 && said[size - 1] == '\n') said[--size] = '\0';
+    rewind(stderr_file);
+    size = fread(stderr_text, 1, sizeof stderr_text - 1, stderr_file);
+    stderr_text[size] = '\0';
+    while (size > 0 && stderr_text[size - 1] == '\n') stderr_text[--size] = '\0';
     if (WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM) {
         report->outcome = SIM_RUN_STUCK;
         snprintf(report->text, sizeof report->text, "the run had no end within %u s of real time", seed_timeout_s);
@@ -161,16 +161,16 @@ static void describe_death(int status, FILE *complaints, unsigned seed_timeout_s
     report->outcome = SIM_RUN_CRASHED;
     if (WIFSIGNALED(status)) {
         snprintf(report->text, sizeof report->text, "the program died of signal %d (%s)%s%s", WTERMSIG(status),
-                 strsignal(WTERMSIG(status)), size > 0 ? ": " : "", said);
+                 strsignal(WTERMSIG(status)), size > 0 ? ": " : "", stderr_text);
     } else {
         snprintf(report->text, sizeof report->text, "the program ended with code %d%s%s", WEXITSTATUS(status),
-                 size > 0 ? ": " : "", said);
+                 size > 0 ? ": " : "", stderr_text);
     }
 }
 
 /* Removes a worker that ended by itself. The job that it was running gets a result. The jobs that it hadn't begun are
    kept. */
-static void bury_worker(struct pool *pool, struct worker *worker)
+static void reap_worker(struct pool *pool, struct worker *worker)
 {
     struct sim_result *result = mem_alloc_zero(sizeof *result);
     int status = 0;
@@ -179,51 +179,51 @@ static void bury_worker(struct pool *pool, struct worker *worker)
     close(worker->results);
     bool good = WIFEXITED(status) && WEXITSTATUS(status) == 0;
     if (worker->given_count > 0) {
-        describe_death(status, worker->complaints, pool->seed_timeout_s, &result->report);
+        describe_death(status, worker->stderr_file, pool->seed_timeout_s, &result->report);
         pool->handler->done(pool->user, &worker->given[0], result);
     } else if (!good && worker->any_done) {
         /* The worker failed only at its end, for instance because of a leak. So its last job gets a second result. */
-        describe_death(status, worker->complaints, pool->seed_timeout_s, &result->report);
+        describe_death(status, worker->stderr_file, pool->seed_timeout_s, &result->report);
         pool->handler->done(pool->user, &worker->last_done, result);
     }
-    fclose(worker->complaints);
+    fclose(worker->stderr_file);
     worker->pid = 0;
     mem_free(result);
 }
 
-static void give(struct worker *worker, const struct sim_job *job)
+static void assign_job(struct worker *worker, const struct sim_job *job)
 {
     worker->given[worker->given_count++] = *job;
     /* If the worker has died meanwhile, the end of its results shows that. */
-    write_whole(worker->jobs, job, sizeof *job);
+    write_all(worker->jobs, job, sizeof *job);
 }
 
-static void fill(struct pool *pool, struct worker *worker)
+static void fill_queue(struct pool *pool, struct worker *worker)
 {
     struct sim_job job;
-    while (worker->given_count < JOBS_AHEAD && pool->handler->next(pool->user, &job)) give(worker, &job);
+    while (worker->given_count < JOBS_AHEAD && pool->handler->next(pool->user, &job)) assign_job(worker, &job);
 }
 
 /* Called when something can be read from the worker: a result, or the end of the pipe. */
-static void hear(struct pool *pool, struct worker *worker)
+static void receive_result(struct pool *pool, struct worker *worker)
 {
     struct sim_result *result = mem_alloc(sizeof *result);
-    if (read_whole(worker->results, result, sizeof *result)) {
+    if (read_all(worker->results, result, sizeof *result)) {
         struct sim_job job = worker->given[0];
         worker->last_done = job;
         worker->any_done = true;
         worker->given_count--;
         memmove(worker->given, worker->given + 1, worker->given_count * sizeof worker->given[0]);
         pool->handler->done(pool->user, &job, result);
-        fill(pool, worker);
+        fill_queue(pool, worker);
     } else {
         struct sim_job left[JOBS_AHEAD];
         unsigned left_count = worker->given_count > 1 ? worker->given_count - 1 : 0;
         memcpy(left, worker->given + 1, left_count * sizeof left[0]);
-        bury_worker(pool, worker);
+        reap_worker(pool, worker);
         start_worker(pool, worker);
-        for (unsigned i = 0; i < left_count; i++) give(worker, &left[i]);
-        fill(pool, worker);
+        for (unsigned i = 0; i < left_count; i++) assign_job(worker, &left[i]);
+        fill_queue(pool, worker);
     }
     mem_free(result);
 }
@@ -243,7 +243,7 @@ static void end_worker(struct pool *pool, struct worker *worker, bool kill_it)
     /* The worker ends when its jobs end. */
     close(worker->jobs);
     worker->jobs = -1;
-    bury_worker(pool, worker);
+    reap_worker(pool, worker);
 }
 
 bool sim_jobs_run(unsigned workers, unsigned seed_timeout_s, const struct sim_jobs_handler *handler, void *user)
@@ -257,16 +257,16 @@ bool sim_jobs_run(unsigned workers, unsigned seed_timeout_s, const struct sim_jo
     /* Each worker gets one job first, so that few jobs are spread over all workers. */
     for (unsigned i = 0; i < workers; i++) {
         struct sim_job job;
-        if (handler->next(user, &job)) give(&pool.workers[i], &job);
+        if (handler->next(user, &job)) assign_job(&pool.workers[i], &job);
     }
-    for (unsigned i = 0; i < workers; i++) fill(&pool, &pool.workers[i]);
+    for (unsigned i = 0; i < workers; i++) fill_queue(&pool, &pool.workers[i]);
     while (!stopped && jobs_given(&pool) > 0) {
         for (unsigned i = 0; i < workers; i++) {
             polled[i] = (struct pollfd){.fd = pool.workers[i].results, .events = POLLIN};
         }
         int ready = poll(polled, workers, TICK_MS);
         for (unsigned i = 0; ready > 0 && i < workers; i++) {
-            if (polled[i].revents != 0) hear(&pool, &pool.workers[i]);
+            if (polled[i].revents != 0) receive_result(&pool, &pool.workers[i]);
         }
         if (handler->tick != NULL) stopped = !handler->tick(user);
     }
@@ -288,16 +288,16 @@ void sim_jobs_trace(const struct sim_job *job, unsigned seed_timeout_s, FILE *ou
     };
     size_t size = sizeof(struct shared) + TAIL_BYTES;
     struct shared *shared = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-    if (shared == MAP_FAILED) cannot("coracle: memory for a trace");
-    FILE *complaints = tmpfile();
-    if (complaints == NULL) cannot("coracle: a temporary file");
+    if (shared == MAP_FAILED) exit_with_errno("coracle: memory for a trace");
+    FILE *stderr_file = tmpfile();
+    if (stderr_file == NULL) exit_with_errno("coracle: a temporary file");
     sim_trace_ring_init(&shared->ring, size - offsetof(struct shared, ring));
     fflush(NULL);
     pid_t pid = fork();
-    if (pid < 0) cannot("coracle: fork");
+    if (pid < 0) exit_with_errno("coracle: fork");
     if (pid == 0) {
         struct sim_trace trace = {.out = out, .limit_bytes = limit_bytes, .ring = tail == NULL ? NULL : &shared->ring};
-        become_child(fileno(complaints), seed_timeout_s);
+        become_child(fileno(stderr_file), seed_timeout_s);
         if (out != NULL) setlinebuf(out); /* keeps the lines before a crash from being lost in a buffer */
         run_job(job, &trace, &shared->result);
         if (out != NULL) fflush(out);
@@ -309,9 +309,9 @@ void sim_jobs_trace(const struct sim_job *job, unsigned seed_timeout_s, FILE *ou
     *result = shared->result;
     *cut = shared->cut;
     if (!WIFEXITED(status) || WEXITSTATUS(status) != 0) {
-        describe_death(status, complaints, seed_timeout_s, &result->report);
+        describe_death(status, stderr_file, seed_timeout_s, &result->report);
     }
     if (tail != NULL) sim_trace_ring_read(&shared->ring, tail);
-    fclose(complaints);
+    fclose(stderr_file);
     munmap(shared, size);
 }

@@ -22,8 +22,8 @@ struct sim_job {
 
 struct sim_result {
     struct sim_run_report report;
-    struct sim_marks logged; /* how often nodes logged each event */
-    uint64_t marks[PROBE_COUNT];
+    struct sim_log_counts logged; /* how often nodes logged each event */
+    uint64_t probes[PROBE_COUNT];
 };
 
 struct sim_jobs_handler {

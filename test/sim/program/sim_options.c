@@ -152,8 +152,8 @@ enum options_outcome sim_options_read(int argument_count, char **arguments, stru
         OPT_SWITCH("once", &once, "Run no seed twice. By default every tenth is."),
         OPT_SWITCH("keep-going", &out->keep_going, "Don't stop at the first seed that fails."),
         OPT_TEXT("mutant", &mutant, "NAME", "Plant a bug, to see which check finds it. \"list\" prints their names."),
-        OPT_SWITCH("marks", &out->marks, "List the marks in the code, and how often each was reached."),
-        OPT_SWITCH("require-marks", &out->require_marks, "Fail if there is a mark that no seed reached."),
+        OPT_SWITCH("marks", &out->probes, "List the marks in the code, and how often each was reached."),
+        OPT_SWITCH("require-marks", &out->require_probes, "Fail if there is a mark that no seed reached."),
         OPT_SWITCH("trace", &out->trace, "Print every event of one seed."),
         OPT_SIZE("trace-limit", &out->trace_limit_bytes, "BYTES", "How long a printed trace may be.", .low = 1),
         OPT_TEXT("state", &out->state_file, "FILE", "Record progress in FILE, and go on from it the next time."),
@@ -217,9 +217,9 @@ enum options_outcome sim_options_read(int argument_count, char **arguments, stru
                              unknown);
     }
     if (mutant != NULL) read_mutant(mutant, out, problems);
-    if ((out->marks || out->require_marks) && !probe_is_built()) {
+    if ((out->probes || out->require_probes) && !probe_is_built()) {
         buffer_append_format(problems, "--%s: this binary has no marks; ./dev sim builds one that has\n",
-                             out->marks ? "marks" : "require-marks");
+                             out->probes ? "marks" : "require-marks");
     }
     out->run.duration = (time_ns)seconds * TIME_NS_PER_S;
     if (seconds_mean != 0) {

@@ -22,7 +22,7 @@ struct sim_options {
     const char *state_file;
     const char *faults_text;
     bool one_seed; /* --seed */
-    bool trace, marks, require_marks, keep_going, json, quiet, list_mutants;
+    bool trace, probes, require_probes, keep_going, json, quiet, list_mutants;
 };
 
 /* Like options_parse. With OPTIONS_BAD, `problems` has a line for each mistake. */

@@ -26,27 +26,27 @@ void sim_totals_add(struct sim_totals *totals, const struct sim_result *result)
     totals->seeds++;
     sim_run_report_add(&totals->sum, &result->report);
     for (unsigned i = 0; i < result->logged.count; i++) {
-        sim_marks_add(&totals->logged, result->logged.marks[i].event, result->logged.marks[i].count);
+        sim_log_counts_add(&totals->logged, result->logged.entries[i].event, result->logged.entries[i].count);
     }
     for (unsigned i = 0; i < PROBE_COUNT; i++) {
-        totals->marks[i] += result->marks[i];
-        totals->mark_seeds[i] += result->marks[i] > 0;
+        totals->probes[i] += result->probes[i];
+        totals->probe_seeds[i] += result->probes[i] > 0;
     }
     totals->hash += result->report.trace_hash;
 }
 
-unsigned sim_totals_marks_missed(const struct sim_totals *totals)
+unsigned sim_totals_probes_missed(const struct sim_totals *totals)
 {
     unsigned missed = 0;
-    for (unsigned i = 0; probe_is_built() && i < PROBE_COUNT; i++) missed += totals->marks[i] == 0;
+    for (unsigned i = 0; probe_is_built() && i < PROBE_COUNT; i++) missed += totals->probes[i] == 0;
     return missed;
 }
 
 void sim_totals_missed(const struct sim_totals *totals, unsigned limit, struct buffer *out)
 {
-    unsigned missed = sim_totals_marks_missed(totals), named = 0;
+    unsigned missed = sim_totals_probes_missed(totals), named = 0;
     for (unsigned i = 0; i < PROBE_COUNT && named < missed && named < limit; i++) {
-        if (totals->marks[i] != 0) continue;
+        if (totals->probes[i] != 0) continue;
         buffer_append_format(out, "%s%s", named > 0 ? ", " : "", probe_name((enum probe)i));
         named++;
     }
@@ -93,7 +93,7 @@ unsigned sim_report_progress(const struct sim_totals *totals, uint64_t seeds_of,
     }
     buffer_append_byte(out, '\n');
     if (!probe_is_built()) return lines;
-    unsigned missed = sim_totals_marks_missed(totals);
+    unsigned missed = sim_totals_probes_missed(totals);
     buffer_append_format(out, "  %u of %u states reached", PROBE_COUNT - missed, PROBE_COUNT);
     if (missed > 0) buffer_append_string(out, "; not yet: ");
     sim_totals_missed(totals, 4, out);
@@ -105,25 +105,25 @@ unsigned sim_report_progress(const struct sim_totals *totals, uint64_t seeds_of,
 
 static int compare_logged(const void *a, const void *b)
 {
-    return strcmp(((const struct sim_mark *)a)->event, ((const struct sim_mark *)b)->event);
+    return strcmp(((const struct sim_log_count *)a)->event, ((const struct sim_log_count *)b)->event);
 }
 
-static void append_marks(const struct sim_totals *totals, struct buffer *out)
+static void append_probes(const struct sim_totals *totals, struct buffer *out)
 {
     buffer_append_string(out, "\nmarks: times, seeds, what was reached\n");
     for (unsigned i = 0; probe_is_built() && i < PROBE_COUNT; i++) {
-        buffer_append_format(out, "  %10" PRIu64 " %7" PRIu64 "  %-32s %s\n", totals->marks[i], totals->mark_seeds[i],
+        buffer_append_format(out, "  %10" PRIu64 " %7" PRIu64 "  %-32s %s\n", totals->probes[i], totals->probe_seeds[i],
                              probe_name((enum probe)i), probe_text((enum probe)i));
     }
-    struct sim_marks logged = totals->logged;
-    qsort(logged.marks, logged.count, sizeof *logged.marks, compare_logged);
+    struct sim_log_counts logged = totals->logged;
+    qsort(logged.entries, logged.count, sizeof *logged.entries, compare_logged);
     buffer_append_string(out, "\nwhat nodes logged: times, event\n");
     for (unsigned i = 0; i < logged.count; i++) {
-        buffer_append_format(out, "  %10" PRIu64 "  %s\n", logged.marks[i].count, logged.marks[i].event);
+        buffer_append_format(out, "  %10" PRIu64 "  %s\n", logged.entries[i].count, logged.entries[i].event);
     }
 }
 
-void sim_report_text(const struct sim_totals *totals, bool with_marks, struct buffer *out)
+void sim_report_text(const struct sim_totals *totals, bool with_probes, struct buffer *out)
 {
     const struct sim_run_report *sum = &totals->sum;
     const struct sim_disk_counters *disks = &sum->disks;
@@ -136,7 +136,7 @@ void sim_report_text(const struct sim_totals *totals, bool with_marks, struct bu
     buffer_append_format(out,
                          "  clients: %" PRIu64 " acknowledged writes of %" PRIu64 " keys, %" PRIu64 " reads, %" PRIu64
                          " outcomes unknown, %" PRIu64 " refused; %" PRIu64 " keys too hard to decide\n",
-                         sum->writes, sum->keys, sum->reads, sum->unknown, sum->nothing_done, sum->keys_undecided);
+                         sum->writes, sum->keys, sum->reads, sum->unknown, sum->rejected, sum->keys_undecided);
     buffer_append_format(out,
                          "  nodes: %" PRIu64 " leaders elected, %" PRIu64 " kills, %" PRIu64
                          " losses of power, %" PRIu64 " stops, %" PRIu64 " starts that failed\n",
@@ -154,7 +154,7 @@ void sim_report_text(const struct sim_totals *totals, bool with_marks, struct bu
                              sim_fault_text((enum sim_fault)i));
     }
     if (probe_is_built()) {
-        unsigned missed = sim_totals_marks_missed(totals);
+        unsigned missed = sim_totals_probes_missed(totals);
         buffer_append_format(out, "  states: %u of %u reached", PROBE_COUNT - missed, PROBE_COUNT);
         if (missed > 0) buffer_append_string(out, "; not ");
         sim_totals_missed(totals, 8, out);
@@ -162,7 +162,7 @@ void sim_report_text(const struct sim_totals *totals, bool with_marks, struct bu
     } else {
         buffer_append_string(out, "  this binary has neither marks nor mutants; ./dev sim builds one that has\n");
     }
-    if (with_marks) append_marks(totals, out);
+    if (with_probes) append_probes(totals, out);
 }
 
 static void append_replay(const struct sim_failure *failure, enum mutant mutant, struct buffer *out)
@@ -229,7 +229,7 @@ void sim_report_json(const struct sim_totals *totals, const struct sim_failure *
         {"writes", sum->writes},
         {"reads", sum->reads},
         {"unknown", sum->unknown},
-        {"refused", sum->nothing_done},
+        {"refused", sum->rejected},
         {"keys", sum->keys},
         {"keys_undecided", sum->keys_undecided},
         {"contents_compared", sum->contents_compared},
@@ -250,7 +250,7 @@ void sim_report_json(const struct sim_totals *totals, const struct sim_failure *
     }
     buffer_append_string(out, "\n  },\n  \"marks\": {");
     for (unsigned i = 0; probe_is_built() && i < PROBE_COUNT; i++) {
-        json_append_format(out, ",\n    %s: %" PRIu64, probe_name((enum probe)i), totals->marks[i]);
+        json_append_format(out, ",\n    %s: %" PRIu64, probe_name((enum probe)i), totals->probes[i]);
     }
     buffer_append_string(out, "\n  },\n  \"failures\": [");
     for (size_t i = 0; i < failure_count; i++) {

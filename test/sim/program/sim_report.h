@@ -13,17 +13,17 @@
 struct sim_totals {
     uint64_t seeds;
     struct sim_run_report sum; /* of all seeds, also the failed ones */
-    struct sim_marks logged;
-    uint64_t marks[PROBE_COUNT];      /* how often each was reached */
-    uint64_t mark_seeds[PROBE_COUNT]; /* in how many seeds */
-    uint64_t hash;                    /* of all trace hashes, in any order */
-    double seconds;                   /* of real time */
-    double cpu_seconds;               /* of all workers that have ended */
+    struct sim_log_counts logged;
+    uint64_t probes[PROBE_COUNT];      /* how often each was reached */
+    uint64_t probe_seeds[PROBE_COUNT]; /* in how many seeds */
+    uint64_t hash;                     /* of all trace hashes, in any order */
+    double seconds;                    /* of real time */
+    double cpu_seconds;                /* of all workers that have ended */
 };
 
 void sim_totals_add(struct sim_totals *totals, const struct sim_result *result);
 /* Returns the number of marks that no seed reached. */
-unsigned sim_totals_marks_missed(const struct sim_totals *totals);
+unsigned sim_totals_probes_missed(const struct sim_totals *totals);
 /* Appends the names of those marks, separated by ", ": at most `limit` names, then "and 3 more". */
 void sim_totals_missed(const struct sim_totals *totals, unsigned limit, struct buffer *out);
 
@@ -34,7 +34,7 @@ const char *sim_report_commit(void);
 unsigned sim_report_progress(const struct sim_totals *totals, uint64_t seeds_of, unsigned jobs, uint64_t failures,
                              struct buffer *out);
 /* Appends all figures. */
-void sim_report_text(const struct sim_totals *totals, bool with_marks, struct buffer *out);
+void sim_report_text(const struct sim_totals *totals, bool with_probes, struct buffer *out);
 
 struct sim_failure {
     struct sim_job job;

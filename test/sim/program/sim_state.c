@@ -7,17 +7,17 @@
 #define HEAD "coracle-sim-state "
 
 /* The figures that are kept, by name. */
-struct figure {
+struct stat_field {
     const char *name;
     uint64_t *value;
 };
 
 #define STATS_MAX 32
 
-static size_t stats_of(struct sim_totals *totals, struct figure *out)
+static size_t stats_of(struct sim_totals *totals, struct stat_field *out)
 {
     struct sim_run_report *sum = &totals->sum;
-    const struct figure stats[] = {
+    const struct stat_field stats[] = {
         {"seeds", &totals->seeds},
         {"hash", &totals->hash},
         {"simulated_ns", (uint64_t *)&sum->simulated},
@@ -26,7 +26,7 @@ static size_t stats_of(struct sim_totals *totals, struct figure *out)
         {"writes", &sum->writes},
         {"reads", &sum->reads},
         {"unknown", &sum->unknown},
-        {"refused", &sum->nothing_done},
+        {"refused", &sum->rejected},
         {"keys", &sum->keys},
         {"keys_undecided", &sum->keys_undecided},
         {"contents_compared", &sum->contents_compared},
@@ -51,9 +51,9 @@ static size_t stats_of(struct sim_totals *totals, struct figure *out)
 }
 
 /* Sets one figure, fault or mark. A name that this build doesn't have is ignored. */
-static void set_figure(struct sim_totals *totals, const char *name, uint64_t value, uint64_t more)
+static void set_stat(struct sim_totals *totals, const char *name, uint64_t value, uint64_t more)
 {
-    struct figure stats[STATS_MAX];
+    struct stat_field stats[STATS_MAX];
     size_t count = stats_of(totals, stats);
     for (size_t i = 0; i < count; i++) {
         if (strcmp(name, stats[i].name) == 0) *stats[i].value = value;
@@ -63,8 +63,8 @@ static void set_figure(struct sim_totals *totals, const char *name, uint64_t val
     }
     for (unsigned i = 0; probe_is_built() && i < PROBE_COUNT; i++) {
         if (strcmp(name, probe_name((enum probe)i)) != 0) continue;
-        totals->marks[i] = value;
-        totals->mark_seeds[i] = more;
+        totals->probes[i] = value;
+        totals->probe_seeds[i] = more;
     }
 }
 
@@ -93,7 +93,7 @@ static bool read_line(const char *file, char *line, const char *options, unsigne
     if (strcmp(line, "finished") == 0) *finished = first;
     if (strcmp(line, "seconds") == 0) totals->seconds = strtod(value, NULL);
     if (strcmp(line, "cpu_seconds") == 0) totals->cpu_seconds = strtod(value, NULL);
-    set_figure(totals, line, first, *end == ' ' ? strtoull(end, NULL, 10) : 0);
+    set_stat(totals, line, first, *end == ' ' ? strtoull(end, NULL, 10) : 0);
     return true;
 }
 
@@ -125,7 +125,7 @@ bool sim_state_write(const char *file, const char *options, uint64_t finished, c
 {
     char temporary[4096];
     struct sim_totals copy = *totals;
-    struct figure stats[STATS_MAX];
+    struct stat_field stats[STATS_MAX];
     size_t count = stats_of(&copy, stats);
     snprintf(temporary, sizeof temporary, "%s.new", file);
     FILE *out = fopen(temporary, "w");
@@ -137,8 +137,8 @@ bool sim_state_write(const char *file, const char *options, uint64_t finished, c
         fprintf(out, "%s %" PRIu64 "\n", sim_fault_name((enum sim_fault)i), totals->sum.faults[i]);
     }
     for (unsigned i = 0; probe_is_built() && i < PROBE_COUNT; i++) {
-        fprintf(out, "%s %" PRIu64 " %" PRIu64 "\n", probe_name((enum probe)i), totals->marks[i],
-                totals->mark_seeds[i]);
+        fprintf(out, "%s %" PRIu64 " %" PRIu64 "\n", probe_name((enum probe)i), totals->probes[i],
+                totals->probe_seeds[i]);
     }
     bool good = fflush(out) == 0;
     good = fclose(out) == 0 && good;

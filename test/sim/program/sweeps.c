@@ -35,8 +35,8 @@ static const struct sim_sweep *const all_sweeps[] = {
     &sim_sweep_flip_leader_dies,
     &sim_sweep_flip_everywhere,
     &sim_sweep_flip_large,
-    &sim_sweep_error_change,
-    &sim_sweep_error_look,
+    &sim_sweep_error_write,
+    &sim_sweep_error_read,
     &sim_sweep_crash_one,
     &sim_sweep_crash_all,
     &sim_sweep_kill,
@@ -158,9 +158,9 @@ static uint64_t run_sweep(const struct options *options, const struct sim_sweep 
     uint64_t stride = options->full ? 1 : sweep->stride;
     if (options->quick) stride *= 10;
     struct sim_trace trace = {.out = stdout, .limit_bytes = UINT64_MAX};
-    for (uint64_t number = 0, turn = 0; number < count; number += stride, turn++) {
+    for (uint64_t number = 0, round = 0; number < count; number += stride, round++) {
         if (options->has_case) number = options->number;
-        if (!options->has_case && turn % options->parts != options->part - 1) continue;
+        if (!options->has_case && round % options->parts != options->part - 1) continue;
         struct sim_sweep_case one = {.number = number, .trace = options->trace ? &trace : NULL};
         snprintf(crash_text, sizeof crash_text, "the program crashed; replay: sweeps %s --case %" PRIu64 " --trace%s\n",
                  sweep->name, number, options->full ? " --full" : "");

@@ -9,7 +9,7 @@
 #define READ_WITHIN (30 * TIME_NS_PER_S)
 #define STEP TIME_NS_PER_MS
 
-bool sim_script_wrong(struct sim_script *script, const char *format, ...)
+bool sim_script_fail(struct sim_script *script, const char *format, ...)
 {
     if (script->text[0] != 0) return false;
     va_list arguments;
@@ -56,22 +56,22 @@ static const struct sim_cluster_hooks hooks = {.logged = sim_script_logged, .end
 /* ---- time ---- */
 
 /* Plans the faults again, because a process that ends before it reaches a planned fault forgets it. */
-static void plan_again(struct sim_script *script)
+static void rearm_faults(struct sim_script *script)
 {
     for (unsigned i = 0; i < script->cluster.node_count; i++) {
         struct sim_node *node = &script->cluster.nodes[i];
         struct sim_disk *disk = &node->disk;
         if (script->fail_at[i] > disk->counters.operations) disk->fail_at = script->fail_at[i];
-        if (script->fail_look_at[i] > disk->counters.looks) disk->fail_look_at = script->fail_look_at[i];
+        if (script->fail_read_at[i] > disk->counters.reads) disk->fail_read_at = script->fail_read_at[i];
         if (script->crash_at[i] > disk->counters.operations) disk->crash_at = script->crash_at[i];
-        if (disk->fail_at != 0 || disk->fail_look_at != 0) node->may_fail = true;
+        if (disk->fail_at != 0 || disk->fail_read_at != 0) node->may_fail = true;
     }
 }
 
-static bool step(struct sim_script *script, time_ns until)
+static bool script_step(struct sim_script *script, time_ns until)
 {
     bool more = sim_world_step(&script->world, until);
-    plan_again(script);
+    rearm_faults(script);
     struct sim_cluster *cluster = &script->cluster;
     if (script->all_lose_power && cluster->power_losses > script->power_losses) {
         script->all_lose_power = false;
@@ -91,17 +91,17 @@ static bool step(struct sim_script *script, time_ns until)
     return more;
 }
 
-void sim_script_fail_at(struct sim_script *script, unsigned node, uint64_t number, bool looks)
+void sim_script_fail_at(struct sim_script *script, unsigned node, uint64_t number, bool reads)
 {
-    *(looks ? &script->fail_look_at[node] : &script->fail_at[node]) = number;
-    plan_again(script);
+    *(reads ? &script->fail_read_at[node] : &script->fail_at[node]) = number;
+    rearm_faults(script);
 }
 
 void sim_script_crash_at(struct sim_script *script, unsigned node, uint64_t number, bool all)
 {
     script->crash_at[node] = number;
     script->all_lose_power = all;
-    plan_again(script);
+    rearm_faults(script);
 }
 
 /* ---- the client ---- */
@@ -111,18 +111,18 @@ static void sim_script_timer(void *user)
     (void)user; /* iteration_end does the work */
 }
 
-static void sim_script_turn_end(void *user)
+static void sim_script_iteration_end(void *user)
 {
     struct sim_script *script = user;
-    if (script->asker != NULL) loop_set_timer(&script->loop.loop, sim_asker_turn(script->asker));
+    if (script->kv_client != NULL) loop_set_timer(&script->loop.loop, sim_kv_client_process(script->kv_client));
 }
 
-static const struct loop_handler loop_handler = {.timer = sim_script_timer, .iteration_end = sim_script_turn_end};
+static const struct loop_handler loop_handler = {.timer = sim_script_timer, .iteration_end = sim_script_iteration_end};
 
-void sim_script_ask(struct sim_script *script, unsigned node, bool only)
+void sim_script_use_node(struct sim_script *script, unsigned node, bool only)
 {
     CHECK(!script->waiting);
-    if (script->asker != NULL) sim_asker_free(script->asker);
+    if (script->kv_client != NULL) sim_kv_client_free(script->kv_client);
     struct client_endpoint endpoints[SIM_NODES_MAX];
     uint32_t count = 0;
     for (unsigned i = 0; i < script->cluster.node_count; i++) {
@@ -131,69 +131,68 @@ void sim_script_ask(struct sim_script *script, unsigned node, bool only)
         snprintf(endpoints[count].host, sizeof endpoints[count].host, "node-%u", number + 1);
         endpoints[count++].port = SIM_API_PORT;
     }
-    script->asker = sim_asker_new(script->net, &script->loop.loop, endpoints, count, 0, false);
+    script->kv_client = sim_kv_client_new(script->net, &script->loop.loop, endpoints, count, 0, false);
 }
 
-static void sim_script_answered(void *user, const struct sim_response *response)
+static void on_response(void *user, const struct sim_response *response)
 {
     struct sim_script *script = user;
     struct sim_operation *operation = &script->history.operations[script->operation];
     script->waiting = false;
-    if (response->problem != NULL) sim_script_wrong(script, "%s", response->problem);
+    if (response->problem != NULL) sim_script_fail(script, "%s", response->problem);
     if (response->outcome == SIM_UNKNOWN) return;
-    sim_history_answer(&script->history, script->operation, response->outcome, script->world.now);
+    sim_history_respond(&script->history, script->operation, response->outcome, script->world.now);
     if (response->outcome != SIM_DONE) return;
     script->status = response->status;
     operation->revision = response->revision;
     operation->existed = operation->kind == SIM_DELETE && response->existed;
     if (operation->kind != SIM_GET || !response->existed) return;
     if (sim_workload_read_value(response->value, &operation->value)) return;
-    sim_script_wrong(script, "key %u has a value that nobody wrote: %.*s", operation->key,
-                     (int)(response->value.size < 100 ? response->value.size : 100),
-                     (const char *)response->value.data);
+    sim_script_fail(script, "key %u has a value that nobody wrote: %.*s", operation->key,
+                    (int)(response->value.size < 100 ? response->value.size : 100), (const char *)response->value.data);
 }
 
-static void run_to_answer(struct sim_script *script)
+static void await_response(struct sim_script *script)
 {
-    while (script->waiting) step(script, script->world.now + STEP);
+    while (script->waiting) script_step(script, script->world.now + STEP);
 }
 
-static bool operate(struct sim_script *script, enum sim_operation_kind kind, uint32_t key, size_t value_bytes)
+static bool run_operation(struct sim_script *script, enum sim_operation_kind kind, uint32_t key, size_t value_bytes)
 {
     struct buffer key_text = {0}, value = {0};
     uint64_t number = kind == SIM_PUT ? ++script->last_value : 0;
     if (key >= script->key_count) script->key_count = key + 1;
     sim_workload_write_key(&key_text, key);
     if (kind == SIM_PUT) sim_workload_write_value(&value, number, value_bytes);
-    const struct sim_question question = {
+    const struct sim_request request = {
         .kind = kind, .key = buffer_bytes(&key_text), .value = buffer_bytes(&value), .timeout = OPERATION_TIMEOUT};
     script->operation = sim_history_send(&script->history, kind, 0, key, number, script->world.now);
     script->waiting = true;
     script->status = 0;
-    sim_asker_ask(script->asker, &question, sim_script_answered, script);
-    sim_script_turn_end(script); /* the script sends outside of events, so it ends the turn itself */
+    sim_kv_client_send(script->kv_client, &request, on_response, script);
+    sim_script_iteration_end(script); /* the script sends outside of events, so it ends the turn itself */
     buffer_free(&key_text);
     buffer_free(&value);
-    run_to_answer(script);
+    await_response(script);
     return script->history.operations[script->operation].outcome == SIM_DONE;
 }
 
 bool sim_script_put(struct sim_script *script, uint32_t key, size_t value_bytes)
 {
-    return operate(script, SIM_PUT, key, value_bytes);
+    return run_operation(script, SIM_PUT, key, value_bytes);
 }
 
 bool sim_script_get(struct sim_script *script, uint32_t key)
 {
-    return operate(script, SIM_GET, key, 0);
+    return run_operation(script, SIM_GET, key, 0);
 }
 
 bool sim_script_delete(struct sim_script *script, uint32_t key)
 {
-    return operate(script, SIM_DELETE, key, 0);
+    return run_operation(script, SIM_DELETE, key, 0);
 }
 
-static void sim_script_post_answered(void *user, const struct sim_rest_response *response)
+static void on_post_response(void *user, const struct sim_rest_response *response)
 {
     struct sim_script *script = user;
     script->waiting = false;
@@ -206,19 +205,19 @@ void sim_script_post(struct sim_script *script, const char *path, const char *bo
 {
     script->waiting = true;
     buffer_clear(&script->response);
-    sim_asker_post(script->asker, path, body, POST_WITHIN, sim_script_post_answered, script);
-    sim_script_turn_end(script);
+    sim_kv_client_post(script->kv_client, path, body, POST_WITHIN, on_post_response, script);
+    sim_script_iteration_end(script);
 }
 
 int sim_script_await(struct sim_script *script)
 {
-    run_to_answer(script);
+    await_response(script);
     return script->status;
 }
 
 bool sim_script_snapshot(struct sim_script *script, unsigned node)
 {
-    sim_script_ask(script, node, true);
+    sim_script_use_node(script, node, true);
     sim_script_post(script, "/v1/snapshot", "");
     return sim_script_await(script) == 200;
 }
@@ -235,7 +234,7 @@ void sim_script_begin(struct sim_script *script, uint64_t seed, const struct ser
     script->cluster.hooks_user = script;
     script->net = sim_net_host(&script->network, SIM_NODES_MAX, "client");
     sim_loop_init(&script->loop, &script->world, SIM_NODES_MAX);
-    sim_script_ask(script, 0, false);
+    sim_script_use_node(script, 0, false);
     loop_attach(&script->loop.loop, &loop_handler, script);
 }
 
@@ -243,7 +242,7 @@ void sim_script_end(struct sim_script *script)
 {
     sim_cluster_free(&script->cluster);
     sim_loop_detach(&script->loop);
-    sim_asker_free(script->asker);
+    sim_kv_client_free(script->kv_client);
     sim_net_free(&script->network);
     sim_world_free(&script->world);
     sim_history_free(&script->history);
@@ -261,7 +260,7 @@ void sim_script_start_all(struct sim_script *script)
 void sim_script_run(struct sim_script *script, time_ns duration)
 {
     time_ns end = script->world.now + duration;
-    while (step(script, end)) {}
+    while (script_step(script, end)) {}
 }
 
 static bool has_settled(const struct sim_script *script, bool all)
@@ -299,13 +298,13 @@ bool sim_script_check(struct sim_script *script)
     for (unsigned i = 0; i < script->cluster.node_count && script->text[0] == 0; i++) {
         const struct sim_node *node = &script->cluster.nodes[i];
         if (node->state != SIM_NODE_UP) continue;
-        sim_script_ask(script, i, true);
+        sim_script_use_node(script, i, true);
         for (uint32_t key = 0; key < script->key_count; key++) {
             time_ns end = script->world.now + READ_WITHIN;
             while (!sim_script_get(script, key) && script->world.now < end && script->text[0] == 0) {
                 sim_script_run(script, 10 * STEP);
             }
-            if (script->status == 0) return sim_script_wrong(script, "node-%u doesn't answer", i + 1);
+            if (script->status == 0) return sim_script_fail(script, "node-%u doesn't answer", i + 1);
         }
     }
     for (unsigned i = 0; i < script->cluster.node_count; i++) {
@@ -319,30 +318,30 @@ bool sim_script_check(struct sim_script *script)
             sim_contents_compare(first, store, &contents);
         }
     }
-    if (script->cluster.checker.violated) return sim_script_wrong(script, "%s", script->cluster.checker.text);
-    if (contents.violated) return sim_script_wrong(script, "%s", contents.text);
+    if (script->cluster.checker.violated) return sim_script_fail(script, "%s", script->cluster.checker.text);
+    if (contents.violated) return sim_script_fail(script, "%s", contents.text);
     struct sim_verdict verdict;
     sim_history_check(&script->history, &verdict);
-    if (verdict.violated) return sim_script_wrong(script, "%s", verdict.text);
-    if (verdict.keys_undecided > 0) return sim_script_wrong(script, "a history is too hard to decide");
-    if (script->bad_end) return sim_script_wrong(script, "a node ended without saying why");
+    if (verdict.violated) return sim_script_fail(script, "%s", verdict.text);
+    if (verdict.keys_undecided > 0) return sim_script_fail(script, "a history is too hard to decide");
+    if (script->bad_end) return sim_script_fail(script, "a node ended without saying why");
     return script->text[0] == 0;
 }
 
 /* ---- images ---- */
 
-struct take {
+struct capture {
     const struct sim_disk *disk;
     struct sim_image_disk *out;
 };
 
-static void take_file(void *user, const char *path)
+static void capture_file(void *user, const char *path)
 {
-    struct take *take = user;
-    struct sim_image_disk *out = take->out;
+    struct capture *capture = user;
+    struct sim_image_disk *out = capture->out;
     MEM_GROW(out->files, out->count, out->capacity);
     struct sim_image_file *file = &out->files[out->count++];
-    *file = (struct sim_image_file){.path = mem_copy_string(path), .identity = sim_disk_identity(take->disk, path)};
+    *file = (struct sim_image_file){.path = mem_copy_string(path), .identity = sim_disk_identity(capture->disk, path)};
     size_t capacity = 0;
     for (;;) {
         if (file->size == capacity) {
@@ -350,7 +349,7 @@ static void take_file(void *user, const char *path)
             file->data = mem_realloc(file->data, capacity);
         }
         size_t got =
-            sim_disk_read_durable(take->disk, path, file->size, file->data + file->size, capacity - file->size);
+            sim_disk_read_durable(capture->disk, path, file->size, file->data + file->size, capacity - file->size);
         if (got == 0) break;
         file->size += got;
     }
@@ -369,8 +368,8 @@ void sim_image_take(struct sim_image *image, const struct sim_script *script)
     *image = (struct sim_image){
         .node_count = script->cluster.node_count, .key_count = script->key_count, .last_value = script->last_value};
     for (unsigned i = 0; i < image->node_count; i++) {
-        struct take take = {.disk = &script->cluster.nodes[i].disk, .out = &image->disks[i]};
-        sim_disk_each_file(take.disk, "/data/", take_file, &take);
+        struct capture capture = {.disk = &script->cluster.nodes[i].disk, .out = &image->disks[i]};
+        sim_disk_each_file(capture.disk, "/data/", capture_file, &capture);
     }
     copy_history(&image->history, &script->history);
     sim_checker_copy(&image->checker, &script->cluster.checker);
@@ -442,7 +441,7 @@ void sim_image_load(const struct sim_image *image, struct sim_script *script, un
     const struct sim_checked_node *from = &image->checker.nodes[node];
     to->last = from->last;
     to->seen_last = from->seen_last;
-    to->proven_last = from->proven_last;
+    to->durable_last = from->durable_last;
 }
 
 const struct sim_image_file *sim_image_find(const struct sim_image *image, unsigned node, const char *prefix)

@@ -22,7 +22,7 @@ struct sim_script {
 
     struct sim_loop loop; /* of the client */
     struct net *net;
-    struct sim_asker *asker;
+    struct sim_kv_client *kv_client;
     bool waiting;
     uint32_t operation;
     int status;             /* of the last answer; 0 if there was none */
@@ -31,7 +31,7 @@ struct sim_script {
     struct buffer said[SIM_NODES_MAX]; /* warnings and errors of each node, one per line */
     char cut_text[SIM_NODES_MAX][512]; /* its message when it cut the torn end of its log, or "" */
     /* See sim_script_fail_at and sim_script_crash_at. */
-    uint64_t fail_at[SIM_NODES_MAX], fail_look_at[SIM_NODES_MAX], crash_at[SIM_NODES_MAX];
+    uint64_t fail_at[SIM_NODES_MAX], fail_read_at[SIM_NODES_MAX], crash_at[SIM_NODES_MAX];
     bool all_lose_power;
     uint64_t power_losses;
     /* If a node was killed by its disk's crash (sim_cluster.h, crash_is_kill) and started again, its power fails after
@@ -62,12 +62,12 @@ bool sim_script_settle(struct sim_script *script, bool all, time_ns limit);
 
 /* Makes the node's disk operation with this number fail, counted from the node's first start. `looks` selects the
    operations that change nothing (sim_disk.h). */
-void sim_script_fail_at(struct sim_script *script, unsigned node, uint64_t number, bool looks);
+void sim_script_fail_at(struct sim_script *script, unsigned node, uint64_t number, bool reads);
 /* Makes the power fail at this disk operation: the node's, or with `all` everybody's. */
 void sim_script_crash_at(struct sim_script *script, unsigned node, uint64_t number, bool all);
 
 /* Makes the client send to this node, and with `only` to no other. */
-void sim_script_ask(struct sim_script *script, unsigned node, bool only);
+void sim_script_use_node(struct sim_script *script, unsigned node, bool only);
 /* Send one operation and wait for the answer. A put writes a new value. Return false if the outcome is unknown, or if
    nothing was done. */
 bool sim_script_put(struct sim_script *script, uint32_t key, size_t value_bytes);
@@ -84,7 +84,7 @@ bool sim_script_snapshot(struct sim_script *script, unsigned node);
    in `text`, if something is wrong. */
 bool sim_script_check(struct sim_script *script);
 /* Stores the text if it is the first problem. Returns false. */
-bool sim_script_wrong(struct sim_script *script, const char *format, ...) __attribute__((format(printf, 2, 3)));
+bool sim_script_fail(struct sim_script *script, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* ---- images ---- */
 

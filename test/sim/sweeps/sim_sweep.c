@@ -8,18 +8,18 @@ void sim_sweep_recovers(struct sim_script *script, struct sim_sweep_case *one)
     sim_script_start_all(script);
     if (!sim_script_settle(script, true, SETTLE_WITHIN)) {
         if (script->cluster.checker.violated) {
-            sim_script_wrong(script, "%s", script->cluster.checker.text);
+            sim_script_fail(script, "%s", script->cluster.checker.text);
         } else {
-            sim_script_wrong(script, "the nodes didn't come to agree");
+            sim_script_fail(script, "the nodes didn't come to agree");
         }
         return;
     }
-    unsigned ask = (unsigned)(one->number % script->cluster.node_count);
-    sim_script_ask(script, ask, false);
+    unsigned node = (unsigned)(one->number % script->cluster.node_count);
+    sim_script_use_node(script, node, false);
     if (!sim_script_put(script, script->key_count, 20))
-        sim_script_wrong(script, "the cluster that recovered takes no write");
+        sim_script_fail(script, "the cluster that recovered takes no write");
     if (!sim_script_settle(script, true, SETTLE_WITHIN))
-        sim_script_wrong(script, "the nodes didn't come to agree again");
+        sim_script_fail(script, "the nodes didn't come to agree again");
     sim_script_check(script);
 }
 

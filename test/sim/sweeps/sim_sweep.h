@@ -34,7 +34,7 @@ extern const struct sim_sweep sim_sweep_torn_one, sim_sweep_torn_all, sim_sweep_
 extern const struct sim_sweep sim_sweep_flip_log, sim_sweep_flip_log_metadata, sim_sweep_flip_state,
     sim_sweep_flip_snapshot, sim_sweep_flip_snapshot_metadata, sim_sweep_flip_both, sim_sweep_flip_leader_dies,
     sim_sweep_flip_everywhere, sim_sweep_flip_large;
-extern const struct sim_sweep sim_sweep_error_change, sim_sweep_error_look, sim_sweep_crash_one, sim_sweep_crash_all,
+extern const struct sim_sweep sim_sweep_error_write, sim_sweep_error_read, sim_sweep_crash_one, sim_sweep_crash_all,
     sim_sweep_kill;
 
 /* Starts all nodes that may run, waits until they agree, writes, and checks everything. */

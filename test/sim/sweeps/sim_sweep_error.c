@@ -15,11 +15,11 @@
 
 enum { NODES = 3 };
 
-enum way { FAIL_CHANGE, FAIL_LOOK, CRASH_ONE, CRASH_ALL, KILL_ONE, WAY_COUNT };
+enum mode { FAIL_WRITE, FAIL_READ, CRASH_ONE, CRASH_ALL, KILL_ONE, MODE_COUNT };
 
 struct errors {
     struct server_config config;
-    enum way way;
+    enum mode mode;
     uint64_t counts[NODES]; /* number of operations of each node */
     uint64_t count;
 };
@@ -28,20 +28,20 @@ struct errors {
 struct failure {
     struct sim_script *script;
     unsigned count;
-    bool looks;
+    bool reads;
     char operation[32];
     char path[256];
 };
 
-static void failing(void *user, unsigned node, const char *operation, const char *path, bool looks)
+static void failing(void *user, unsigned node, const char *operation, const char *path, bool reads)
 {
     struct failure *failure = user;
     failure->count++;
-    failure->looks = looks;
+    failure->reads = reads;
     snprintf(failure->operation, sizeof failure->operation, "%s", operation);
     snprintf(failure->path, sizeof failure->path, "%s", path);
     /* Data that can't be read counts as damaged. */
-    if (looks) sim_checker_corrupt(&failure->script->cluster.checker, node, 1, true);
+    if (reads) sim_checker_corrupt(&failure->script->cluster.checker, node, 1, true);
 }
 
 static const struct sim_disk_hooks disk_hooks = {.failing = failing};
@@ -53,7 +53,7 @@ static void put_some(struct sim_script *script, uint32_t first, uint32_t count, 
     for (uint32_t key = first; key < first + count; key++) sim_script_put(script, key, value_bytes);
 }
 
-static void live(struct sim_script *script, unsigned target)
+static void run_script(struct sim_script *script, unsigned target)
 {
     struct sim_cluster *cluster = &script->cluster;
     unsigned other = (target + 1) % NODES;
@@ -62,7 +62,7 @@ static void live(struct sim_script *script, unsigned target)
     put_some(script, 0, 6, 100);
     sim_script_delete(script, 2);
     sim_script_snapshot(script, target);
-    sim_script_ask(script, other, false);
+    sim_script_use_node(script, other, false);
     put_some(script, 4, 4, 3000);
     sim_cluster_stop(cluster, target, 300 * TIME_NS_PER_MS);
     sim_script_run(script, TIME_NS_PER_S);
@@ -72,38 +72,38 @@ static void live(struct sim_script *script, unsigned target)
     put_some(script, 3, 2, 100);
     /* The node is away until the others' logs no longer reach back far enough. */
     sim_cluster_crash(cluster, target, false, 2 * TIME_NS_PER_S);
-    sim_script_ask(script, other, false);
+    sim_script_use_node(script, other, false);
     put_some(script, 6, 4, 9000);
     for (unsigned i = 0; i < NODES; i++) {
         if (i != target) sim_script_snapshot(script, i);
     }
-    sim_script_ask(script, other, false);
+    sim_script_use_node(script, other, false);
     put_some(script, 8, 2, 100);
     sim_script_run(script, TIME_NS_PER_S);
     sim_script_settle(script, true, 5 * TIME_NS_PER_S);
     put_some(script, 1, 3, 2000);
     sim_script_snapshot(script, target);
-    sim_script_ask(script, other, false);
+    sim_script_use_node(script, other, false);
     put_some(script, 5, 2, 100);
 }
 
-static void begin_life(const struct errors *errors, struct sim_script *script, unsigned target)
+static void begin_script(const struct errors *errors, struct sim_script *script, unsigned target)
 {
     sim_script_begin(script, target + 1, &errors->config, NODES);
 }
 
-static uint64_t begin(enum way way, void **out, char *text, size_t text_bytes)
+static uint64_t sweep_begin(enum mode mode, void **out, char *text, size_t text_bytes)
 {
     struct errors *errors = mem_alloc_zero(sizeof *errors);
     *out = errors;
-    errors->way = way;
+    errors->mode = mode;
     sim_script_config(&errors->config);
     for (unsigned target = 0; target < NODES; target++) {
         struct sim_script script;
-        begin_life(errors, &script, target);
-        live(&script, target);
+        begin_script(errors, &script, target);
+        run_script(&script, target);
         const struct sim_disk_counters *counters = &script.cluster.nodes[target].disk.counters;
-        errors->counts[target] = way == FAIL_LOOK ? counters->looks : counters->operations;
+        errors->counts[target] = mode == FAIL_READ ? counters->reads : counters->operations;
         errors->count += errors->counts[target];
         struct sim_sweep_case one = {0};
         sim_sweep_recovers(&script, &one);
@@ -112,7 +112,7 @@ static uint64_t begin(enum way way, void **out, char *text, size_t text_bytes)
             struct replog_status status;
             installed |= sim_cluster_status(&script.cluster, i, &status) && status.raft.first_index > 10;
         }
-        if (!installed) sim_script_wrong(&script, "no log was cut by a snapshot");
+        if (!installed) sim_script_fail(&script, "no log was cut by a snapshot");
         snprintf(text, text_bytes, "%s", script.text);
         sim_script_end(&script);
         if (text[0] != 0) return 0;
@@ -120,34 +120,34 @@ static uint64_t begin(enum way way, void **out, char *text, size_t text_bytes)
     return errors->count;
 }
 
-static uint64_t begin_change(bool full, void **out, char *text, size_t text_bytes)
+static uint64_t begin_write_errors(bool full, void **out, char *text, size_t text_bytes)
 {
     (void)full;
-    return begin(FAIL_CHANGE, out, text, text_bytes);
+    return sweep_begin(FAIL_WRITE, out, text, text_bytes);
 }
 
-static uint64_t begin_look(bool full, void **out, char *text, size_t text_bytes)
+static uint64_t begin_read_errors(bool full, void **out, char *text, size_t text_bytes)
 {
     (void)full;
-    return begin(FAIL_LOOK, out, text, text_bytes);
+    return sweep_begin(FAIL_READ, out, text, text_bytes);
 }
 
 static uint64_t begin_crash_one(bool full, void **out, char *text, size_t text_bytes)
 {
     (void)full;
-    return begin(CRASH_ONE, out, text, text_bytes);
+    return sweep_begin(CRASH_ONE, out, text, text_bytes);
 }
 
 static uint64_t begin_crash_all(bool full, void **out, char *text, size_t text_bytes)
 {
     (void)full;
-    return begin(CRASH_ALL, out, text, text_bytes);
+    return sweep_begin(CRASH_ALL, out, text, text_bytes);
 }
 
 static uint64_t begin_kill(bool full, void **out, char *text, size_t text_bytes)
 {
     (void)full;
-    return begin(KILL_ONE, out, text, text_bytes);
+    return sweep_begin(KILL_ONE, out, text, text_bytes);
 }
 
 static void end(void *state)
@@ -162,34 +162,34 @@ static bool is_write_or_sync(const char *operation)
     return strcmp(operation, "write") == 0 || strcmp(operation, "fdatasync") == 0 || strcmp(operation, "fsync") == 0;
 }
 
-static void check_end(struct sim_script *script, unsigned target, const struct failure *failure)
+static void check_exit(struct sim_script *script, unsigned target, const struct failure *failure)
 {
     if (failure->count == 0) return;
     const char *said = script->end_text[target];
     if (script->ended[target] > 1) {
-        sim_script_wrong(script, "node-%u ended %u times after one failure, the last time with: %s", target + 1,
-                         script->ended[target], said);
+        sim_script_fail(script, "node-%u ended %u times after one failure, the last time with: %s", target + 1,
+                        script->ended[target], said);
     }
     if (script->ended[target] == 0) {
-        if (is_write_or_sync(failure->operation)) sim_script_wrong(script, "node-%u went on", target + 1);
+        if (is_write_or_sync(failure->operation)) sim_script_fail(script, "node-%u went on", target + 1);
         return;
     }
     if (strstr(said, failure->path) == NULL) {
-        sim_script_wrong(script, "node-%u ended without the name of the file: %s", target + 1, said);
+        sim_script_fail(script, "node-%u ended without the name of the file: %s", target + 1, said);
     }
 }
 
 static void run(void *state, struct sim_sweep_case *one)
 {
-    static const char *const texts[WAY_COUNT] = {"fails", "fails", "is the last before the power fails",
-                                                 "is the last before the power of all nodes fails",
-                                                 "is the last before the process is killed; later the power fails"};
+    static const char *const texts[MODE_COUNT] = {"fails", "fails", "is the last before the power fails",
+                                                  "is the last before the power of all nodes fails",
+                                                  "is the last before the process is killed; later the power fails"};
     const struct errors *errors = state;
     uint64_t number = one->number;
     unsigned target = 0;
     while (number >= errors->counts[target]) number -= errors->counts[target++];
     struct sim_script script;
-    begin_life(errors, &script, target);
+    begin_script(errors, &script, target);
     script.world.trace = one->trace;
     struct sim_node *node = &script.cluster.nodes[target];
     struct failure failure = {.script = &script};
@@ -198,11 +198,11 @@ static void run(void *state, struct sim_sweep_case *one)
     node->disk.fail_with = ERR_IO;
     node->may_fail = true;
     node->end_cuts_power = number % 2 == 1;
-    switch (errors->way) {
-    case FAIL_CHANGE:
+    switch (errors->mode) {
+    case FAIL_WRITE:
         sim_script_fail_at(&script, target, number + 1, false);
         break;
-    case FAIL_LOOK:
+    case FAIL_READ:
         sim_script_fail_at(&script, target, number + 1, true);
         break;
     case KILL_ONE:
@@ -213,17 +213,17 @@ static void run(void *state, struct sim_sweep_case *one)
         sim_script_crash_at(&script, target, number + 1, false);
         break;
     default:
-        sim_script_crash_at(&script, target, number + 1, errors->way == CRASH_ALL);
+        sim_script_crash_at(&script, target, number + 1, errors->mode == CRASH_ALL);
         break;
     }
-    live(&script, target);
-    if (errors->way == KILL_ONE) sim_script_run(&script, 3 * TIME_NS_PER_S); /* the power may still have to fail */
+    run_script(&script, target);
+    if (errors->mode == KILL_ONE) sim_script_run(&script, 3 * TIME_NS_PER_S); /* the power may still have to fail */
     node->disk.hooks = NULL;
     snprintf(one->what, sizeof one->what, "operation %llu of node-%u%s%s%s%s %s", (unsigned long long)number + 1,
              target + 1, failure.count > 0 ? ", " : "", failure.operation, failure.count > 0 ? " of " : "",
-             failure.path, texts[errors->way]);
+             failure.path, texts[errors->mode]);
     sim_sweep_recovers(&script, one);
-    if (errors->way == FAIL_CHANGE || errors->way == FAIL_LOOK) check_end(&script, target, &failure);
+    if (errors->mode == FAIL_WRITE || errors->mode == FAIL_READ) check_exit(&script, target, &failure);
     one->halted = script.ended[target] > 0;
     sim_sweep_done(&script, one);
 }
@@ -232,8 +232,8 @@ static void run(void *state, struct sim_sweep_case *one)
     const struct sim_sweep variable = {                                                                                \
         .name = label, .what = text, .begin = first, .run = run, .end = end, .stride = step}
 
-SWEEP(sim_sweep_error_change, "error-change", "each write, sync, rename, … of a life fails once", begin_change, 3);
-SWEEP(sim_sweep_error_look, "error-look", "each read, open, … of a life fails once", begin_look, 3);
+SWEEP(sim_sweep_error_write, "error-change", "each write, sync, rename, … of a life fails once", begin_write_errors, 3);
+SWEEP(sim_sweep_error_read, "error-look", "each read, open, … of a life fails once", begin_read_errors, 3);
 SWEEP(sim_sweep_kill, "kill-one", "a process is killed at each operation of its life, and loses power after its start",
       begin_kill, 3);
 SWEEP(sim_sweep_crash_one, "crash-one", "the power of a node fails at each operation of a life", begin_crash_one, 3);

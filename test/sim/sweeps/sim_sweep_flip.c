@@ -17,7 +17,7 @@ enum { NODES = 3, LARGE_WRITES = 220, LARGE_FLIPS = 100000 };
 #define HALT_WATCHED (4 * TIME_NS_PER_S)
 
 /* A range of a file. Each of its bytes is a case. */
-struct stretch {
+struct extent {
     const struct sim_image_file *file;
     uint64_t offset, size;
 };
@@ -26,11 +26,11 @@ struct flips {
     struct server_config config;
     struct sim_image image, before; /* `before` is from before the last write */
     unsigned leader, target, other; /* numbers of nodes */
-    struct stretch stretches[64];
-    unsigned stretch_count;
+    struct extent extents[64];
+    unsigned extent_count;
     uint64_t bytes;       /* total of all stretches */
     uint64_t large_bytes; /* total of the target's files */
-    enum { FLIP_ONE, FLIP_LEADER_DIES, FLIP_EVERYWHERE, FLIP_LARGE, FLIP_BOTH } way;
+    enum { FLIP_ONE, FLIP_LEADER_DIES, FLIP_EVERYWHERE, FLIP_LARGE, FLIP_BOTH } mode;
     const char *prefix; /* of the file names, for FLIP_ONE */
 };
 
@@ -85,11 +85,12 @@ static raft_index first_lost(const struct sim_image_file *file, uint64_t offset)
 static bool looks_written(const struct sim_image_file *file, uint64_t offset)
 {
     bool of_block = offset < WAL_BLOCK_BYTES || offset >= WAL_SEGMENT_HEADER_BYTES;
-    bool of_mark = offset % WAL_BLOCK_BYTES >= WAL_BLOCK_BYTES - 2;
-    return of_block && (of_mark || !wal_block_is_zero(file->data + offset / WAL_BLOCK_BYTES * WAL_BLOCK_BYTES));
+    bool of_marker = offset % WAL_BLOCK_BYTES >= WAL_BLOCK_BYTES - 2;
+    return of_block && (of_marker || !wal_block_is_zero(file->data + offset / WAL_BLOCK_BYTES * WAL_BLOCK_BYTES));
 }
 
-static void tell_checker(struct sim_script *script, unsigned node, const struct sim_image_file *file, uint64_t offset)
+static void declare_corruption(struct sim_script *script, unsigned node, const struct sim_image_file *file,
+                               uint64_t offset)
 {
     struct sim_checker *checker = &script->cluster.checker;
     if (begins(file->path, log_files)) {
@@ -105,69 +106,69 @@ static void flip(struct sim_script *script, unsigned node, const struct sim_imag
 {
     uint8_t byte = file->data[offset] ^ (uint8_t)(1u << bit);
     sim_script_overwrite(script, node, file->path, offset, &byte, 1);
-    tell_checker(script, node, file, offset);
+    declare_corruption(script, node, file, offset);
 }
 
 /* ---- the common start ---- */
 
-static bool live_small(struct flips *flips, struct sim_script *script)
+static bool write_small_state(struct flips *flips, struct sim_script *script)
 {
     for (uint32_t key = 0; key < 8; key++) {
-        if (!sim_script_put(script, key, 100)) return sim_script_wrong(script, "a put failed");
+        if (!sim_script_put(script, key, 100)) return sim_script_fail(script, "a put failed");
     }
-    if (!sim_script_delete(script, 2)) return sim_script_wrong(script, "a delete failed");
-    if (!sim_script_settle(script, true, 10 * TIME_NS_PER_S)) return sim_script_wrong(script, "no agreement");
+    if (!sim_script_delete(script, 2)) return sim_script_fail(script, "a delete failed");
+    if (!sim_script_settle(script, true, 10 * TIME_NS_PER_S)) return sim_script_fail(script, "no agreement");
     for (unsigned i = 0; i < NODES; i++) {
-        if (!sim_script_snapshot(script, i)) return sim_script_wrong(script, "no snapshot");
+        if (!sim_script_snapshot(script, i)) return sim_script_fail(script, "no snapshot");
     }
-    sim_script_ask(script, 0, false);
+    sim_script_use_node(script, 0, false);
     for (uint32_t key = 4; key < 10; key++) {
-        if (!sim_script_put(script, key, key == 7 ? 1200 : 100)) return sim_script_wrong(script, "a put failed");
+        if (!sim_script_put(script, key, key == 7 ? 1200 : 100)) return sim_script_fail(script, "a put failed");
     }
-    if (!sim_script_settle(script, true, 10 * TIME_NS_PER_S)) return sim_script_wrong(script, "no agreement");
+    if (!sim_script_settle(script, true, 10 * TIME_NS_PER_S)) return sim_script_fail(script, "no agreement");
     sim_script_run(script, TIME_NS_PER_S);
     sim_image_take(&flips->before, script);
     /* The last acknowledged write. */
-    return sim_script_put(script, 5, 700) || sim_script_wrong(script, "a put failed");
+    return sim_script_put(script, 5, 700) || sim_script_fail(script, "a put failed");
 }
 
-static bool live_large(struct sim_script *script)
+static bool write_large_state(struct sim_script *script)
 {
     for (uint32_t i = 0; i < LARGE_WRITES; i++) {
-        if (!sim_script_put(script, i % 60, 8000)) return sim_script_wrong(script, "a put failed");
+        if (!sim_script_put(script, i % 60, 8000)) return sim_script_fail(script, "a put failed");
         if (i != LARGE_WRITES / 3) continue;
         for (unsigned node = 0; node < NODES; node++) {
-            if (!sim_script_snapshot(script, node)) return sim_script_wrong(script, "no snapshot");
+            if (!sim_script_snapshot(script, node)) return sim_script_fail(script, "no snapshot");
         }
-        sim_script_ask(script, 0, false);
+        sim_script_use_node(script, 0, false);
     }
     return true;
 }
 
-static bool live(struct flips *flips, struct sim_script *script)
+static bool run_script(struct flips *flips, struct sim_script *script)
 {
     sim_script_begin(script, 1, &flips->config, NODES);
     sim_script_start_all(script);
-    if (!sim_script_settle(script, true, 10 * TIME_NS_PER_S)) return sim_script_wrong(script, "no cluster came about");
-    if (!(flips->way == FLIP_LARGE ? live_large(script) : live_small(flips, script))) return false;
-    if (!sim_script_settle(script, true, 10 * TIME_NS_PER_S)) return sim_script_wrong(script, "no agreement");
+    if (!sim_script_settle(script, true, 10 * TIME_NS_PER_S)) return sim_script_fail(script, "no cluster came about");
+    if (!(flips->mode == FLIP_LARGE ? write_large_state(script) : write_small_state(flips, script))) return false;
+    if (!sim_script_settle(script, true, 10 * TIME_NS_PER_S)) return sim_script_fail(script, "no agreement");
     sim_script_run(script, TIME_NS_PER_S);
     sim_image_take(&flips->image, script);
     flips->leader = sim_cluster_leader(&script->cluster);
     flips->target = (flips->leader + 1) % NODES;
     flips->other = (flips->leader + 2) % NODES;
-    return flips->leader < NODES || sim_script_wrong(script, "no leader");
+    return flips->leader < NODES || sim_script_fail(script, "no leader");
 }
 
-static void add_stretch(struct flips *flips, const struct sim_image_file *file, uint64_t offset, uint64_t end)
+static void add_extent(struct flips *flips, const struct sim_image_file *file, uint64_t offset, uint64_t end)
 {
-    CHECK(flips->stretch_count < ARRAY_COUNT(flips->stretches));
-    flips->stretches[flips->stretch_count++] = (struct stretch){file, offset, end - offset};
+    CHECK(flips->extent_count < ARRAY_COUNT(flips->extents));
+    flips->extents[flips->extent_count++] = (struct extent){file, offset, end - offset};
     flips->bytes += end - offset;
 }
 
 /* Finds the used part of each of the node's files, up to the end of its last sector, plus one sector. */
-static void find_stretches(struct flips *flips, unsigned node, const char *prefix)
+static void find_extents(struct flips *flips, unsigned node, const char *prefix)
 {
     for (uint32_t i = 0; i < flips->image.disks[node].count; i++) {
         const struct sim_image_file *file = &flips->image.disks[node].files[i];
@@ -178,7 +179,7 @@ static void find_stretches(struct flips *flips, unsigned node, const char *prefi
         size_t used = file->size;
         while (used > 0 && file->data[used - 1] == 0) used--;
         used = (used / SIM_SECTOR_BYTES + 2) * SIM_SECTOR_BYTES;
-        add_stretch(flips, file, 0, used < file->size ? used : file->size);
+        add_extent(flips, file, 0, used < file->size ? used : file->size);
     }
 }
 
@@ -188,7 +189,7 @@ static void find_first_slots(struct flips *flips, unsigned node)
     for (uint32_t i = 0; i < flips->image.disks[node].count; i++) {
         const struct sim_image_file *file = &flips->image.disks[node].files[i];
         bool slots = strstr(file->path, "metadata") != NULL || strcmp(file->path, state_file) == 0;
-        if (slots && file->size == (uint64_t)SLOT_COUNT * SLOT_BYTES) add_stretch(flips, file, 0, SLOT_BYTES);
+        if (slots && file->size == (uint64_t)SLOT_COUNT * SLOT_BYTES) add_extent(flips, file, 0, SLOT_BYTES);
     }
 }
 
@@ -207,31 +208,31 @@ static void find_last_batch(struct flips *flips, unsigned node)
                 if (end == 0) first = at;
                 end = at + 1;
             }
-            if (end > 0) add_stretch(flips, file, first / SIM_SECTOR_BYTES * SIM_SECTOR_BYTES, end);
+            if (end > 0) add_extent(flips, file, first / SIM_SECTOR_BYTES * SIM_SECTOR_BYTES, end);
         }
     }
 }
 
-static uint64_t begin(struct flips init, void **out, char *text, size_t text_bytes)
+static uint64_t sweep_begin(struct flips init, void **out, char *text, size_t text_bytes)
 {
     struct flips *flips = mem_alloc(sizeof *flips);
     *flips = init;
     *out = flips;
     sim_script_config(&flips->config);
     struct sim_script script;
-    bool good = live(flips, &script);
+    bool good = run_script(flips, &script);
     snprintf(text, text_bytes, "%s", script.text);
     sim_script_end(&script);
     if (!good) return 0;
-    switch (flips->way) {
+    switch (flips->mode) {
     case FLIP_ONE:
-        find_stretches(flips, flips->target, flips->prefix);
+        find_extents(flips, flips->target, flips->prefix);
         break;
     case FLIP_LEADER_DIES:
         find_last_batch(flips, flips->target);
         break;
     case FLIP_EVERYWHERE:
-        find_stretches(flips, 0, "/data/");
+        find_extents(flips, 0, "/data/");
         break;
     case FLIP_BOTH:
         find_first_slots(flips, flips->target);
@@ -240,7 +241,7 @@ static uint64_t begin(struct flips init, void **out, char *text, size_t text_byt
         return LARGE_FLIPS;
     }
     if (flips->bytes == 0) snprintf(text, text_bytes, "there is nothing to flip");
-    return flips->way == FLIP_LEADER_DIES ? flips->bytes * 2 : flips->bytes;
+    return flips->mode == FLIP_LEADER_DIES ? flips->bytes * 2 : flips->bytes;
 }
 
 static void end(void *state)
@@ -253,15 +254,15 @@ static void end(void *state)
 
 /* ---- cases ---- */
 
-static const struct sim_image_file *place_of(const struct flips *flips, uint64_t number, uint64_t *offset)
+static const struct sim_image_file *locate_byte(const struct flips *flips, uint64_t number, uint64_t *offset)
 {
-    for (unsigned i = 0; i < flips->stretch_count; i++) {
-        const struct stretch *stretch = &flips->stretches[i];
-        if (number < stretch->size) {
-            *offset = stretch->offset + number;
-            return stretch->file;
+    for (unsigned i = 0; i < flips->extent_count; i++) {
+        const struct extent *extent = &flips->extents[i];
+        if (number < extent->size) {
+            *offset = extent->offset + number;
+            return extent->file;
         }
-        number -= stretch->size;
+        number -= extent->size;
     }
     CHECK(false);
     return NULL;
@@ -277,7 +278,7 @@ static void run_one(void *state, struct sim_sweep_case *one)
 {
     const struct flips *flips = state;
     uint64_t offset;
-    const struct sim_image_file *file = place_of(flips, one->number, &offset);
+    const struct sim_image_file *file = locate_byte(flips, one->number, &offset);
     unsigned bit = (unsigned)(one->number % 8);
     name_case(one, flips->target, file->path, offset, bit);
     struct sim_script script;
@@ -320,7 +321,7 @@ static void run_leader_dies(void *state, struct sim_sweep_case *one)
 {
     const struct flips *flips = state;
     uint64_t offset;
-    const struct sim_image_file *file = place_of(flips, one->number / 2, &offset);
+    const struct sim_image_file *file = locate_byte(flips, one->number / 2, &offset);
     unsigned bit = (unsigned)(one->number / 2 % 8);
     name_case(one, flips->target, file->path, offset, bit);
     struct sim_script script;
@@ -333,7 +334,7 @@ static void run_leader_dies(void *state, struct sim_sweep_case *one)
     sim_script_start_all(&script);
     one->halted = !sim_script_settle(&script, false, HALT_WATCHED);
     if (!one->halted) {
-        sim_script_ask(&script, flips->other, false);
+        sim_script_use_node(&script, flips->other, false);
         sim_script_get(&script, 5); /* the history shows whether the answer was correct */
         sim_script_put(&script, 6, 100);
     }
@@ -347,7 +348,7 @@ static void run_both(void *state, struct sim_sweep_case *one)
 {
     const struct flips *flips = state;
     uint64_t offset;
-    const struct sim_image_file *file = place_of(flips, one->number, &offset);
+    const struct sim_image_file *file = locate_byte(flips, one->number, &offset);
     unsigned bit = (unsigned)(one->number % 8);
     name_case(one, flips->target, file->path, offset, bit);
     struct sim_script script;
@@ -358,11 +359,11 @@ static void run_both(void *state, struct sim_sweep_case *one)
     bool of_state = strcmp(file->path, state_file) == 0, of_snapshot = begins(file->path, snapshot_files);
     sim_checker_corrupt(&script.cluster.checker, flips->target, of_snapshot ? 1 : 0, of_state);
     sim_sweep_recovers(&script, one);
-    if (script.said[flips->target].size == 0) sim_script_wrong(&script, "the node didn't notice");
+    if (script.said[flips->target].size == 0) sim_script_fail(&script, "the node didn't notice");
     sim_sweep_done(&script, one);
 }
 
-static bool says(const struct sim_script *script, unsigned node, const char *what)
+static bool has_logged(const struct sim_script *script, unsigned node, const char *what)
 {
     return strstr((const char *)script->said[node].data, what) != NULL ||
            strstr(script->end_text[node], what) != NULL || strstr(script->cut_text[node], what) != NULL;
@@ -376,7 +377,7 @@ static void run_everywhere(void *state, struct sim_sweep_case *one)
 {
     const struct flips *flips = state;
     uint64_t offset;
-    const struct sim_image_file *file = place_of(flips, one->number, &offset);
+    const struct sim_image_file *file = locate_byte(flips, one->number, &offset);
     unsigned bit = (unsigned)(one->number % 8);
     name_case(one, 0, file->path, offset, bit);
     struct sim_script script;
@@ -394,11 +395,11 @@ static void run_everywhere(void *state, struct sim_sweep_case *one)
     for (unsigned node = 0; node < NODES; node++) {
         buffer_append_byte(&script.said[node], 0);
         script.said[node].size--;
-        named = named && says(&script, node, file->path) && says(&script, node, "offset");
+        named = named && has_logged(&script, node, file->path) && has_logged(&script, node, "offset");
     }
     if (one->halted) {
-        if (!named) sim_script_wrong(&script, "the cluster halted, and not every node said which file and offset");
-        if (script.cluster.checker.violated) sim_script_wrong(&script, "%s", script.cluster.checker.text);
+        if (!named) sim_script_fail(&script, "the cluster halted, and not every node said which file and offset");
+        if (script.cluster.checker.violated) sim_script_fail(&script, "%s", script.cluster.checker.text);
     } else {
         sim_sweep_recovers(&script, one);
     }
@@ -409,22 +410,22 @@ static void run_everywhere(void *state, struct sim_sweep_case *one)
     static uint64_t function(bool full, void **out, char *text, size_t text_bytes)                                     \
     {                                                                                                                  \
         (void)full;                                                                                                    \
-        return begin((struct flips){__VA_ARGS__}, out, text, text_bytes);                                              \
+        return sweep_begin((struct flips){__VA_ARGS__}, out, text, text_bytes);                                        \
     }
 
-BEGIN(begin_log, .way = FLIP_ONE, .prefix = log_files)
-BEGIN(begin_log_metadata, .way = FLIP_ONE, .prefix = log_metadata_file)
-BEGIN(begin_state, .way = FLIP_ONE, .prefix = state_file)
-BEGIN(begin_snapshot, .way = FLIP_ONE, .prefix = snapshot_files)
-BEGIN(begin_snapshot_metadata, .way = FLIP_ONE, .prefix = "/data/snapshot/metadata")
-BEGIN(begin_leader_dies, .way = FLIP_LEADER_DIES)
-BEGIN(begin_everywhere, .way = FLIP_EVERYWHERE)
-BEGIN(begin_both, .way = FLIP_BOTH)
-BEGIN(begin_large, .way = FLIP_LARGE)
+BEGIN(begin_log, .mode = FLIP_ONE, .prefix = log_files)
+BEGIN(begin_log_metadata, .mode = FLIP_ONE, .prefix = log_metadata_file)
+BEGIN(begin_state, .mode = FLIP_ONE, .prefix = state_file)
+BEGIN(begin_snapshot, .mode = FLIP_ONE, .prefix = snapshot_files)
+BEGIN(begin_snapshot_metadata, .mode = FLIP_ONE, .prefix = "/data/snapshot/metadata")
+BEGIN(begin_leader_dies, .mode = FLIP_LEADER_DIES)
+BEGIN(begin_everywhere, .mode = FLIP_EVERYWHERE)
+BEGIN(begin_both, .mode = FLIP_BOTH)
+BEGIN(begin_large, .mode = FLIP_LARGE)
 
-#define SWEEP(variable, label, text, first, life, step)                                                                \
+#define SWEEP(variable, label, text, first, runner, step)                                                              \
     const struct sim_sweep variable = {                                                                                \
-        .name = label, .what = text, .begin = first, .run = life, .end = end, .stride = step}
+        .name = label, .what = text, .begin = first, .run = runner, .end = end, .stride = step}
 
 SWEEP(sim_sweep_flip_log, "flip-log", "every byte of a small log", begin_log, run_one, 17);
 SWEEP(sim_sweep_flip_log_metadata, "flip-log-metadata", "every byte of the log's metadata", begin_log_metadata, run_one,

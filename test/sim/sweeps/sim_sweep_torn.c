@@ -69,28 +69,28 @@ static bool is_as_wanted(const struct torn *torn, struct last_write want)
     return (first->offset == 0) == want.begins_segment && (file.number != file.created_as) == want.in_used_file;
 }
 
-static bool live(struct torn *torn, struct last_write want, struct sim_script *script)
+static bool run_script(struct torn *torn, struct last_write want, struct sim_script *script)
 {
     sim_script_begin(script, 1, &torn->config, NODES);
     sim_script_start_all(script);
-    if (!sim_script_settle(script, true, 10 * TIME_NS_PER_S)) return sim_script_wrong(script, "no cluster came about");
+    if (!sim_script_settle(script, true, 10 * TIME_NS_PER_S)) return sim_script_fail(script, "no cluster came about");
     for (uint32_t key = 0; key < 6; key++) {
-        if (!sim_script_put(script, key, 100)) return sim_script_wrong(script, "a put failed");
+        if (!sim_script_put(script, key, 100)) return sim_script_fail(script, "a put failed");
     }
-    if (!sim_script_delete(script, 2)) return sim_script_wrong(script, "a delete failed");
+    if (!sim_script_delete(script, 2)) return sim_script_fail(script, "a delete failed");
     bool done = false;
     for (unsigned i = 1; i <= WRITES_MAX && !done; i++) {
         for (unsigned node = 0; node < NODES && want.in_used_file && i % WRITES_PER_SNAPSHOT == 0; node++) {
-            if (!sim_script_snapshot(script, node)) return sim_script_wrong(script, "no snapshot");
+            if (!sim_script_snapshot(script, node)) return sim_script_fail(script, "no snapshot");
         }
-        if (!sim_script_settle(script, true, 10 * TIME_NS_PER_S)) return sim_script_wrong(script, "no agreement");
+        if (!sim_script_settle(script, true, 10 * TIME_NS_PER_S)) return sim_script_fail(script, "no agreement");
         sim_script_run(script, TIME_NS_PER_S); /* a spare may still be written */
         sim_image_free(&torn->before);
         sim_image_free(&torn->after);
         sim_image_take(&torn->before, script);
         if (!sim_script_put(script, 6, want.begins_segment ? 6000 : 2700))
-            return sim_script_wrong(script, "a put failed");
-        if (!sim_script_settle(script, true, 10 * TIME_NS_PER_S)) return sim_script_wrong(script, "no agreement");
+            return sim_script_fail(script, "a put failed");
+        if (!sim_script_settle(script, true, 10 * TIME_NS_PER_S)) return sim_script_fail(script, "no agreement");
         sim_script_run(script, TIME_NS_PER_S);
         sim_image_take(&torn->after, script);
         torn->sector_count = find_changes(torn, 0);
@@ -98,16 +98,16 @@ static bool live(struct torn *torn, struct last_write want, struct sim_script *s
     }
     torn->leader = sim_cluster_leader(&script->cluster);
     if (torn->leader >= NODES || torn->sector_count < 4 || torn->sector_count > SECTORS_MAX) {
-        return sim_script_wrong(script, "the last write changed %u sectors", torn->sector_count);
+        return sim_script_fail(script, "the last write changed %u sectors", torn->sector_count);
     }
-    if (!done) return sim_script_wrong(script, "no write was as it is wanted");
+    if (!done) return sim_script_fail(script, "no write was as it is wanted");
     for (unsigned node = 1; node < NODES; node++) {
-        if (find_changes(torn, node) != torn->sector_count) return sim_script_wrong(script, "the logs differ");
+        if (find_changes(torn, node) != torn->sector_count) return sim_script_fail(script, "the logs differ");
     }
     return true;
 }
 
-static uint64_t begin(bool all, bool subsets, struct last_write want, void **out, char *text, size_t text_bytes)
+static uint64_t sweep_begin(bool all, bool subsets, struct last_write want, void **out, char *text, size_t text_bytes)
 {
     struct torn *torn = mem_alloc_zero(sizeof *torn);
     *out = torn;
@@ -115,7 +115,7 @@ static uint64_t begin(bool all, bool subsets, struct last_write want, void **out
     torn->subsets = subsets;
     sim_script_config(&torn->config);
     struct sim_script script;
-    bool good = live(torn, want, &script);
+    bool good = run_script(torn, want, &script);
     snprintf(text, text_bytes, "%s", script.text);
     sim_script_end(&script);
     if (!good) return 0;
@@ -127,37 +127,38 @@ static uint64_t begin(bool all, bool subsets, struct last_write want, void **out
 static uint64_t begin_one(bool full, void **out, char *text, size_t text_bytes)
 {
     (void)full;
-    return begin(false, false, (struct last_write){0}, out, text, text_bytes);
+    return sweep_begin(false, false, (struct last_write){0}, out, text, text_bytes);
 }
 
 static uint64_t begin_all(bool full, void **out, char *text, size_t text_bytes)
 {
     (void)full;
-    return begin(true, false, (struct last_write){0}, out, text, text_bytes);
+    return sweep_begin(true, false, (struct last_write){0}, out, text, text_bytes);
 }
 
 static uint64_t begin_sectors(bool full, void **out, char *text, size_t text_bytes)
 {
     (void)full;
-    return begin(true, true, (struct last_write){0}, out, text, text_bytes);
+    return sweep_begin(true, true, (struct last_write){0}, out, text, text_bytes);
 }
 
 static uint64_t begin_segment(bool full, void **out, char *text, size_t text_bytes)
 {
     (void)full;
-    return begin(true, false, (struct last_write){.begins_segment = true}, out, text, text_bytes);
+    return sweep_begin(true, false, (struct last_write){.begins_segment = true}, out, text, text_bytes);
 }
 
 static uint64_t begin_used(bool full, void **out, char *text, size_t text_bytes)
 {
     (void)full;
-    return begin(true, false, (struct last_write){.in_used_file = true}, out, text, text_bytes);
+    return sweep_begin(true, false, (struct last_write){.in_used_file = true}, out, text, text_bytes);
 }
 
 static uint64_t begin_used_segment(bool full, void **out, char *text, size_t text_bytes)
 {
     (void)full;
-    return begin(true, false, (struct last_write){.begins_segment = true, .in_used_file = true}, out, text, text_bytes);
+    return sweep_begin(true, false, (struct last_write){.begins_segment = true, .in_used_file = true}, out, text,
+                       text_bytes);
 }
 
 /* Restores the node's disk from before the write, then applies the first `bytes` bytes of the write, or a subset of its
@@ -175,7 +176,7 @@ static void tear(const struct torn *torn, struct sim_script *script, unsigned no
 }
 
 /* Removes the answer to the last write, because no node has all of it. */
-static void forget_answer(struct sim_script *script, const struct torn *torn)
+static void forget_response(struct sim_script *script, const struct torn *torn)
 {
     for (uint32_t i = torn->before.history.count; i < torn->after.history.count; i++) {
         struct sim_operation operation = torn->after.history.operations[i];
@@ -191,24 +192,25 @@ static void run(void *state, struct sim_sweep_case *one)
 {
     const struct torn *torn = state;
     uint64_t cuts = torn->subsets ? UINT64_C(1) << torn->sector_count : (uint64_t)torn->sector_count * SIM_SECTOR_BYTES;
-    uint64_t place = one->number % cuts;
+    uint64_t position = one->number % cuts;
     unsigned node = (unsigned)(one->number / cuts);
     struct sim_script script;
     /* With subsets, each node gets a different one, except in the first round, when all get the same. */
     if (torn->all) {
         sim_image_begin(&torn->before, &script, one->number + 2, &torn->config);
-        forget_answer(&script, torn);
+        forget_response(&script, torn);
         for (unsigned i = 0; i < NODES; i++) {
-            uint64_t own = (place + (torn->subsets ? node * (i + 1) * 37 : 0)) % cuts;
+            uint64_t own = (position + (torn->subsets ? node * (i + 1) * 37 : 0)) % cuts;
             tear(torn, &script, i, own, own);
         }
         snprintf(one->what, sizeof one->what, "on all nodes, %llu of %llu %s of the last batch",
-                 (unsigned long long)place, (unsigned long long)cuts, torn->subsets ? "subsets of sectors" : "bytes");
+                 (unsigned long long)position, (unsigned long long)cuts,
+                 torn->subsets ? "subsets of sectors" : "bytes");
     } else {
         sim_image_begin(&torn->after, &script, one->number + 2, &torn->config);
-        tear(torn, &script, node, place, place);
+        tear(torn, &script, node, position, position);
         snprintf(one->what, sizeof one->what, "on node-%u, %s, %llu of %llu bytes of the last batch", node + 1,
-                 node == torn->leader ? "the leader" : "a follower", (unsigned long long)place,
+                 node == torn->leader ? "the leader" : "a follower", (unsigned long long)position,
                  (unsigned long long)cuts);
     }
     script.world.trace = one->trace;

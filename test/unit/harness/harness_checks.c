@@ -170,7 +170,7 @@ void harness_check_member(struct harness *harness, struct harness_member *member
         if (!harness->options.any_commands) observe_leases(harness, kv_store(member->kv));
     }
     if (any_tampered(harness)) return;
-    sim_checker_look(&harness->checker, (unsigned)member->id - 1);
+    sim_checker_check(&harness->checker, (unsigned)member->id - 1);
     if (harness->checker.violated) harness_breach(harness, "%s", harness->checker.text);
     if (status->durable_index > member->disk.last_index) {
         harness_breach(harness, "%" PRIu64 " calls %" PRIu64 " durable, which isn't on its disk", member->id,
@@ -201,7 +201,7 @@ static bool is_of_history(enum harness_kind kind)
 static enum sim_operation_outcome outcome_of(const struct harness *harness, enum error error)
 {
     if (error == ERR_OK) return SIM_DONE;
-    return error == ERR_TIMEOUT || harness->options.duplicates ? SIM_UNKNOWN : SIM_NOTHING_DONE;
+    return error == ERR_TIMEOUT || harness->options.duplicates ? SIM_UNKNOWN : SIM_REJECTED;
 }
 
 /* Records the answer in the history. A successful request must be applied on this member (contract rule 4). */
@@ -221,7 +221,7 @@ static void record_response(struct harness *harness, const struct harness_member
         read_value(store_record_value(record), &request->value);
     }
     if (outcome == SIM_UNKNOWN || request->lease != 0) return;
-    struct sim_operation *operation = sim_history_answer(&harness->history, request->operation, outcome, harness->now);
+    struct sim_operation *operation = sim_history_respond(&harness->history, request->operation, outcome, harness->now);
     operation->revision = outcome == SIM_DONE ? request->revision : 0;
     operation->existed = request->existed;
     if (request->kind == HARNESS_READ) {

@@ -468,7 +468,7 @@ static void test_a_segment_that_cannot_be_opened_is_not_corrupt(void **state)
     (void)state;
     start(64 * KIB);
     for (unsigned i = 0; i < 8; i++) wal_fixture_append(&fixture, 1, 100);
-    fixture.disk_fixture.disk.fail_look_at = fixture.disk_fixture.disk.counters.looks + 1;
+    fixture.disk_fixture.disk.fail_read_at = fixture.disk_fixture.disk.counters.reads + 1;
     assert_int_equal(wal_fixture_read(&fixture, 1, 8, UINT64_MAX), 0);
     assert_true(disk_fixture_logged(&fixture.disk_fixture, "log segment can't be opened"));
     assert_int_equal(fixture.corrupt_count, 0);

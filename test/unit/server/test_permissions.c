@@ -36,8 +36,8 @@ static void connect_node(unsigned node, bool connected)
 /* Sends a request as `user`, through a node that isn't partitioned. */
 static void manage(unsigned node, const char *user, const char *path, const char *body)
 {
-    sim_script_ask(&script, node, true);
-    if (user != NULL) sim_asker_set_user(script.asker, user, "secret");
+    sim_script_use_node(&script, node, true);
+    if (user != NULL) sim_kv_client_set_user(script.kv_client, user, "secret");
     sim_script_post(&script, path, body);
     if (sim_script_await(&script) != 200) {
         fail_msg("%s: %d %s", path, script.status, (const char *)script.response.data);
@@ -53,8 +53,8 @@ static int request_from_stale_node(unsigned late, const char *user, const char *
     connect_node(late, false);
     sim_script_run(&script, 2 * TIME_NS_PER_S); /* if this is the leader, the others elect another one */
     manage(other, "root", change, change_body);
-    sim_script_ask(&script, late, true);
-    if (user != NULL) sim_asker_set_user(script.asker, user, "secret");
+    sim_script_use_node(&script, late, true);
+    if (user != NULL) sim_kv_client_set_user(script.kv_client, user, "secret");
     sim_script_post(&script, path, body);
     sim_script_run(&script, 100 * TIME_NS_PER_MS);
     connect_node(late, true);

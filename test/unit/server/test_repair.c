@@ -28,7 +28,7 @@ struct scene {
     struct sim_net network;
     struct sim_cluster cluster;
     struct sim_workload workload;
-    struct sim_marks marks;
+    struct sim_log_counts marks;
 };
 
 static struct scene *scene;
@@ -85,7 +85,7 @@ static struct sim_node *node(unsigned number)
 static unsigned count_logged(const char *event)
 {
     for (unsigned i = 0; i < scene->marks.count; i++) {
-        if (strcmp(scene->marks.marks[i].event, event) == 0) return (unsigned)scene->marks.marks[i].count;
+        if (strcmp(scene->marks.entries[i].event, event) == 0) return (unsigned)scene->marks.entries[i].count;
     }
     return 0;
 }
@@ -616,7 +616,7 @@ static void finish_jobs(void *user, unsigned number)
 static void test_a_failed_node_finishes_no_snapshot(void **state)
 {
     (void)state;
-    static const struct sim_cluster_hooks hooks = {.logged = fail_during_snapshot, .turned = finish_jobs};
+    static const struct sim_cluster_hooks hooks = {.logged = fail_during_snapshot, .iteration_ended = finish_jobs};
     begin(1, 1, 0);
     scene->cluster.hooks = &hooks;
     node(0)->stay_down = true;

@@ -16,8 +16,8 @@ struct client_state {
     store_revision revision;
 };
 
-static void happen(struct sim_operation *operation, struct client_state *client, struct key_state *key,
-                   store_revision *revision, bool lost)
+static void apply_operation(struct sim_operation *operation, struct client_state *client, struct key_state *key,
+                            store_revision *revision, bool lost)
 {
     client->happened = true;
     client->saw = *key;
@@ -38,12 +38,13 @@ static void happen(struct sim_operation *operation, struct client_state *client,
     key->value = operation->value;
 }
 
-static void response(const struct history_maker *maker, struct sim_history *history, struct client_state *client)
+static void response(const struct history_generator *generator, struct sim_history *history,
+                     struct client_state *client)
 {
-    struct sim_operation *operation = sim_history_answer(history, client->operation, SIM_DONE, 0);
+    struct sim_operation *operation = sim_history_respond(history, client->operation, SIM_DONE, 0);
     if (operation->kind == SIM_GET) {
         operation->value = client->saw.value;
-        if (!maker->tells || operation->value == 0) return;
+        if (!generator->reports_revisions || operation->value == 0) return;
         operation->mod_revision = client->saw.mod;
         operation->create_revision = client->saw.create;
         operation->version = client->saw.version;
@@ -59,7 +60,7 @@ static struct sim_operation *pick(struct sim_history *history, struct random *ra
 }
 
 /* Changes one thing in a finished history. */
-static void spoil(struct sim_history *history, struct random *random)
+static void mutate_history(struct sim_history *history, struct random *random)
 {
     for (unsigned attempt = 0; attempt < 100; attempt++) {
         struct sim_operation *a = pick(history, random), *b = pick(history, random);
@@ -125,71 +126,72 @@ static void spoil(struct sim_history *history, struct random *random)
             }
             return;
         default: /* an acknowledged operation becomes a refused one, or the reverse */
-            if (a->kind != SIM_PUT || a->answered == 0) continue;
-            a->outcome = a->outcome == SIM_DONE ? SIM_NOTHING_DONE : SIM_DONE;
-            if (a->outcome == SIM_NOTHING_DONE) a->revision = 0;
+            if (a->kind != SIM_PUT || a->responded == 0) continue;
+            a->outcome = a->outcome == SIM_DONE ? SIM_REJECTED : SIM_DONE;
+            if (a->outcome == SIM_REJECTED) a->revision = 0;
             if (a->outcome == SIM_DONE) a->revision = (store_revision)random_between(random, 2, 6);
             return;
         }
     }
 }
 
-void history_make(const struct history_maker *maker, struct random *random, struct sim_history *out)
+void history_generate(const struct history_generator *generator, struct random *random, struct sim_history *out)
 {
-    CHECK(maker->keys <= HISTORY_KEYS_MAX && maker->clients <= HISTORY_CLIENTS_MAX && out->count == 0);
+    CHECK(generator->keys <= HISTORY_KEYS_MAX && generator->clients <= HISTORY_CLIENTS_MAX && out->count == 0);
     struct key_state keys[HISTORY_KEYS_MAX] = {{0}};
     struct client_state clients[HISTORY_CLIENTS_MAX] = {{0}};
     store_revision revision = 1;
     uint64_t last_value = 0;
-    bool in_execution = maker->mistake && random_chance(random, 500);
-    unsigned mistake_at = (unsigned)random_below(random, maker->operations), changes = 0;
+    bool in_execution = generator->mistake && random_chance(random, 500);
+    unsigned mistake_at = (unsigned)random_below(random, generator->operations), changes = 0;
     for (time_ns now = 1;; now++) {
-        unsigned number = (unsigned)random_below(random, maker->clients);
+        unsigned number = (unsigned)random_below(random, generator->clients);
         struct client_state *client = &clients[number];
         if (!client->busy) {
-            if (out->count == maker->operations) break;
+            if (out->count == generator->operations) break;
             static const enum sim_operation_kind kinds[] = {SIM_PUT, SIM_PUT, SIM_GET, SIM_GET, SIM_DELETE};
             enum sim_operation_kind kind = kinds[random_below(random, 5)];
             *client = (struct client_state){.busy = true};
-            client->operation = sim_history_send(out, kind, number, (uint32_t)random_below(random, maker->keys),
+            client->operation = sim_history_send(out, kind, number, (uint32_t)random_below(random, generator->keys),
                                                  kind == SIM_PUT ? ++last_value : 0, now);
             continue;
         }
         struct sim_operation *operation = &out->operations[client->operation];
-        bool reject = !client->happened && random_chance(random, maker->rejected_per_mille);
+        bool reject = !client->happened && random_chance(random, generator->rejected_per_mille);
         if (!client->happened && !reject) {
             struct key_state *key = &keys[operation->key];
             bool mistake = in_execution && changes++ == mistake_at;
             struct key_state stale = *key;
             stale.value = key->old_value;
             /* With a mistake, a write may be lost, or a get may return the previous value. */
-            happen(operation, client, mistake && operation->kind == SIM_GET ? &stale : key, &revision, mistake);
+            apply_operation(operation, client, mistake && operation->kind == SIM_GET ? &stale : key, &revision,
+                            mistake);
             if (!random_chance(random, 300)) continue;
         }
         client->busy = false;
         if (!client->happened) {
-            sim_history_answer(out, client->operation, SIM_NOTHING_DONE, now);
-        } else if (!random_chance(random, maker->unknown_per_mille)) {
-            response(maker, out, client);
+            sim_history_respond(out, client->operation, SIM_REJECTED, now);
+        } else if (!random_chance(random, generator->unknown_per_mille)) {
+            response(generator, out, client);
             out->operations[client->operation].responded_time = now;
-        } else if (maker->order_known && operation->kind != SIM_GET) {
+        } else if (generator->order_known && operation->kind != SIM_GET) {
             if (operation->kind == SIM_PUT || client->existed) operation->revision = client->revision;
         }
     }
     /* Operations that are still in progress never get an answer. */
-    for (unsigned i = 0; i < maker->clients && maker->order_known; i++) {
+    for (unsigned i = 0; i < generator->clients && generator->order_known; i++) {
         struct sim_operation *operation = &out->operations[clients[i].operation];
         bool changed = clients[i].happened && (operation->kind == SIM_PUT || clients[i].existed);
         if (clients[i].busy && operation->kind != SIM_GET && changed) operation->revision = clients[i].revision;
     }
-    if (maker->order_known) {
+    if (generator->order_known) {
         out->order_known = true;
         for (uint32_t i = 0; i < out->count; i++) {
             struct sim_operation *operation = &out->operations[i];
             if (operation->outcome == SIM_UNKNOWN && operation->kind != SIM_GET && operation->revision == 0) {
-                operation->outcome = SIM_NOTHING_DONE; /* the same as a delete of a missing key */
+                operation->outcome = SIM_REJECTED; /* the same as a delete of a missing key */
             }
         }
     }
-    if (maker->mistake && !in_execution) spoil(out, random);
+    if (generator->mistake && !in_execution) mutate_history(out, random);
 }

@@ -15,16 +15,16 @@
 #define HISTORY_KEYS_MAX 8u
 #define HISTORY_CLIENTS_MAX 8u
 
-struct history_maker {
+struct history_generator {
     unsigned keys, clients, operations;
     unsigned unknown_per_mille; /* answers that are lost */
     unsigned rejected_per_mille;
-    bool tells;       /* gets return the mod revision, the create revision and the version */
-    bool order_known; /* the revision of every completed write is known */
+    bool reports_revisions; /* gets return the mod revision, the create revision and the version */
+    bool order_known;       /* the revision of every completed write is known */
     bool mistake;
 };
 
 /* Fills an empty history. */
-void history_make(const struct history_maker *maker, struct random *random, struct sim_history *out);
+void history_generate(const struct history_generator *generator, struct random *random, struct sim_history *out);
 
 #endif

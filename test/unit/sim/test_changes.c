@@ -21,23 +21,23 @@ static void count_up(void *user, const struct sim_change *change)
     ++*(unsigned *)user;
 }
 
-static void each_change_is_taken_over_once_from_who_has_it_first(void **state)
+static void each_change_is_collected_once_from_the_first_store(void **state)
 {
     (void)state;
     struct store *fast = store_new(), *slow = store_new();
     unsigned told = 0;
     struct sim_changes changes = {.made = count_up, .user = &told};
     put(fast, "a", "1");
-    sim_changes_look(&changes, fast);
+    sim_changes_collect(&changes, fast);
     put(slow, "a", "1");
-    sim_changes_look(&changes, slow);
+    sim_changes_collect(&changes, slow);
     assert_int_equal(changes.count, 1);
     put(slow, "a", "2");
     store_begin(slow);
     store_put(slow, bytes_of_string("b"), bytes_of_string("3"), 0, NULL);
     store_delete(slow, bytes_of_string("a"), NULL);
     store_end(slow);
-    sim_changes_look(&changes, slow);
+    sim_changes_collect(&changes, slow);
     assert_int_equal(told, 4);
     assert_int_equal(changes.revision, 4);
     assert_int_equal(changes.complete_from, 0);
@@ -63,17 +63,17 @@ static void what_was_compacted_unseen_is_missing(void **state)
     struct store *store = store_new();
     struct sim_changes changes = {0};
     put(store, "a", "1");
-    sim_changes_look(&changes, store);
+    sim_changes_collect(&changes, store);
     for (unsigned i = 0; i < 5; i++) put(store, "a", "2");
     /* All changes after revision 2 are still there. */
     assert_int_equal(store_compact(store, 2), ERR_OK);
-    sim_changes_look(&changes, store);
+    sim_changes_collect(&changes, store);
     assert_int_equal(changes.count, 6);
     assert_int_equal(changes.complete_from, 0);
     assert_int_equal(changes.compacted, 2);
     for (unsigned i = 0; i < 5; i++) put(store, "a", "3");
     assert_int_equal(store_compact(store, 10), ERR_OK);
-    sim_changes_look(&changes, store);
+    sim_changes_collect(&changes, store);
     assert_int_equal(changes.complete_from, 11);
     assert_int_equal(changes.list[sim_changes_from(&changes, 8)].now.revision, 11);
     sim_changes_free(&changes);
@@ -83,7 +83,7 @@ static void what_was_compacted_unseen_is_missing(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(each_change_is_taken_over_once_from_who_has_it_first),
+        cmocka_unit_test(each_change_is_collected_once_from_the_first_store),
         cmocka_unit_test(what_was_compacted_unseen_is_missing),
     };
     return cmocka_run_group_tests_name("changes", tests, NULL, NULL);

@@ -70,9 +70,9 @@ static const struct sim_disk *fake_disk(void *user, unsigned node)
     return &f.nodes[node].disk;
 }
 
-static void look(unsigned node)
+static void check_node(unsigned node)
 {
-    sim_checker_look(&f.checker, node - 1);
+    sim_checker_check(&f.checker, node - 1);
 }
 
 static struct raft_status *raft_of(unsigned node)
@@ -103,7 +103,7 @@ static void begin(void)
 
 static bool clean(void)
 {
-    for (unsigned i = 0; i < NODES; i++) sim_checker_look(&f.checker, i);
+    for (unsigned i = 0; i < NODES; i++) sim_checker_check(&f.checker, i);
     bool violated = f.checker.violated;
     assert_int_equal(violated, f.checker.text[0] != 0);
     sim_checker_free(&f.checker);
@@ -115,7 +115,7 @@ static bool clean(void)
 /* Checks that exactly one violation was found, and that its text matches. */
 static void assert_found(const char *text)
 {
-    for (unsigned i = 0; i < NODES; i++) sim_checker_look(&f.checker, i);
+    for (unsigned i = 0; i < NODES; i++) sim_checker_check(&f.checker, i);
     if (strstr(f.checker.text, text) == NULL) fail_msg("found \"%s\" and not \"%s\"", f.checker.text, text);
     assert_false(clean());
 }
@@ -134,7 +134,7 @@ static void append(unsigned node, raft_index index, raft_term term, uint32_t pay
     fake->status.raft.last_index = index;
     fake->status.raft.last_term = term;
     fake->status.raft.durable_index = index;
-    look(node);
+    check_node(node);
 }
 
 static void append_all(raft_index index, raft_term term, uint32_t payload)
@@ -148,7 +148,7 @@ static void commit(unsigned node, raft_index index)
     status->raft.commit = index;
     status->raft.applied = index;
     status->apply_hash = index;
-    look(node);
+    check_node(node);
 }
 
 static void step_into(unsigned node, raft_term term)
@@ -163,7 +163,7 @@ static void lead(unsigned node, raft_term term)
     step_into(node, term);
     raft_of(node)->vote = node;
     raft_of(node)->role = RAFT_LEADER;
-    look(node);
+    check_node(node);
 }
 
 static void restart(unsigned node)
@@ -173,7 +173,7 @@ static void restart(unsigned node)
     sim_checker_started(&f.checker, node - 1);
 }
 
-static void test_a_life_without_violations(void **state)
+static void test_a_run_without_violations(void **state)
 {
     (void)state;
     begin();
@@ -272,7 +272,7 @@ static void test_committed_entries_stay(void **state)
     append_all(1, 2, 1);
     commit(1, 1);
     raft_of(3)->term = 3;
-    sim_checker_look(&f.checker, 2);
+    sim_checker_check(&f.checker, 2);
     append(3, 1, 3, 9);
     assert_found("node-3 replaced entry 1, which was committed");
     /* The other nodes committed the entry in a term that node 3 doesn't know. Node 3's own copy didn't count. */
@@ -299,7 +299,7 @@ static void test_what_was_in_memory_only_may_be_replaced_after_a_restart(void **
     begin();
     append_all(1, 2, 1);
     append_all(2, 3, 2);
-    f.checker.nodes[2].proven_last = f.checker.nodes[2].last.durable_index = 1;
+    f.checker.nodes[2].durable_last = f.checker.nodes[2].last.durable_index = 1;
     commit(1, 2);
     raft_of(3)->last_index = raft_of(3)->durable_index = 1;
     restart(3);
@@ -344,7 +344,7 @@ static void test_committed_is_durable_on_a_majority(void **state)
     append(1, 1, 2, 1);
     append(2, 1, 2, 1);
     raft_of(2)->durable_index = 0; /* node 2 drops the entry before the checker looks */
-    f.checker.nodes[1].proven_last = 0;
+    f.checker.nodes[1].durable_last = 0;
     commit(1, 1);
     assert_found("node-1 has index 1 committed, but durable on the nodes are, of that log: 1 not 0 not 0");
     /* A different durable entry at this index doesn't count. */
@@ -373,12 +373,12 @@ static void test_committed_is_durable_on_a_majority(void **state)
     assert_found("node-1 has index 1 committed");
 }
 
-static void test_nothing_goes_back(void **state)
+static void test_terms_and_indexes_are_monotonic(void **state)
 {
     (void)state;
     begin();
     step_into(1, 5);
-    look(1);
+    check_node(1);
     raft_of(1)->term = 4;
     assert_found("node-1 went back from term 5 to 4");
     begin();
@@ -397,7 +397,7 @@ static void test_nothing_goes_back(void **state)
     assert_found("node-1's applied index went back from 2 to 1");
     begin();
     raft_of(1)->vote = 2;
-    look(1);
+    check_node(1);
     raft_of(1)->vote = 3;
     assert_found("node-1 voted twice in term 1");
 }
@@ -426,7 +426,7 @@ static void test_restarts_keep_what_was_durable(void **state)
     assert_found("node-2 is recovering after a crash");
 }
 
-static void test_corruption_excuses_what_it_can_have_taken(void **state)
+static void test_corruption_excuses_only_affected_entries(void **state)
 {
     (void)state;
     for (unsigned variant = 0; variant < 4; variant++) {
@@ -505,7 +505,7 @@ static void test_term_and_vote_outlive_restarts(void **state)
         f.checker.view.disk = fake_disk;
         raft_of(1)->term = 5;
         raft_of(1)->vote = 2;
-        look(1);
+        check_node(1);
         save_slots(1, 5, 5, 2, true);
         sim_checker_stopped(&f.checker, 0);
         if (variant == 1) raft_of(1)->term = 4;
@@ -570,7 +570,7 @@ static void test_what_is_durable_is_replaced_or_stays(void **state)
         begin();
         append(2, 1, 1, 1);
         append(2, 2, 1, 2);
-        if (variant == 1) f.checker.nodes[1].proven_last = f.checker.nodes[1].last.durable_index = 1;
+        if (variant == 1) f.checker.nodes[1].durable_last = f.checker.nodes[1].last.durable_index = 1;
         if (variant > 0) f.nodes[1].log[2] = (struct fake_entry){2, 77};
         if (variant == 3) sim_checker_corrupt(&f.checker, 1, 2, false);
         raft_of(2)->recovering = variant == 3;
@@ -606,7 +606,7 @@ static void test_a_snapshot_refutes_a_log_over_a_crash(void **state)
     }
 }
 
-static void test_a_certain_member_has_what_was_committed_before_it_came_back(void **state)
+static void test_a_recovered_member_has_everything_committed_before_its_restart(void **state)
 {
     (void)state;
     /* By variant: the node has all entries; it lacks one; it lacks one that was committed later; it lacks one, and
@@ -626,7 +626,7 @@ static void test_a_certain_member_has_what_was_committed_before_it_came_back(voi
         if (variant == 0) append(3, 2, 2, 2);
         raft_of(3)->recovering = false;
         if (variant == 3) restart(3);
-        look(3);
+        check_node(3);
         if (variant == 0 || variant == 2) {
             assert_true(clean());
         } else {
@@ -643,7 +643,7 @@ static void write_file(struct sim_disk *disk, const char *path, struct bytes byt
     disk_close(&disk->disk, file);
 }
 
-static void test_a_snapshot_that_counts_is_durable(void **state)
+static void test_the_current_snapshot_is_durable(void **state)
 {
     (void)state;
     static uint8_t slots[SLOT_COUNT * SLOT_BYTES];
@@ -726,7 +726,7 @@ static void test_a_witness_drops_only_what_all_data_members_had(void **state)
     }
 }
 
-static void test_a_witness_hands_over_late_and_gets_no_leadership(void **state)
+static void test_leadership_transfers_from_and_to_a_witness(void **state)
 {
     (void)state;
     begin_with_witness(2);
@@ -745,7 +745,7 @@ static void test_a_witness_hands_over_late_and_gets_no_leadership(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_life_without_violations),
+        cmocka_unit_test(test_a_run_without_violations),
         cmocka_unit_test(test_one_leader_in_a_term),
         cmocka_unit_test(test_logs_match),
         cmocka_unit_test(test_a_leader_has_what_is_committed),
@@ -753,18 +753,18 @@ int main(void)
         cmocka_unit_test(test_what_was_in_memory_only_may_be_replaced_after_a_restart),
         cmocka_unit_test(test_what_is_applied_is_what_is_committed),
         cmocka_unit_test(test_committed_is_durable_on_a_majority),
-        cmocka_unit_test(test_nothing_goes_back),
+        cmocka_unit_test(test_terms_and_indexes_are_monotonic),
         cmocka_unit_test(test_restarts_keep_what_was_durable),
         cmocka_unit_test(test_what_is_durable_is_replaced_or_stays),
         cmocka_unit_test(test_a_snapshot_refutes_a_log_over_a_crash),
-        cmocka_unit_test(test_a_certain_member_has_what_was_committed_before_it_came_back),
-        cmocka_unit_test(test_a_snapshot_that_counts_is_durable),
-        cmocka_unit_test(test_corruption_excuses_what_it_can_have_taken),
+        cmocka_unit_test(test_a_recovered_member_has_everything_committed_before_its_restart),
+        cmocka_unit_test(test_the_current_snapshot_is_durable),
+        cmocka_unit_test(test_corruption_excuses_only_affected_entries),
         cmocka_unit_test(test_votes_are_on_the_device),
         cmocka_unit_test(test_term_and_vote_outlive_restarts),
         cmocka_unit_test(test_durable_means_synced),
         cmocka_unit_test(test_a_witness_drops_only_what_all_data_members_had),
-        cmocka_unit_test(test_a_witness_hands_over_late_and_gets_no_leadership),
+        cmocka_unit_test(test_leadership_transfers_from_and_to_a_witness),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -86,7 +86,7 @@ static uint32_t send(enum sim_operation_kind kind, uint32_t key, uint64_t value)
 
 static void response(uint32_t operation, store_revision revision, bool existed)
 {
-    struct sim_operation *answered = sim_history_answer(&f.history, operation, SIM_DONE, 0);
+    struct sim_operation *answered = sim_history_respond(&f.history, operation, SIM_DONE, 0);
     answered->revision = revision;
     answered->existed = existed;
 }
@@ -173,10 +173,10 @@ static void test_unknown_outcomes_become_known(void **state)
     assert_true(f.history.order_known);
     assert_int_equal(f.history.operations[happened].revision, 3);
     assert_int_equal(f.history.operations[happened].outcome, SIM_UNKNOWN);
-    assert_int_equal(f.history.operations[never].outcome, SIM_NOTHING_DONE);
-    assert_int_equal(f.history.operations[deletes[0]].outcome, SIM_NOTHING_DONE);
+    assert_int_equal(f.history.operations[never].outcome, SIM_REJECTED);
+    assert_int_equal(f.history.operations[deletes[0]].outcome, SIM_REJECTED);
     assert_int_equal(f.history.operations[deletes[1]].revision, 4);
-    assert_int_equal(f.history.operations[deletes[2]].outcome, SIM_NOTHING_DONE);
+    assert_int_equal(f.history.operations[deletes[2]].outcome, SIM_REJECTED);
     struct sim_verdict order;
     sim_history_check(&f.history, &order);
     assert_false(order.violated);
@@ -216,7 +216,7 @@ static void test_nothing_else_is_there(void **state)
 {
     (void)state;
     begin();
-    sim_history_answer(&f.history, send(SIM_PUT, 1, 10), SIM_NOTHING_DONE, 0);
+    sim_history_respond(&f.history, send(SIM_PUT, 1, 10), SIM_REJECTED, 0);
     store_change(f.a, 1, "10");
     assert_found("a put was answered as not done, and is in the store");
     begin();
@@ -234,7 +234,7 @@ static void test_nothing_else_is_there(void **state)
     assert_found("the store holds what nobody wrote");
     begin();
     put(1, 10);
-    sim_history_answer(&f.history, send(SIM_DELETE, 1, 0), SIM_NOTHING_DONE, 0);
+    sim_history_respond(&f.history, send(SIM_DELETE, 1, 0), SIM_REJECTED, 0);
     store_change(f.a, 1, NULL);
     assert_found("the store holds a delete that nobody asked for");
     begin();

@@ -125,7 +125,7 @@ static void test_what_was_synced_survives_every_loss_of_power(void **state)
 
 /* After a power loss, each unsynced sector has its old content, its new content or one in between, or is cut off. All
    cases occur, independently for each sector. */
-static void test_unsynced_sectors_are_kept_lost_older_or_cut(void **state)
+static void test_unsynced_sectors_are_kept_lost_older_or_torn(void **state)
 {
     (void)state;
     unsigned old_count = 0, middle_count = 0, new_count = 0, cut_count = 0, mixed = 0;
@@ -523,7 +523,7 @@ static void test_urgent_jobs_go_first_in_order(void **state)
     }
 }
 
-static void test_dropped_jobs_are_never_heard_of(void **state)
+static void test_dropped_jobs_never_complete(void **state)
 {
     (void)state;
     unsigned ran_unheard = 0;
@@ -731,7 +731,7 @@ static void test_hooks(void **state)
 }
 
 /* Each read-only operation can be made to fail once, and then changes nothing. */
-static void test_looks_fail_when_it_is_their_turn(void **state)
+static void test_each_read_only_operation_can_fail(void **state)
 {
     (void)state;
     set_up(1);
@@ -742,7 +742,7 @@ static void test_looks_fail_when_it_is_their_turn(void **state)
     size_t got;
     for (unsigned kind = 0; kind < 5; kind++) {
         for (unsigned again = 0; again <= 1; again++) {
-            if (!again) disk.fail_look_at = disk.counters.looks + 1;
+            if (!again) disk.fail_read_at = disk.counters.reads + 1;
             enum error error;
             switch (kind) {
             case 0:
@@ -818,7 +818,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_reads_see_writes),
         cmocka_unit_test(test_what_was_synced_survives_every_loss_of_power),
-        cmocka_unit_test(test_unsynced_sectors_are_kept_lost_older_or_cut),
+        cmocka_unit_test(test_unsynced_sectors_are_kept_lost_older_or_torn),
         cmocka_unit_test(test_a_new_file_may_vanish_until_its_directory_is_synced),
         cmocka_unit_test(test_a_rename_happens_or_not),
         cmocka_unit_test(test_a_removed_file_may_come_back),
@@ -830,14 +830,14 @@ int main(void)
         cmocka_unit_test(test_a_full_disk),
         cmocka_unit_test(test_lists_in_order_and_errors),
         cmocka_unit_test(test_urgent_jobs_go_first_in_order),
-        cmocka_unit_test(test_dropped_jobs_are_never_heard_of),
+        cmocka_unit_test(test_dropped_jobs_never_complete),
         cmocka_unit_test(test_corruption_shows_past_the_cache_and_after_a_loss_of_power),
         cmocka_unit_test(test_a_synced_write_replaces_corruption),
         cmocka_unit_test(test_corruption_under_an_unsynced_write),
         cmocka_unit_test(test_a_lost_write_leaves_what_was_there),
         cmocka_unit_test(test_an_unreadable_sector_fails_reads_until_it_is_written),
         cmocka_unit_test(test_hooks),
-        cmocka_unit_test(test_looks_fail_when_it_is_their_turn),
+        cmocka_unit_test(test_each_read_only_operation_can_fail),
         cmocka_unit_test(test_a_full_disk_takes_the_part_within_the_file),
         cmocka_unit_test(test_a_wiped_disk_is_empty),
     };

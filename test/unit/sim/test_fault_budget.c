@@ -21,7 +21,7 @@ static struct sim_world world;
 static struct sim_net network;
 static struct sim_cluster cluster;
 static struct sim_workload workload;
-static struct sim_keeper keeper;
+static struct sim_fault_budget budget;
 
 static void set_up(uint64_t seed, unsigned node_count)
 {
@@ -46,7 +46,7 @@ static void set_up(uint64_t seed, unsigned node_count)
         endpoints[i].port = SIM_API_PORT;
     }
     sim_workload_init(&workload, &world, &network, &load, endpoints, node_count);
-    sim_keeper_init(&keeper, &cluster);
+    sim_budget_init(&budget, &cluster);
     for (unsigned i = 0; i < node_count; i++) sim_cluster_start(&cluster, i);
     sim_workload_run(&workload);
 }
@@ -54,8 +54,8 @@ static void set_up(uint64_t seed, unsigned node_count)
 static void tear_down(void)
 {
     assert_false(workload.violated);
-    sim_world_cancel(&world, &keeper.look);
-    sim_keeper_free(&keeper);
+    sim_world_cancel(&world, &budget.poll);
+    sim_budget_free(&budget);
     sim_cluster_free(&cluster);
     sim_workload_free(&workload);
     sim_net_free(&network);
@@ -72,9 +72,9 @@ static void run_for(time_ns duration)
 
 static bool corrupt_state_is_rejected(unsigned node)
 {
-    uint64_t rejected = keeper.rejected;
-    bool done = sim_keeper_corruption(&keeper, node, SIM_CORRUPTION_STATE);
-    assert_int_equal(keeper.rejected, rejected + !done);
+    uint64_t rejected = budget.rejected;
+    bool done = sim_budget_corrupt(&budget, node, SIM_CORRUPTION_STATE);
+    assert_int_equal(budget.rejected, rejected + !done);
     return !done;
 }
 
@@ -85,18 +85,18 @@ static void restart(unsigned node, bool power_loss)
     assert_int_equal(cluster.nodes[node].state, SIM_NODE_UP);
 }
 
-static void test_there_is_no_corruption_before_the_cluster_is_founded(void **state)
+static void test_there_is_no_corruption_before_bootstrap(void **state)
 {
     (void)state;
     set_up(1, 3);
     for (unsigned kind = 0; kind < SIM_CORRUPTION_COUNT; kind++) {
-        assert_false(sim_keeper_corruption(&keeper, 0, (enum sim_corruption)kind));
-        assert_int_equal(keeper.counts[kind], 0);
+        assert_false(sim_budget_corrupt(&budget, 0, (enum sim_corruption)kind));
+        assert_int_equal(budget.counts[kind], 0);
     }
-    assert_false(sim_keeper_wipe(&keeper, 0, 0));
-    assert_int_equal(keeper.rejected, SIM_CORRUPTION_COUNT + 1);
+    assert_false(sim_budget_wipe(&budget, 0, 0));
+    assert_int_equal(budget.rejected, SIM_CORRUPTION_COUNT + 1);
     run_for(5 * TIME_NS_PER_S);
-    assert_true(workload.puts_done > 50 && keeper.repaired == 0);
+    assert_true(workload.puts_done > 50 && budget.repaired == 0);
     tear_down();
 }
 
@@ -110,7 +110,7 @@ static void test_a_minority_may_be_suspect(void **state)
         unsigned limit = (count - 1) / 2;
         for (unsigned i = 0; i < count; i++) assert_int_equal(corrupt_state_is_rejected(i), i >= limit);
         if (limit > 0) assert_false(corrupt_state_is_rejected(0)); /* a suspect member may be damaged further */
-        assert_int_equal(sim_keeper_spare(&keeper), 0);
+        assert_int_equal(sim_budget_remaining(&budget), 0);
         tear_down();
     }
 }
@@ -122,30 +122,30 @@ static void test_a_node_is_not_trusted_about_corruption_that_it_has_not_seen(voi
     set_up(3, 3);
     run_for(5 * TIME_NS_PER_S);
     assert_false(corrupt_state_is_rejected(0));
-    assert_true(sim_keeper_trust(&keeper, 0));
+    assert_true(sim_budget_trust_readiness(&budget, 0));
     assert_true(corrupt_state_is_rejected(1));
     restart(0, true);
-    while (!sim_keeper_trust(&keeper, 0)) run_for(TIME_NS_PER_MS);
+    while (!sim_budget_trust_readiness(&budget, 0)) run_for(TIME_NS_PER_MS);
     assert_false(corrupt_state_is_rejected(1));
     tear_down();
 }
 
 /* A member is suspect until it has restarted, recovered, and then written something. After that, another member may be
    damaged. */
-static void test_a_member_becomes_well(void **state)
+static void test_a_member_becomes_healthy(void **state)
 {
     (void)state;
     set_up(3, 3);
     run_for(5 * TIME_NS_PER_S);
-    assert_int_equal(sim_keeper_spare(&keeper), 1);
+    assert_int_equal(sim_budget_remaining(&budget), 1);
     assert_false(corrupt_state_is_rejected(0));
     run_for(2 * TIME_NS_PER_S);
     assert_true(corrupt_state_is_rejected(1)); /* the member still runs, and hasn't noticed the damage */
     restart(0, false);
     assert_true(corrupt_state_is_rejected(1));
     run_for(5 * TIME_NS_PER_S);
-    assert_int_equal(keeper.repaired, 1);
-    assert_int_equal(sim_keeper_spare(&keeper), 1);
+    assert_int_equal(budget.repaired, 1);
+    assert_int_equal(sim_budget_remaining(&budget), 1);
     assert_false(corrupt_state_is_rejected(1));
     tear_down();
 }
@@ -155,14 +155,14 @@ static void test_disks_are_wiped_one_at_a_time(void **state)
     (void)state;
     set_up(4, 5);
     run_for(5 * TIME_NS_PER_S);
-    assert_true(sim_keeper_wipe(&keeper, 0, TIME_NS_PER_S));
+    assert_true(sim_budget_wipe(&budget, 0, TIME_NS_PER_S));
     assert_int_equal(sim_disk_used_bytes(&cluster.nodes[0].disk), 0);
-    assert_false(sim_keeper_wipe(&keeper, 1, TIME_NS_PER_S));
+    assert_false(sim_budget_wipe(&budget, 1, TIME_NS_PER_S));
     run_for(6 * TIME_NS_PER_S);
-    assert_int_equal(keeper.repaired, 1);
+    assert_int_equal(budget.repaired, 1);
     struct replog_status status;
     assert_true(sim_cluster_status(&cluster, 0, &status) && !status.raft.recovering);
-    assert_true(sim_keeper_wipe(&keeper, 1, TIME_NS_PER_S));
+    assert_true(sim_budget_wipe(&budget, 1, TIME_NS_PER_S));
     tear_down();
 }
 
@@ -173,7 +173,7 @@ struct last_batch {
     unsigned whole; /* 1 if the last segment in use ends with a complete batch */
 };
 
-static void look_at_segment(void *user, const char *path)
+static void inspect_segment(void *user, const char *path)
 {
     struct last_batch *last = user;
     struct wal_file file;
@@ -212,13 +212,13 @@ static void test_zeroed_sectors_leave_evidence(void **state)
         assert_int_equal(sim_disk_read_durable(&node->disk, STATE, 0, slot, sizeof slot), sizeof slot);
         assert_int_equal(raft_state_decode(bytes_of(slot, sizeof slot), &saved, &generation, corruption), ERR_OK);
         sim_cluster_crash(&cluster, node->number, true, TIME_NS_PER_S);
-        for (unsigned i = 0; i < 300; i++) sim_keeper_corruption(&keeper, node->number, SIM_CORRUPTION_ZERO);
-        zeroed += keeper.counts[SIM_CORRUPTION_ZERO];
+        for (unsigned i = 0; i < 300; i++) sim_budget_corrupt(&budget, node->number, SIM_CORRUPTION_ZERO);
+        zeroed += budget.counts[SIM_CORRUPTION_ZERO];
         struct last_batch last = {.disk = &node->disk, .log_id = saved.log_id};
-        sim_disk_each_file(&node->disk, "/data/log/", look_at_segment, &last);
+        sim_disk_each_file(&node->disk, "/data/log/", inspect_segment, &last);
         assert_int_equal(last.whole, 1);
         run_for(10 * TIME_NS_PER_S); /* the checker verifies that the node knows its loss */
-        assert_int_equal(keeper.repaired, 1);
+        assert_int_equal(budget.repaired, 1);
         tear_down();
     }
     assert_true(zeroed > 500 / quick_step(3));
@@ -236,7 +236,7 @@ static void test_one_slot_of_the_raft_state_is_always_good(void **state)
     sim_disk_read_durable(disk, STATE, 0, before, sizeof before);
     for (unsigned i = 0; i < 600; i++) {
         static const enum sim_corruption kinds[] = {SIM_CORRUPTION_FLIP, SIM_CORRUPTION_ZERO, SIM_CORRUPTION_MISPLACED};
-        sim_keeper_corruption(&keeper, 0, kinds[i % 3]);
+        sim_budget_corrupt(&budget, 0, kinds[i % 3]);
     }
     sim_disk_read_durable(disk, STATE, 0, after, sizeof after);
     bool first = memcmp(before, after, SLOT_BYTES) == 0;
@@ -253,34 +253,34 @@ static void test_every_kind_is_survived(void **state)
         set_up(100 + kind, 3);
         run_for(3 * TIME_NS_PER_S);
         unsigned node = kind % 3;
-        for (unsigned i = 0; i < 5; i++) assert_true(sim_keeper_corruption(&keeper, node, (enum sim_corruption)kind));
-        assert_int_equal(keeper.counts[kind], 5);
+        for (unsigned i = 0; i < 5; i++) assert_true(sim_budget_corrupt(&budget, node, (enum sim_corruption)kind));
+        assert_int_equal(budget.counts[kind], 5);
         do run_for(TIME_NS_PER_S);
-        while (keeper.nodes[node].lose_armed); /* a sync that can lose data is still to come */
+        while (budget.nodes[node].lose_armed); /* a sync that can lose data is still to come */
         sim_cluster_crash(&cluster, node, true, TIME_NS_PER_MS);
         run_for(10 * TIME_NS_PER_S);
         struct replog_status status;
         assert_true(sim_cluster_status(&cluster, node, &status) && !status.raft.recovering);
-        assert_int_equal(sim_keeper_spare(&keeper), 1);
+        assert_int_equal(sim_budget_remaining(&budget), 1);
         tear_down();
     }
 }
 
 /* All copies are damaged. No node serves wrong data, and each node that doesn't take part logs the reason. */
-static void test_a_ruined_cluster_says_what_is_corrupt(void **state)
+static void test_an_all_corrupt_cluster_names_the_corrupt_files(void **state)
 {
     (void)state;
     unsigned halted = 0;
     for (uint64_t seed = 1; seed <= 6; seed++) {
         set_up(seed, seed % 2 == 0 ? 3 : 1);
         run_for(3 * TIME_NS_PER_S);
-        sim_keeper_ruin(&keeper);
+        sim_budget_corrupt_all(&budget);
         run_for(10 * TIME_NS_PER_S);
         for (unsigned i = 0; i < cluster.node_count; i++) {
             struct replog_status status;
             if (sim_cluster_status(&cluster, i, &status) && !status.raft.recovering) continue;
             halted++;
-            assert_true(strlen(sim_keeper_complaint(&keeper, i)) > 0);
+            assert_true(strlen(sim_budget_halt_reason(&budget, i)) > 0);
         }
         tear_down();
     }
@@ -289,20 +289,20 @@ static void test_a_ruined_cluster_says_what_is_corrupt(void **state)
 
 /* A node with an empty disk has no damaged file to report. The node logs the members that it waits for, because they
    have lost their knowledge of the cluster. */
-static void test_an_empty_member_of_a_ruined_cluster_says_whom_it_waits_for(void **state)
+static void test_an_empty_member_of_an_all_corrupt_cluster_names_missing_members(void **state)
 {
     (void)state;
     unsigned waiting = 0;
     for (uint64_t seed = 1; seed <= 20; seed += quick_step(3)) {
         set_up(seed, 3);
         run_for(3 * TIME_NS_PER_S);
-        assert_true(sim_keeper_wipe(&keeper, 2, TIME_NS_PER_MS));
-        sim_keeper_ruin(&keeper);
+        assert_true(sim_budget_wipe(&budget, 2, TIME_NS_PER_MS));
+        sim_budget_corrupt_all(&budget);
         run_for(20 * TIME_NS_PER_S);
         if (cluster.nodes[2].state == SIM_NODE_UP && server_replog(cluster.nodes[2].server) == NULL) {
             waiting++;
-            const char *complaint = sim_keeper_complaint(&keeper, 2);
-            assert_true(strstr(complaint, "node-1") != NULL || strstr(complaint, "node-2") != NULL);
+            const char *corruption_log = sim_budget_halt_reason(&budget, 2);
+            assert_true(strstr(corruption_log, "node-1") != NULL || strstr(corruption_log, "node-2") != NULL);
         }
         tear_down();
     }
@@ -314,7 +314,7 @@ static uint64_t trace_of(uint64_t seed)
     set_up(seed, 3);
     run_for(2 * TIME_NS_PER_S);
     for (unsigned kind = 0; kind < SIM_CORRUPTION_COUNT; kind++)
-        sim_keeper_corruption(&keeper, 1, (enum sim_corruption)kind);
+        sim_budget_corrupt(&budget, 1, (enum sim_corruption)kind);
     sim_cluster_crash(&cluster, 1, true, TIME_NS_PER_MS);
     run_for(5 * TIME_NS_PER_S);
     uint64_t hash = world.trace_hash;
@@ -332,16 +332,16 @@ static void test_corruption_follows_from_the_seed(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_there_is_no_corruption_before_the_cluster_is_founded),
+        cmocka_unit_test(test_there_is_no_corruption_before_bootstrap),
         cmocka_unit_test(test_a_minority_may_be_suspect),
         cmocka_unit_test(test_a_node_is_not_trusted_about_corruption_that_it_has_not_seen),
-        cmocka_unit_test(test_a_member_becomes_well),
+        cmocka_unit_test(test_a_member_becomes_healthy),
         cmocka_unit_test(test_disks_are_wiped_one_at_a_time),
         cmocka_unit_test(test_zeroed_sectors_leave_evidence),
         cmocka_unit_test(test_one_slot_of_the_raft_state_is_always_good),
         cmocka_unit_test(test_every_kind_is_survived),
-        cmocka_unit_test(test_a_ruined_cluster_says_what_is_corrupt),
-        cmocka_unit_test(test_an_empty_member_of_a_ruined_cluster_says_whom_it_waits_for),
+        cmocka_unit_test(test_an_all_corrupt_cluster_names_the_corrupt_files),
+        cmocka_unit_test(test_an_empty_member_of_an_all_corrupt_cluster_names_missing_members),
         cmocka_unit_test(test_corruption_follows_from_the_seed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

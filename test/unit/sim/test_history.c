@@ -30,24 +30,24 @@ static uint32_t send_delete(uint32_t client)
 
 static void wrote(uint32_t operation, store_revision revision)
 {
-    sim_history_answer(&history, operation, SIM_DONE, 0)->revision = revision;
+    sim_history_respond(&history, operation, SIM_DONE, 0)->revision = revision;
 }
 
 static void deleted(uint32_t operation, bool existed, store_revision revision)
 {
-    struct sim_operation *response = sim_history_answer(&history, operation, SIM_DONE, 0);
+    struct sim_operation *response = sim_history_respond(&history, operation, SIM_DONE, 0);
     response->existed = existed;
     response->revision = revision;
 }
 
 static void got(uint32_t operation, uint64_t value)
 {
-    sim_history_answer(&history, operation, SIM_DONE, 0)->value = value;
+    sim_history_respond(&history, operation, SIM_DONE, 0)->value = value;
 }
 
-static void nothing_done(uint32_t operation)
+static void rejected(uint32_t operation)
 {
-    sim_history_answer(&history, operation, SIM_NOTHING_DONE, 0);
+    sim_history_respond(&history, operation, SIM_REJECTED, 0);
 }
 
 static bool right(void)
@@ -146,13 +146,13 @@ static void test_unknown_outcomes(void **state)
     assert_true(right());
 }
 
-static void test_what_says_that_nothing_was_done(void **state)
+static void test_rejected_operations_have_no_effect(void **state)
 {
     (void)state;
-    nothing_done(send_put(0, 7));
+    rejected(send_put(0, 7));
     got(send_get(1), 0);
     assert_true(right());
-    nothing_done(send_put(0, 7));
+    rejected(send_put(0, 7));
     got(send_get(1), 7);
     assert_false(right());
 }
@@ -177,14 +177,14 @@ static void test_revisions_over_all_keys(void **state)
 
 static void got_all(uint32_t operation, uint64_t value, store_revision mod, store_revision create, int64_t version)
 {
-    struct sim_operation *response = sim_history_answer(&history, operation, SIM_DONE, 0);
+    struct sim_operation *response = sim_history_respond(&history, operation, SIM_DONE, 0);
     response->value = value;
     response->mod_revision = mod;
     response->create_revision = create;
     response->version = version;
 }
 
-static void test_what_gets_tell_of_revisions(void **state)
+static void test_revisions_reported_by_gets(void **state)
 {
     (void)state;
     static const struct {
@@ -319,7 +319,7 @@ static void test_conditional_puts(void **state)
 
 static void got_at(uint32_t operation, uint64_t value, store_revision revision)
 {
-    struct sim_operation *response = sim_history_answer(&history, operation, SIM_DONE, 0);
+    struct sim_operation *response = sim_history_respond(&history, operation, SIM_DONE, 0);
     response->value = value;
     response->revision = revision;
 }
@@ -387,9 +387,9 @@ static void test_random_histories(void **state)
             }
             clients[c].busy = false;
             if (!clients[c].happened && random_chance(&random, 500)) {
-                nothing_done(clients[c].operation);
+                rejected(clients[c].operation);
             } else if (clients[c].happened && random_chance(&random, 850)) {
-                operation = sim_history_answer(&history, clients[c].operation, SIM_DONE, (time_ns)step);
+                operation = sim_history_respond(&history, clients[c].operation, SIM_DONE, (time_ns)step);
                 operation->existed = clients[c].existed;
                 operation->revision = clients[c].revision;
                 if (operation->kind == SIM_GET) {
@@ -410,8 +410,8 @@ static void test_random_histories(void **state)
                 if (old->kind != SIM_PUT || old->outcome != SIM_DONE) continue;
                 for (uint32_t j = 0; j < last_get; j++) {
                     const struct sim_operation *later = &history.operations[j];
-                    if (later->kind == SIM_PUT && later->outcome == SIM_DONE && later->sent > old->answered &&
-                        later->answered < get->sent) {
+                    if (later->kind == SIM_PUT && later->outcome == SIM_DONE && later->sent > old->responded &&
+                        later->responded < get->sent) {
                         get->value = old->value;
                         i = last_get;
                         wrong_made++;
@@ -434,8 +434,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_one_after_the_other),     cmocka_unit_test(test_at_the_same_time),
-        cmocka_unit_test(test_unknown_outcomes),        cmocka_unit_test(test_what_says_that_nothing_was_done),
-        cmocka_unit_test(test_revisions_over_all_keys), cmocka_unit_test(test_what_gets_tell_of_revisions),
+        cmocka_unit_test(test_unknown_outcomes),        cmocka_unit_test(test_rejected_operations_have_no_effect),
+        cmocka_unit_test(test_revisions_over_all_keys), cmocka_unit_test(test_revisions_reported_by_gets),
         cmocka_unit_test(test_a_known_order),           cmocka_unit_test(test_random_histories),
         cmocka_unit_test(test_conditional_puts),        cmocka_unit_test(test_which_state_gets_saw),
     };

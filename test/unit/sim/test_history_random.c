@@ -98,7 +98,7 @@ static bool some_order_is_right(struct brute *brute)
         bool possible = true;
         for (unsigned j = 0; j < brute->count && possible; j++) {
             const struct sim_operation *other = brute->operations[j];
-            bool before = other->outcome == SIM_DONE && other->answered < brute->operations[i]->sent;
+            bool before = other->outcome == SIM_DONE && other->responded < brute->operations[i]->sent;
             possible = brute->placed[j] || !before;
         }
         if (!possible) continue;
@@ -117,7 +117,7 @@ static bool brute_right(const struct sim_history *history)
     struct brute brute = {0};
     for (uint32_t i = 0; i < history->count; i++) {
         const struct sim_operation *operation = &history->operations[i];
-        if (operation->outcome == SIM_NOTHING_DONE) continue;
+        if (operation->outcome == SIM_REJECTED) continue;
         if (operation->outcome == SIM_UNKNOWN && operation->kind == SIM_GET) continue;
         brute.operations[brute.count++] = operation;
     }
@@ -133,7 +133,7 @@ static void print_history(const struct sim_history *history)
     for (uint32_t i = 0; i < history->count; i++) {
         const struct sim_operation *o = &history->operations[i];
         print_message("%2llu to %2llu: %s key %u value %llu, %s, revision %lld%s, mod %lld create %lld version %lld\n",
-                      (unsigned long long)o->sent, (unsigned long long)o->answered, kinds[o->kind], o->key,
+                      (unsigned long long)o->sent, (unsigned long long)o->responded, kinds[o->kind], o->key,
                       (unsigned long long)o->value, outcomes[o->outcome], (long long)o->revision,
                       o->existed ? " existed" : "", (long long)o->mod_revision, (long long)o->create_revision,
                       (long long)o->version);
@@ -144,18 +144,18 @@ struct counts {
     unsigned right, wrong;
 };
 
-static struct counts compare(const struct history_maker *maker, uint64_t first, uint64_t count)
+static struct counts compare(const struct history_generator *generator, uint64_t first, uint64_t count)
 {
     struct counts counts = {0};
     for (uint64_t seed = first; seed < first + count; seed++) {
         struct random random;
         random_seed(&random, seed);
         struct sim_history history = {0};
-        history_make(maker, &random, &history);
+        history_generate(generator, &random, &history);
         struct sim_verdict verdict;
         sim_history_check(&history, &verdict);
         bool right = brute_right(&history);
-        if (right == verdict.violated || verdict.keys_undecided != 0 || (!maker->mistake && !right)) {
+        if (right == verdict.violated || verdict.keys_undecided != 0 || (!generator->mistake && !right)) {
             print_history(&history);
             fail_msg("seed %llu: all orders say %s, the checker says %s%s", (unsigned long long)seed,
                      right ? "right" : "wrong", verdict.violated ? "wrong: " : "right", verdict.text);
@@ -172,20 +172,20 @@ static void test_one_key(void **state)
     (void)state;
     unsigned right = 0, wrong = 0;
     for (unsigned variant = 0; variant < 16; variant++) {
-        struct history_maker maker = {
+        struct history_generator generator = {
             .keys = 1,
             .clients = 2 + variant % 3,
             .operations = 5 + variant % 3,
             .unknown_per_mille = variant & 1 ? 300 : 0,
             .rejected_per_mille = 100,
-            .tells = variant & 2,
+            .reports_revisions = variant & 2,
             .mistake = variant & 4,
             .order_known = variant & 8,
         };
-        struct counts counts = compare(&maker, variant * 10000 + 1, 2000);
+        struct counts counts = compare(&generator, variant * 10000 + 1, 2000);
         right += counts.right;
         wrong += counts.wrong;
-        if (maker.mistake) assert_true(counts.wrong > 300 && counts.right > 300);
+        if (generator.mistake) assert_true(counts.wrong > 300 && counts.right > 300);
     }
     print_message("one key: %u right, %u wrong\n", right, wrong);
 }
@@ -195,20 +195,20 @@ static void test_more_keys(void **state)
     (void)state;
     unsigned right = 0, wrong = 0;
     for (unsigned variant = 0; variant < 12; variant++) {
-        struct history_maker maker = {
+        struct history_generator generator = {
             .keys = 2 + variant % 2,
             .clients = 2 + variant % 3,
             .operations = 6 + variant % 3,
             .unknown_per_mille = variant & 1 ? 300 : 0,
             .rejected_per_mille = 50,
-            .tells = variant & 2,
+            .reports_revisions = variant & 2,
             .mistake = variant & 4,
             .order_known = true,
         };
-        struct counts counts = compare(&maker, variant * 10000 + 500000, 2000);
+        struct counts counts = compare(&generator, variant * 10000 + 500000, 2000);
         right += counts.right;
         wrong += counts.wrong;
-        if (maker.mistake) assert_true(counts.wrong > 300 && counts.right > 300);
+        if (generator.mistake) assert_true(counts.wrong > 300 && counts.right > 300);
     }
     print_message("more keys: %u right, %u wrong\n", right, wrong);
 }
@@ -219,23 +219,23 @@ static void test_large_histories(void **state)
     (void)state;
     unsigned wrong = 0;
     for (uint64_t seed = 1; seed <= 200; seed++) {
-        struct history_maker maker = {
+        struct history_generator generator = {
             .keys = 1 + seed % HISTORY_KEYS_MAX,
             .clients = HISTORY_CLIENTS_MAX,
             .operations = 300,
             .unknown_per_mille = seed % 3 == 0 ? 100 : 20,
             .rejected_per_mille = 20,
-            .tells = seed & 1,
+            .reports_revisions = seed & 1,
             .order_known = seed & 2,
             .mistake = seed & 4,
         };
         struct random random;
         random_seed(&random, seed);
         struct sim_history history = {0};
-        history_make(&maker, &random, &history);
+        history_generate(&generator, &random, &history);
         struct sim_verdict verdict;
         sim_history_check(&history, &verdict);
-        if (!maker.mistake && verdict.violated) fail_msg("seed %llu: %s", (unsigned long long)seed, verdict.text);
+        if (!generator.mistake && verdict.violated) fail_msg("seed %llu: %s", (unsigned long long)seed, verdict.text);
         assert_int_equal(verdict.keys_undecided, 0);
         wrong += verdict.violated;
         sim_history_free(&history);

@@ -44,7 +44,7 @@ static void feed(const struct sim_box_rules *rules)
     for (size_t at = 0; at < all.size;) {
         size_t part = (size_t)random_between(&dice, 1, 40);
         if (part > all.size - at) part = all.size - at;
-        sim_box_take(box, rules, &dice, 0, bytes_of(all.data + at, part), &out, &counters);
+        sim_box_feed(box, rules, &dice, 0, bytes_of(all.data + at, part), &out, &counters);
         at += part;
     }
     buffer_free(&all);
@@ -99,7 +99,7 @@ static void test_dropped_frames_are_missing_and_the_others_in_order(void **state
 static void test_rules_for_some_frames_spare_the_others(void **state)
 {
     (void)state;
-    static const enum sim_box_frames kinds[] = {SIM_BOX_LOADED, SIM_BOX_BARE, SIM_BOX_APPENDS};
+    static const enum sim_box_frames kinds[] = {SIM_BOX_WITH_PAYLOAD, SIM_BOX_WITHOUT_PAYLOAD, SIM_BOX_APPENDS};
     for (size_t i = 0; i < ARRAY_COUNT(kinds); i++) {
         set_up(5);
         struct sim_box_rules rules = {.drop = 1000, .frames = kinds[i]};
@@ -112,8 +112,8 @@ static void test_rules_for_some_frames_spare_the_others(void **state)
         make_frame(6, &frames);
         peer_message_encode(&loaded, &frames);
         peer_message_encode(&heartbeat, &frames);
-        sim_box_take(box, &rules, &dice, 0, buffer_bytes(&frames), &out, &counters);
-        assert_int_equal(terms(list, 3), kinds[i] == SIM_BOX_BARE ? 1 : 2);
+        sim_box_feed(box, &rules, &dice, 0, buffer_bytes(&frames), &out, &counters);
+        assert_int_equal(terms(list, 3), kinds[i] == SIM_BOX_WITHOUT_PAYLOAD ? 1 : 2);
         assert_memory_equal(list, passed[i], sizeof list);
         buffer_free(&frames);
         tear_down();
@@ -181,7 +181,7 @@ static void test_swapped_frames_change_places_and_none_is_lost(void **state)
     tear_down();
 }
 
-static void test_authenticate_is_spared_and_says_another_version(void **state)
+static void test_authenticate_passes_with_a_rewritten_version(void **state)
 {
     (void)state;
     set_up(6);
@@ -192,7 +192,7 @@ static void test_authenticate_is_spared_and_says_another_version(void **state)
     struct peer_frame back;
     size_t size;
     handshake_encode(&message, &frame);
-    sim_box_take(box, &rules, &dice, 0, buffer_bytes(&frame), &out, &counters);
+    sim_box_feed(box, &rules, &dice, 0, buffer_bytes(&frame), &out, &counters);
     assert_int_equal(peer_frame_next(buffer_bytes(&out), &back, &size), ERR_OK);
     assert_int_equal(handshake_decode(&back, &message), ERR_OK);
     assert_true(message.authenticate.version_min == 2 && message.authenticate.version_max == 4);
@@ -200,7 +200,7 @@ static void test_authenticate_is_spared_and_says_another_version(void **state)
     assert_true(counters.versions_changed == 1 && counters.dropped == 0);
     buffer_clear(&out);
     rules.authenticate_too = true;
-    sim_box_take(box, &rules, &dice, 0, buffer_bytes(&frame), &out, &counters);
+    sim_box_feed(box, &rules, &dice, 0, buffer_bytes(&frame), &out, &counters);
     assert_true(out.size == 0 && counters.dropped == 1);
     buffer_free(&frame);
     tear_down();
@@ -212,7 +212,7 @@ static void test_what_is_no_frame_passes_as_it_is(void **state)
     set_up(7);
     struct sim_box_rules rules = {.drop = 1000};
     static const char text[] = "GET / HTTP/1.1 and so on, long enough to be looked at";
-    sim_box_take(box, &rules, &dice, 0, bytes_of((const uint8_t *)text, sizeof text), &out, &counters);
+    sim_box_feed(box, &rules, &dice, 0, bytes_of((const uint8_t *)text, sizeof text), &out, &counters);
     assert_int_equal(out.size, sizeof text);
     assert_memory_equal(out.data, text, sizeof text);
     tear_down();
@@ -227,7 +227,7 @@ int main(void)
         cmocka_unit_test(test_duplicates_come_at_once_or_later),
         cmocka_unit_test(test_held_frames_come_when_they_are_due),
         cmocka_unit_test(test_swapped_frames_change_places_and_none_is_lost),
-        cmocka_unit_test(test_authenticate_is_spared_and_says_another_version),
+        cmocka_unit_test(test_authenticate_passes_with_a_rewritten_version),
         cmocka_unit_test(test_what_is_no_frame_passes_as_it_is),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -451,7 +451,7 @@ static void test_a_half_open_connection_is_silent_and_a_new_one_works(void **sta
     tear_down();
 }
 
-static void test_an_attempt_to_connect_hangs_until_the_link_is_whole(void **state)
+static void test_a_connect_hangs_until_the_link_heals(void **state)
 {
     (void)state;
     set_up(1);
@@ -510,7 +510,7 @@ static size_t authenticates_in(struct bytes bytes, uint32_t version_max)
 
 /* Only streams to the peer port go through the box, and only while it exists. When links are healed, the box releases
    everything that it holds. */
-static void test_a_middle_box_stands_in_the_way_of_peers(void **state)
+static void test_only_peer_streams_pass_the_middle_box(void **state)
 {
     (void)state;
     struct handshake_message message = {.kind = HANDSHAKE_AUTHENTICATE,
@@ -526,7 +526,7 @@ static void test_a_middle_box_stands_in_the_way_of_peers(void **state)
         if (way == 0) rules.drop = 1000;
         if (way == 1) rules.duplicate = 1000;
         if (way >= 2) rules.hold = 1000;
-        sim_net_meddle(&network, A, B, &rules, world.now + TIME_NS_PER_S);
+        sim_net_tamper(&network, A, B, &rules, world.now + TIME_NS_PER_S);
         for (unsigned i = 0; i < 10; i++) send_bytes(&client, frame.data, frame.size);
         run_for(500 * TIME_NS_PER_MS);
         size_t now = authenticates_in(buffer_bytes(&server.got), 1);
@@ -594,9 +594,9 @@ int main(void)
         cmocka_unit_test(test_a_machine_without_power_is_silent),
         cmocka_unit_test(test_a_reset_reaches_both),
         cmocka_unit_test(test_a_half_open_connection_is_silent_and_a_new_one_works),
-        cmocka_unit_test(test_an_attempt_to_connect_hangs_until_the_link_is_whole),
+        cmocka_unit_test(test_a_connect_hangs_until_the_link_heals),
         cmocka_unit_test(test_a_slow_reader_makes_the_sender_queue),
-        cmocka_unit_test(test_a_middle_box_stands_in_the_way_of_peers),
+        cmocka_unit_test(test_only_peer_streams_pass_the_middle_box),
         cmocka_unit_test(test_a_host_offers_another_version),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -21,8 +21,8 @@ static const struct private_key secret = {"the first secret"}, new_secret = {"th
 
 static struct sim_script script;
 static struct sim_cluster *const cluster = &script.cluster;
-static struct sim_keeper keeper;
-static struct sim_tokens tokens;
+static struct sim_fault_budget budget;
+static struct sim_join_tokens tokens;
 static struct sim_attacker attacker;
 static enum admission admission;
 static bool has_witness; /* then it is node 3 */
@@ -88,7 +88,7 @@ static bool advises_a_secret(unsigned node)
 static void expect_service(void)
 {
     expect(sim_script_settle(&script, true, WITHIN), "the nodes don't settle");
-    sim_script_ask(&script, sim_cluster_leader(cluster), false);
+    sim_script_use_node(&script, sim_cluster_leader(cluster), false);
     expect(sim_script_put(&script, 1, 10) && sim_script_get(&script, 0), "the cluster doesn't serve");
 
     struct sim_verdict verdict;
@@ -112,7 +112,7 @@ static void stop(unsigned node)
 /* Waits until the cluster can afford it. */
 static void wipe(unsigned node)
 {
-    while (!sim_keeper_wipe(&keeper, node, 100 * TIME_NS_PER_MS)) {
+    while (!sim_budget_wipe(&budget, node, 100 * TIME_NS_PER_MS)) {
         expect(script.world.now < 5 * WITHIN, "a member doesn't recover");
         expect_service();
     }
@@ -155,7 +155,7 @@ static void remove_member(unsigned node)
 {
     char body[64];
     snprintf(body, sizeof body, "{\"ID\":\"%llu\"}", (unsigned long long)entry_of(node)->id);
-    sim_script_ask(&script, sim_cluster_leader(cluster), false);
+    sim_script_use_node(&script, sim_cluster_leader(cluster), false);
     sim_script_post(&script, "/v3/cluster/member/remove", body);
     expect(sim_script_await(&script) == 200, (const char *)script.response.data);
     await(has_left, node, "the member isn't removed");
@@ -179,9 +179,9 @@ static void set_up(uint64_t seed)
         snprintf(endpoints[i].host, sizeof endpoints[i].host, "node-%u", i + 1);
         endpoints[i].port = SIM_API_PORT;
     }
-    sim_keeper_init(&keeper, cluster);
-    sim_keeper_end(&keeper); /* the cases inject their own faults */
-    sim_tokens_init(&tokens, &keeper, SIM_NODES_MAX + 1, endpoints, ARRAY_COUNT(endpoints));
+    sim_budget_init(&budget, cluster);
+    sim_budget_end(&budget); /* the cases inject their own faults */
+    sim_join_tokens_init(&tokens, &budget, SIM_NODES_MAX + 1, endpoints, ARRAY_COUNT(endpoints));
     sim_attacker_init(&attacker, cluster, SIM_NODES_MAX + 2);
     attacker.intercepts_running = false;
     sim_script_start_all(&script);
@@ -203,9 +203,9 @@ static void set_up(uint64_t seed)
 static void tear_down(void)
 {
     sim_attacker_free(&attacker);
-    sim_tokens_free(&tokens);
-    sim_world_cancel(&script.world, &keeper.look);
-    sim_keeper_free(&keeper);
+    sim_join_tokens_free(&tokens);
+    sim_world_cancel(&script.world, &budget.poll);
+    sim_budget_free(&budget);
     sim_script_end(&script);
 }
 
@@ -279,7 +279,7 @@ static void replace_all_others(void)
     unsigned away = has_witness ? 2 : 0;
     stop(away);
     for (unsigned node = INITIAL_MEMBERS; node < cluster->node_count; node++) {
-        sim_keeper_new_node(&keeper, node);
+        sim_budget_new_node(&budget, node);
         sim_cluster_start(cluster, node);
         await(is_pinned_voter, node, "a new node doesn't join");
     }

@@ -58,7 +58,7 @@ static void defaults_draw_everything(void **state)
     release(&reading);
 }
 
-static void flags_set_what_they_say(void **state)
+static void flags_set_options(void **state)
 {
     (void)state;
     struct reading reading;
@@ -100,7 +100,7 @@ static void one_seed(void **state)
     release(&reading);
 }
 
-static void what_is_wrong_is_said(void **state)
+static void invalid_flags_are_reported(void **state)
 {
     (void)state;
     static const struct {
@@ -185,9 +185,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(defaults_draw_everything),
-        cmocka_unit_test(flags_set_what_they_say),
+        cmocka_unit_test(flags_set_options),
         cmocka_unit_test(one_seed),
-        cmocka_unit_test(what_is_wrong_is_said),
+        cmocka_unit_test(invalid_flags_are_reported),
         cmocka_unit_test(help_lists_all_faults),
         cmocka_unit_test(a_replay_reads_back),
     };

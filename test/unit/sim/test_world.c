@@ -74,7 +74,7 @@ static void test_events_run_in_order_of_time_then_of_scheduling(void **state)
     }
 }
 
-static void test_a_paused_node_stands_still_and_others_go_on(void **state)
+static void test_a_paused_node_gets_no_events_while_others_continue(void **state)
 {
     (void)state;
     struct sim_world world;
@@ -92,7 +92,7 @@ static void test_a_paused_node_stands_still_and_others_go_on(void **state)
     sim_world_free(&world);
 }
 
-static unsigned timer_count, turn_count;
+static unsigned timer_count, iteration_count;
 static struct sim_loop *timed;
 static time_ns timer_deadline;
 
@@ -104,13 +104,13 @@ static void timer_fired(void *user)
     assert_true(loop_now(&timed->loop) < timer_deadline + 10);
 }
 
-static void turn_ended(void *user)
+static void iteration_ended(void *user)
 {
     (void)user;
-    turn_count++;
+    iteration_count++;
 }
 
-static const struct loop_handler handler = {.timer = timer_fired, .iteration_end = turn_ended};
+static const struct loop_handler handler = {.timer = timer_fired, .iteration_end = iteration_ended};
 
 static void test_a_timer_fires_once_by_the_nodes_own_clock(void **state)
 {
@@ -122,14 +122,14 @@ static void test_a_timer_fires_once_by_the_nodes_own_clock(void **state)
         sim_loop_init(&loop, &world, 0);
         timed = &loop;
         loop_attach(&loop.loop, &handler, NULL);
-        timer_count = turn_count = 0;
+        timer_count = iteration_count = 0;
         time_ns start = loop_now(&loop.loop);
         loop_set_timer(&loop.loop, start + 5 * TIME_NS_PER_S);
         timer_deadline = start + 3 * TIME_NS_PER_S;
         loop_set_timer(&loop.loop, timer_deadline); /* replaces the first timer */
         while (sim_world_step(&world, 10 * TIME_NS_PER_S)) {}
         assert_int_equal(timer_count, 1);
-        assert_true(turn_count >= 1 && turn_count <= 2); /* one for attaching, and one for the timer */
+        assert_true(iteration_count >= 1 && iteration_count <= 2); /* one for attaching, and one for the timer */
         /* The loop's clock differs from the world's only by its drift. */
         time_ns elapsed = loop_now(&loop.loop) - start;
         time_ns drift = elapsed - 10 * TIME_NS_PER_S;
@@ -186,7 +186,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_events_run_in_order_of_time_then_of_scheduling),
-        cmocka_unit_test(test_a_paused_node_stands_still_and_others_go_on),
+        cmocka_unit_test(test_a_paused_node_gets_no_events_while_others_continue),
         cmocka_unit_test(test_a_timer_fires_once_by_the_nodes_own_clock),
         cmocka_unit_test(test_the_trace_hash_tells_runs_apart),
         cmocka_unit_test(test_parts_draw_from_generators_of_their_own),

@@ -13,16 +13,16 @@
 
 /* Returns the kind of history for a seed: either one key with unknown outcomes, or several keys with a known order of
    writes. */
-static struct history_maker maker_of(uint64_t seed)
+static struct history_generator maker_of(uint64_t seed)
 {
     bool known = seed % 3 == 0;
-    return (struct history_maker){
+    return (struct history_generator){
         .keys = known ? 1 + (unsigned)(seed / 3 % 5) : 1,
         .clients = 2 + (unsigned)(seed / 2 % 6),
         .operations = 8 + (unsigned)(seed / 5 % 40),
         .unknown_per_mille = seed % 2 == 0 ? 60 : 0,
         .rejected_per_mille = seed % 7 == 0 ? 100 : 0,
-        .tells = seed % 5 < 2,
+        .reports_revisions = seed % 5 < 2,
         .order_known = known,
         .mistake = seed % 4 != 0,
     };
@@ -36,7 +36,7 @@ static void print_operation(const struct sim_operation *operation)
            ",\"sent\":%" PRIu64 ",\"completed\":%" PRIu64 ",\"client\":%" PRIu32 "}",
            kinds[operation->kind], outcomes[operation->outcome], operation->key, operation->value,
            operation->existed ? "true" : "false", operation->revision, operation->mod_revision,
-           operation->create_revision, operation->version, operation->sent, operation->answered, operation->client);
+           operation->create_revision, operation->version, operation->sent, operation->responded, operation->client);
 }
 
 int main(int count, char **arguments)
@@ -47,11 +47,11 @@ int main(int count, char **arguments)
     }
     uint64_t histories = strtoull(arguments[1], NULL, 10), first = strtoull(arguments[2], NULL, 10);
     for (uint64_t seed = first; seed < first + histories; seed++) {
-        struct history_maker maker = maker_of(seed);
+        struct history_generator maker = maker_of(seed);
         struct random random;
         random_seed(&random, seed);
         struct sim_history history = {0};
-        history_make(&maker, &random, &history);
+        history_generate(&maker, &random, &history);
         struct sim_verdict verdict;
         sim_history_check(&history, &verdict);
         printf("{\"seed\":%" PRIu64 ",\"mistake\":%s,\"right\":%s,\"undecided\":%" PRIu32 ",\"operations\":[", seed,

@@ -20,8 +20,8 @@ import time
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 SEEDS_FILE = ROOT / "test" / "sim" / "seeds" / "mutants.seeds"
 HEAD = """coracle-seeds 1
-# For each mutant of test/sim/mutant.h a seed that catches it. `./dev mutants --record` writes this file: a change of what seeds draw
-# takes most of them away, and then they are found anew.
+# For each mutant of test/sim/mutant.h a seed that catches it. `./dev mutants --record` writes this file: a change to the random draws
+# invalidates most of these seeds, and they must then be searched for again.
 """
 CAUGHT = {3: "violated", 4: "stuck", 5: "crashed"}
 
@@ -41,7 +41,7 @@ class Run:
 
     @property
     def check(self):
-        """Describes what found the mutant: the outcome, and the sentence without its numbers."""
+        """Describes what caught the mutant: the outcome, and the first line of the failure."""
         text = self.report["failures"][0]["text"].splitlines()[0]
         if self.code == 5:
             failed = re.search(r"check failed at (?:\.\./)*(\S+?:\d+: .*)", text)
@@ -59,12 +59,12 @@ def simulate(simulator, mutant, *options):
         cwd=ROOT,
     )
     if process.returncode not in (0, *CAUGHT):
-        sys.exit(f"mutants: {' '.join(process.args)} ended with {process.returncode}:\n{process.stderr}")
+        sys.exit(f"mutants: {' '.join(process.args)} exited with {process.returncode}:\n{process.stderr}")
     return Run(process.returncode, json.loads(process.stdout))
 
 
 def settings_of(line):
-    """Returns the fields of a recorded line that steer seeds toward its mutant, such as "faults=old-disk"."""
+    """Returns the fields of a recorded line that steer seeds toward its mutant, such as "faults=stale-disk"."""
     return [field for field in line.split("#")[0].split() if field.split("=")[0] not in ("mutant", "seed", "commit")]
 
 
@@ -95,7 +95,7 @@ def recorded():
     return {match[1]: line for line in lines if (match := re.search(r"\bmutant=(\S+)", line.split("#")[0]))}
 
 
-def cut(text, width):
+def truncate(text, width):
     return text if len(text) <= width else text[: width - 1] + "…"
 
 
@@ -103,7 +103,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("names", nargs="*", metavar="MUTANT", help="only the mutants whose names contain this text")
     parser.add_argument("--simulator", default=os.environ.get("CORACLE_SIMULATOR", "build/sim/coracle-sim"))
-    parser.add_argument("--seeds", type=int, default=1000, help="the most new seeds for each mutant (%(default)s)")
+    parser.add_argument("--seeds", type=int, default=1000, help="the maximum number of new seeds per mutant (%(default)s)")
     parser.add_argument("--first", type=int, help="the first new seed; random by default")
     parser.add_argument(
         "--bounded", type=int, metavar="N", help="only N new seeds for a mutant that its recorded seed still catches"
@@ -139,7 +139,7 @@ def main():
         print(
             f"{name:<34} {'-' if old is None else 'yes' if old.caught else 'no':>9} "
             f"{fresh.seed - first + 1 if fresh else f'>{limit}':>6} "
-            f"{time.monotonic() - began:8.1f}  {cut(found.check, 120) if found else 'NOTHING: ' + texts[name]}",
+            f"{time.monotonic() - began:8.1f}  {truncate(found.check, 120) if found else 'NOTHING: ' + texts[name]}",
             flush=True,
         )
     print(f"\n{len(names) - len(missed)} of {len(names)} mutants are caught")

@@ -82,7 +82,7 @@ def plant():
         old.unlink()
     misfits += [(patch, file) for file, patch in patches.items() if file not in files]
     for patch, file in misfits:
-        print(f"{patch.relative_to(ROOT)} doesn't fit {file} any more", file=sys.stderr)
+        print(f"{patch.relative_to(ROOT)} no longer applies to {file}", file=sys.stderr)
     if misfits:
         print(
             f"Plant what is missing in {COPY.relative_to(ROOT)} by hand, and run: ./dev mutants --renew", file=sys.stderr

@@ -16,7 +16,7 @@ GAVE_UP, USAGE, BROKEN = 1, 2, 3
 # The rule, the bug, the bounds, and the number of steps of the shortest way.
 BUGS = [
     ("election-safety", "VOTES_TWICE", "--terms=1 --messages=2", 10),
-    ("leader-append-only", "LEADER_CUTS_ITS_LOG", "--terms=2", 11),
+    ("leader-append-only", "LEADER_TRUNCATES_ITS_LOG", "--terms=2", 11),
     ("log-matching", "VOTES_TWICE", "--terms=2 --proposals=1 --messages=2 --prompt", 11),
     ("leader-completeness", "COMMIT_EARLIER_TERM", "--terms=4 --single-entries", 29),  # the paper's figure 8
     ("leader-completeness", "INDEX_BEFORE_TERM", "--terms=3 --proposals=1", 21),
@@ -36,7 +36,7 @@ BUGS = [
     ("no-error", "VOTES_TWICE", "--terms=1 --messages=2", 11),
 ]
 # The harness has no such rule. It would object only later, when an entry is lost.
-UNSEEN_BY_THE_HARNESS = {"LEADER_CUTS_ITS_LOG", "WIPED_VOTES"}
+UNSEEN_BY_THE_HARNESS = {"LEADER_TRUNCATES_ITS_LOG", "WIPED_VOTES"}
 
 
 def explore(flags):

@@ -9,7 +9,7 @@
 
 #define RESTART_NS_MAX (2 * TIME_NS_PER_S)
 
-/* ---- what nodes log ---- */
+/* ---- log output of nodes ---- */
 
 void sim_log_counts_add(struct sim_log_counts *log_counts, const char *event, uint64_t count)
 {
@@ -65,7 +65,7 @@ static void node_log(struct logger *logger, enum logger_level level, const char 
     sim_world_note(world, node->number, "%s%s %s", prefix, event, fields);
 }
 
-/* ---- the end of a process ---- */
+/* ---- process exit ---- */
 
 static void node_take_down(struct sim_node *node)
 {
@@ -95,7 +95,7 @@ static void on_exit_event(struct sim_event *event)
     node_take_down(CONTAINER_OF(event, struct sim_node, end));
 }
 
-/* Ends the process after the current event. Until then, nothing else happens to it. */
+/* Schedules the process's exit for after the current event. It receives no other event until then. */
 static void node_schedule_exit(struct sim_node *node, bool power_loss, time_ns down_for)
 {
     struct sim_world *world = node->cluster->world;
@@ -111,7 +111,7 @@ static void disk_crashed(void *user, unsigned number)
     struct sim_cluster *cluster = user;
     struct sim_node *node = &cluster->nodes[number];
     ++*(node->crash_is_kill ? &cluster->crashes : &cluster->power_losses);
-    if (node->state != SIM_NODE_UP) return; /* during the start, which then fails */
+    if (node->state != SIM_NODE_UP) return; /* the node is starting, and the start will fail */
     time_ns down_for = (time_ns)random_below(&cluster->random, (uint64_t)RESTART_NS_MAX);
     node_schedule_exit(node, !node->crash_is_kill, down_for);
 }
@@ -123,7 +123,7 @@ static void report_exit(const struct sim_node *node, int exit_code, const char *
     hooks->ended(node->cluster->hooks_user, node->number, exit_code, text);
 }
 
-/* Returns true if the node ends because it was removed from the cluster, as it should. */
+/* Returns true if the node exited because it was removed from the cluster, which is expected. */
 static bool was_removed(struct sim_node *node, const char *text)
 {
     const struct configuration *members = sim_cluster_members(node->cluster);
@@ -134,8 +134,7 @@ static bool was_removed(struct sim_node *node, const char *text)
     return true;
 }
 
-/* Returns true if a new node came too early. Its disk was emptied, and the others still take the earlier process of the
-   same name for running. */
+/* Returns true if a wiped node tried to rejoin while the others still considered its previous process alive. */
 static bool joined_too_early(const char *text)
 {
     return strstr(text, "can't join the cluster") != NULL;
@@ -145,16 +144,16 @@ static void sim_cluster_server_ended(void *user, int exit_code, const char *text
 {
     struct sim_node *node = user;
     struct sim_cluster *cluster = node->cluster;
-    sim_world_note(cluster->world, node->number, "ended with code %d: %s", exit_code, text);
+    sim_world_note(cluster->world, node->number, "exited with code %d: %s", exit_code, text);
     if (node->state == SIM_NODE_EXITING) return;
     report_exit(node, exit_code, text);
     bool removed = was_removed(node, text);
     if (exit_code != 0 && !node->may_fail && !node->disk.dead && !is_copy(node) && !joined_too_early(text)) {
-        sim_checker_violated(&cluster->checker, "node-%u ended by itself, with code %d: %s", node->number + 1,
+        sim_checker_violated(&cluster->checker, "node-%u exited unexpectedly with code %d: %s", node->number + 1,
                              exit_code, text);
     }
     if (exit_code == 0 && !node->stopping && !removed && !is_copy(node)) {
-        sim_checker_violated(&cluster->checker, "node-%u ended in order without being asked", node->number + 1);
+        sim_checker_violated(&cluster->checker, "node-%u shut down without a stop request", node->number + 1);
     }
     time_ns down_for =
         node->stopping ? node->down_for : (time_ns)random_below(&cluster->random, (uint64_t)RESTART_NS_MAX);
@@ -163,9 +162,9 @@ static void sim_cluster_server_ended(void *user, int exit_code, const char *text
 
 static const struct server_handler server_handler = {.ended = sim_cluster_server_ended};
 
-/* ---- the start ---- */
+/* ---- process start ---- */
 
-/* Names the founders, or all nodes that may exist if the node joins. */
+/* Lists the initial members or, for a joining node, all nodes that may exist. */
 static void list_members(const struct sim_cluster *cluster, struct configuration *out, unsigned count, bool joins)
 {
     *out = (struct configuration){.count = count, .joins = joins, .release = release_of(version_string())};
@@ -178,7 +177,7 @@ static void list_members(const struct sim_cluster *cluster, struct configuration
     }
 }
 
-/* The list of founders never changes. A node that joins knows only what it is itself. */
+/* Initial members all get the same, fixed witness flags. A joining node knows only its own. */
 static void set_witness_flags(const struct sim_cluster *cluster, struct configuration *out, unsigned member)
 {
     for (unsigned i = 0; i < out->count; i++) {
@@ -243,17 +242,17 @@ static void node_start(struct sim_node *node)
         return;
     }
     cluster->failed_starts++;
-    sim_world_note(cluster->world, node->number, "does not start: %s: %s", error_code(error), text);
+    sim_world_note(cluster->world, node->number, "failed to start: %s: %s", error_code(error), text);
     if (error != ERR_OK && !node->disk.dead) report_exit(node, 1, text);
     if (error == ERR_OK || node->disk.dead) {
         node->power_lost = node->disk.dead && !node->crash_is_kill;
     } else if (node->corrupt && error == ERR_CORRUPT_FILE && names_a_file(text)) {
         node->beyond_repair = true;
-        save_log_line(node->corruption_log, "does not start", text);
+        save_log_line(node->corruption_log, "failed to start", text);
     } else if (error == ERR_REMOVED && was_removed(node, text)) {
-        sim_world_note(cluster->world, node->number, "is no member any more");
+        sim_world_note(cluster->world, node->number, "is no longer a member");
     } else if (!node->may_fail && !is_copy(node)) {
-        sim_checker_violated(&cluster->checker, "node-%u does not start: %s: %s", node->number + 1, error_code(error),
+        sim_checker_violated(&cluster->checker, "node-%u failed to start: %s: %s", node->number + 1, error_code(error),
                              text);
     }
     node->down_for = (time_ns)random_below(&cluster->random, (uint64_t)RESTART_NS_MAX);
@@ -278,7 +277,7 @@ static void iteration_ended(void *user, unsigned number)
 {
     struct sim_cluster *cluster = user;
     if (number == cluster->node_count) return;
-    /* Also checks a turn in which the node ended, because it may have acknowledged something before. */
+    /* Also check an iteration in which the node exited, because it may have acknowledged something first. */
     if (cluster->nodes[number].state != SIM_NODE_DOWN) sim_checker_check(&cluster->checker, number);
     const struct replog *replog = replog_of(cluster, number);
     if (replog != NULL && replog_current(replog)->leader != 0) {
@@ -365,7 +364,7 @@ void sim_cluster_init(struct sim_cluster *cluster, struct sim_world *world, stru
                                                       .disk = disk_of};
     cluster->checker.user = cluster;
     struct server_config *shared = &cluster->config;
-    shared->member.log_fill_bytes = 1024 * 1024; /* more steps would take time and show nothing new */
+    shared->member.log_fill_bytes = 1024 * 1024; /* more preallocation would only slow the run down */
     shared->member.log_directory = "/data/log";
     shared->member.log_metadata_file = "/data/log/metadata";
     shared->member.raft_state_file = "/data/state";
@@ -457,7 +456,7 @@ void sim_cluster_stop(struct sim_cluster *cluster, unsigned number, time_ns down
 {
     struct sim_node *node = &cluster->nodes[number];
     if (node->state != SIM_NODE_UP || node->stopping) return;
-    sim_world_note(cluster->world, number, "is asked to stop");
+    sim_world_note(cluster->world, number, "receives a stop request");
     cluster->stops++;
     node->stopping = true;
     node->down_for = down_for;

@@ -1,9 +1,8 @@
 /*
- * sim_cluster.h - a cluster in one process: N nodes with the server that ships, on simulated ports.
+ * sim_cluster.h - a cluster in one process: N nodes that run the production server on simulated ports.
  *
- * Starts, stops and crashes nodes, and writes their log lines to the trace. If a node refuses to start or ends by
- * itself, and no fault explains it, that is a violation. The same applies if a node refuses to start because of damage
- * but doesn't name the file.
+ * Starts, stops and crashes nodes, and writes their log lines to the trace. It is a violation if a node fails to start
+ * or exits and no fault explains it, or if it fails to start because of corruption without naming the file.
  */
 #ifndef CORACLE_SIM_CLUSTER_H
 #define CORACLE_SIM_CLUSTER_H
@@ -27,41 +26,41 @@ struct sim_node {
     struct logger logger;
     struct sim_cluster *cluster;
     unsigned number;
-    unsigned member; /* the member that it runs as: itself, or another one if it is a copy */
+    unsigned member; /* the node whose identity it uses: itself, unless it is a clone */
     enum sim_node_state state;
-    bool may_fail;            /* an injected fault may end it or keep it from starting */
-    bool power_lost;          /* its end cuts the machine's power, not only the process */
+    bool may_fail;            /* an injected fault may make it exit or fail to start */
+    bool power_lost;          /* the pending exit is a power loss, not just a process kill */
     bool stopping;            /* server_stop was called */
-    bool stay_down;           /* not restarted automatically; nothing is expected of it any more */
+    bool stay_down;           /* not restarted automatically, and exempt from liveness checks */
     bool absent;              /* not a member: it never was one, or was removed */
-    bool joins;               /* not a founder: it asks the others to add it, or has done so */
+    bool joins;               /* not an initial member: it joins a running cluster */
     bool witness;             /* it starts as a witness; may change only together with an empty disk */
-    bool corrupt;             /* its disk is damaged: it may refuse to start if it names the file */
-    bool beyond_repair;       /* it refused to start because of damage */
-    char corruption_log[512]; /* its last message about damage */
-    char waiting_log[512];    /* its last message about missing members */
-    bool crash_is_kill;       /* if its disk crashes, only the process ends */
-    bool end_cuts_power;      /* if the process ends by itself, the machine loses power as well */
+    bool corrupt;             /* its disk is corrupt: it may fail to start if it names the file */
+    bool beyond_repair;       /* it failed to start because of corruption */
+    char corruption_log[512]; /* its last log line about corruption */
+    char waiting_log[512];    /* its last log line about missing members */
+    bool crash_is_kill;       /* reaching disk.crash_at kills the process instead of cutting power */
+    bool end_cuts_power;      /* if the process exits on its own, the host also loses power */
     struct sim_loop loop;
     struct sim_disk disk;
     struct sim_disk_queue queue;
     struct sim_passwords passwords;
     struct net *net;
-    uint16_t rpc_port; /* where the other members find it; see sim_cluster_move */
+    uint16_t rpc_port; /* its peer port; see sim_cluster_move */
     struct server *server;
     struct sim_event end, start;
-    time_ns down_for; /* how long it stays down after the current end */
+    time_ns down_for; /* how long it stays down after the pending exit */
     uint64_t starts;
     uint32_t priority;
 
     /* The credentials that it was last started with. */
     bool has_secret, has_token;
     struct join_token token;
-    bool force_start;  /* a setting of its next starts */
+    bool force_start;  /* passes --force-start to subsequent starts */
     bool locked_out;   /* it has logged that it needs a credential, and has had no leader since */
-    bool awaits_token; /* it doesn't start until the operator has made one (sim_join_tokens.h) */
+    bool awaits_token; /* stays down until the operator has created its join token (sim_join_tokens.h) */
 
-    /* About its current process. */
+    /* State of the current process. */
     bool started_under_credentials; /* with intact files, after the cluster had committed that policy */
     bool has_had_leader;
 };
@@ -82,9 +81,9 @@ struct sim_log_counts {
 struct sim_cluster_hooks {
     /* A node logged a line of level INFO or above. */
     void (*logged)(void *user, unsigned node, enum logger_level level, const char *event, const char *fields);
-    /* A node's turn ended and was checked. */
+    /* A node finished a loop iteration, and its invariants were checked. */
     void (*iteration_ended)(void *user, unsigned node);
-    /* A process ended by itself, or failed to start. */
+    /* A process exited on its own, or failed to start. */
     void (*ended)(void *user, unsigned node, int exit_code, const char *text);
 };
 
@@ -97,7 +96,7 @@ struct sim_cluster {
     struct configuration expected_nodes; /* see sim_cluster_expect_all */
     unsigned node_count;
     unsigned voters; /* the smaller of the current and the future number of voters; maintained by the caller */
-    /* If the node at index node_count runs, it is a copy of another node. Nothing is expected of it. */
+    /* The node at index node_count, if running, is a clone of another node. It is exempt from all checks. */
     struct sim_node nodes[SIM_NODES_MAX];
     struct sim_event copy_end;
     struct random random;
@@ -111,17 +110,18 @@ struct sim_cluster {
 /* `config` holds the limits and times; this function fills in the members. All nodes are down at first. */
 void sim_cluster_init(struct sim_cluster *cluster, struct sim_world *world, struct sim_net *network,
                       const struct server_config *config, unsigned node_count, struct sim_log_counts *log_counts);
-/* Makes only the first `count` nodes founders of the cluster. The others are absent. */
+/* Makes only the first `count` nodes initial members. The others are absent. */
 void sim_cluster_set_initial_members(struct sim_cluster *cluster, unsigned count);
-/* Makes this founder the witness. Must be called before any node starts. */
+/* Makes this initial member the witness. Must be called before any node starts. */
 void sim_cluster_set_witness(struct sim_cluster *cluster, unsigned node);
-/* Lists all nodes, as the pods of a StatefulSet are: under ADDRESSES, each may join without a credential. */
+/* Makes all nodes expected nodes, like the pods of a StatefulSet. Under the ADDRESSES policy, each may join without a
+   credential. */
 void sim_cluster_expect_all(struct sim_cluster *cluster);
 /* Gives the node, which must be down, a join token with this key and the keys of the committed members. */
 void sim_cluster_give_token(struct sim_cluster *cluster, unsigned node, const struct private_key *key);
-/* Returns true if the cluster was founded with a witness. */
+/* Returns true if the cluster was bootstrapped with a witness. */
 bool sim_cluster_had_witness(const struct sim_cluster *cluster);
-/* Ends all nodes at once. */
+/* Kills all nodes and frees the cluster. */
 void sim_cluster_free(struct sim_cluster *cluster);
 
 /* Starts the node now. Has no effect if it runs. */
@@ -129,15 +129,15 @@ void sim_cluster_start(struct sim_cluster *cluster, unsigned node);
 /* Kills the process, or cuts the machine's power. The node starts again after `down_for`. Has no effect if the node is
    down. Must not be called from within an event of the node's process. */
 void sim_cluster_crash(struct sim_cluster *cluster, unsigned node, bool power_loss, time_ns down_for);
-/* Asks the node to stop in order. The node starts again after `down_for`. */
+/* Shuts the node down gracefully. It restarts after `down_for`. */
 void sim_cluster_stop(struct sim_cluster *cluster, unsigned node, time_ns down_for);
 
-/* Stops the node in order. The node starts again at another address for the other members, which aren't told. Only one
-   node of a cluster may do this: if two moved, neither might find the other one again. */
+/* Shuts the node down gracefully and restarts it on another peer port, without notifying the other members. Only one
+   node of a cluster may move: if two did, they might never find each other again. */
 void sim_cluster_move(struct sim_cluster *cluster, unsigned node, time_ns down_for);
 
-/* Starts another process for a while, on a host of its own. It runs as the member `node`, and the disk of the node at
-   index node_count has a copy of its files. Returns false if the process doesn't start. */
+/* Runs a clone of `node` on a separate host for `duration`. The disk at index node_count must hold a copy of the node's
+   files. Returns false if the clone fails to start. */
 bool sim_cluster_run_copy(struct sim_cluster *cluster, unsigned node, time_ns duration);
 bool sim_cluster_is_copied(const struct sim_cluster *cluster, unsigned node);
 

@@ -12,8 +12,8 @@
 #include "test/sim/faults/sim_attacker.h"
 #include "test/sim/mutant.h"
 
-/* Limits of simulated time for a repaired cluster: to have a leader that serves, to answer every read, and to agree.
-   These limits are far longer than necessary. A cluster that exceeds one is stuck. */
+/* Liveness deadlines for a healed cluster, in simulated time: to elect a leader, to serve every read, and to converge.
+   They are far longer than necessary. A cluster that misses one is reported as stuck. */
 #define LEADER_WITHIN_S 60
 #define QUIET_WITHIN_S 30
 #define READ_WITHIN_S 300
@@ -21,12 +21,12 @@
 #define AGREE_WITHIN_S 60
 #define WATCHED_WITHIN_S 60
 #define DROPPED_WITHIN_S 60
-/* A lease may live longer than its TTL, by the time that a few changes of the leader take. */
+/* A lease may outlive its TTL by the duration of a few leader changes. */
 #define EXPIRED_WITHIN_S (SIM_HOLDERS_TTL_MAX_S + 60)
-/* A member reports every 30 s what it waits for. Clients send requests only for a part of this time. */
+/* A blocked member logs the reason every 30 s. Clients send requests only during the first part of the wait. */
 #define ALL_CORRUPT_RUN_S 75
 #define ALL_CORRUPT_LOAD_S 15
-/* The interval at which the end of a part is checked. */
+/* How often run_until evaluates its condition. */
 #define POLL_INTERVAL (20 * TIME_NS_PER_MS)
 
 struct run {
@@ -35,7 +35,7 @@ struct run {
     struct sim_cluster cluster;
     struct sim_workload workload;
     struct sim_nemesis nemesis;
-    /* Only in some seeds, beside the workload's clients. */
+    /* Additional clients, which only some seeds have. */
     struct sim_changes changes;
     struct sim_holders holders;
     struct sim_watchers watchers;
@@ -44,8 +44,8 @@ struct run {
     struct sim_join_tokens tokens;
     struct sim_attacker attacker;
     struct sim_intruder intruder;
-    /* A change of the nodes that lack the secret. */
-    time_ns secret_change_at; /* TIME_NS_NEVER if there is none to come */
+    /* A scheduled change to the set of nodes that lack the cluster secret. */
+    time_ns secret_change_at; /* TIME_NS_NEVER if none is scheduled */
     uint32_t without_secret_afterward;
 };
 
@@ -87,15 +87,14 @@ static void draw_config(struct random *random, uint32_t load, struct server_conf
     config->member.memory_budget = operations_of(load, PICK(random, 1, 2, 5, 10, 20, 1000)) * OPERATION_LOG_BYTES;
     config->member.scrub_interval = (time_ns)PICK(random, 0, 1, 2, 5) * TIME_NS_PER_S;
     config->member.scrub_bytes_per_second = PICK(random, 1, 4, 64) * 1024 * 1024;
-    /* With one entry or a few in each message, the entries of one message are durable while the next one is on its
-       way. */
+    /* With few entries per message, one message's entries become durable while the next message is in flight. */
     config->member.append_bytes_max = PICK(random, 1, 1, 500, 4096, 512 * 1024, 512 * 1024);
     config->member.inflight_bytes_max = PICK(random, 1, 4096, 64 * 1024, 4096 * 1024, 4096 * 1024, 4096 * 1024);
-    /* Small snapshots take several turns as well, and entries are applied between them. */
+    /* Make even small snapshots take several loop iterations, so that entries are applied in between. */
     config->snapshot_step_bytes = PICK(random, 2, 16, 256) * 1024;
 }
 
-/* Slices have few keys, because few are live at a time. Slices are frequent, because runs are short. */
+/* Scrub steps are small because few keys are live at a time, and frequent because runs are short. */
 static void draw_content_scrub(struct random *random, struct content_scrub_limits *limits)
 {
     limits->interval = (uint32_t)PICK(random, 3, 10, 30, 100);
@@ -129,7 +128,7 @@ static void draw_workload(struct random *random, uint32_t load, struct sim_workl
 /* Share of seeds whose clients use the etcd interface. These seeds take longer than others. */
 #define ETCD_SEEDS_PER_MILLE 130u
 
-/* Uses a generator of its own, so that other seeds keep their results. */
+/* Uses a separate generator, so that it doesn't disturb the other draws. */
 static void draw_etcd(const struct sim_world *world, struct sim_workload_options *options)
 {
     struct random random;
@@ -151,7 +150,7 @@ static bool draw_users(const struct sim_world *world, struct sim_workload_option
     return any;
 }
 
-/* Uses a generator of its own, too. With the smallest limit, each entry has its own turn. */
+/* Uses a separate generator. With the smallest budget, each loop iteration applies one entry. */
 static void draw_apply_budget(const struct sim_world *world, struct server_config *config)
 {
     struct random random;
@@ -184,7 +183,8 @@ static bool draw_second_site(const struct sim_world *world, const struct sim_run
     return can_join && load->etcd_per_mille > 0 && random_chance(&random, SECOND_SITE_PER_MILLE);
 }
 
-/* Share of seeds in which the nodes have priorities. The pause between two moves is short, because runs are. */
+/* Share of seeds in which nodes have leader priorities. The pause between leadership transfers is short, because runs
+   are short. */
 #define PRIORITIES_PER_MILLE 200u
 
 static void draw_priorities(struct sim_cluster *cluster)
@@ -201,8 +201,8 @@ static void draw_priorities(struct sim_cluster *cluster)
 /* Share of seeds with an attacker. */
 #define ATTACKED_PER_MILLE 600u
 
-/* Draws how nodes are admitted, and returns that as text. Without the secret, users change the policy to CREDENTIALS.
-   Unless every node has the secret, some need an operator who makes tokens. */
+/* Draws the admission setup and returns its description. Without a cluster secret, enabling authentication changes the
+   policy to CREDENTIALS. Unless every node has the secret, some need an operator who issues join tokens. */
 static const char *draw_admission(struct run *run, time_ns duration, bool has_operator)
 {
     struct sim_cluster *cluster = &run->cluster;
@@ -273,7 +273,7 @@ static void begin_holders_and_watchers(struct run *run, const struct client_endp
     unsigned holders = any ? (unsigned)PICK(&random, 0, 2, 4, SIM_HOLDERS_MAX) : 0;
     unsigned watchers = any ? (unsigned)PICK(&random, 0, 2, 4, SIM_WATCHERS_MAX) : 0;
     bool compact = random_chance(&random, 300);
-    if (run->cluster.config.serves_as_learner) { /* watchers matter most, and the operator needs a process */
+    if (run->cluster.config.serves_as_learner) { /* prefer watchers, and reserve a process for the operator */
         watchers = SIM_WATCHERS_MAX;
         if (free > 0) free--;
     }
@@ -384,7 +384,8 @@ static unsigned node_of(const struct run *run, member_id id)
     return node;
 }
 
-/* Returns true if the witness has only one segment of its log left, or if a data member is away, which may need more. */
+/* Returns true if the witness has compacted its log to one segment, or if a data member is down and may still need the
+   log. */
 static bool witness_has_dropped(struct run *run)
 {
     const struct sim_cluster *cluster = &run->cluster;
@@ -400,8 +401,8 @@ static bool witness_has_dropped(struct run *run)
     return is_short;
 }
 
-/* Writes for example " members 1 2 (3) 4". Learners are in brackets. 0 is a member that hasn't started yet, or not
-   since its disk was emptied. */
+/* Writes, for example, " members 1 2 (3) 4". Learners are in parentheses. 0 is a member that hasn't started yet, or not
+   since its disk was wiped. */
 static size_t describe_members(struct run *run, const struct configuration *members, char *out, size_t size)
 {
     size_t at = (size_t)snprintf(out, size, " members");
@@ -421,7 +422,7 @@ static void describe_nodes(struct run *run, struct sim_run_report *report)
         struct replog_status status;
         if (!sim_cluster_status(&run->cluster, i, &status)) {
             at += (size_t)snprintf(report->text + at, sizeof report->text - at, "\n  node-%u: %s", i + 1,
-                                   run->cluster.nodes[i].state == SIM_NODE_DOWN ? "down" : "waits for the others");
+                                   run->cluster.nodes[i].state == SIM_NODE_DOWN ? "down" : "waiting for peers");
             continue;
         }
         const struct raft_status *raft = &status.raft;
@@ -500,7 +501,8 @@ static bool check_contents(struct run *run, struct sim_run_report *report)
     return false;
 }
 
-/* Draws the options that are left open, with a generator of its own, so that options don't change other draws. */
+/* Draws the options that the caller left open. Uses a separate generator, so that fixing an option doesn't change other
+   draws. */
 static void draw_options(const struct sim_world *world, struct sim_run_options *options)
 {
     struct random random;
@@ -523,7 +525,7 @@ static void draw_options(const struct sim_world *world, struct sim_run_options *
 /* Share of the seeds with a witness that have small segments and frequent snapshots. */
 #define SHORT_LOG_PER_MILLE 500u
 
-/* The limit of the witness's log is mostly small, so that a short absence of a data member exceeds it. */
+/* The witness's log limit is usually small, so that even a short outage of a data member exceeds it. */
 static void draw_witness(struct sim_cluster *cluster, const struct sim_run_options *options)
 {
     struct random random;
@@ -568,8 +570,8 @@ static void check_history(struct run *run, struct sim_run_report *report)
     }
 }
 
-/* Runs a cluster in which every copy is damaged. Answers must be correct if there are any, and a member that doesn't
-   take part must give the reason. */
+/* Runs a cluster in which every replica is corrupt. Any responses must be correct, and a member that doesn't
+   participate must log the reason. */
 static void run_all_corrupt(struct run *run, struct sim_run_report *report)
 {
     run_until(run, ALL_CORRUPT_LOAD_S * TIME_NS_PER_S, never);
@@ -582,8 +584,7 @@ static void run_all_corrupt(struct run *run, struct sim_run_report *report)
         if (run->cluster.nodes[i].absent || run->cluster.nodes[i].awaits_token) continue;
         bool takes_part = sim_cluster_status(&run->cluster, i, &status) && !status.raft.recovering;
         if (takes_part || sim_budget_halt_reason(&run->nemesis.budget, i)[0] != 0) continue;
-        report_stuck(report, "every copy was damaged; node-%u doesn't take part, and names no file and no entry",
-                     i + 1);
+        report_stuck(report, "all replicas are corrupt, and node-%u halted without naming a file or an entry", i + 1);
         describe_nodes(run, report);
         return;
     }
@@ -634,7 +635,7 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
     bool quiet = run_until(run, QUIET_WITHIN_S * TIME_NS_PER_S, is_quiet);
     if (violated(run, report)) return;
     if (!quiet) {
-        report_stuck(report, "clients still wait for answers %d s after the faults ended", QUIET_WITHIN_S);
+        report_stuck(report, "clients are still waiting for responses %d s after the faults ended", QUIET_WITHIN_S);
         describe_nodes(run, report);
         return;
     }
@@ -658,7 +659,7 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
     uint32_t nodes = 0;
     for (unsigned i = 0; i < run->cluster.node_count; i++) {
         member_id self = run->cluster.checker.nodes[i].self;
-        /* A removed node may take a moment to end. */
+        /* A removed node may not have exited yet. */
         bool removed = self != 0 && configuration_find(&run->cluster.checker.newest_members, self) == NULL;
         if (!run->cluster.nodes[i].stay_down && !removed && !run->cluster.nodes[i].witness) nodes |= 1u << i;
     }
@@ -666,7 +667,7 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
     bool written = run_until(run, WRITE_WITHIN_S * TIME_NS_PER_S, has_written_through);
     if (violated(run, report)) return;
     if (!written) {
-        report_stuck(report, "nodes that take no write %d s after the last read (one bit each): 0x%x", WRITE_WITHIN_S,
+        report_stuck(report, "some nodes accept no write %d s after the last read (bit mask 0x%x)", WRITE_WITHIN_S,
                      run->workload.write_through & ~run->workload.written_through);
         describe_nodes(run, report);
         return;
@@ -674,7 +675,7 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
     bool expired = run->holders.count == 0 || run_until(run, EXPIRED_WITHIN_S * TIME_NS_PER_S, leases_are_gone);
     if (violated(run, report)) return;
     if (!expired) {
-        report_stuck(report, "there are leases %d s after the last renewal", EXPIRED_WITHIN_S);
+        report_stuck(report, "leases still exist %d s after the last renewal", EXPIRED_WITHIN_S);
         describe_nodes(run, report);
         return;
     }
@@ -683,7 +684,7 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
     if (!watched) {
         const struct sim_watcher *behind = NULL;
         sim_watchers_are_current(&run->watchers, &behind);
-        report_stuck(report, "client-%u watches from revision %lld on, and wasn't told all %d s after the last write",
+        report_stuck(report, "client-%u's watch is still waiting for revision %lld, %d s after the last write",
                      behind->caller.process - SIM_NODES_MAX + 1, (long long)behind->next, WATCHED_WITHIN_S);
         describe_nodes(run, report);
         return;
@@ -691,14 +692,14 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
     bool agreed = run_until(run, AGREE_WITHIN_S * TIME_NS_PER_S, has_converged);
     if (violated(run, report)) return;
     if (!agreed) {
-        report_stuck(report, "the nodes have not applied the same %d s after the last write", AGREE_WITHIN_S);
+        report_stuck(report, "the applied indexes still differ %d s after the last write", AGREE_WITHIN_S);
         describe_nodes(run, report);
         return;
     }
     bool dropped = run_until(run, DROPPED_WITHIN_S * TIME_NS_PER_S, witness_has_dropped);
     if (violated(run, report)) return;
     if (!dropped) {
-        report_stuck(report, "the witness keeps log that all data members have, %d s after the last write",
+        report_stuck(report, "the witness still retains entries that all data members have, %d s after the last write",
                      DROPPED_WITHIN_S);
         describe_nodes(run, report);
         return;
@@ -771,7 +772,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     sim_world_random(&run->world, "run", 0, &random);
     draw_config(&random, options.load, &config);
     draw_apply_budget(&run->world, &config);
-    struct random own; /* a generator of its own, so that other draws stay the same */
+    struct random own; /* a separate generator, so that other draws stay the same */
     sim_world_random(&run->world, "content scrub", 0, &own);
     draw_content_scrub(&own, &config.content_scrub);
     if (options.defaults) server_config_defaults(&config);
@@ -789,7 +790,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     if (extra_nodes > 0) config.member.steady_time = (time_ns)PICK(&own, 0, 100, 1000) * TIME_NS_PER_MS;
     sim_cluster_init(&run->cluster, &run->world, &run->network, &config, node_count, logged);
     if (extra_nodes > 0) sim_cluster_set_initial_members(&run->cluster, options.node_count);
-    /* In half of the runs, an operator has left this setting on all nodes. It must never take effect. */
+    /* In half of the runs, the operator left this one-time setting on all nodes. It must never take effect. */
     run->cluster.config.member.force_new_cluster = options.node_count > 1 && run->world.seed % 2 == 1;
     draw_priorities(&run->cluster);
     if (options.witness == SIM_WITNESS_YES) draw_witness(&run->cluster, &options);
@@ -823,7 +824,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
         sim_attacker_init(&run->attacker, &run->cluster, last);
     if (has_users) log_in_as_root(run);
     describe_drawn(&options, &run->cluster.config, admission, report->drawn, sizeof report->drawn);
-    /* If a run must reach a number of writes, not all members may be damaged. */
+    /* A run that must reach a number of writes can't afford to lose its quorum to corruption. */
     if (options.writes_max != 0) run->nemesis.budget.rule = SIM_BUDGET_MINORITY;
 
     run_phases(run, &options, report, &random);

@@ -57,7 +57,7 @@ void sim_trace_ring_read(const struct sim_trace_ring *ring, struct buffer *out)
     }
 }
 
-/* ---- facts in a text ---- */
+/* ---- extracting nodes, indexes, keys, terms and revisions from text ---- */
 
 static bool is_digit(uint8_t byte)
 {
@@ -142,7 +142,7 @@ static bool names_more_than_nodes(const struct sim_facts *facts)
     return false;
 }
 
-/* ---- narrowing ---- */
+/* ---- filtering a trace ---- */
 
 /* The reason why a line is kept. Lower values matter more. */
 enum tier { TIER_SUBJECT, TIER_DECISION, TIER_NODE, TIER_NONE };
@@ -185,8 +185,7 @@ size_t sim_trace_narrow(struct bytes lines, const char *violation, struct buffer
     struct sim_facts subject;
     /* Only the first line says what is wrong. The others are details, which name too many things. */
     sim_facts_of(bytes_of(violation, strcspn(violation, "\n")), &subject);
-    /* Goes backwards until there are enough lines of each tier. A tier may use the room that the previous one
-       leaves. */
+    /* Scan backward until each tier has enough lines. A tier may use the previous tier's unused quota. */
     struct line *kept = mem_alloc(SIM_NARROW_LINES * 4 * sizeof *kept);
     unsigned counts[TIER_NONE] = {0}, limits[TIER_NONE];
     size_t kept_count = 0;

@@ -2,7 +2,7 @@
  * sim_trace.h - stores the lines of a trace, and selects the lines that explain a failure.
  *
  * Every line has a time, a process and a text: a decision of a node, a message that it sent or received ("->", "<-"), a
- * disk operation ("disk:"), an answer to a client, or an injected fault. Normal runs write no trace. A seed always
+ * disk operation ("disk:"), a response to a client, or an injected fault. Normal runs write no trace. A seed always
  * gives the same run, so a failed seed is run again with its trace on.
  *
  * Lines go to a file, up to a limit, or into a ring buffer that keeps the newest ones. The ring may be in memory that

@@ -101,7 +101,7 @@ bool sim_world_step(struct sim_world *world, time_ns until)
             sim_world_schedule(world, event, world->paused_until[process]);
             continue;
         }
-        /* The end of a turn doesn't start a new turn, and neither does the work of the disk's thread. */
+        /* Neither the end of an iteration nor work on the disk thread starts a new loop iteration. */
         bool skips_iteration = event->kind == SIM_EVENT_ITERATION_END || event->kind == SIM_EVENT_DISK_RUN;
         world->event_count++;
         sim_world_fold(world, (uint64_t)world->now ^ (uint64_t)event->kind << 56 ^ (uint64_t)process << 40);

@@ -7,7 +7,7 @@
  * seed must have the same hash.
  *
  * Events are embedded in the structs that they belong to (a stream's direction, a node's timer, a disk's queue). So
- * scheduling allocates nothing, and a cancelled event never runs.
+ * scheduling allocates nothing, and a canceled event never runs.
  *
  * A process is a number below SIM_PROCESSES_MAX: first the nodes, then the clients, from SIM_NODES_MAX on. While a
  * process is paused, as by SIGSTOP, its events wait, in order.
@@ -41,13 +41,13 @@ enum sim_event_kind {
 };
 
 /* Before it is first scheduled, all fields except `run`, `kind` and `process` must be zero. The event must live until
-   it has run or was cancelled. */
+   it has run or was canceled. */
 struct sim_event {
     void (*run)(struct sim_event *event);
     time_ns at;
     uint32_t position; /* in the queue, from 1; 0 if not scheduled */
     uint16_t kind;     /* enum sim_event_kind */
-    uint16_t process;  /* that the event belongs to, or SIM_NO_PROCESS */
+    uint16_t process;  /* the owning process, or SIM_NO_PROCESS */
 };
 
 struct sim_queue_slot {
@@ -63,8 +63,8 @@ struct sim_world {
     uint64_t trace_hash;
     struct sim_trace *trace; /* owned by the caller; NULL if no trace is written */
 
-    /* Called after an event of a process, except SIM_EVENT_ITERATION_END and SIM_EVENT_DISK_RUN: the process must then end its
-       turn. */
+    /* Called after each event of a process, except SIM_EVENT_ITERATION_END and SIM_EVENT_DISK_RUN, so that the process
+       schedules the end of its loop iteration. */
     void (*touched[SIM_PROCESSES_MAX])(void *user);
     void *touched_user[SIM_PROCESSES_MAX];
 
@@ -92,8 +92,8 @@ static inline bool sim_event_scheduled(const struct sim_event *event)
 /* Runs the next event. Returns false if there is none at or before `until`; then now == until. */
 bool sim_world_step(struct sim_world *world, time_ns until);
 
-/* Returns a random time up to `limit`. Short and long times are equally likely: each order of magnitude has the same
-   chance. */
+/* Returns a random duration of at most `limit`, roughly log-uniform, so that short and long durations are both
+   common. */
 static inline time_ns sim_up_to(struct random *random, time_ns limit)
 {
     time_ns scale = limit >> random_below(random, 8);

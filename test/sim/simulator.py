@@ -6,7 +6,7 @@ import pathlib
 import subprocess
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-# SIMULATOR has marks and mutants, and CHECKED has sanitizers; RELEASE has neither.
+# SIMULATOR has probes and mutants, and CHECKED has sanitizers; RELEASE has neither.
 SIMULATOR = os.environ.get("CORACLE_SIMULATOR", str(ROOT / "build" / "sim" / "coracle-sim"))
 CHECKED = os.environ.get("CORACLE_BINARY_CHECKED", str(ROOT / "build" / "debug" / "coracle")) + "-sim"
 RELEASE = os.environ.get("CORACLE_BINARY", str(ROOT / "build" / "release" / "coracle")) + "-sim"
@@ -34,7 +34,7 @@ class Outcome:
 
 
 def sim(*options, binary=SIMULATOR):
-    """Runs it in the repository's root, to its end."""
+    """Runs the simulator in the repository's root, and waits for it to exit."""
     return Outcome(
         subprocess.run(
             [binary, *map(str, options)],

@@ -14,12 +14,12 @@ import unittest
 import simulator
 from simulator import CLEAN, CRASHED, MISSED, STUCK, USAGE, VIOLATED, sim
 
-FIGURES = ["seeds", "hash", "simulated_seconds", "events", "writes", "reads", "elections", "faults", "marks", "failures"]
+STATS = ["seeds", "hash", "simulated_seconds", "events", "writes", "reads", "elections", "faults", "probes", "failures"]
 
 
-def figures(outcome):
+def stats(outcome):
     report = outcome.json()
-    return {name: report[name] for name in FIGURES}
+    return {name: report[name] for name in STATS}
 
 
 class ExitCodes(unittest.TestCase):
@@ -28,7 +28,7 @@ class ExitCodes(unittest.TestCase):
         self.assertEqual(outcome.code, CLEAN, outcome)
         self.assertRegex(outcome.out, r"^4 seeds, \d+ simulated s in ")
 
-    def test_quiet_says_nothing_when_all_is_well(self):
+    def test_quiet_prints_nothing_on_success(self):
         outcome = sim("--seeds=2", "--seconds=5", "--quiet")
         self.assertEqual((outcome.code, outcome.out, outcome.err), (CLEAN, "", ""))
 
@@ -43,7 +43,7 @@ class ExitCodes(unittest.TestCase):
             (["--nodes=0"], "--nodes: is neither"),
             (["--load=fast"], "--load: is neither a number"),
             (["--faults=crashes,gremlins"], '--faults: "gremlins" is neither a fault'),
-            (["--mutant=KIND"], "--mutant: there is none of that name"),
+            (["--mutant=KIND"], "--mutant: unknown mutant"),
             (["--jobs=100000"], "--jobs: is out of range"),
             (["--trace"], "--trace: needs a single seed"),
             (["--seed=1", "--seeds=2"], "--seed: can't be used with --seeds"),
@@ -110,10 +110,10 @@ class ExitCodes(unittest.TestCase):
     def test_a_seed_that_has_no_end_is_stuck(self):
         outcome = sim("--seed=1", "--seconds=100000000", "--load=1000", "--seed-timeout=1", "--quiet", "--json")
         self.assertEqual(outcome.code, STUCK, outcome)
-        self.assertIn("no end within 1 s", outcome.out)
+        self.assertIn("didn't finish within 1 s", outcome.out)
 
-    def test_an_unreached_mark_fails(self):
-        outcome = sim("--seed=1", "--seconds=1", "--faults=none", "--load=0", "--require-marks")
+    def test_an_unreached_probe_fails(self):
+        outcome = sim("--seed=1", "--seconds=1", "--faults=none", "--load=0", "--require-probes")
         self.assertEqual(outcome.code, MISSED, outcome)
         self.assertRegex(outcome.out, r"no seed reached .*LEADER_LOST_QUORUM")
 
@@ -127,12 +127,12 @@ class ExitCodes(unittest.TestCase):
         self.assertEqual(process.returncode, MISSED)
         self.assertTrue(out.endswith("interrupted\n"), out)
 
-    def test_the_release_has_neither_marks_nor_mutants(self):
+    def test_the_release_has_neither_probes_nor_mutants(self):
         for options, message in [
             (["--mutant=ABORT"], "--mutant: this binary has none; ./dev sim builds one"),
             (["--mutant=list"], "--mutant: this binary has none"),
-            (["--marks"], "--marks: this binary has no marks"),
-            (["--require-marks"], "--require-marks: this binary has no marks"),
+            (["--probes"], "--probes: this binary has no probes"),
+            (["--require-probes"], "--require-probes: this binary has no probes"),
         ]:
             with self.subTest(options=options):
                 outcome = sim(*options, binary=simulator.RELEASE)
@@ -140,7 +140,7 @@ class ExitCodes(unittest.TestCase):
                 self.assertIn(message, outcome.err)
         outcome = sim("--seeds=2", "--seconds=5", binary=simulator.RELEASE)
         self.assertEqual(outcome.code, CLEAN, outcome)
-        self.assertIn("neither marks nor mutants", outcome.out)
+        self.assertIn("neither probes nor mutants", outcome.out)
         texts = pathlib.Path(simulator.RELEASE).read_bytes()
         with_them = pathlib.Path(simulator.SIMULATOR).read_bytes()
         for text in [b"a leader commits an entry of an earlier term", b"COMMIT_EARLIER_TERM", b"a leader lost touch with"]:
@@ -149,23 +149,23 @@ class ExitCodes(unittest.TestCase):
 
 
 class SameSeedSameRun(unittest.TestCase):
-    def test_whatever_the_jobs(self):
+    def test_the_job_count_changes_nothing(self):
         options = ["--seeds=12", "--seconds=10", "--once", "--json"]
-        one = figures(sim(*options, "--jobs=1"))
+        one = stats(sim(*options, "--jobs=1"))
         self.assertEqual(one["seeds"], 12)
         for jobs in [2, 5, 30]:
-            self.assertEqual(figures(sim(*options, f"--jobs={jobs}")), one)
+            self.assertEqual(stats(sim(*options, f"--jobs={jobs}")), one)
 
-    def test_the_first_that_fails_is_told_whatever_the_jobs(self):
+    def test_the_first_that_fails_is_reported_for_any_job_count(self):
         options = ["--first=1", "--seeds=40", "--mutant=VOTES_TWICE", "--json", "--quiet"]
-        told = []
+        reported = []
         for jobs in [1, 2, 7]:
             outcome = sim(*options, f"--jobs={jobs}")
             self.assertIn(outcome.code, (VIOLATED, STUCK), outcome)
             failures = outcome.json()["failures"]
             self.assertEqual(len(failures), 1)
-            told.append((failures[0]["seed"], failures[0]["text"]))
-        self.assertEqual(len(set(told)), 1, told)
+            reported.append((failures[0]["seed"], failures[0]["text"]))
+        self.assertEqual(len(set(reported)), 1, reported)
 
     def test_sanitizers_and_build_change_nothing(self):
         options = ["--seeds=3", "--seconds=3", "--once", "--json"]
@@ -181,7 +181,7 @@ class SameSeedSameRun(unittest.TestCase):
 
     def test_flags_that_say_what_is_drawn_change_nothing(self):
         drawn = sim("--seed=7", "--seconds=5", "--trace").out.splitlines()[-1]
-        nodes, witness, load = re.search(r"it drew: (\d) nodes?( with a witness)?, [^:]*?(\d+) operations/s", drawn).groups()
+        nodes, witness, load = re.search(r"configuration: (\d) nodes?( with a witness)?, [^:]*?(\d+) operations/s", drawn).groups()
         given = sim("--seed=7", "--seconds=5", "--trace", f"--nodes={nodes}", f"--witness={'yes' if witness else 'no'}", f"--load={load}").out.splitlines()[-1]
         self.assertEqual(given, drawn)
 
@@ -192,13 +192,13 @@ class SameSeedSameRun(unittest.TestCase):
     def test_swarm(self):
         """Each seed draws its own sizes, loads and faults."""
         drawn = [sim(f"--seed={seed}", "--seconds=1", "--trace").out.splitlines()[-1] for seed in range(1, 31)]
-        self.assertEqual({re.search(r"it drew: (\d) ", line)[1] for line in drawn}, {"1", "3", "5"})
+        self.assertEqual({re.search(r"configuration: (\d) ", line)[1] for line in drawn}, {"1", "3", "5"})
         self.assertGreater(len({re.search(r"(\d+) operations/s", line)[1] for line in drawn}), 15)
         self.assertGreater(len({re.search(r"election timeout (\d+)", line)[1] for line in drawn}), 3)
 
 
 class Traces(unittest.TestCase):
-    def test_a_trace_reads(self):
+    def test_a_trace_is_ordered_and_complete(self):
         outcome = sim("--seed=1", "--nodes=3", "--seconds=2", "--trace")
         lines = outcome.out.splitlines()[:-1]
         times = [float(re.match(r" +(\d+\.\d{6}) (?:-|node-\d|client-\d+) ", line)[1]) for line in lines]
@@ -209,7 +209,7 @@ class Traces(unittest.TestCase):
     def test_longer_than_its_limit(self):
         outcome = sim("--seed=1", "--seconds=5", "--trace", "--trace-limit=64KiB")
         self.assertEqual(outcome.code, USAGE)
-        self.assertIn("the trace is longer than its limit of 65536 bytes; give more with --trace-limit", outcome.err)
+        self.assertIn("the trace exceeds its limit of 65536 bytes; raise --trace-limit", outcome.err)
         self.assertLess(len(outcome.out), 66000)
         self.assertGreater(len(outcome.out), 60000)
 
@@ -245,11 +245,11 @@ class SeedFiles(unittest.TestCase):
 
     def test_bad_files(self):
         for text, message in [
-            ("coracle-seeds 2\nseed=1\n", "some.seeds:1: the format has version 2; this program reads version 1"),
-            ("seed=1\n", "some.seeds:1: this isn't a file of seeds"),
-            ("", "some.seeds:1: this isn't a file of seeds"),
-            ("coracle-seeds 1\nseed=1\nnodes=3\n", "some.seeds:3: there is no seed"),
-            ("coracle-seeds 1\nseed=1 colour=red\n", 'some.seeds:2: there is no field "colour"'),
+            ("coracle-seeds 2\nseed=1\n", "some.seeds:1: the format has version 2; this binary reads version 1"),
+            ("seed=1\n", "some.seeds:1: not a seed file"),
+            ("", "some.seeds:1: not a seed file"),
+            ("coracle-seeds 1\nseed=1\nnodes=3\n", "some.seeds:3: the seed field is missing"),
+            ("coracle-seeds 1\nseed=1 colour=red\n", 'some.seeds:2: unknown field "colour"'),
             ("coracle-seeds 1\nseed=1 nodes=12\n", "some.seeds:2: nodes isn't a number from 1 to 7"),
             ("coracle-seeds 1\n17\n", "some.seeds:2: \"17\" isn't a field"),
             ("coracle-seeds 1\nseed=1 faults=bugs\n", 'some.seeds:2: "bugs" is neither a fault'),
@@ -261,7 +261,7 @@ class SeedFiles(unittest.TestCase):
 
 
 class States(unittest.TestCase):
-    def test_an_interrupted_run_goes_on(self):
+    def test_an_interrupted_run_resumes(self):
         options = ["--seeds=1200", "--seconds=1", "--load=0", "--nodes=1", "--once", "--json"]
         with tempfile.TemporaryDirectory() as scratch:
             state = pathlib.Path(scratch) / "state"
@@ -276,14 +276,14 @@ class States(unittest.TestCase):
             process.wait()
             finished = int(re.search(r"(?m)^finished (\d+)$", state.read_text())[1])
             self.assertGreater(finished, 0)
-            self.assertEqual(figures(sim(*options, f"--state={state}")), figures(sim(*options)))
+            self.assertEqual(stats(sim(*options, f"--state={state}")), stats(sim(*options)))
             # The saved state is complete, so there is nothing left to do.
-            self.assertEqual(figures(sim(*options, f"--state={state}")), figures(sim(*options)))
+            self.assertEqual(stats(sim(*options, f"--state={state}")), stats(sim(*options)))
             other = sim("--seeds=1300", f"--state={state}")
             self.assertEqual(other.code, USAGE)
             self.assertIn("with other options", other.err)
 
-    def test_a_state_that_is_none(self):
+    def test_invalid_state_files(self):
         with tempfile.TemporaryDirectory() as scratch:
             state = pathlib.Path(scratch) / "state"
             for text in ["coracle-sim-state 7\n", "something else\n", ""]:

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the seeds that every change must pass: some of all kinds, those of past failures, and three replicas, each twice.
 
-A long run has a thousand seeds, which must reach every mark.
+A long run has a thousand seeds, which must reach every probe.
 """
 
 import unittest
@@ -17,14 +17,14 @@ class Seeds(unittest.TestCase):
 
     def test_seeds_of_all_kinds(self):
         """Each seed runs for sixty simulated seconds, with a load between 0 and 200 operations a second."""
-        marks = [] if simulator.QUICK else ["--marks", "--require-marks"]
-        self.assert_clean(sim(f"--seeds={100 if simulator.QUICK else 1000}", "--seconds=60", *marks))
+        probes = [] if simulator.QUICK else ["--probes", "--require-probes"]
+        self.assert_clean(sim(f"--seeds={100 if simulator.QUICK else 1000}", "--seconds=60", *probes))
 
     def test_past_failures(self):
         self.assert_clean(sim("--seed-file=test/sim/seeds/regressions.seeds"))
 
     def test_three_replicas_and_ten_thousand_writes_twice(self):
-        """The time limit only ends a run without progress: one of the seeds has storms in which hardly any leader lasts."""
+        """The time limit only ends a run without progress: one of the seeds has so much leader churn that hardly any leader lasts."""
         seeds = 10 if simulator.QUICK else 100
         outcome = sim(
             *[f"--seeds={seeds}", "--first=500001", "--nodes=3", "--writes=10000", "--load=600", "--seconds=3600"],

@@ -12,9 +12,8 @@ import unittest
 
 import simulator
 
-# In the sweeps of HALTS, a cluster must sometimes refuse to serve, or a node must end. In the others, the damage must at least be
-# noticed.
-HALTS = {"flip-leader-dies", "flip-everywhere", "error-change", "error-look"}
+# In the sweeps of HALTS, the cluster must sometimes stop serving, or a node must exit. In those of NOTICES, a node must at least report the corruption.
+HALTS = {"flip-leader-dies", "flip-everywhere", "error-write", "error-read"}
 NOTICES = {"flip-log", "flip-state", "flip-snapshot", "flip-both-slots", "flip-large"}
 
 

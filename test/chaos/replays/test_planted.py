@@ -33,7 +33,7 @@ class Planted(e2e.TestCase):
         self.assert_found("PROGRESS_TOO_EARLY", "etcd35", "progress_behind_events", "progress overtook events")
 
     def test_repeated_event(self):
-        self.assert_found("WATCHER_TOLD_TWICE", "etcd35", "starved_watchers", "events are missing or repeated")
+        self.assert_found("WATCHER_NOTIFIED_TWICE", "etcd35", "starved_watchers", "events are missing or repeated")
 
     def test_leader_changes_members_alone(self):
         self.assert_found("TWO_CHANGES_AT_ONCE", "redis", "leader_alone_removes_the_others", "it has removed one")
@@ -42,7 +42,7 @@ class Planted(e2e.TestCase):
         self.assert_found("READ_BEFORE_OWN_COMMIT", "redis", "reads_after_a_restart", "a stale read")
 
     def test_corruption_is_truncated(self):
-        self.assert_found("DAMAGE_IS_CUT_OFF", "nats", "corrupt_logs", "serves although it must not")
+        self.assert_found("TRUNCATES_AT_CORRUPTION", "nats", "corrupt_logs", "serves although it must not")
 
     def test_no_sync(self):
         self.assert_found("LOG_WITHOUT_SYNC", "nats", "power_fails_everywhere", "acknowledged writes are lost")

@@ -1,11 +1,10 @@
 /*
- * sim_changes.h - a list of all changes of the key space, in order, as the nodes first applied them. Watchers are
- * compared with it.
+ * sim_changes.h - the ordered list of all changes to the key space, against which watches are checked.
  *
- * After each turn of a node, the list takes over what this node has applied beyond all others. Applied changes are
- * committed (sim_checker.h), so the list only grows. Changes stay in it after the stores have compacted them. If a node
- * applies changes and their compaction in one turn, some may be missing: then the list is complete only from
- * `complete_from` on.
+ * After each loop iteration of a node, the changes that it is the first to apply are appended. Applied changes are
+ * committed (sim_checker.h), so the list only grows, and it keeps changes that the stores have compacted. If a node
+ * applies and compacts changes within one iteration, they are missed: the list is then complete only from
+ * `complete_from`.
  */
 #ifndef CORACLE_SIM_CHECKS_SIM_CHANGES_H
 #define CORACLE_SIM_CHECKS_SIM_CHANGES_H
@@ -59,7 +58,7 @@ static inline bool sim_change_deletes(const struct sim_change *change)
 uint64_t sim_value_hash(struct bytes value);
 bool sim_change_is_within(const struct sim_change *change, struct bytes key,
                           struct bytes range_end); /* as in a request */
-/* Returns true if `told` shows this version. If `keys_only` is set, no value was requested. */
+/* Returns true if `received` matches this version. If `keys_only` is set, no value was requested. */
 bool sim_version_is(const struct sim_version *version, const Mvccpb__KeyValue *received, bool keys_only);
 
 #endif

@@ -24,7 +24,7 @@ struct sim_committed_in {
 struct sim_known_members {
     raft_index index;
     uint64_t ids;                        /* a sum over the members' ids and roles */
-    member_id data_members[MEMBERS_MAX]; /* 0 in the place of a witness */
+    member_id data_members[MEMBERS_MAX]; /* 0 for a witness */
 };
 
 void sim_checker_init(struct sim_checker *checker, struct sim_world *world, unsigned node_count)
@@ -128,8 +128,8 @@ static bool read_saved(const struct sim_checker *checker, unsigned node, raft_te
     return oldest != UINT64_MAX;
 }
 
-/* Returns the members of the configuration that these nodes are (one bit each). Also includes the members that no node
-   is any more: what they said before their disks were emptied counts, and the keeper allowed the loss. */
+/* Maps a bit mask of nodes to the set of their members. Also includes members that no longer have a node: their votes
+   and acknowledgments from before the wipe count, and the fault budget allowed the loss. */
 static member_set members_at(const struct sim_checker *checker, const struct configuration *members, unsigned nodes)
 {
     member_set set = 0, there = 0;
@@ -164,8 +164,8 @@ static void check_votes(struct sim_checker *checker, unsigned leader, const stru
     }
     const struct configuration *members = checker->view.members(checker->user, leader);
     if (configuration_is_quorum(members, members_at(checker, members, votes))) return;
-    sim_checker_violated(checker, "node-%u leads term %llu, but the votes that are durable are, by term:%s", leader + 1,
-                         number(status->term), where);
+    sim_checker_violated(checker, "node-%u leads term %llu without a quorum of durable votes; saved terms by node:%s",
+                         leader + 1, number(status->term), where);
 }
 
 /* ---- logs ---- */
@@ -180,7 +180,7 @@ static uint32_t committed_chain(const struct sim_checker *checker, raft_index in
     return index < checker->committed_capacity ? checker->committed[index] : 0;
 }
 
-/* Checks log matching for one entry that a node has taken. */
+/* Checks log matching for one entry that a node has appended. */
 static void check_entry(struct sim_checker *checker, unsigned node, raft_index index, raft_term term, uint32_t chain)
 {
     checker->entries_compared++;
@@ -190,9 +190,7 @@ static void check_entry(struct sim_checker *checker, unsigned node, raft_index i
         if (entry->term != term) continue;
         if (entry->chain != chain) {
             sim_checker_violated(
-                checker,
-                "the logs of node-%u and node-%u have an entry %llu of term %llu, and it or what is before "
-                "it differs",
+                checker, "node-%u and node-%u both have an entry %llu of term %llu, but their logs differ up to it",
                 entry->node + 1u, node + 1, number(index), number(term));
         }
         return;
@@ -227,16 +225,16 @@ static void check_replaced(struct sim_checker *checker, unsigned node, const str
     /* A recovering member that lost its entries, and possibly its term, may accept entries of a deposed leader for a
        while. */
     if (raft->recovering && checked->corrupt && checked->first_corrupt != 0 && index >= checked->first_corrupt) return;
-    /* If an entry was only in memory, it is lost with its life. An older entry may be on the disk in its place. */
+    /* An entry that was only in memory is lost in a restart. The disk may have an older entry at its index. */
     if (restarted && index > checked->durable_last) return;
-    /* A member that hasn't heard of a later term may hold an entry that was committed in that term, but isn't counted
-       for it. The leader of the member's own term, which doesn't know yet that it is deposed, may replace this entry.
-       The member may hear of the later term in the same turn. */
+    /* An entry that was committed in a later term may be on a member that doesn't know that term and wasn't counted for
+       it. The deposed leader of the member's own term may still replace the entry. The member may learn of the later
+       term in the same loop iteration, so use the lower of its two terms. */
     raft_term term = checked->last.term < raft->term ? checked->last.term : raft->term;
     if (before == committed && index <= committed_before(checker, term + 1)) {
         sim_checker_violated(checker, "node-%u replaced entry %llu, which was committed", node + 1, number(index));
     } else if (restarted && chain != committed) { /* otherwise a snapshot installed before the crash refutes its log */
-        sim_checker_violated(checker, "node-%u had made entry %llu durable, and has another one after its restart",
+        sim_checker_violated(checker, "node-%u had made entry %llu durable, but has a different one after its restart",
                              node + 1, number(index));
     }
 }
@@ -254,8 +252,8 @@ static void check_shorter(struct sim_checker *checker, unsigned node, const stru
                          number(checked->durable_last), number(raft->last_index));
 }
 
-/* Reads what is new in the node's log. The loop goes backwards from the end until it finds an entry that it has seen:
-   if chain values are equal, everything before them is equal too. */
+/* Checks the new entries of the node's log. Scans backward from the end to the first known entry: equal chain values
+   imply equal prefixes. */
 static void scan_log(struct sim_checker *checker, unsigned node, const struct raft_status *raft, bool restarted)
 {
     struct sim_checked_node *checked = &checker->nodes[node];
@@ -276,9 +274,9 @@ static void scan_log(struct sim_checker *checker, unsigned node, const struct ra
         if (index == 0) break;
         check_entry(checker, node, index, term, chain);
     }
-    if (durable_last > raft->last_index) durable_last = raft->last_index; /* damaged, or check_shorter reports it */
+    if (durable_last > raft->last_index) durable_last = raft->last_index; /* corrupt, or check_shorter reports it */
     checked->durable_last = durable_last;
-    /* If an entry was only in memory, the next life may replace it by any other one, even by one of a deposed
+    /* After a restart, an entry that was only in memory may be replaced by any other, even by one from a deposed
        leader. */
     for (index = raft->last_index + 1; restarted && index <= checked->seen_last; index++) checked->chains[index] = 0;
     checked->seen_last = raft->last_index;
@@ -296,7 +294,7 @@ static void record_commit(struct sim_checker *checker, raft_term term, raft_inde
     checker->committed_in[checker->committed_in_count - 1].index = index;
 }
 
-/* Checks that committed entries are durable on a majority at this moment. */
+/* Checks that committed entries are durable on a majority now. */
 static void check_quorum(struct sim_checker *checker, unsigned by)
 {
     unsigned durable = 0;
@@ -311,8 +309,7 @@ static void check_quorum(struct sim_checker *checker, unsigned by)
             scan_log(checker, node, &status.raft, checker->nodes[node].restarted);
         }
         bool has = checked->durable_last >= checker->commit && chain_of(checked, checker->commit) == chain;
-        /* The node acknowledged this entry, and the leader counted it. The keeper decides what may happen to the node's
-           disk afterwards. */
+        /* The node acknowledged this entry before its disk was corrupted, and the leader rightly counted it. */
         bool taken = checked->corrupt && checked->first_corrupt != 0 && checker->commit >= checked->first_corrupt &&
                      checker->commit <= checked->had_before_corruption;
         durable |= (unsigned)(has || taken || checked->copied) << node;
@@ -322,13 +319,15 @@ static void check_quorum(struct sim_checker *checker, unsigned by)
     struct replog_status leader;
     if (!checker->view.status(checker->user, by, &leader)) return;
     const struct configuration *newest = checker->view.members(checker->user, by), *before = leader.members;
-    if (newest->index > 0 && leader.raft.role != RAFT_LEADER) return; /* it may have heard of newer members */
+    /* A follower may have learned a newer configuration. */
+    if (newest->index > 0 && leader.raft.role != RAFT_LEADER) return;
     bool held = configuration_is_quorum(newest, members_at(checker, newest, durable));
-    /* The newest members may have entered the log after the entry was committed. */
+    /* The newest configuration may have been appended after the entry was committed. */
     if (newest->index > checker->commit) held |= configuration_is_quorum(before, members_at(checker, before, durable));
     if (!held) {
-        sim_checker_violated(checker, "node-%u has index %llu committed, but durable on the nodes are, of that log:%s",
-                             by + 1, number(checker->commit), where);
+        sim_checker_violated(
+            checker, "node-%u has index %llu committed, but it isn't durable on a quorum; durable indexes by node:%s",
+            by + 1, number(checker->commit), where);
     }
 }
 
@@ -338,13 +337,13 @@ static void check_commit(struct sim_checker *checker, unsigned node, const struc
     raft_index known = raft->commit < checker->commit ? raft->commit : checker->commit;
     uint32_t own = chain_of(checked, known), committed = committed_chain(checker, known);
     if (own != 0 && committed != 0 && own != committed) {
-        sim_checker_violated(checker, "node-%u has another entry %llu committed than others have", node + 1,
+        sim_checker_violated(checker, "node-%u committed a different entry %llu than other nodes", node + 1,
                              number(known));
     }
     committed = committed_chain(checker, raft->applied);
     if (raft->applied <= checker->commit && committed != 0 &&
         checker->view.applied_chain(checker->user, node) != committed) {
-        sim_checker_violated(checker, "node-%u applied another entry %llu than is committed", node + 1,
+        sim_checker_violated(checker, "node-%u applied an entry %llu that differs from the committed one", node + 1,
                              number(raft->applied));
     }
     if (raft->commit <= checker->commit) return;
@@ -381,7 +380,7 @@ static void check_file(void *user, const char *path)
     if (sim_disk_file_is_durable(disk, path)) return;
     /* A spare that is being prepared isn't in use. */
     if (!sim_checker_segment_begun(disk, path)) return;
-    sim_checker_violated(context->checker, "node-%u says that entry %llu is durable, but %s isn't synced",
+    sim_checker_violated(context->checker, "node-%u reports that entry %llu is durable, but %s isn't synced",
                          context->node + 1, number(context->durable), path);
 }
 
@@ -394,7 +393,7 @@ static void check_disk(struct sim_checker *checker, unsigned node, const struct 
 
 #define SNAPSHOT_PATH_BYTES 128
 
-/* Reads the metadata on the device, and gives the path of the snapshot that they name. */
+/* Reads the durable snapshot metadata, and returns the path of the snapshot that it names. */
 static bool read_snapshot_metadata(const struct sim_checker *checker, const struct sim_disk *disk,
                                    struct snapshot_metadata *metadata, char path[static SNAPSHOT_PATH_BYTES])
 {
@@ -417,15 +416,17 @@ static void check_snapshot(struct sim_checker *checker, unsigned node, raft_inde
     char path[SNAPSHOT_PATH_BYTES];
     struct snapshot_metadata metadata;
     if (!read_snapshot_metadata(checker, disk, &metadata, path)) return;
-    if (metadata.index != index) return; /* the next snapshot is about to count */
+    if (metadata.index != index) return; /* a newer snapshot is about to become current */
     if (sim_disk_find(disk, path) != NULL && sim_disk_file_is_durable(disk, path)) return;
-    sim_checker_violated(checker, "node-%u has a snapshot of entry %llu that counts, but %s isn't synced with its name",
+    sim_checker_violated(checker,
+                         "node-%u has a current snapshot of entry %llu, but %s or its directory entry isn't synced",
                          node + 1, number(index), path);
 }
 
 /* ---- a witness ---- */
 
-/* Returns true unless a node runs as this member, and has never had its log durable up to `index`. */
+/* Returns false if a node runs as this member and has never had its log durable up to `index`. Sets *node to that
+   node. */
 static bool has_had(const struct sim_checker *checker, member_id id, raft_index index, unsigned *node)
 {
     for (*node = 0; *node < checker->node_count; ++*node) {
@@ -504,19 +505,20 @@ static void check_witness_files(struct sim_checker *checker, unsigned node, cons
                          number(checked->kept_index));
 }
 
-/* Checks a leader that has just told another member to campaign. */
+/* Checks a leader that has just started a leadership transfer. */
 static void check_transfer(struct sim_checker *checker, unsigned leader, const struct raft_status *raft)
 {
     unsigned node;
     if (configuration_is_witness(checker->view.members(checker->user, leader), raft->handed_to)) {
-        sim_checker_violated(checker, "node-%u hands term %llu over to a witness", leader + 1, number(raft->term));
+        sim_checker_violated(checker, "node-%u transfers leadership of term %llu to a witness", leader + 1,
+                             number(raft->term));
     } else if (checker->nodes[leader].witness && !has_had(checker, raft->handed_to, raft->last_index, &node)) {
-        sim_checker_violated(checker, "node-%u, a witness, hands over to node-%u, which lacks entry %llu", leader + 1,
-                             node + 1, number(raft->last_index));
+        sim_checker_violated(checker, "node-%u, a witness, transfers leadership to node-%u, which lacks entry %llu",
+                             leader + 1, node + 1, number(raft->last_index));
     }
 }
 
-/* ---- the rest ---- */
+/* ---- leaders, restarts and membership ---- */
 
 static void check_leader(struct sim_checker *checker, unsigned node, const struct replog_status *replog_state)
 {
@@ -580,8 +582,8 @@ static void check_monotone(struct sim_checker *checker, unsigned node, const str
     }
 }
 
-/* Returns true if the log had another last entry before, and the present one is committed. Then everything after the
-   old one was in conflict, too. */
+/* Returns true if the log's last entry differs from the one seen at that index before, and is committed. Then all the
+   old entries after it were in conflict too. */
 static bool refuted_by_snapshot(const struct sim_checker *checker, unsigned node, raft_index last_index)
 {
     uint32_t before = chain_of(&checker->nodes[node], last_index), chain;
@@ -590,25 +592,26 @@ static bool refuted_by_snapshot(const struct sim_checker *checker, unsigned node
            chain == committed_chain(checker, last_index);
 }
 
-/* Checks the first status of a new life. Entries that weren't durable may be gone. */
+/* Checks the first status after a restart. Entries that weren't durable may be gone. */
 static void check_restart(struct sim_checker *checker, unsigned node, const struct raft_status *raft)
 {
     struct sim_checked_node *checked = &checker->nodes[node];
-    /* A founder that comes late may find a cluster that a majority has founded already. Then it catches up first. */
+    /* A late initial member may find the cluster already bootstrapped. It then starts in recovery. */
     bool late = !checked->known && raft->last_index == 0;
     if (raft->recovering && !late && !checked->was_recovering && !checked->corrupt) {
-        sim_checker_violated(checker, "node-%u is recovering after a crash that can't have damaged anything", node + 1);
+        sim_checker_violated(checker, "node-%u is recovering after a crash that can't have corrupted anything",
+                             node + 1);
     }
     if (checked->known && raft->last_index < checked->last.durable_index) {
         bool excused =
             checked->corrupt && checked->first_corrupt != 0 && raft->last_index + 1 >= checked->first_corrupt;
         if (refuted_by_snapshot(checker, node, raft->last_index)) {
-            /* The crash came after the snapshot counted, but before the log was reset. */
+            /* The crash came after the snapshot was durable, but before the log was reset. */
         } else if (!excused) {
             sim_checker_violated(checker, "node-%u had made index %llu durable, and has only %llu after its restart",
                                  node + 1, number(checked->last.durable_index), number(raft->last_index));
         } else if (!raft->recovering && !checked->stale_undetected) {
-            sim_checker_violated(checker, "node-%u lost the entries from %llu to %llu, and doesn't know", node + 1,
+            sim_checker_violated(checker, "node-%u lost the entries from %llu to %llu, but isn't recovering", node + 1,
                                  number(raft->last_index + 1), number(checked->last.durable_index));
         }
     }
@@ -643,7 +646,7 @@ static void check_caught_up(struct sim_checker *checker, unsigned node, const st
     bool has_entry = checker->view.entry(checker->user, node, checked->catch_up_index, &term, &own);
     if (raft->durable_index >= checked->catch_up_index && (!has_entry || chain == 0 || own == chain)) return;
     sim_checker_violated(checker,
-                         "node-%u takes its log up to %llu for complete, and %llu was committed before it came back",
+                         "node-%u left recovery with a log up to %llu, but %llu was committed before its restart",
                          node + 1, number(raft->durable_index), number(checked->catch_up_index));
 }
 
@@ -654,8 +657,9 @@ static void check_lost_vote(struct sim_checker *checker, unsigned node, const st
     if (checked->stale_undetected) return;
     if (raft->recovering || raft->term > checked->voted_term || raft->no_vote_before_term > checked->voted_term) return;
     if (raft->term == checked->voted_term && raft->vote == checked->voted_for) return;
-    sim_checker_violated(checker, "node-%u may vote in term %llu, and did so before it lost its raft state", node + 1,
-                         number(checked->voted_term));
+    sim_checker_violated(checker,
+                         "node-%u can vote again in term %llu, in which it voted before it lost its raft state",
+                         node + 1, number(checked->voted_term));
 }
 
 /* Checks that a leader changes the members only after the previous change and an entry of its own term are
@@ -668,19 +672,19 @@ static void check_change(struct sim_checker *checker, unsigned node, const struc
     checked->members_index = newest;
     raft_term term;
     uint32_t chain;
-    /* The leader may also have heard of members from others, which know that these are committed. */
+    /* The leader may also have learned a committed configuration from a peer. */
     if (raft->role != RAFT_LEADER || newest <= before || newest == status->members->index ||
         !checker->view.entry(checker->user, node, newest, &term, &chain))
         return;
     if (term == raft->term && (raft->commit < before || !raft->may_serve)) {
-        sim_checker_violated(checker,
-                             "node-%u changed the members at index %llu, when it had %llu committed, and the "
-                             "change before was at %llu",
-                             node + 1, number(newest), number(raft->commit), number(before));
+        sim_checker_violated(
+            checker,
+            "node-%u changed the membership at index %llu too early: commit index %llu, previous change at %llu",
+            node + 1, number(newest), number(raft->commit), number(before));
     }
 }
 
-/* Nodes that have committed the same entries must name the same members. */
+/* Nodes that have committed the same entries must have the same configuration. */
 static void check_members(struct sim_checker *checker, unsigned node, const struct replog_status *status)
 {
     const struct configuration *members = status->members;
@@ -691,13 +695,13 @@ static void check_members(struct sim_checker *checker, unsigned node, const stru
     uint64_t ids = 0;
     for (uint32_t i = 0; i < members->count; i++) ids += members->items[i].id * (1 + members->items[i].role);
     if (status->raft.commit >= next || (known && checker->members[at - 1].ids != ids)) {
-        sim_checker_violated(checker, "node-%u has %llu committed, and names other members than others do", node + 1,
-                             number(status->raft.commit));
+        sim_checker_violated(checker, "node-%u has %llu committed, but its configuration differs from other nodes'",
+                             node + 1, number(status->raft.commit));
     }
     if (known) return;
     for (uint32_t i = 0; i < members->removed_count; i++) {
         if (configuration_find(members, members->removed[i]) == NULL) continue;
-        sim_checker_violated(checker, "node-%u has a removed member back at index %llu", node + 1,
+        sim_checker_violated(checker, "node-%u's configuration at index %llu contains a removed member", node + 1,
                              number(members->index));
     }
     if (at == checker->members_count) checker->newest_members = *members;
@@ -726,9 +730,9 @@ void sim_checker_check(struct sim_checker *checker, unsigned node)
     checked->self = status.self;
     const struct raft_status *raft = &status.raft;
     if (raft->applied > raft->commit || raft->commit > raft->last_index || raft->durable_index > raft->last_index) {
-        sim_checker_violated(checker, "node-%u: applied %llu, commit %llu, durable %llu, last %llu can't be", node + 1,
-                             number(raft->applied), number(raft->commit), number(raft->durable_index),
-                             number(raft->last_index));
+        sim_checker_violated(
+            checker, "node-%u has inconsistent indexes: applied %llu, commit %llu, durable %llu, last %llu", node + 1,
+            number(raft->applied), number(raft->commit), number(raft->durable_index), number(raft->last_index));
     }
     if (raft->recovering) checked->stale_undetected = false;
     bool more_durable = checked->restarted || raft->durable_index > checked->last.durable_index;
@@ -740,8 +744,7 @@ void sim_checker_check(struct sim_checker *checker, unsigned node)
     bool restarted = checked->restarted;
     bool has_reason = checked->corrupt || checked->copied || checked->self == checked->wiped_self;
     if (!restarted && raft->recovering && !checked->last.recovering && !has_reason) {
-        sim_checker_violated(checker, "node-%u says that it has forgotten something, and nothing happened to its disk",
-                             node + 1);
+        sim_checker_violated(checker, "node-%u entered recovery although its disk is intact", node + 1);
     }
     checked->restarted = false;
     scan_log(checker, node, raft, restarted);
@@ -763,8 +766,7 @@ void sim_checker_check(struct sim_checker *checker, unsigned node)
     if (raft->handed_to != 0 && raft->handed_to != checked->last.handed_to) check_transfer(checker, node, raft);
     check_change(checker, node, &status);
     check_members(checker, node, &status);
-    if (status.diverged)
-        sim_checker_violated(checker, "node-%u says that its state differs from the others'", node + 1);
+    if (status.diverged) sim_checker_violated(checker, "node-%u reports that its state has diverged", node + 1);
     checked->last = *raft;
     checked->known = true;
     checked->was_recovering |= raft->recovering;

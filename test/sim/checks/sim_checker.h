@@ -1,44 +1,41 @@
 /*
- * sim_checker.h - checks what must be true of a cluster at every step, whatever happens to it.
+ * sim_checker.h - checks the cluster's safety invariants at every step, under any faults.
  *
- * After each turn of a node, its status, the new end of its log, and its disk are compared with everything seen before,
- * on all nodes:
+ * After each loop iteration of a node, its status, its new log entries and its disk are compared with everything seen
+ * so far on all nodes. Rule numbers are those of raft.h.
+ * - Election safety (dissertation, figure 3.2): there is at most one leader per term. A quorum has its vote, or a later
+ *   term, durable in both slots of the raft state (rule 1).
+ * - Log matching: entries with the same index and term have the same chain value (replog/log/entry.h), so all entries
+ *   before them are equal too.
+ * - Leader completeness: a new leader has every entry that was committed in an earlier term.
+ * - State machine safety: no two nodes commit different entries at one index, and no node replaces a committed entry.
+ *   Only committed entries are applied. Equal applied indexes have equal apply hashes.
+ * - Committed entries were made durable by a majority (rules 2 to 4). If a node reports an entry as durable, its WAL
+ *   files have no unsynced sector or directory entry.
+ * - applied <= commit <= last index. While a process runs, its term, commit index and applied index never decrease. A
+ *   node votes once per term, also across restarts.
+ * - While a process runs, durable entries are only replaced by entries of another term, and never just disappear.
+ * - The current snapshot is durable, including its directory entry (rule 5).
+ * - Durability: after a restart, a node still has its term, its vote and every entry that it had made durable. Crashes
+ *   alone never put it into recovery.
+ * - A node that leaves recovery has everything that was committed before its restart.
  *
- *   - election safety (dissertation, figure 3.2): there is at most one leader in a term. A quorum has its vote, or a
- *     later term, on the device, in both slots of the raft state (contract rule 1);
- *   - log matching: entries with the same index and term have the same chain value (replog/log/entry.h), so all entries
- *     before them are equal too;
- *   - leader completeness: a new leader has every entry that was committed in an earlier term;
- *   - state machine safety: if one node has committed an entry, no other node has a different one committed at that
- *     index, and no node replaces it. Only committed entries are applied. Equal applied indexes have equal apply
- *     hashes;
- *   - committed entries were made durable by a majority, in their present form (rules 2 to 4). If a node calls an entry
- *     durable, the log's files have no unsynced sector and no unsynced name;
- *   - applied <= commit <= last index. Within the life of a process, the term, the commit index and the applied index
- *     never decrease. A node votes once in a term, also across restarts;
- *   - within a life, durable entries are only replaced by entries of another term, and never just disappear;
- *   - a snapshot that counts is durable, including its name (rule 5);
- *   - after a restart, a node still has everything that it had made durable, in the same form, and its term and vote.
- *     If there were only crashes, it is certain;
- *   - a node that has recovered has everything that was committed before it came back.
+ * A node with a corrupt disk is exempt from the durability rule, to the extent given to sim_checker_corrupt. If it has
+ * lost durable entries, it must be recovering.
  *
- * A node whose disk was damaged is exempt from the last rule but one, as far as sim_checker_corrupt says. If entries
- * that it had made durable are gone, it must know that (`recovering`).
- *
- * A quorum is computed from the members in the leader's log, not from the numbers of the nodes. A leader changes the
- * members only after an entry of its own term and the previous change are committed. Nodes that have committed the same
- * entries name the same members. A removed member never comes back.
+ * Quorums are computed from the configuration in the leader's log. A leader changes the membership only after an entry
+ * of its own term and the previous change are committed. Nodes that have committed the same entries have the same
+ * configuration. A removed member never returns.
  *
  * A witness has no state, so its apply hash isn't compared. These rules apply instead:
+ * - its base is a committed entry that each data member has had on its disk, unless the member was added later;
+ * - it drops entries only up to its durable base or snapshot;
+ * - a snapshot that it stores is complete, and has the apply hash that data members had at that index. A data member
+ *   that installs it is compared with the others as usual;
+ * - it transfers leadership only to a member that has had the entire log on its disk;
+ * - no leader transfers leadership to a witness.
  *
- *   - its base is a committed entry, which each data member has had on its disk, unless the member was added later;
- *   - it drops entries only up to its base or its snapshot, as these are on the device;
- *   - a snapshot that it keeps is complete, and has the apply hash that data members had at its index. A data member
- *     that installs such a snapshot is compared with the others, as always;
- *   - it tells a member to campaign only if that member has had the whole log on its disk;
- *   - no leader hands over to a witness.
- *
- * Each entry is checked once on each node. Everything else takes constant time for each turn.
+ * Each entry is checked once on each node. Everything else takes constant time per loop iteration.
  */
 #ifndef CORACLE_SIM_CHECKS_SIM_CHECKER_H
 #define CORACLE_SIM_CHECKS_SIM_CHECKER_H
@@ -50,27 +47,26 @@ struct sim_checked_node {
     bool running;
     bool restarted;      /* started, but not checked since */
     bool known;          /* it has reported a status at least once */
-    bool was_recovering; /* it may have crashed before it could save that it is certain */
-    /* The member that this node was before its disk was wiped. It becomes that member again if an operator added the member,
-       and it had no name yet. */
+    bool was_recovering; /* it may have crashed before persisting the end of its recovery */
+    /* The member that this node was before its disk was wiped. It becomes that member again if an operator added the
+       member, and it had no name yet. */
     member_id wiped_self;
     bool corrupt, state_corrupt;
     raft_index first_corrupt;
     raft_index
-        had_before_corruption; /* how far its log was durable before the damage, and may have been acknowledged */
-    bool copied;               /* another process acknowledges in its name, or has done so */
-    bool stale_undetected;     /* its disk is an old one, and no other member has told it yet */
-    bool
-        must_catch_up; /* it was recovering: it must have the entries committed up to catch_up_index before it is certain */
+        had_before_corruption; /* how far its log was durable before the corruption, and may have been acknowledged */
+    bool copied;               /* a clone acknowledges entries in its name, or has done so */
+    bool stale_undetected;     /* its disk is stale, and no peer has revealed that yet */
+    bool must_catch_up;        /* it must have the entries up to catch_up_index before it leaves recovery */
     raft_index catch_up_index;
-    struct raft_status last; /* from this life or the previous one */
+    struct raft_status last; /* the last status seen, possibly before a restart */
 
     uint32_t *chains; /* chain values of its log by index, as far as seen; 0 if not seen */
     size_t chain_capacity;
     raft_index seen_last;    /* the end of its log at the last check */
     raft_index durable_last; /* the last entry of its log that was ever durable */
     raft_index snapshot_index;
-    raft_index members_index; /* index of the newest members in its log at the last check */
+    raft_index members_index; /* index of the newest configuration in its log at the last check */
     raft_index ever_durable;  /* the highest durable index of this member, whatever has happened to its disk since */
 
     /* A witness's base and snapshot, as they were on the device after this number of syncs. */
@@ -83,14 +79,14 @@ struct sim_checked_node {
     bool has_saved;
     raft_term saved_term;
     member_id saved_vote;
-    /* Its last durable vote, which binds it whatever happens to its disk. A vote for itself doesn't bind it unless it
-       became leader, because the campaign ended with its life. */
+    /* Its last durable vote, which is binding whatever happens to its disk. A vote for itself is binding only if it
+       became leader, because a campaign doesn't survive a restart. */
     member_id self;
     raft_term voted_term;
     member_id voted_for;
 };
 
-/* How the checker looks at a node. */
+/* Callbacks through which the checker inspects a node. */
 struct sim_checker_view {
     /* Returns false if the node has no status. */
     bool (*status)(void *user, unsigned node, struct replog_status *out);
@@ -142,34 +138,33 @@ struct sim_checker {
 /* The caller sets the view, and also the paths if they differ from those of sim_cluster.c. */
 void sim_checker_init(struct sim_checker *checker, struct sim_world *world, unsigned node_count);
 void sim_checker_free(struct sim_checker *checker);
-/* Makes a copy with the same knowledge. The caller may change its world, view and user. */
+/* Makes a deep copy. The caller may change the copy's world, view and user. */
 void sim_checker_copy(struct sim_checker *out, const struct sim_checker *checker);
 
 void sim_checker_started(struct sim_checker *checker, unsigned node);
 /* Must be called before the disk loses its unsynced data. */
 void sim_checker_stopped(struct sim_checker *checker, unsigned node);
-/* Checks the node after one of its turns. */
+/* Checks the node after a loop iteration. */
 void sim_checker_check(struct sim_checker *checker, unsigned node);
 
-/* Tells the checker that the node's disk was damaged. From its next start on, the node may lack entries from
+/* Records that the node's disk was corrupted. From its next start on, the node may lack entries from
    `first_lost` on (0: none), and also its term and vote if `state` is set. The exemption ends when the node has started
    without recovering. */
 void sim_checker_corrupt(struct sim_checker *checker, unsigned node, raft_index first_lost, bool state);
 
-/* Makes the node another member from now on, with an empty disk. */
+/* Resets the node's state: it has an empty disk, and will be a new member. */
 void sim_checker_new_node(struct sim_checker *checker, unsigned node);
 
-/* Tells the checker that the node's damaged disk is an earlier copy without visible damage. Only another member can
-   tell the node. */
+/* Records that the node's disk was rolled back in a way that only a peer can detect. */
 void sim_checker_stale_disk(struct sim_checker *checker, unsigned node);
 
-/* While `copied` is set, entries that a copy of the node acknowledges count as durable on the node. */
+/* While `copied` is set, entries that a clone of the node acknowledges count as durable on the node. */
 void sim_checker_copied(struct sim_checker *checker, unsigned node, bool copied);
 
 /* Records a violation. Only the first one counts, because the others are its consequences. */
 void sim_checker_violated(struct sim_checker *checker, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* Returns true if the log's segment in this file has begun, according to the cache. Otherwise the file is a spare. */
+/* Returns true if the file holds a WAL segment that is in use, according to the page cache. Otherwise it is a spare. */
 bool sim_checker_segment_begun(const struct sim_disk *disk, const char *path);
 
 #endif

@@ -46,7 +46,7 @@ static bool same_record(const struct store_record *a, const struct store_record 
            store_record_version(a) == store_record_version(b) && store_record_lease(a) == store_record_lease(b);
 }
 
-/* Walks over the records of a store, with a cursor or over its changes. The next record is NULL at the end. */
+/* Iterates over a store's keys or its changes. iterator_next returns NULL at the end. */
 struct iterator {
     const struct store *store;
     struct store_cursor cursor;
@@ -123,9 +123,9 @@ void sim_contents_compare(const struct store *a, const struct store *b, struct s
 
 /* ---- comparing a store with the history ---- */
 
-/* The state of a key at this point of the walk over the changes. */
+/* The state of a key at the current point of the iteration over the changes. */
 struct key_facts {
-    bool begun; /* the walk has reached a change of the key */
+    bool begun; /* a change of the key was seen */
     int64_t version;
     store_revision create;
     const struct sim_operation *newest; /* the acknowledged write with the highest revision */
@@ -144,7 +144,7 @@ struct explain {
     uint64_t value_max;
     struct sim_operation **by_revision; /* acknowledged changes, sorted by revision */
     uint32_t by_revision_count;
-    struct sim_operation **deletes; /* of unknown outcome, sorted by key, then by sending */
+    struct sim_operation **deletes; /* deletes of unknown outcome, sorted by key, then by send time */
     uint32_t delete_count;
 };
 
@@ -220,7 +220,7 @@ static bool read_record(struct explain *explain, const struct store_record *reco
         good = explain->reader->value(store_record_value(record), value) && *value <= explain->value_max &&
                explain->put_of[*value] != 0 && explain->history->operations[explain->put_of[*value] - 1].key == *key;
     }
-    if (!good) violated(explain->verdict, "the store holds what nobody wrote: %s", text_of(record).text);
+    if (!good) violated(explain->verdict, "the store contains a record that no client wrote: %s", text_of(record).text);
     return good;
 }
 
@@ -229,8 +229,8 @@ static void explain_put(struct explain *explain, const struct store_record *reco
 {
     struct sim_operation *put = &explain->history->operations[explain->put_of[value] - 1];
     if (put->outcome == SIM_REJECTED) {
-        violated(explain->verdict, "a put was answered as not done, and is in the store: value %llu, %s",
-                 (unsigned long long)value, text_of(record).text);
+        violated(explain->verdict, "a put was rejected, but is in the store: value %llu, %s", (unsigned long long)value,
+                 text_of(record).text);
     } else if (put->revision != 0 && put->revision != record->mod_revision) {
         violated(explain->verdict, "a put of value %llu has revision %lld, and is in the store: %s",
                  (unsigned long long)value, (long long)put->revision, text_of(record).text);
@@ -245,7 +245,7 @@ static void explain_delete(struct explain *explain, const struct store_record *r
                                            sizeof *explain->by_revision, compare_revisions);
     if (found != NULL) {
         if ((*found)->kind == SIM_DELETE && (*found)->key == key) return;
-        violated(explain->verdict, "a revision was acknowledged to another write than made it: %s",
+        violated(explain->verdict, "this delete's revision was acknowledged to a different write: %s",
                  text_of(record).text);
         return;
     }
@@ -257,7 +257,7 @@ static void explain_delete(struct explain *explain, const struct store_record *r
         if (count == 1 || store_compacted_revision(explain->store) <= 1) operation->revision = record->mod_revision;
         return;
     }
-    violated(explain->verdict, "the store holds a delete that nobody asked for: %s", text_of(record).text);
+    violated(explain->verdict, "the store contains a delete that no client sent: %s", text_of(record).text);
 }
 
 /* Compares all changes after the compacted revision, in order. */
@@ -304,7 +304,8 @@ static void explain_changes(struct explain *explain)
             int64_t version = creates ? 1 : facts->version + 1;
             if (complete &&
                 (store_record_create_revision(record) != create || store_record_version(record) != version)) {
-                violated(explain->verdict, "after the changes before it, create %lld and version %lld are right for %s",
+                violated(explain->verdict,
+                         "the earlier changes imply create %lld and version %lld, but the store has %s",
                          (long long)create, (long long)version, text_of(record).text);
             }
             facts->create = store_record_create_revision(record);
@@ -361,8 +362,8 @@ static void explain_keys(struct explain *explain)
         if (live[key] || facts->newest == NULL || facts->newest->kind == SIM_DELETE || facts->unknown_deletes > 0)
             continue;
         violated(explain->verdict,
-                 "a put of key %u was acknowledged with revision %lld, nobody deleted it since, and it isn't there",
-                 key, (long long)facts->newest->revision);
+                 "a put of key %u was acknowledged with revision %lld and never deleted, but the key is missing", key,
+                 (long long)facts->newest->revision);
     }
     mem_free(live);
 }

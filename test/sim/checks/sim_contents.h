@@ -5,7 +5,7 @@
  * back as both go. These rules apply to a store and the history:
  *
  *   - every acknowledged write is there, at its revision, unless it was compacted. Every change is a write that a
- *     client sent, once, and that wasn't refused;
+ *     client sent, once, and that wasn't rejected;
  *   - the version and create revision of each change follow from the changes before it;
  *   - a key's newest state isn't older than its last acknowledged write.
  *
@@ -20,7 +20,7 @@
 
 struct sim_contents_verdict {
     bool violated;
-    uint64_t keys, changes; /* number of compared ones */
+    uint64_t keys, changes; /* number of keys and changes compared */
     char text[1024];
 };
 

@@ -58,9 +58,9 @@ static void append_operation(struct sim_verdict *verdict, const struct sim_opera
     }
     append_text(verdict, ": at %.6f s", (double)operation->responded_time / 1e9);
     if (operation->outcome == SIM_REJECTED) {
-        append_text(verdict, " nothing was done");
+        append_text(verdict, " rejected");
     } else if (operation->kind == SIM_GET && operation->value == 0) {
-        append_text(verdict, " not there");
+        append_text(verdict, " not found");
         if (operation->revision != 0) append_text(verdict, " at revision %lld", (long long)operation->revision);
     } else if (operation->kind == SIM_GET) {
         append_text(verdict, " %llu", (unsigned long long)operation->value);
@@ -71,7 +71,7 @@ static void append_operation(struct sim_verdict *verdict, const struct sim_opera
         if (operation->revision != 0) append_text(verdict, " at revision %lld", (long long)operation->revision);
     } else {
         append_text(verdict, " revision %lld%s", (long long)operation->revision,
-                    operation->kind == SIM_DELETE && !operation->existed ? ", nothing there" : "");
+                    operation->kind == SIM_DELETE && !operation->existed ? ", key not found" : "");
     }
 }
 
@@ -129,14 +129,14 @@ static void check_revisions(const struct sim_history *history, struct sim_verdic
         const struct sim_operation *a = responded[i - 1], *b = responded[i];
         if (a->revision != b->revision || !has_own_revision(a) || !has_own_revision(b)) continue;
         verdict->violated = true;
-        append_text(verdict, "two writes were acknowledged with one revision:");
+        append_text(verdict, "two writes were acknowledged with the same revision:");
         append_operation(verdict, a);
         append_operation(verdict, b);
     }
     qsort(sent, count, sizeof *sent, by_sent);
     qsort(responded, count, sizeof *responded, by_responded);
     const struct sim_operation *highest = NULL;
-    uint32_t first = 0; /* skips the unanswered ones */
+    uint32_t first = 0; /* skip operations without a response */
     while (first < count && responded[first]->responded == 0) first++;
     for (uint32_t i = 0, j = first; i < count && !verdict->violated; i++) {
         for (; j < count && responded[j]->responded < sent[i]->sent; j++) {
@@ -146,7 +146,7 @@ static void check_revisions(const struct sim_history *history, struct sim_verdic
         if (sent[i]->revision > highest->revision) continue;
         if (sent[i]->revision == highest->revision && !has_own_revision(sent[i])) continue;
         verdict->violated = true;
-        append_text(verdict, "a write has a revision that isn't above one that was acknowledged before it was sent:");
+        append_text(verdict, "a write's revision isn't above one that was acknowledged before the write was sent:");
         append_operation(verdict, highest);
         append_operation(verdict, sent[i]);
     }
@@ -156,11 +156,11 @@ static void check_revisions(const struct sim_history *history, struct sim_verdic
 
 /* ---- one key ---- */
 
-/* The sending or the answer of an operation, in a list sorted by time. */
+/* An operation's invocation or response, in a list sorted by time. */
 struct event {
     const struct sim_operation *operation;
     uint64_t at;
-    struct event *response; /* for a sending: its answer, or NULL */
+    struct event *response; /* for an invocation: its response, or NULL */
     bool is_response;
     uint8_t alike;       /* enum alike */
     uint32_t alike_rank; /* position among the operations of the same `alike` */
@@ -222,8 +222,8 @@ static bool hash_set_add(struct hash_set *set, uint64_t hash)
     return true;
 }
 
-/* Hashes the set of operations that happened and the state after them. The parts are mixed with different salts,
-   because moments, values and revisions are all small numbers. */
+/* Hashes the set of linearized operations and the resulting state. The parts get different salts, because event
+   numbers, values and revisions are all small integers. */
 static uint64_t hash_of(uint64_t set, const struct register_state *state)
 {
     uint64_t value = random_mix(state->value ^ UINT64_C(0x7661) << 48);
@@ -234,8 +234,8 @@ static uint64_t hash_of(uint64_t set, const struct register_state *state)
     return random_mix(set ^ value ^ revision ^ create ^ version ^ known << 60);
 }
 
-/* Compares a revision from an answer with the known one, or with the lower limit `*least` if it isn't known. If they
-   match, the revision is known from then on. */
+/* Compares a reported revision (0: none) with `*least`, which is exact if `*known` is set, and otherwise a lower bound.
+   On a match, the revision becomes known. */
 static bool matches_revision(store_revision reported, store_revision *least, bool *known)
 {
     if (reported == 0) return true;
@@ -285,7 +285,7 @@ static bool apply_operation(const struct sim_operation *operation, struct regist
     struct register_state before = *state;
     *state = (struct register_state){.revision = known ? operation->revision : least, .revision_known = known};
     if (operation->kind == SIM_DELETE) {
-        state->revision_known = true; /* no answer contains it, so nothing must be remembered */
+        state->revision_known = true; /* no response reports it, so it needn't be tracked */
         return true;
     }
     state->value = operation->value;
@@ -326,7 +326,7 @@ static int by_event_time(const void *a, const void *b)
     return left->at < right->at ? -1 : left->at > right->at;
 }
 
-/* Appends all sendings and answers to the list at `head`. Returns the number of answers. */
+/* Appends all invocations and responses to the list at `head`. Returns the number of responses. */
 static uint32_t list_events(const struct sim_operation *const *operations, uint32_t count, struct event *event_count,
                             struct event *head)
 {
@@ -343,7 +343,7 @@ static uint32_t list_events(const struct sim_operation *const *operations, uint3
         if (sending.alike != ALIKE_NONE) sending.alike_rank = ranks[sending.alike]++;
         event_count[listed++] = sending;
         if (open) continue;
-        /* If an unanswered operation is known to have happened, it did so before the end. */
+        /* An operation that has no response but is known to have happened did so before the end of the history. */
         uint64_t at = operation->outcome == SIM_UNKNOWN ? UINT64_MAX : operation->responded;
         event_count[listed++] = (struct event){.operation = operation, .at = at, .is_response = true};
         responses++;
@@ -366,8 +366,7 @@ static uint32_t list_events(const struct sim_operation *const *operations, uint3
 
 enum search_result { SEARCH_FOUND, SEARCH_NONE, SEARCH_TOO_LONG };
 
-/* Searches for moments at which the key's operations may have happened. The operations must be sorted by the time of
-   sending. */
+/* Searches for a linearization of one key's operations, which must be sorted by send time. */
 static enum search_result search_linearization(const struct sim_operation *const *operations, uint32_t count)
 {
     struct event *event_count = mem_alloc_zero((2 * (size_t)count + 1) * sizeof *event_count);
@@ -418,8 +417,8 @@ static enum search_result search_linearization(const struct sim_operation *const
                 break;
             }
         } else {
-            /* The operation that was answered here must have happened before, but it didn't. So an earlier choice was
-               wrong. A get isn't a choice. */
+            /* This response's operation isn't linearized yet, so an earlier choice was wrong: backtrack. Gets aren't
+               choice points. */
             bool chosen = false;
             while (step_count > 0 && !chosen) {
                 const struct step *step = &steps[--step_count];
@@ -453,7 +452,7 @@ static void check_key(const struct sim_operation *const *all, uint32_t count, st
 {
     const struct sim_operation **operations = mem_alloc((count + 1) * sizeof *operations);
     uint32_t kept = 0;
-    /* True if answers tell more about writes than their values. */
+    /* True if responses reveal more about writes than their values. */
     bool reported = false;
     for (uint32_t i = 0; i < count; i++) {
         if (all[i]->kind == SIM_DELETE) reported |= all[i]->outcome == SIM_DONE || all[i]->revision != 0;
@@ -479,11 +478,11 @@ static void check_key(const struct sim_operation *const *all, uint32_t count, st
         break;
     case SEARCH_NONE: {
         verdict->violated = true;
-        /* Finds the shortest wrong prefix of the history, which shows where to look. */
+        /* Find the shortest prefix of the history that isn't linearizable, for the report. */
         uint32_t shown = kept;
         uint64_t cut_at = 0;
         for (uint32_t i = 0; i < kept && shown == kept; i++) {
-            /* The prefix ends at the answer of operations[i]: operations answered later become unknown. */
+            /* The prefix ends at the response of operations[i]: operations completed later become unknown. */
             if (operations[i]->outcome != SIM_DONE) continue;
             struct sim_operation *copies = mem_alloc(kept * sizeof *copies);
             const struct sim_operation **prefix = mem_alloc(kept * sizeof *prefix);
@@ -583,7 +582,7 @@ static store_revision linearize_operation(const struct known_order *order, const
                                           store_revision least)
 {
     if (has_own_revision(operation)) return operation->revision > least ? operation->revision : 0;
-    /* If a get's answer contains the revision of the state that it saw, this is the only possible one. */
+    /* If a get's response contains the revision of the state that it saw, this is the only possible one. */
     if (operation->kind == SIM_GET && operation->revision != 0) {
         if (operation->revision < least) return 0;
         least = operation->revision;
@@ -635,7 +634,7 @@ static void check_order(const struct sim_history *history, struct sim_verdict *v
         const struct sim_operation *put = version->write;
         if (put->conditional && put->expected != (creates ? 0 : before->write->revision)) {
             verdict->violated = true;
-            append_text(verdict, "a put was done though its condition didn't hold:");
+            append_text(verdict, "a conditional put was applied although its condition was false:");
             if (before != NULL) append_operation(verdict, before->write);
             append_operation(verdict, put);
             continue;
@@ -643,7 +642,7 @@ static void check_order(const struct sim_history *history, struct sim_verdict *v
         version->create = creates ? version->write->revision : before->create;
         version->version = creates ? 1 : before->version + 1;
     }
-    /* By moment: the number of the operation that was sent or answered then, plus 1. */
+    /* By event number: the number of the operation that was sent or completed then, plus 1. */
     uint32_t *operation_at = mem_alloc_zero((history->event_count + 1) * sizeof *operation_at);
     store_revision *placed = mem_alloc_zero((history->count + 1) * sizeof *placed);
     for (uint32_t i = 0; i < history->count; i++) {

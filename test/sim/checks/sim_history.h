@@ -1,24 +1,23 @@
 /*
- * sim_history.h - records what clients asked and were answered, and checks whether one register for each key can
- * explain it.
+ * sim_history.h - records clients' requests and responses, and checks that they are linearizable, with one register per
+ * key.
  *
- * An operation is recorded when it is sent and when its answer arrives. An answered operation happened at one moment in
- * between. An operation without an answer may have happened at any later moment, or never. If the answer says that
- * nothing was done, the operation didn't happen. The history is linearizable (Herlihy and Wing 1990) if such moments
- * exist. The search handles each key on its own, as Wing and Gong (1993) do, and remembers the sets of operations that
- * it has tried (Lowe, 'Testing for linearizability', 2017).
+ * An operation is recorded when it is sent and when its response arrives. A completed operation took effect at one
+ * instant in between, its linearization point. An operation without a response may take effect at any later time, or
+ * never. A rejected operation has no effect. The history is linearizable (Herlihy and Wing 1990) if consistent
+ * linearization points exist. The search handles each key separately, following Wing and Gong (1993), and memoizes the
+ * sets of operations that it has tried (Lowe, 'Testing for linearizability', 2017).
  *
- * A key's state is its value, create revision, mod revision and version. If an answer contains any of them, it must be
- * correct at that moment. A conditional put (compare and swap) happens only if its condition holds. If the condition
- * failed, the operation is recorded as a get, because it returned the key.
+ * A key's state is its value, create revision, mod revision and version. Whichever of these a response contains must be
+ * correct at the linearization point. A conditional put (compare and swap) takes effect only if its condition holds.
+ * Otherwise it is recorded as a get, because it returned the key.
  *
- * Revisions order the writes of all keys. Each acknowledged write has a revision of its own, which is higher than those
- * of all operations that were answered before it was sent. This rule is checked over all keys.
+ * Revisions order the writes of all keys. Each acknowledged write has a unique revision, higher than those of all
+ * operations that completed before it was sent. This rule is checked across keys.
  *
- * If the revision of every write is known, including the writes of unknown outcome (sim_contents.h finds them in a
- * store's history), the order of all writes is given. Then one pass over the history decides whether it is
- * linearizable, over all keys together and with revisions: each operation takes the lowest revision that the operations
- * answered before it allow.
+ * If the revision of every write is known, including writes of unknown outcome (sim_contents.h finds them in a store's
+ * history), the order of all writes is fixed. One pass over the history then decides linearizability for all keys
+ * together: each operation gets the lowest revision that the operations completed before it allow.
  */
 #ifndef CORACLE_SIM_CHECKS_SIM_HISTORY_H
 #define CORACLE_SIM_CHECKS_SIM_HISTORY_H
@@ -39,11 +38,11 @@ struct sim_operation {
     bool conditional;
     store_revision expected;
     /* The revision of an acknowledged put or delete, or of one of unknown outcome that is known to have happened. For a
-       get, the revision of the state that it saw, or 0 if the answer didn't say. */
+       get, the revision of the state that it saw, or 0 if the response didn't say. */
     store_revision revision;
-    store_revision mod_revision, create_revision; /* get: as in the answer; 0 if it didn't say */
-    int64_t version;                              /* the same */
-    uint64_t sent, responded; /* positions among all requests and answers, from 1; answered 0: no answer */
+    store_revision mod_revision, create_revision; /* get: as in the response; 0 if absent */
+    int64_t version;                              /* get: as in the response; 0 if absent */
+    uint64_t sent, responded;                     /* event numbers, from 1; `responded` is 0 if there is no response */
     time_ns sent_time, responded_time;
 };
 
@@ -58,7 +57,7 @@ void sim_history_free(struct sim_history *history);
 /* Records that an operation is sent. Returns its number. */
 uint32_t sim_history_send(struct sim_history *history, enum sim_operation_kind kind, uint32_t client, uint32_t key,
                           uint64_t value, time_ns now);
-/* Records the answer of an operation. The caller fills in its other fields. */
+/* Records the response of an operation. The caller fills in its other fields. */
 struct sim_operation *sim_history_respond(struct sim_history *history, uint32_t operation,
                                           enum sim_operation_outcome outcome, time_ns now);
 

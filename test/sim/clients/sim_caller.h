@@ -1,8 +1,9 @@
 /*
- * sim_caller.h - lets simulated clients call the etcd interface, with the client that ships (client/client.h).
+ * sim_caller.h - lets simulated clients call the etcd API with the production client (client/client.h).
  *
- * A sim_call is a unary call, with structs for request and answer. There is one at a time. A sim_caller is a whole
- * process beside the clients of sim_workload.h: a loop, a host, a connection, and one event for its next action.
+ * A sim_call is one unary call at a time, with protobuf structs for the request and the response. A sim_caller is a
+ * client process in addition to those of sim_workload.h: a loop, a host, a connection, and an event for its next
+ * action.
  */
 #ifndef CORACLE_SIM_CLIENTS_SIM_CALLER_H
 #define CORACLE_SIM_CLIENTS_SIM_CALLER_H
@@ -12,8 +13,8 @@
 #include "test/sim/ports/sim_loop.h"
 #include "test/sim/ports/sim_net.h"
 
-/* `answer` has the method's answer type, and is valid until the callback returns. `answer` is NULL if the call failed,
-   or if the answer can't be decoded (then the outcome is ERR_OK). The callback may start the next call. */
+/* `response` has the method's response type, and is valid until the callback returns. `response` is NULL if the call
+   failed, or if the response can't be decoded (then the outcome is ERR_OK). The callback may start the next call. */
 typedef void sim_call_done(void *user, const ProtobufCMessage *response, const struct client_outcome *outcome);
 
 /* All zeros before the first call. */
@@ -25,10 +26,10 @@ struct sim_call {
     void *user;
 };
 
-/* Copies the request. No call may be under way. */
+/* Copies the request. No call may be in flight. */
 void sim_call_send(struct sim_call *call, struct client *client, enum client_method method,
                    const ProtobufCMessage *request, time_ns timeout, sim_call_done *done, void *user);
-/* No call may be under way, unless its client has been freed. */
+/* No call may be in flight, unless its client has been freed. */
 void sim_call_free(struct sim_call *call);
 
 struct sim_caller {
@@ -40,7 +41,7 @@ struct sim_caller {
     struct sim_call call;
     struct random random;
     struct sim_event plan;
-    void (*due)(struct sim_caller *caller); /* called at the planned time */
+    void (*due)(struct sim_caller *caller); /* called at the scheduled time */
 };
 
 /* The struct must not move until it is freed. No other process may have the number `process`. */

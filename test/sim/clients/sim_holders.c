@@ -12,14 +12,14 @@
 /* The longest time that a lease is renewed, in TTLs. */
 #define TTLS_HELD_MAX 8u
 
-/* ---- what must hold ---- */
+/* ---- invariants ---- */
 
 static void check_lease_may_expire(struct sim_holder *holder, const char *how)
 {
     time_ns now = holder->all->world->now;
     if (now >= holder->protected_until) return;
     sim_checker_violated(holder->all->checker,
-                         "lease %016llx of client-%u was gone at %.6f s (%s), and acknowledged until %.6f s",
+                         "lease %016llx of client-%u was gone at %.6f s (%s), but was guaranteed until %.6f s",
                          (unsigned long long)holder->lease, holder->caller.process - SIM_NODES_MAX + 1,
                          (double)now / 1e9, how, (double)holder->protected_until / 1e9);
 }
@@ -49,7 +49,7 @@ void sim_holders_check_change(struct sim_holders *holders, const struct sim_chan
     }
 }
 
-/* The lease existed when it was granted or renewed, which was after `since`. */
+/* Extends the time until which the lease must exist. `since` is when the acknowledged grant or renewal was sent. */
 static void extend_guarantee(struct sim_holder *holder, time_ns since)
 {
     time_ns ttl = holder->ttl_s * TIME_NS_PER_S;
@@ -77,19 +77,19 @@ static void renewal_message(void *user, struct bytes message)
         client_method_row(ETCD_LEASE_KEEP_ALIVE)->response, message, &holder->arena);
     if (response == NULL || holder->first_renewal == holder->next_renewal || (uint64_t)response->id != holder->lease ||
         (response->ttl != 0 && response->ttl != holder->ttl_s)) {
-        sim_checker_violated(all->checker, "the answer to a renewal of lease %016llx isn't one",
+        sim_checker_violated(all->checker, "invalid response to a renewal of lease %016llx",
                              (unsigned long long)holder->lease);
         return;
     }
     time_ns sent_at = holder->renewals[holder->first_renewal++ % SIM_RENEWALS_MAX];
     sim_world_fold(all->world, (uint64_t)response->ttl);
-    sim_world_note(all->world, holder->caller.process, "renewed lease %016llx, asked at %.6f s: TTL %lld",
+    sim_world_note(all->world, holder->caller.process, "renewed lease %016llx, requested at %.6f s: TTL %lld",
                    (unsigned long long)holder->lease, (double)sent_at / 1e9, (long long)response->ttl);
     if (response->ttl != 0) {
         all->renewed++;
         extend_guarantee(holder, sent_at);
     } else {
-        lost_lease(holder, "a renewal said so");
+        lost_lease(holder, "reported by a renewal");
     }
 }
 
@@ -111,7 +111,7 @@ static void stop_renewing(struct sim_holder *holder)
 static void renew(struct sim_holder *holder)
 {
     struct client *client = holder->caller.client;
-    /* Too many renewals are unanswered. Another node may answer. */
+    /* Too many renewals have no response, so try another node. */
     if (holder->renewing != NULL && holder->next_renewal - holder->first_renewal == SIM_RENEWALS_MAX) {
         stop_renewing(holder);
         holder->switch_endpoint = true;
@@ -148,8 +148,8 @@ static void send_request(struct sim_holder *holder, enum client_method method, c
     sim_call_send(&holder->caller.call, holder->caller.client, method, request, TIMEOUT, done, holder);
 }
 
-/* Returns the outcome that the answer stands for. `expected` is an error that is allowed. Reports a violation if no
-   server should refuse in this way. */
+/* Returns the outcome of a call. `expected` is an additional error that is allowed. Any unexpected error is a
+   violation. */
 static enum sim_operation_outcome outcome_of(struct sim_holder *holder, const char *what, enum error expected,
                                              const ProtobufCMessage *response, const struct client_outcome *outcome)
 {
@@ -157,7 +157,7 @@ static enum sim_operation_outcome outcome_of(struct sim_holder *holder, const ch
     holder->in_flight = false;
     bool good = sim_outcome_of_error(outcome->error, &result) || outcome->error == expected;
     if (!good || (result == SIM_DONE && response == NULL)) {
-        sim_checker_violated(holder->all->checker, "a client got gRPC status %d to %s: %.*s", (int)outcome->status,
+        sim_checker_violated(holder->all->checker, "a client got gRPC status %d for %s: %.*s", (int)outcome->status,
                              what, (int)(outcome->text.size < 200 ? outcome->text.size : 200),
                              (const char *)outcome->text.data);
     }
@@ -173,7 +173,7 @@ static void on_lock_response(void *user, const ProtobufCMessage *message, const 
     enum sim_operation_outcome result = outcome_of(holder, "taking a lock", ERR_LEASE_NOT_FOUND, message, outcome);
     if (holder->lease == 0 || holder->silent) return;
     if (outcome->error == ERR_LEASE_NOT_FOUND) {
-        lost_lease(holder, "a put said so");
+        lost_lease(holder, "reported by a put");
     } else if (result == SIM_UNKNOWN) {
         holder->silent = true; /* it can't know whether it has the lock */
     } else if (result == SIM_DONE && ((const Etcdserverpb__TxnResponse *)message)->succeeded) {
@@ -260,7 +260,7 @@ static void request_lease(struct sim_holder *holder)
     send_request(holder, ETCD_LEASE_GRANT, &request.base, on_grant_response);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void holder_step(struct sim_caller *caller)
 {

@@ -1,16 +1,15 @@
 /*
  * sim_holders.h - simulated clients that hold leases, and locks that are attached to them.
  *
- * Each client asks for a lease and takes a lock with it: it creates the lock's keys on the lease, if they don't exist.
- * Then it renews the lease for a while. At the end, it revokes the lease, or stops without a word, as if its process
- * had died. These rules are checked with the simulated time, which no clock shows:
+ * Each client obtains a lease and acquires a lock by creating the lock's keys on that lease, if they don't exist. It
+ * renews the lease for a while. Then it either revokes the lease or silently stops, as if its process had died.
  *
- *   - a lease exists until its TTL has passed since the client sent the request for it, or sent the last renewal that
- *     was acknowledged (kv/lessor.h, 'What a lease's holder can rely on');
- *   - so no two clients hold one lock at the same time.
+ * These invariants are checked against true simulated time, not against any process's clock:
+ * - a lease exists for at least its TTL after the client sent the grant request, or the last acknowledged renewal (see
+ *   the guarantees in kv/lessor.h);
+ * - therefore no two clients hold the same lock at the same time.
  *
- * When no client renews its lease any more, all leases must expire, with their keys. The caller checks this
- * (sim_contents.h).
+ * Once renewals stop, all leases and their keys must expire. The caller checks this (sim_contents.h).
  */
 #ifndef CORACLE_SIM_CLIENTS_SIM_HOLDERS_H
 #define CORACLE_SIM_CLIENTS_SIM_HOLDERS_H
@@ -20,7 +19,7 @@
 #include "test/sim/clients/sim_caller.h"
 
 #define SIM_HOLDERS_MAX 6u
-/* The number of one holder's renewals that wait for an answer. */
+/* The maximum number of renewals that one holder has in flight. */
 #define SIM_RENEWALS_MAX 32u
 #define SIM_HOLDERS_TTL_MAX_S 24
 /* The prefix of all their keys. */

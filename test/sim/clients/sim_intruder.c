@@ -22,7 +22,7 @@ static const struct attempt {
 
 static void sim_intruder_on_message(void *user, struct bytes message)
 {
-    (void)user, (void)message; /* the outcome tells enough */
+    (void)user, (void)message; /* only the outcome matters */
 }
 
 static void sim_intruder_on_closed(void *user, const struct client_outcome *outcome)

@@ -1,11 +1,12 @@
 /*
- * sim_intruder.h - a client without credentials that asks nodes for data while they catch up.
+ * sim_intruder.h - a client without credentials that requests data from nodes while they catch up.
  *
- * Once `auth enable` has been acknowledged (sim_users.h), the intruder goes after each node that starts: a new one, a wiped
- * one, or one that may have been down during the change. It sends requests that a node serves from its own state. None
- * of them may succeed (api_check_state in api/api.h).
+ * Once `auth enable` has been acknowledged (sim_users.h), the intruder targets each node that starts: a new one, a
+ * wiped one, or one that may have been down during the change. It sends requests that a node serves from its local
+ * state. None may succeed (api_check_state in api/api.h).
  *
- * A node that was already running is left alone. If it is cut off, it may go on serving under its last rules.
+ * Nodes that were already running aren't targeted: a partitioned node may keep serving under the last rules that it
+ * knows.
  */
 #ifndef CORACLE_SIM_CLIENTS_SIM_INTRUDER_H
 #define CORACLE_SIM_CLIENTS_SIM_INTRUDER_H

@@ -8,7 +8,7 @@
 #define TIMEOUT (2 * TIME_NS_PER_S)
 #define TOKEN_LIFETIME_S 3600
 
-/* Returns the newest entry on the node's host, or NULL. */
+/* Returns the newest member entry with the node's host name, or NULL. */
 static const struct configured_member *entry_of(const struct sim_cluster *cluster, unsigned node)
 {
     const struct configuration *members = sim_cluster_members(cluster);
@@ -19,9 +19,9 @@ static const struct configured_member *entry_of(const struct sim_cluster *cluste
     return NULL;
 }
 
-/* ---- who needs a token ---- */
+/* ---- finding nodes that need a join token ---- */
 
-/* Returns true if the node has a log, and the leader isn't in it. */
+/* Returns true if the node has a configuration that doesn't include the current leader. */
 static bool has_missed_the_leader(const struct sim_cluster *cluster, unsigned node, unsigned leader)
 {
     struct replog_status status;
@@ -58,7 +58,7 @@ static void choose_node(struct sim_join_tokens *tokens)
     }
 }
 
-/* ---- making it ---- */
+/* ---- issuing the join token ---- */
 
 static void on_token_response(void *user, const struct sim_rest_response *response)
 {

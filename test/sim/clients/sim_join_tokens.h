@@ -1,11 +1,9 @@
 /*
- * sim_join_tokens.h - simulates an operator who reads the logs, and gives a join token to a node that is locked out.
+ * sim_join_tokens.h - simulates an operator who reads the logs and issues a join token to a node that is locked out.
  *
- * The operator does what the node advises: `coracle member replace`, or `coracle member add` if the node has no entry.
- * Then the node starts with the token and an empty directory. There is one such node at a time.
- *
- * The operator doesn't help a node that has to get in by itself, with the secret or by its address, since that would
- * hide a deadlock.
+ * The operator follows the node's advice: `coracle member replace`, or `coracle member add` if the node has no member
+ * entry. The node then starts with the join token and an empty data directory. Nodes are handled one at a time. A node
+ * that should be admitted by its secret or its address gets no help, because that would hide a deadlock.
  */
 #ifndef CORACLE_SIM_CLIENTS_SIM_JOIN_TOKENS_H
 #define CORACLE_SIM_CLIENTS_SIM_JOIN_TOKENS_H
@@ -19,8 +17,8 @@ struct sim_join_tokens {
     struct sim_loop loop;
     struct sim_rest rest;
     struct sim_event poll;
-    unsigned node;          /* the one that is down until its token is committed; SIM_NODES_MAX if there is none */
-    struct private_key key; /* of that token */
+    unsigned node;          /* the node that is down until its join token is committed, or SIM_NODES_MAX */
+    struct private_key key; /* the join token's key */
 };
 
 /* The struct must not move until it is freed. No other process may have the number `process`. */

@@ -20,7 +20,7 @@ struct sim_kv_client {
     char problem[512];
 };
 
-/* Sets the answer's `problem`, with the beginning of the received data. */
+/* Sets the response's `problem` to the formatted text. */
 __attribute__((format(printf, 3, 4))) static void
 report_bad_response(struct sim_kv_client *kv_client, struct sim_response *response, const char *format, ...)
 {
@@ -67,7 +67,7 @@ static bool contains(struct bytes body, const char *text)
     return memmem(body.data, body.size, text, strlen(text)) != NULL;
 }
 
-/* Returns the value in the answer to a get, or NULL data if there is none. Simulated values need no escapes. */
+/* Returns the value in the response to a get, or NULL data if there is none. Simulated values need no escapes. */
 static struct bytes value_in(struct bytes body)
 {
     static const char name[] = "\"v\":\"";
@@ -90,7 +90,7 @@ static void read_rest(struct sim_kv_client *kv_client, struct bytes body, struct
         if (kv_client->kind == SIM_DELETE && !response->existed) good = good && contains(body, "\"deleted\":false");
     }
     if (!good)
-        report_bad_response(kv_client, response, "an answer can't be read: %.*s", excerpt_bytes(body),
+        report_bad_response(kv_client, response, "malformed REST response: %.*s", excerpt_bytes(body),
                             (const char *)body.data);
 }
 
@@ -154,7 +154,7 @@ static void read_range(const Etcdserverpb__RangeResponse *range, struct sim_resp
     response->version = found->version;
 }
 
-/* Returns the revision in the answer's header, or 0 if the answer is malformed. */
+/* Returns the revision in the response's header, or 0 if the response is malformed. */
 static store_revision read_etcd(struct sim_kv_client *kv_client, const ProtobufCMessage *message,
                                 struct sim_response *response)
 {
@@ -194,8 +194,7 @@ static void on_etcd_response(void *user, const ProtobufCMessage *message, const 
                             excerpt_bytes(outcome->text), (const char *)outcome->text.data);
     } else if (response.outcome == SIM_DONE) {
         if (message != NULL) response.revision = read_etcd(kv_client, message, &response);
-        if (response.revision <= 0)
-            report_bad_response(kv_client, &response, "an answer of the etcd interface can't be read");
+        if (response.revision <= 0) report_bad_response(kv_client, &response, "malformed etcd response");
     }
     kv_client->callback(kv_client->user, &response);
 }
@@ -247,7 +246,7 @@ static void send_etcd(struct sim_kv_client *kv_client, const struct sim_request 
     }
 }
 
-/* ---- both ---- */
+/* ---- public functions ---- */
 
 struct sim_kv_client *sim_kv_client_new(struct net *net, struct loop *loop, const struct client_endpoint *endpoints,
                                         uint32_t endpoint_count, uint32_t first, bool etcd)

@@ -1,8 +1,8 @@
 /*
- * sim_kv_client.h - sends a simulated client's request for one key and reads the answer, over REST (sim_rest.h) or over the
- * etcd interface (client/client.h). The etcd interface returns more details and supports conditions.
+ * sim_kv_client.h - sends a simulated client's single-key requests and parses the responses, over REST (sim_rest.h) or
+ * the etcd API (client/client.h). The etcd API returns more details and supports conditional puts.
  *
- * One request is under way at a time. The answer uses the terms of the history (sim_history.h).
+ * One request is in flight at a time. Responses are expressed in the terms of the history (sim_history.h).
  */
 #ifndef CORACLE_SIM_CLIENTS_SIM_KV_CLIENT_H
 #define CORACLE_SIM_CLIENTS_SIM_KV_CLIENT_H
@@ -23,18 +23,18 @@ struct sim_request {
 
 struct sim_response {
     enum sim_operation_outcome outcome;
-    bool condition_failed;                                  /* of a conditional put: the rest is the answer to a get */
-    bool existed;                                           /* get, delete: the key existed */
-    struct bytes value;                                     /* get: valid until the callback returns */
+    bool condition_failed; /* the conditional put failed; the other fields describe a get */
+    bool existed;          /* get, delete: the key existed */
+    struct bytes value;    /* get: valid until the callback returns */
     store_revision revision, mod_revision, create_revision; /* as in struct sim_operation */
     int64_t version;
     int status; /* of HTTP or gRPC */
     enum error error;
-    const struct client_endpoint *endpoint; /* the node that answered, or was tried last */
-    const char *problem;                    /* why no server should answer like this, or NULL */
+    const struct client_endpoint *endpoint; /* the node that responded, or was tried last */
+    const char *problem;                    /* why the response is invalid, or NULL */
 };
 
-/* The callback may send the next request, but must not free the asker. */
+/* The callback may send the next request, but must not free the client. */
 typedef void sim_response_callback(void *user, const struct sim_response *response);
 
 struct sim_kv_client;
@@ -44,19 +44,18 @@ struct sim_kv_client *sim_kv_client_new(struct net *net, struct loop *loop, cons
                                         uint32_t endpoint_count, uint32_t first, bool etcd);
 /* Sets the user for all requests. Both strings are copied. */
 void sim_kv_client_set_user(struct sim_kv_client *kv_client, const char *name, const char *password);
-/* A request that is under way gets no answer. */
+/* A request in flight gets no callback. */
 void sim_kv_client_free(struct sim_kv_client *kv_client);
 void sim_kv_client_send(struct sim_kv_client *kv_client, const struct sim_request *request,
                         sim_response_callback *callback, void *user);
 /* Sends any other request over REST, in JSON. */
 void sim_kv_client_post(struct sim_kv_client *kv_client, const char *path, const char *body, time_ns timeout,
                         sim_rest_done *done, void *user);
-/* Must be called at the end of each turn of the loop. Does what is due, and returns the time of the next call at the
-   latest. */
+/* Must be called at the end of each loop iteration. Does the work that is due, and returns the deadline for the next
+   call. */
 time_ns sim_kv_client_process(struct sim_kv_client *kv_client);
 
-/* Sets the outcome that an error of the etcd interface stands for. Returns false, with SIM_UNKNOWN, if no server should
-   answer with this error. */
+/* Maps an error to the operation's outcome. Returns false, with SIM_UNKNOWN, if no server should return this error. */
 bool sim_outcome_of_error(enum error error, enum sim_operation_outcome *outcome);
 /* Reads the number after `name` in a flat JSON object. Returns false if there is none. */
 bool sim_read_json_number(struct bytes body, const char *name, int64_t *out);

@@ -45,7 +45,7 @@ static void find_expected(struct sim_listing *listing)
     listing->known = changes->complete_from == 0;
 }
 
-/* ---- checking the answers ---- */
+/* ---- checking the responses ---- */
 
 static void check_key(struct sim_listing *listing, const Mvccpb__KeyValue *pair)
 {
@@ -62,8 +62,8 @@ static void check_key(struct sim_listing *listing, const Mvccpb__KeyValue *pair)
     struct bytes wanted = expected != NULL ? sim_change_key(expected) : bytes_of(NULL, 0);
     sim_checker_violated(
         listing->checker,
-        "client-%u lists revision %lld, and was told of key %.*s as of revision %lld (created in %lld, version "
-        "%lld, lease %lld, %zu bytes), not of key %.*s as of revision %lld (%lld, %lld, %lld, %u)",
+        "client-%u listed revision %lld and received key %.*s at revision %lld (created in %lld, version "
+        "%lld, lease %lld, %zu bytes); expected key %.*s at revision %lld (%lld, %lld, %lld, %u)",
         number_of(listing), (long long)listing->revision, (int)key.size, (const char *)key.data,
         (long long)pair->mod_revision, (long long)pair->create_revision, (long long)pair->version,
         (long long)pair->lease, pair->value.len, (int)wanted.size, (const char *)wanted.data, (long long)then->revision,
@@ -75,7 +75,7 @@ static void request_page(struct sim_listing *listing);
 static void end_listing(struct sim_listing *listing, store_revision revision)
 {
     sim_world_note(listing->caller->world, listing->caller->process, "listed %u keys of revision %lld%s",
-                   listing->received, (long long)listing->revision, revision == 0 ? ", and gave up" : "");
+                   listing->received, (long long)listing->revision, revision == 0 ? ", then failed" : "");
     listing->done(listing->user, revision);
 }
 
@@ -90,7 +90,7 @@ static void check_page(struct sim_listing *listing, const Etcdserverpb__RangeRes
     bool more = listing->received < listing->expected_count;
     if (listing->known && (page->count != left || page->more != more)) {
         sim_checker_violated(listing->checker,
-                             "client-%u lists revision %lld, and was told of %lld keys%s, where %u were left",
+                             "client-%u listed revision %lld and received a count of %lld keys%s; expected %u",
                              number_of(listing), (long long)listing->revision, (long long)page->count,
                              page->more ? " and more" : "", left);
     }
@@ -117,7 +117,7 @@ static void on_page_response(void *user, const ProtobufCMessage *message, const 
         return;
     }
     if (!compacted && (outcome->error == ERR_OK || !sim_outcome_of_error(outcome->error, &result))) {
-        sim_checker_violated(listing->checker, "client-%u lists revision %lld, and got gRPC status %d: %.*s",
+        sim_checker_violated(listing->checker, "client-%u listed revision %lld and got gRPC status %d: %.*s",
                              number_of(listing), (long long)listing->revision, (int)outcome->status,
                              (int)(outcome->text.size < 200 ? outcome->text.size : 200),
                              (const char *)outcome->text.data);

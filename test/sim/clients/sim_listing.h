@@ -34,7 +34,7 @@ struct sim_listing {
     uint32_t expected_count, received;
 };
 
-/* No listing may be under way. The caller must have set caller, checker and changes. `done` may start the next
+/* No listing may be in flight. The caller must have set caller, checker and changes. `done` may start the next
    listing. */
 void sim_listing_begin(struct sim_listing *listing, struct bytes key, struct bytes range_end, sim_listed *done,
                        void *user);

@@ -5,7 +5,7 @@
 
 #define TIMEOUT (2 * TIME_NS_PER_S)
 #define POLL_INTERVAL (100 * TIME_NS_PER_MS)
-/* An orchestrator looks less often. But then most moments at which a node is ready too early would be missed. */
+/* Much faster than a real orchestrator, to catch the short windows in which a node reports ready too early. */
 #define READY_POLL_INTERVAL (1 * TIME_NS_PER_MS)
 #define DOWN_NS_MAX (500 * TIME_NS_PER_MS)
 
@@ -45,14 +45,14 @@ static bool has_other_data_member(const struct sim_members *members, unsigned no
     return false;
 }
 
-/* Returns true if the next machine in this node's place is to be a witness. */
+/* Returns true if the node's replacement is to be a witness. */
 static bool draw_witness(struct sim_members *members, unsigned node)
 {
     return sim_cluster_had_witness(members->cluster) && !has_other_witness(members, node) &&
            has_other_data_member(members, node) && random_chance(&members->caller.random, 600);
 }
 
-/* Stores the smaller of the current and the next number of voters. The keeper calculates with it (sim_fault_budget.h). */
+/* Stores the smaller of the current and the next number of voters, for the fault budget (sim_fault_budget.h). */
 static void update_voter_count(struct sim_members *members)
 {
     const struct configuration *newest = sim_cluster_members(members->cluster);
@@ -92,7 +92,7 @@ static void on_change_response(void *user, const ProtobufCMessage *response, con
     struct sim_members *members = user;
     (void)response;
     members->in_flight = false;
-    sim_world_note(members->cluster->world, members->caller.process, "a change of the members: %s%.*s",
+    sim_world_note(members->cluster->world, members->caller.process, "membership change: %s%.*s",
                    error_code(outcome->error), (int)outcome->text.size, (const char *)outcome->text.data);
     observe_membership(members);
 }
@@ -155,7 +155,7 @@ static void begin_to_remove(struct sim_members *members)
     remove_member(members);
 }
 
-/* ---- machines that are replaced in a row ---- */
+/* ---- rolling replacement ---- */
 
 static void replace_node(struct sim_members *members, unsigned node)
 {
@@ -198,7 +198,7 @@ static void begin_change(struct sim_members *members)
     }
 }
 
-/* Sometimes gives another address to the node that moves in this cluster, if there is one. Returns true if it did. */
+/* Sometimes moves `mover`, if there is one, to its other address. Returns true if it did. */
 static bool maybe_move_node(struct sim_members *members)
 {
     if (members->mover == SIM_NODES_MAX || !random_chance(&members->moves, 300)) return false;
@@ -239,7 +239,7 @@ static void sim_members_due(struct sim_caller *caller)
     if (members->active || !idle || members->in_flight) sim_caller_schedule(caller, next);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void sim_members_init(struct sim_members *members, struct sim_cluster *cluster, struct sim_net *network,
                       struct sim_fault_budget *budget, unsigned process, const struct client_endpoint *endpoints,

@@ -1,22 +1,20 @@
 /*
- * sim_members.h - simulates an operator who changes a cluster's members while faults happen.
+ * sim_members.h - simulates an operator who changes the cluster's membership while faults are injected.
  *
- * The operator is a simulated process beside the clients, and uses the etcd interface. This operator lets empty nodes
- * join, by themselves or after it has added them, as voters or as learners that it promotes. Other members are removed.
- * So machines are replaced, and the cluster grows and shrinks. The operator repeats a request until it sees that the
- * change was made.
+ * The operator is a simulated process that uses the etcd API. It lets empty nodes join, on their own or after adding
+ * them, as voters or as learners that it later promotes. It also removes members, so the cluster grows and shrinks. It
+ * repeats a request until it observes the change. If learners serve clients, it only adds one, and promotes it after
+ * the faults have ended.
  *
- * If learners serve clients, the operator only adds one, and promotes it once the faults have ended.
+ * Sometimes it performs a rolling replacement, like an orchestrator: a host is lost with its disk, a new node joins
+ * under the same name, and the next host goes as soon as the new node reports ready.
  *
- * Sometimes machines are replaced in a row, as an orchestrator does it: one is lost with its disk, a new one joins in
- * its name, and the next one goes as soon as the new one says that it is ready.
+ * If the cluster was bootstrapped with a witness, a new node may be a witness, provided that there is no other. So
+ * witnesses and data members replace each other in every combination.
  *
- * In a cluster that was founded with a witness, a new machine may be a witness if there is no other one. So a witness
- * joins, or takes the place of a witness or of a data member, and a data member takes the place of a witness.
- *
- * The operator follows docs/OPERATIONS.md: it removes a member only if the remaining ones can tolerate the damaged ones
- * among them (sim_fault_budget.h). A removed node may run on for a while, or come back later, and must not disturb the
- * others. In some clusters, the operator moves one of the nodes back and forth between two addresses.
+ * As docs/OPERATIONS.md requires, a member is removed only if the remaining cluster can tolerate its corrupt members
+ * (sim_fault_budget.h). A removed node may keep running or return later, and must not disrupt the others. In some
+ * clusters, the operator also moves one node back and forth between two addresses.
  */
 #ifndef CORACLE_SIM_CLIENTS_SIM_MEMBERS_H
 #define CORACLE_SIM_CLIENTS_SIM_MEMBERS_H
@@ -30,17 +28,17 @@ struct sim_members {
     struct sim_fault_budget *budget;
     bool active, in_flight;
     unsigned joining, leaving;  /* SIM_NODES_MAX if there is none */
-    member_id leaving_id;       /* the node may be another member when this one is removed */
-    bool learns;                /* the coming node is a learner until it is promoted */
-    unsigned replaced;          /* the last machine of a row that isn't ready yet; SIM_NODES_MAX if there is none */
-    unsigned replacements_left; /* how many machines follow in the row */
+    member_id leaving_id;       /* the member being removed; its node may have a new ID by then */
+    bool learns;                /* the joining node is a learner until it is promoted */
+    unsigned replaced;          /* the replaced node that isn't ready yet; SIM_NODES_MAX if there is none */
+    unsigned replacements_left; /* nodes left in the rolling replacement */
     time_ns pause;              /* mean time between two changes */
     unsigned mover;             /* the node that sometimes gets another address; SIM_NODES_MAX if there is none */
     struct random moves;
     uint64_t joined, removed;
 };
 
-/* The cluster's nodes beyond its founders are the ones that may join. No other process may have the number
+/* The cluster's nodes beyond its initial members are the ones that may join. No other process may have the number
    `process`. */
 void sim_members_init(struct sim_members *members, struct sim_cluster *cluster, struct sim_net *network,
                       struct sim_fault_budget *budget, unsigned process, const struct client_endpoint *endpoints,
@@ -49,7 +47,7 @@ void sim_members_free(struct sim_members *members);
 void sim_members_run(struct sim_members *members);
 /* Starts no more changes, and removes no more members. */
 void sim_members_quiet(struct sim_members *members);
-/* Returns true if all its requests were answered. */
+/* Returns true if no request is in flight. */
 bool sim_members_are_settled(const struct sim_members *members);
 
 #endif

@@ -38,7 +38,7 @@ static void retry_next_endpoint(struct sim_rest *rest)
     rest->next_at = loop_now(rest->loop) + CLIENT_RETRY_PAUSE;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 /* Reads a number that a space or the line's end follows. */
 static size_t number_at(const uint8_t *at)
@@ -48,8 +48,8 @@ static size_t number_at(const uint8_t *at)
     return number;
 }
 
-/* Returns the size of the answer's body, and sets *head to that of the rest. Returns SIZE_MAX if the answer isn't
-   complete. A body in chunks keeps their lines. */
+/* Returns the size of the response's body, and sets *head to the size of its header. Returns SIZE_MAX if the response
+   is incomplete. A chunked body includes its framing. */
 static size_t body_bytes(struct bytes response, size_t *head)
 {
     static const char name[] = "\r\nContent-Length: ", last_chunk[] = "0\r\n\r\n";
@@ -77,7 +77,7 @@ static void sim_rest_received(void *user, struct bytes bytes)
     rest->received = (struct buffer){0};
     rest->sent = false;
     if (memmem(response.data, head, "\r\nConnection: close", 19) != NULL) drop_connection(rest);
-    /* A member that doesn't know the users yet ignores the password, and says that it is missing. */
+    /* A member that hasn't applied the users yet ignores the password, and reports missing credentials. */
     if (error_may_retry(error) || (error == ERR_ANONYMOUS && rest->authorization.size > 0)) {
         retry_next_endpoint(rest);
     } else {
@@ -129,7 +129,7 @@ static void connect_current(struct sim_rest *rest)
     rest->stream = net_connect(rest->net, endpoint->host, endpoint->port, &stream_handler, rest);
 }
 
-/* ---- the owner's calls ---- */
+/* ---- public functions ---- */
 
 void sim_rest_init(struct sim_rest *rest, struct net *net, struct loop *loop, const struct client_endpoint *endpoints,
                    uint32_t endpoint_count, uint32_t first)

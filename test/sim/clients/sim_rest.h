@@ -1,10 +1,10 @@
 /*
- * sim_rest.h - a simulated client of REST over HTTP/1.1. The client that ships speaks HTTP/2 (client/client.h), and this
- * one makes the simulator test the server's other protocol.
+ * sim_rest.h - a simulated REST client for HTTP/1.1. The production client uses HTTP/2 (client/client.h), so this one
+ * covers the server's other protocol.
  *
- * There is one request at a time. The connection is kept for the next one. While it is certain that nothing was done,
- * the request goes to the next endpoint, until its timeout. If the connection breaks after the request was sent, the
- * outcome is unknown.
+ * One request is in flight at a time, on a persistent connection. As long as a request certainly had no effect, it is
+ * retried at the next endpoint until its timeout. If the connection breaks after the request was sent, the outcome is
+ * unknown.
  */
 #ifndef CORACLE_SIM_CLIENTS_SIM_REST_H
 #define CORACLE_SIM_CLIENTS_SIM_REST_H
@@ -14,7 +14,7 @@
 
 struct sim_rest_response {
     enum error error; /* ERR_NETWORK: nothing was done. ERR_TIMEOUT: the outcome is unknown */
-    int status;       /* 0 if there is no answer */
+    int status;       /* 0 if there is no response */
     struct bytes body;
     const struct client_endpoint *endpoint; /* the one that was tried last */
 };
@@ -33,21 +33,21 @@ struct sim_rest {
     struct buffer request, received;
     time_ns deadline;
     time_ns next_at;     /* when another connection is tried, unless this one is connected by then */
-    sim_rest_done *done; /* NULL if no request is under way */
+    sim_rest_done *done; /* NULL if no request is in flight */
     void *user;
 };
 
 /* `net` and `loop` are borrowed. The endpoints are copied; `first` is the index of the first one to try. */
 void sim_rest_init(struct sim_rest *rest, struct net *net, struct loop *loop, const struct client_endpoint *endpoints,
                    uint32_t endpoint_count, uint32_t first);
-/* A request that is under way gets no answer. */
+/* A request in flight gets no callback. */
 void sim_rest_free(struct sim_rest *rest);
 /* Sets the user of all later requests. Both texts are copied. */
 void sim_rest_set_user(struct sim_rest *rest, const char *name, const char *password);
 /* All texts are copied. `path` is percent-encoded. */
 void sim_rest_send(struct sim_rest *rest, const char *method, struct bytes path, struct bytes body, time_ns timeout,
                    sim_rest_done *done, void *user);
-/* Must be called at the end of each turn of the loop. Returns the time of the next call at the latest. */
+/* Must be called at the end of each loop iteration. Returns the deadline for the next call. */
 time_ns sim_rest_process(struct sim_rest *rest);
 
 #endif

@@ -43,7 +43,7 @@ static bool is_text(const struct client_outcome *outcome, const char *text)
     return bytes_equal(outcome->text, bytes_of_string(text));
 }
 
-/* Returns true if the step's goal is reached, whoever did it. */
+/* Returns true if the step has taken effect, by this attempt or an earlier one. */
 static bool is_reached(enum step step, const struct client_outcome *outcome)
 {
     if (outcome->error == ERR_OK) return true;
@@ -53,7 +53,7 @@ static bool is_reached(enum step step, const struct client_outcome *outcome)
 
 static void new_password(struct sim_users *users)
 {
-    /* Sends a request with the old token, which must be refused now. */
+    /* If possible, make the next request use the old auth token, which must now be rejected. */
     struct buffer token = {0};
     struct bytes old = client_auth_token(users->visitor.client);
     if (old.size > 0 && !users->visiting) {
@@ -75,8 +75,7 @@ static store_revision revision_of(const ProtobufCMessage *response)
     return ((const Etcdserverpb__AuthRoleDeleteResponse *)response)->header->revision;
 }
 
-/* Gives the visitor some time, with or without the permission. The visitor asks at once, before all members know of the
-   change. */
+/* Pauses the administrator. The visitor sends a request immediately, before all members have applied the change. */
 static void pause_administrator(struct sim_users *users)
 {
     time_ns pause = (time_ns)random_below(&users->root.random, PAUSE_MAX_MS) * TIME_NS_PER_MS;
@@ -233,14 +232,14 @@ static void check_authorization(struct sim_users *users, const struct client_out
     if (outcome->error == ERR_OK) {
         users->allowed++;
         if (users->exceeds_range) {
-            sim_checker_violated(users->checker, "a user read a range of which it may read only the beginning");
+            sim_checker_violated(users->checker, "a user read a range that exceeds its permission");
         } else if (known && users->permissions == SIM_PERMISSIONS_REVOKED) {
-            sim_checker_violated(users->checker, "a user used a right that was gone before it asked");
+            sim_checker_violated(users->checker, "a user's request succeeded after its permission was revoked");
         }
     } else if (is_denied(outcome)) {
         users->denied++;
         if (known && users->permissions == SIM_PERMISSIONS_HELD && !users->exceeds_range) {
-            sim_checker_violated(users->checker, "a user was denied what it had a right to");
+            sim_checker_violated(users->checker, "a user's request was denied although it had permission");
         }
     }
 }
@@ -256,9 +255,9 @@ static void on_visitor_response(void *user, const ProtobufCMessage *response, co
         check_authorization(users, outcome);
         return;
     }
-    /* A denied permission would mean that the token was accepted. */
+    /* "Permission denied" would mean that the auth token was accepted. */
     if (outcome->error == ERR_OK || is_denied(outcome)) {
-        sim_checker_violated(users->checker, "a token was taken that was made for an old password");
+        sim_checker_violated(users->checker, "an auth token for an old password was accepted");
     }
     if (!is_text(outcome, "etcdserver: invalid auth token")) return; /* no node has checked the token yet */
     char password[24];
@@ -287,7 +286,7 @@ static void sim_users_watch_message(void *user, struct bytes message)
         if (users->permissions != SIM_PERMISSIONS_REVOKED || response->events[i]->kv->mod_revision <= users->revoked_at)
             continue;
         sim_checker_violated(users->checker,
-                             "a user was told of revision %lld, and its right to watch was gone at %lld",
+                             "a user received revision %lld, but its permission to watch was revoked at %lld",
                              (long long)response->events[i]->kv->mod_revision, (long long)users->revoked_at);
     }
 }
@@ -345,7 +344,7 @@ static void sim_users_visitor_due(struct sim_caller *caller)
     if (users->active) sim_caller_schedule(caller, pause + TIME_NS_PER_MS);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void sim_users_init(struct sim_users *users, struct sim_world *world, struct sim_net *network,
                     struct sim_checker *checker, unsigned process, const struct client_endpoint *endpoints,

@@ -9,7 +9,7 @@
  *   - a request that starts after the permission was removed, and ends before the next one is granted, is denied;
  *   - a request for a range beyond the visitor's keys is always denied;
  *   - a watch sends no change that was written after the permission was removed;
- *   - a token from before a change of the password is refused.
+ *   - a token from before a change of the password is rejected.
  *
  * A step of unknown outcome may take effect late. So no role is granted twice: each round has its own role.
  */
@@ -36,16 +36,16 @@ struct sim_users {
     unsigned password; /* number in the visitor's current password */
 
     enum sim_permissions permissions; /* the visitor's permissions, as far as the administrator knows */
-    uint64_t changes;                 /* number of changes of `rights` */
+    uint64_t changes;                 /* number of changes to `permissions` */
     store_revision revoked_at;        /* the store's revision when the permission was removed */
 
-    bool visiting;      /* the visitor waits for an answer */
-    uint64_t began_at;  /* value of `changes` when the visitor asked */
-    bool exceeds_range; /* it asked for more than it may ever read */
-    bool has_old_token; /* it asks with the token of its previous password */
+    bool visiting;      /* the visitor waits for a response */
+    uint64_t began_at;  /* value of `changes` when the visitor sent its request */
+    bool exceeds_range; /* the request exceeds the range that the visitor may ever read */
+    bool has_old_token; /* the request uses the auth token of the previous password */
     struct client_call *watch;
     struct arena arena;
-    uint64_t allowed, denied, granted; /* numbers of answers and of rounds */
+    uint64_t allowed, denied, granted; /* numbers of responses and of rounds */
 };
 
 /* Their processes have the numbers `process` and `process` + 1. */

@@ -76,17 +76,16 @@ static void check_event(struct sim_watcher *watcher, const Mvccpb__Event *event)
     int key_bytes = (int)(event->kv->key.len < 40 ? event->kv->key.len : 40);
     const char *key = (const char *)event->kv->key.data;
     if (change == NULL || change->now.revision > revision) {
-        sim_checker_violated(checker, "client-%u watches, and was told of revision %lld (key %.*s) again, or too early",
+        sim_checker_violated(checker, "client-%u's watch received revision %lld (key %.*s) twice or too early",
                              number_of(watcher), (long long)revision, key_bytes, key);
     } else if (change->now.revision < revision) {
-        sim_checker_violated(checker, "client-%u watches, and wasn't told of revision %lld, but of revision %lld",
+        sim_checker_violated(checker, "client-%u's watch skipped revision %lld and received revision %lld",
                              number_of(watcher), (long long)change->now.revision, (long long)revision);
     } else if (!is_change(event, change)) {
-        sim_checker_violated(checker, "client-%u watches, and was told of another change than revision %lld made: %.*s",
+        sim_checker_violated(checker, "client-%u's watch received a wrong event for revision %lld: %.*s",
                              number_of(watcher), (long long)revision, key_bytes, key);
     } else if (!previous_is_right(watcher, event, change)) {
-        sim_checker_violated(checker,
-                             "client-%u watches, and was told wrongly what revision %lld replaced (key %.*s): %lld",
+        sim_checker_violated(checker, "client-%u's watch received a wrong prev_kv for revision %lld (key %.*s): %lld",
                              number_of(watcher), (long long)revision, key_bytes, key,
                              (long long)(event->prev_kv != NULL ? event->prev_kv->mod_revision : 0));
     }
@@ -100,7 +99,7 @@ static void check_events(struct sim_watcher *watcher, const Etcdserverpb__WatchR
     if (response->fragment && watcher->fragments) return;
     const struct sim_change *change = next_wanted(watcher);
     if (response->fragment || response->header->revision < last || (change != NULL && change->now.revision == last)) {
-        sim_checker_violated(watcher->all->checker, "client-%u watches, and was told of a part of revision %lld",
+        sim_checker_violated(watcher->all->checker, "client-%u's watch received only part of revision %lld",
                              number_of(watcher), (long long)last);
     }
     watcher->next = last + 1;
@@ -111,15 +110,13 @@ static void check_progress(struct sim_watcher *watcher, store_revision revision)
     const struct sim_change *change = next_wanted(watcher);
     watcher->all->notified++;
     if (change != NULL && change->now.revision <= revision) {
-        sim_checker_violated(
-            watcher->all->checker,
-            "client-%u watches, and was told that it knows all up to revision %lld, but not of revision "
-            "%lld",
-            number_of(watcher), (long long)revision, (long long)change->now.revision);
+        sim_checker_violated(watcher->all->checker,
+                             "client-%u's watch received progress to revision %lld before the event of revision %lld",
+                             number_of(watcher), (long long)revision, (long long)change->now.revision);
     }
     if (revision + 1 < watcher->next) {
         sim_checker_violated(watcher->all->checker,
-                             "client-%u watches, and was told of progress to revision %lld after that to %lld",
+                             "client-%u's watch received progress to revision %lld after progress to %lld",
                              number_of(watcher), (long long)revision, (long long)watcher->next - 1);
     }
     watcher->next = revision + 1;
@@ -142,9 +139,10 @@ static void check_cancellation(struct sim_watcher *watcher, const Etcdserverpb__
         return;
     }
     if (compacted <= watcher->next || compacted > watcher->all->changes->compacted) {
-        sim_checker_violated(
-            watcher->all->checker, "client-%u watches from revision %lld on, and was cancelled (compacted: %lld): %s",
-            number_of(watcher), (long long)watcher->next, (long long)compacted, response->cancel_reason);
+        sim_checker_violated(watcher->all->checker,
+                             "client-%u's watch from revision %lld was canceled unexpectedly (compacted: %lld): %s",
+                             number_of(watcher), (long long)watcher->next, (long long)compacted,
+                             response->cancel_reason);
     }
     watcher->all->cancelled++;
     watcher->created = watcher->requested = false;
@@ -159,7 +157,7 @@ static void sim_watchers_stream_message(void *user, struct bytes message)
     const Etcdserverpb__WatchResponse *response = (const Etcdserverpb__WatchResponse *)client_unpack(
         client_method_row(ETCD_WATCH)->response, message, &watcher->arena);
     if (response == NULL || response->header == NULL || (!watcher->created && !response->created)) {
-        sim_checker_violated(watcher->all->checker, "client-%u watches, and was told what makes no sense",
+        sim_checker_violated(watcher->all->checker, "client-%u's watch received a malformed response",
                              number_of(watcher));
         return;
     }
@@ -189,7 +187,7 @@ static void sim_watchers_stream_closed(void *user, const struct client_outcome *
     watcher->stream = NULL;
     watcher->switch_endpoint = true;
     if (sim_outcome_of_error(outcome->error, &result)) return;
-    sim_checker_violated(watcher->all->checker, "client-%u got gRPC status %d to a watch: %.*s", number_of(watcher),
+    sim_checker_violated(watcher->all->checker, "client-%u got gRPC status %d for a watch: %.*s", number_of(watcher),
                          (int)outcome->status, (int)(outcome->text.size < 200 ? outcome->text.size : 200),
                          (const char *)outcome->text.data);
 }
@@ -255,7 +253,7 @@ static void create_watch(struct sim_watcher *watcher)
                    watcher->wants_previous ? ", previous values" : "", watcher->fragments ? ", fragments" : "");
 }
 
-/* Starts with another range, from another revision on. */
+/* Draws a new range, new options and a new start revision. */
 static void draw_new_watch(struct sim_watcher *watcher)
 {
     static const struct {
@@ -301,7 +299,7 @@ static void on_compaction_response(void *user, const ProtobufCMessage *response,
     sim_world_note(watcher->all->world, watcher->caller.process, "compaction: %s", error_code(outcome->error));
     if (sim_outcome_of_error(outcome->error, &result) && (result != SIM_DONE || response != NULL)) return;
     if (outcome->error == ERR_COMPACTED) return;
-    sim_checker_violated(watcher->all->checker, "client-%u got gRPC status %d to a compaction: %.*s",
+    sim_checker_violated(watcher->all->checker, "client-%u got gRPC status %d for a compaction: %.*s",
                          number_of(watcher), (int)outcome->status,
                          (int)(outcome->text.size < 200 ? outcome->text.size : 200), (const char *)outcome->text.data);
 }
@@ -317,7 +315,7 @@ static void request_compaction(struct sim_watcher *watcher)
                   on_compaction_response, watcher);
 }
 
-/* ---- what they do ---- */
+/* ---- watcher behavior ---- */
 
 static void take_random_action(struct sim_watcher *watcher)
 {

@@ -10,7 +10,7 @@
  *     contain the values, and the previous values if these were requested and aren't compacted;
  *   - a revision is split over messages only as fragments, and only if the watcher asked for them;
  *   - a progress notification comes after all events up to its revision;
- *   - a watcher is cancelled only if the next revision that it needs is compacted.
+ *   - a watcher is canceled only if the next revision that it needs is compacted.
  *
  * Some watchers also request compactions at times.
  */
@@ -39,13 +39,13 @@ struct sim_watcher {
     bool switch_endpoint; /* the next stream goes through another node */
     bool requested;       /* the watch was requested on this stream */
     bool created;         /* the server confirmed the watch */
-    bool paused;          /* reads nothing at the moment */
-    bool in_flight;       /* a compaction request is under way */
+    bool paused;          /* has stopped reading from its connection */
+    bool in_flight;       /* a compaction request is in flight */
     /* All changes before this revision were received, or weren't requested. 0 if the watch starts with the next change,
        whatever its revision is. */
     store_revision next;
     uint32_t at;         /* index in the list of changes: all earlier ones were received or aren't in the range */
-    store_revision seen; /* the highest revision in any answer */
+    store_revision seen; /* the highest revision in any response */
 };
 
 struct sim_watchers {
@@ -64,7 +64,7 @@ void sim_watchers_init(struct sim_watchers *watchers, struct sim_world *world, s
                        bool compact, const struct client_endpoint *endpoints, uint32_t endpoint_count);
 void sim_watchers_free(struct sim_watchers *watchers);
 void sim_watchers_run(struct sim_watchers *watchers);
-/* The watchers keep their watches, but start nothing new unless they have to. */
+/* Stops the random actions. Watchers keep their watches, and reopen them only if they break. */
 void sim_watchers_quiet(struct sim_watchers *watchers);
 /* Ends all watches. */
 void sim_watchers_end(struct sim_watchers *watchers);

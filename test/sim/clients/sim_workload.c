@@ -5,8 +5,8 @@
 
 /* How often a client moves to another node, and how often it uses a random old key. */
 #define MOVE_PER_MILLE 30
-/* The longest delay that a client makes up for. The client skips operations that it missed before that, for example
-   while all nodes were down. */
+/* How far a client catches up after a delay. It skips operations that were due earlier, for example while all nodes
+   were down. */
 #define CATCH_UP (200 * TIME_NS_PER_MS)
 #define OLD_KEY_PER_MILLE 50
 /* The pause before a failed operation is repeated in the last phase. */
@@ -35,7 +35,7 @@ static const uint8_t *padding_of(uint64_t number)
     static uint8_t paddings[26][PADDING_PERIOD];
     uint8_t *padding = paddings[number % 26];
     for (size_t i = 0; padding[0] == 0 && i < PADDING_PERIOD; i++) {
-        size_t at = PADDING_PERIOD - 1 - i; /* the first byte comes last, so it can be read back */
+        size_t at = PADDING_PERIOD - 1 - i; /* fill backward: a nonzero first byte marks the padding as complete */
         padding[at] = (uint8_t)('a' + (number % 26 * 7 + at * 11 + at / 26) % 26);
     }
     return padding;
@@ -108,7 +108,7 @@ bool sim_workload_read_key(struct bytes key, uint32_t *number)
     return same;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 /* Each client takes an equal share of the rate, with random gaps of up to twice the mean. */
 static void schedule_next(struct sim_client *client)
@@ -137,7 +137,7 @@ static store_revision *last_write_of(struct sim_workload *workload, uint32_t key
     return &workload->last_writes[key];
 }
 
-/* Copies the server's answer about a key to the history. */
+/* Copies the server's response about a key to the history. */
 static void record_get(struct sim_workload *workload, struct sim_operation *operation,
                        const struct sim_response *response)
 {
@@ -148,7 +148,7 @@ static void record_get(struct sim_workload *workload, struct sim_operation *oper
     operation->create_revision = response->create_revision;
     operation->version = response->version;
     if (response->existed && !sim_workload_read_value(response->value, &operation->value)) {
-        violated(workload, "key %u has a value that nobody wrote: %.*s", operation->key,
+        violated(workload, "key %u has a value that no client wrote: %.*s", operation->key,
                  (int)(response->value.size < 200 ? response->value.size : 200), (const char *)response->value.data);
     }
     if (response->revision != 0) *last_write_of(workload, operation->key) = response->mod_revision;
@@ -159,7 +159,7 @@ static void record_success(struct sim_workload *workload, struct sim_operation *
 {
     if (response->condition_failed) {
         if (response->mod_revision == operation->expected) {
-            violated(workload, "the condition of a put of key %u held, last write %lld, and it wasn't done",
+            violated(workload, "a conditional put of key %u failed although its mod revision was the expected %lld",
                      operation->key, (long long)operation->expected);
         }
         operation->kind = SIM_GET;
@@ -198,7 +198,7 @@ static void on_response(void *user, const struct sim_response *response)
     if (outcome == SIM_REJECTED) workload->rejected++;
     if (outcome == SIM_DONE) record_success(workload, operation, response);
     static const char *const kinds[] = {"put", "get", "delete"};
-    static const char *const outcomes[] = {"unknown", "done", "nothing done"};
+    static const char *const outcomes[] = {"unknown", "done", "rejected"};
     sim_world_note(world, SIM_NODES_MAX + client->number, "%s key %u value %llu: %s, revision %lld%s%s (%s, %d, %s)",
                    kinds[operation->kind], operation->key, (unsigned long long)operation->value, outcomes[outcome],
                    (long long)operation->revision, operation->existed ? " existed" : "",
@@ -386,8 +386,8 @@ void sim_workload_cancel(struct sim_workload *workload, unsigned number)
     struct sim_client *client = &workload->clients[number];
     CHECK(number < workload->options.client_count);
     if (!client->busy || workload->phase != SIM_WORKLOAD_RUNNING) return;
-    sim_world_note(workload->world, SIM_NODES_MAX + number, "gives up waiting");
-    client->busy = false; /* the operation stays in the history without an answer */
+    sim_world_note(workload->world, SIM_NODES_MAX + number, "abandons its request");
+    client->busy = false; /* the operation stays in the history without a response */
     workload->unknown++;
     workload->cancelled++;
     switch_node(client);

@@ -1,11 +1,10 @@
 /*
- * sim_workload.h - simulated clients that put, get and delete through all nodes, and keep a history.
+ * sim_workload.h - simulated clients that put, get and delete through all nodes, and record a history.
  *
- * Each client is a process on a host of its own, and uses REST or the etcd interface with the client that ships
- * (sim_kv_client.h). Clients of the etcd interface also send puts on the condition that nobody has written the key since
- * they last heard of it. All clients use the same few keys at a time, so that they conflict while a key's history stays
- * short. These keys change over time; sometimes an old key is used again. Every value is unique: it contains its number
- * and a padding that is derived from the number.
+ * Each client is a process on its own host, and uses REST or the etcd API (sim_kv_client.h). Clients of the etcd API
+ * also send conditional puts, which compare the key's last known mod revision. All clients share a small, moving window
+ * of keys, so that they conflict while each key's history stays short. Sometimes an old key is reused. Every value is
+ * unique: it contains its number, and padding that is derived from the number.
  */
 #ifndef CORACLE_SIM_CLIENTS_SIM_WORKLOAD_H
 #define CORACLE_SIM_CLIENTS_SIM_WORKLOAD_H
@@ -62,7 +61,7 @@ struct sim_workload {
     uint64_t operations;
     uint32_t key_count; /* the keys 0 to key_count - 1 were used */
     uint64_t last_value;
-    store_revision *last_writes; /* by key, as clients of the etcd interface last heard */
+    store_revision *last_writes; /* by key: the last mod revision that any client saw */
     uint32_t last_write_capacity;
     uint32_t read_next, read_left;           /* in the reading phase */
     uint32_t write_through, written_through; /* in the writing phase: bit masks of nodes */
@@ -79,7 +78,7 @@ void sim_workload_free(struct sim_workload *workload);
 void sim_workload_run(struct sim_workload *workload);
 /* The client abandons its current request, and closes its connection in the middle of it. */
 void sim_workload_cancel(struct sim_workload *workload, unsigned client);
-/* Starts no new operations. Operations that are under way can finish. */
+/* Starts no new operations. Operations that are in flight can finish. */
 void sim_workload_quiet(struct sim_workload *workload);
 bool sim_workload_is_quiet(const struct sim_workload *workload);
 /* Reads every key that was used. Repeats failed reads until each key was read. */

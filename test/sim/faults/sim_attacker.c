@@ -22,7 +22,7 @@ struct sim_attack {
     unsigned victim; /* the node at the other end */
     bool is_client;
     bool is_silent;
-    bool was_at_address; /* the victim has found `key` at a member's address */
+    bool was_at_address; /* the victim saw `key` at a member's address */
     struct private_key key;
     bool relays; /* `relayed` is sent first, unchanged */
     struct peer_authenticate relayed;
@@ -45,10 +45,11 @@ static void fill(struct sim_attacker *attacker, uint8_t *bytes, size_t size)
     for (size_t i = 0; i < size; i++) bytes[i] = (uint8_t)random_u64(&attacker->random);
 }
 
-/* ---- what is open by design ---- */
+/* ---- cases in which an address is a valid credential ---- */
 
-/* Returns true if a voter that the victim knows could tell it of the new policy, at an address that the attacker has
-   left alone. Otherwise the victim may have asked everybody in vain (replog/cluster/startup_verification.h). */
+/* Returns true if the victim can learn the new policy from a voter that it knows, at an address that the attacker
+   hasn't intercepted. Otherwise it may have queried all voters without result
+   (replog/cluster/startup_verification.h). */
 static bool has_informed_voter(const struct sim_attacker *attacker, unsigned victim, const struct configuration *known)
 {
     for (unsigned i = 0; i < attacker->cluster->node_count; i++) {
@@ -62,7 +63,8 @@ static bool has_informed_voter(const struct sim_attacker *attacker, unsigned vic
     return false;
 }
 
-/* Returns true if the node missed the change to CREDENTIALS while it was down, and must still wait for news. */
+/* Returns true if the node missed the change to CREDENTIALS while it was down, and must still be in startup
+   verification. */
 static bool is_stale(const struct sim_attacker *attacker, unsigned number, const struct configuration *known)
 {
     const struct sim_node *node = &attacker->cluster->nodes[number];
@@ -126,7 +128,7 @@ static struct proof prove_own_key(const struct sim_attack *attack, enum proof_pu
     return proof_sign(&sim_keys, &pair, purpose, &binding);
 }
 
-/* Returns a valid proof of a worthless key, a recorded proof, a valuable key with a wrong signature, or no proof. */
+/* Returns a valid proof of an unknown key, a replayed proof, a trusted key with a wrong signature, or no proof. */
 static struct proof forge_proof(struct sim_attack *attack, enum proof_purpose purpose)
 {
     struct sim_attacker *attacker = attack->attacker;
@@ -352,7 +354,7 @@ static struct sim_attack *attack_dial(struct sim_attacker *attacker, unsigned vi
     return attack;
 }
 
-/* Proves the attacker's own key, with which the victim's policy alone decides. */
+/* Returns a valid proof of the attacker's own key, so that admission depends only on the victim's policy. */
 static struct peer_authenticate honest_authenticate(const struct sim_attack *attack)
 {
     return (struct peer_authenticate){.version_min = PEER_PROTOCOL_VERSION,
@@ -360,8 +362,9 @@ static struct peer_authenticate honest_authenticate(const struct sim_attack *att
                                       .proofs[PROOF_OF_MEMBER_KEY] = prove_own_key(attack, PROOF_OF_MEMBER_KEY)};
 }
 
-/* A client that has admitted the attacker waits for its Hello, and rejects this one for another reason than missing
-   credentials. Unlike a forgery, this does no harm if the address has become a credential by the time it arrives. */
+/* Detects whether the dialing node admitted the attacker: if so, it rejects this Hello for a reason other than missing
+   credentials. Unlike a forgery, the message is harmless if the address has become a valid credential by the time it
+   arrives. */
 static void send_foreign_hello(struct sim_attack *attack)
 {
     struct handshake_message message = {.kind = HANDSHAKE_HELLO,
@@ -377,7 +380,7 @@ static void send_foreign_hello(struct sim_attack *attack)
     send_bytes(attack, &out);
 }
 
-/* Responds to a member that takes the attacker for another one. */
+/* Responds to a member that dialed a peer and reached the attacker. */
 static void exploit_proofs(struct sim_attack *attack, const struct peer_authenticate *theirs)
 {
     struct sim_attacker *attacker = attack->attacker;
@@ -483,7 +486,7 @@ static unsigned sim_attacker_route(void *user, unsigned from, unsigned to)
     const struct sim_cluster *cluster = attacker->cluster;
     if (from >= cluster->node_count || to >= cluster->node_count) return to;
 
-    /* A node dials first while it starts, when its rules can't be seen yet. exploit_proofs looks at them again. */
+    /* A node first dials during startup, before its policy can be inspected. exploit_proofs checks the policy again. */
     const struct sim_node *victim = &cluster->nodes[from];
     bool is_starting = victim->state == SIM_NODE_DOWN, is_stopped = cluster->nodes[to].state == SIM_NODE_DOWN;
     if (attacker->starts[from] != victim->starts) attacker->intercepted[from] = 0;

@@ -2,13 +2,14 @@
 
 #include "base/check.h"
 
-/* The most disk operations, or the longest time, between the moment and the crash. */
+/* The maximum delay between the trigger and the crash, in disk operations or in time. */
 #define OPERATIONS_MAX 24
 #define CRASH_DELAY_NS_MAX (30 * TIME_NS_PER_MS)
 #define DOWN_NS_MAX (500 * TIME_NS_PER_MS)
 
 static const char *const trigger_events[] = {
-    "the log is damaged; taking what is missing from the other members", /* the first one: see below */
+    /* Must be first: see sim_crash_points_arm_recovery. */
+    "the log is damaged; taking what is missing from the other members",
     "snapshot begins",
     "snapshot counts",
     "made a snapshot",
@@ -16,19 +17,19 @@ static const char *const trigger_events[] = {
     "log begins anew",
     "installed a leader's snapshot",
     "cut a conflicting end of the log",
-    "cut a conflicting end of the log", /* while the write of the cut entries may be under way */
+    "cut a conflicting end of the log", /* twice as likely: the truncated entries' write may be in flight */
     "became leader",
     "log segment begins",
     "log recovered",
     "log is complete again",
 };
-_Static_assert(ARRAY_COUNT(trigger_events) <= 32, "`waiting` has a bit for each");
+_Static_assert(ARRAY_COUNT(trigger_events) <= 32, "`armed` has one bit per event");
 
 static void on_crash_due(struct sim_event *event)
 {
     struct sim_pending_crash *crash = CONTAINER_OF(event, struct sim_pending_crash, event);
     struct sim_crash_points *crash_points = crash->crash_points;
-    sim_world_note(crash_points->cluster->world, SIM_NO_PROCESS, "fault: the ambush strikes (node-%u)",
+    sim_world_note(crash_points->cluster->world, SIM_NO_PROCESS, "fault: crash point reached (node-%u)",
                    crash->node + 1);
     sim_cluster_crash(crash_points->cluster, crash->node, crash->power_loss,
                       sim_up_to(&crash_points->random, DOWN_NS_MAX));

@@ -10,8 +10,7 @@
 #define POLL_INTERVAL (200 * TIME_NS_PER_MS)
 #define OPERATOR_NS_MAX (2 * TIME_NS_PER_S)
 #define TRIES_MAX 20
-/* An upper limit for how many operations that change nothing still succeed before one fails. Most happen during a
-   start. */
+/* The maximum number of read-only operations before the injected failure. Most of them happen at startup. */
 #define READS_AHEAD_MAX 60
 #define FILES_MAX 256
 #define LOG_DIRECTORY "/data/log/"
@@ -61,7 +60,7 @@ static struct sim_disk *disk_of(struct sim_fault_budget *budget, unsigned node)
     return &budget->cluster->nodes[node].disk;
 }
 
-/* ---- what the device has ---- */
+/* ---- reading the device ---- */
 
 static bool device_state(const struct sim_disk *disk, struct raft_state *out)
 {
@@ -74,7 +73,7 @@ static bool device_state(const struct sim_disk *disk, struct raft_state *out)
     return raft_state_decode(bytes_of(file, sizeof file), out, &generation, corruption) == ERR_OK;
 }
 
-/* Returns the generation of a slot, or 0 if the slot is damaged. */
+/* Returns the generation of a slot, or 0 if the slot is corrupt. */
 static uint64_t slot_generation(const struct sim_disk *disk, const char *path, unsigned slot)
 {
     static const uint32_t kinds[][2] = {{RAFT_STATE_MAGIC, RAFT_STATE_VERSION},
@@ -94,7 +93,7 @@ static uint64_t slot_generation(const struct sim_disk *disk, const char *path, u
     return 0;
 }
 
-/* A search for a durable batch that begins after this place. */
+/* A search for a durable batch that begins after the given sector. */
 struct later_search {
     const struct sim_disk *disk;
     uint64_t log_id;
@@ -121,7 +120,7 @@ static void find_later_batch(void *user, const char *path)
     }
 }
 
-/* The same, but in a later segment. */
+/* Returns true if a later segment contains a durable batch. */
 static bool has_later_segment_batch(const struct sim_disk *disk, const struct location *location)
 {
     struct raft_state state;
@@ -192,12 +191,12 @@ static bool all_have_joined(struct sim_fault_budget *budget)
     return all;
 }
 
-/* Returns false while the node is listed twice: as the member that it was before its disk was emptied, and as the new
-   one. The cluster would have to do without both. */
+/* Returns false while the configuration lists the node twice: as the member that it was before its disk was wiped, and
+   as the new one. Corrupting it then would cost two members. */
 static bool is_listed_once(const struct sim_fault_budget *budget, unsigned number)
 {
     const struct configuration *members = sim_cluster_members(budget->cluster);
-    const char *host = budget->cluster->network->hosts[number].name; /* an entry with a token has no name yet */
+    const char *host = budget->cluster->network->hosts[number].name; /* a join token's entry has no name yet */
     unsigned count = 0;
     for (uint32_t i = 0; members != NULL && i < members->count; i++)
         count += strcmp(members->items[i].peer_urls.items[0].host, host) == 0;
@@ -222,7 +221,7 @@ static raft_index snapshot_index(const struct sim_disk *disk)
     for (uint64_t sector = 0; sector < SLOT_COUNT * SLOT_SECTORS; sector++) {
         if (!sim_corruption_read(disk, SNAPSHOT_METADATA_FILE, sector, file + sector * SIM_SECTOR_BYTES)) return 0;
     }
-    if (memcmp(file, file + SLOT_BYTES, SLOT_BYTES) != 0) return 0; /* a save is under way */
+    if (memcmp(file, file + SLOT_BYTES, SLOT_BYTES) != 0) return 0; /* a save is in flight */
     struct bytes bytes = bytes_of(file, sizeof file);
     if (snapshot_metadata_decode(bytes, &metadata, &generation, corruption) != ERR_OK) return 0;
     snapshot_name(metadata.epoch, name);
@@ -230,7 +229,7 @@ static raft_index snapshot_index(const struct sim_disk *disk)
     return sim_disk_file_is_durable(disk, path) && sim_corruption_sectors(disk, path) > 0 ? metadata.index : 0;
 }
 
-/* Returns the last entry that a start doesn't read: the snapshot's last one, or a witness's base. */
+/* Returns the last index that recovery skips: the snapshot's index, or a witness's base. */
 static raft_index covered_index(const struct sim_disk *disk)
 {
     struct raft_state state;
@@ -279,7 +278,7 @@ static bool is_harmless(const struct sim_fault_budget *budget, unsigned node, co
     const struct sim_disk *disk = &budget->cluster->nodes[node].disk;
     struct successor_search search = {.disk = disk};
     if (budget->nodes[node].suspect || kind_of(location->path) != FILE_LOG) return false;
-    /* A copy under way may have taken an older snapshot. Then it needs the sector, and has no peer to get it from. */
+    /* A copy in progress may contain an older snapshot. It then needs the sector, and has no peer to fetch it from. */
     if (disk->copied && budget->cluster->node_count == 1) return false;
     struct wal_file file;
     if (!wal_segment_name_parse(name_of(location->path), &file) || is_retired(disk, file)) return false;
@@ -293,7 +292,7 @@ static bool is_harmless(const struct sim_fault_budget *budget, unsigned node, co
 static bool has_been_member(struct sim_fault_budget *budget, unsigned node)
 {
     struct raft_state state;
-    if (budget->nodes[node].suspect) return true; /* it has, and its state may be lost since */
+    if (budget->nodes[node].suspect) return true; /* it has, but may have lost its state since */
     return budget->cluster->checker.commit > 0 && device_state(disk_of(budget, node), &state) &&
            state.cluster_id != 0 && state.term > 0;
 }
@@ -322,7 +321,7 @@ static bool leaves_evidence(const struct sim_disk *disk, const struct location *
     return !looks_unwritten(disk, location, content) || has_later_batch(disk, location);
 }
 
-/* Rule 3: returns true if this slot may be damaged or replaced by an older one. */
+/* Rule 3: returns true if this slot may be corrupted or replaced by an older one. */
 static bool other_slot_suffices(struct sim_disk *disk, const struct location *location)
 {
     if (kind_of(location->path) != FILE_SLOTS) return true;
@@ -351,7 +350,7 @@ static void set_suspect(struct sim_fault_budget *budget, unsigned number)
     }
 }
 
-/* ---- where ---- */
+/* ---- choosing a location ---- */
 
 struct file_list {
     char paths[FILES_MAX][SIM_BUDGET_PATH_BYTES];
@@ -399,7 +398,8 @@ static bool pick_location_in(struct sim_fault_budget *budget, unsigned node, enu
     } else {
         out->sector = random_below(random, used);
     }
-    if (kind == FILE_SLOTS) out->sector = out->sector / SLOT_SECTORS * SLOT_SECTORS; /* the part that matters */
+    /* The slot's first sector holds the data. */
+    if (kind == FILE_SLOTS) out->sector = out->sector / SLOT_SECTORS * SLOT_SECTORS;
     return true;
 }
 
@@ -409,7 +409,7 @@ static bool pick_location(struct sim_fault_budget *budget, unsigned node, struct
     return pick_location_in(budget, node, kinds[random_below(&budget->random, ARRAY_COUNT(kinds))], out);
 }
 
-/* ---- at rest ---- */
+/* ---- corruption at rest ---- */
 
 static void flip_bit(struct random *random, uint8_t *content)
 {
@@ -423,7 +423,7 @@ static void flip_bits(struct random *random, uint8_t *content)
     for (unsigned i = 0; i < bits; i++) flip_bit(random, content);
 }
 
-/* Records damage that is about to happen at this place. Does nothing and returns false if it isn't allowed. */
+/* Charges the budget for corrupting this location. Returns false, and changes nothing, if that isn't allowed. */
 static bool charge_budget(struct sim_fault_budget *budget, unsigned node, const struct location *location)
 {
     if (is_harmless(budget, node, location)) {
@@ -443,11 +443,11 @@ static void corrupt_sector(struct sim_fault_budget *budget, unsigned node, const
     if (!charge_budget(budget, node, location)) return;
     sim_corruption_write(disk_of(budget, node), location->path, location->sector, content,
                          random_chance(&budget->random, 500));
-    sim_world_note(cluster->world, node, "disk: damage at %s, offset %llu", location->path,
+    sim_world_note(cluster->world, node, "disk: corruption at %s, offset %llu", location->path,
                    (unsigned long long)location->sector * SIM_SECTOR_BYTES);
 }
 
-/* Damages one place, or a run of sectors from there. */
+/* Corrupts one sector, or a run of consecutive sectors. */
 static bool corrupt_at_rest(struct sim_fault_budget *budget, unsigned node, enum sim_corruption kind)
 {
     struct random *random = &budget->random;
@@ -526,7 +526,7 @@ bool sim_budget_corrupt(struct sim_fault_budget *budget, unsigned node, enum sim
     return done;
 }
 
-/* ---- with a write, or a read ---- */
+/* ---- corruption during a write or a read ---- */
 
 /* Makes the sync lose a sector. The sector may be written elsewhere instead. */
 static void syncing(void *user, unsigned node, const char *path)
@@ -586,8 +586,8 @@ static void reading(void *user, unsigned node, const char *path, uint64_t offset
     budget->nodes[node].misread_armed = false;
     if (strcmp(path, STATE_FILE) == 0) budget->nodes[node].votes_lost = true;
     memcpy(data + within * SIM_SECTOR_BYTES, content, SIM_SECTOR_BYTES);
-    sim_world_note(budget->cluster->world, node, "disk: reads %s, offset %llu, in the place of %s, offset %llu",
-                   source.path, (unsigned long long)source.sector * SIM_SECTOR_BYTES, path,
+    sim_world_note(budget->cluster->world, node, "disk: reads %s, offset %llu, instead of %s, offset %llu", source.path,
+                   (unsigned long long)source.sector * SIM_SECTOR_BYTES, path,
                    (unsigned long long)location.sector * SIM_SECTOR_BYTES);
 }
 
@@ -601,7 +601,7 @@ static void reset_disk(struct sim_fault_budget *budget, unsigned number)
     struct sim_node *node = &cluster->nodes[number];
     sim_disk_wipe(&node->disk);
     if (budget->saved_disk_node == number) budget->saved_disk_node = SIM_NODES_MAX;
-    /* If the node had founded the cluster alone, it would found another one. So its operator starts it with --join. */
+    /* A sole initial member would bootstrap a second cluster, so the operator starts it with --join. */
     if (cluster->config.member.members.count == 1 && cluster->node_count > 1) node->joins = true;
     if (node->joins) sim_checker_new_node(&cluster->checker, number);
 }
@@ -632,7 +632,7 @@ static void wipe_node(struct sim_fault_budget *budget, unsigned number, time_ns 
     struct sim_cluster *cluster = budget->cluster;
     struct sim_node *node = &cluster->nodes[number];
     sim_cluster_crash(cluster, number, true, down_for);
-    sim_world_note(cluster->world, number, "gets an empty disk");
+    sim_world_note(cluster->world, number, "disk wiped");
     reset_disk(budget, number);
     set_suspect(budget, number);
     budget->nodes[number].votes_lost = true;
@@ -689,7 +689,7 @@ bool sim_budget_reinstall(struct sim_fault_budget *budget, unsigned number)
     return true;
 }
 
-/* Returns true if all other nodes durably know the newest life of this node, and that life isn't `incarnation`. */
+/* Returns true if all other nodes have persisted this node's latest incarnation, and it isn't `incarnation`. */
 static bool others_know_incarnation(struct sim_fault_budget *budget, unsigned number, uint64_t incarnation)
 {
     struct raft_state own, other;
@@ -731,10 +731,10 @@ bool sim_budget_roll_back_disk(struct sim_fault_budget *budget, unsigned number,
     }
     if (!device_state(&budget->saved_disk, &saved_disk) || saved_disk.cluster_id == 0) return false;
     bool known = others_know_incarnation(budget, number, saved_disk.incarnation);
-    if (!known && saved_disk.stopped) return false; /* the old disk looks complete to the node */
+    if (!known && saved_disk.stopped) return false; /* the node couldn't detect the rollback */
     bool same_files = known && random_chance(&budget->random, 500);
     sim_cluster_crash(cluster, number, true, down_for);
-    sim_world_note(cluster->world, number, "gets its disk of an earlier time%s", same_files ? "" : ", copied");
+    sim_world_note(cluster->world, number, "disk rolled back%s", same_files ? "" : ", copied");
     sim_disk_copy(&node->disk, &budget->saved_disk, same_files);
     set_state_lost(budget, number);
     if (saved_disk.stopped || same_files) sim_checker_stale_disk(&cluster->checker, number);
@@ -742,13 +742,13 @@ bool sim_budget_roll_back_disk(struct sim_fault_budget *budget, unsigned number,
     return true;
 }
 
-/* Nobody else has what a cluster of one has acknowledged. */
+/* A single-node cluster has no other replica, so the copy itself must be complete. */
 static void check_copy(struct sim_fault_budget *budget, bool started)
 {
     struct sim_cluster *cluster = budget->cluster;
     const struct sim_node *copy = &cluster->nodes[cluster->node_count];
     if (!started) {
-        if (!copy->disk.dead) sim_checker_violated(&cluster->checker, "a copy of the only node doesn't start");
+        if (!copy->disk.dead) sim_checker_violated(&cluster->checker, "a copy of the only node failed to start");
         return;
     }
     const struct replog *log = server_replog(copy->server);
@@ -776,10 +776,10 @@ static void run_copy(struct sim_live_copy *live_copy)
     if (!may_lose_state(budget, number)) return;
     if (!device_state(disk_of(budget, cluster->node_count), &state) || state.cluster_id == 0 || state.stopped) return;
     sim_cluster_run_copy(cluster, number, budget->copy_duration);
-    /* The original restarts at once, or when the copy has ended. */
+    /* The original restarts at once, or when the clone has exited. */
     bool beside = random_chance(&budget->random, 500);
     sim_cluster_crash(cluster, number, false, beside ? budget->copy_duration / 50 : budget->copy_duration);
-    set_state_lost(budget, number); /* the messages that the copy will send */
+    set_state_lost(budget, number); /* it won't know what the clone sends in its name */
     sim_checker_copied(&cluster->checker, number, true);
 }
 
@@ -802,7 +802,7 @@ static void set_healthy(struct sim_fault_budget *budget, unsigned number)
     sim_checker_copied(&budget->cluster->checker, number, false);
     budget->cluster->nodes[number].corrupt = false;
     budget->repaired++;
-    sim_world_note(budget->cluster->world, number, "is well again");
+    sim_world_note(budget->cluster->world, number, "is healthy again");
 }
 
 bool sim_budget_trust_readiness(struct sim_fault_budget *budget, unsigned number)
@@ -810,7 +810,7 @@ bool sim_budget_trust_readiness(struct sim_fault_budget *budget, unsigned number
     struct replog_status status;
     if (!sim_cluster_status(budget->cluster, number, &status) || status.raft.leader == 0) return false;
     if (api_vote_problem(&status) != NULL) return false;
-    /* A node knows nothing of damage that came after its start. Only its next start finds that. */
+    /* A node only detects corruption at startup, so its readiness says nothing about corruption injected since. */
     if (budget->cluster->nodes[number].starts != budget->nodes[number].starts) set_healthy(budget, number);
     return true;
 }
@@ -835,10 +835,10 @@ static void poll_node(struct sim_fault_budget *budget, unsigned number)
         return;
     }
     if (status.raft.durable_index < budget->cluster->checker.commit) return;
-    /* Only the next batch records that the member is certain. If it crashed before, it would be recovering again. */
+    /* The end of recovery is persisted with the next batch. A crash before that would resume recovery. */
     if (status.raft.durable_index == tracked->recovered_index) return;
-    /* Another member that was away may be the only one that knows of a life that the node's files don't contain. Then
-       the node would start recovering again (docs/RECOVERY.md). */
+    /* A member that was down may be the only one that knows of an incarnation missing from the node's files. The node
+       would then reenter recovery (docs/RECOVERY.md). */
     if (tracked->incarnation_lost && !others_know_incarnation(budget, number, 0)) return;
     const struct configuration *members = sim_cluster_members(budget->cluster);
     const struct configured_member *member = configuration_find(members, status.self);
@@ -882,23 +882,22 @@ void sim_budget_free(struct sim_fault_budget *budget)
 unsigned sim_budget_remaining(const struct sim_fault_budget *budget)
 {
     unsigned limit = limit_of(budget), used = 0;
-    /* The founding needs all members. */
+    /* Bootstrap needs all initial members. */
     if (budget->cluster->checker.commit == 0) return 0;
     for (unsigned i = 0; i < budget->cluster->node_count; i++) {
         if (is_absent(budget, i)) continue;
         struct replog_status status;
         bool recovering = sim_cluster_status(budget->cluster, i, &status) && status.raft.recovering;
         used += budget->nodes[i].suspect;
-        /* A member that lost its votes must hear from every other member, and so must a founder that came late. */
+        /* A member that lost its vote must hear from every other member, and so must a late initial member. */
         if (budget->nodes[i].votes_lost || (recovering && !budget->nodes[i].suspect)) return 0;
     }
     return used < limit ? limit - used : 0;
 }
 
-/* ---- every copy ---- */
+/* ---- corrupting all replicas ---- */
 
-/* Returns true if the node is a founder that still waits for the others: it isn't a member yet, and hasn't lost its
-   membership either. */
+/* Returns true if the node has no state yet, or is an initial member that is still waiting for the bootstrap. */
 static bool awaits_bootstrap(const struct sim_disk *disk)
 {
     struct raft_state state;
@@ -954,9 +953,9 @@ void sim_budget_corrupt_all(struct sim_fault_budget *budget)
         if (is_absent(budget, i)) continue;
         plan.node = i;
         set_suspect(budget, i);
-        budget->cluster->nodes[i].corruption_log[0] = 0; /* earlier messages don't explain the new damage */
+        budget->cluster->nodes[i].corruption_log[0] = 0; /* earlier messages don't explain the new corruption */
         sim_disk_each_file(disk_of(budget, i), "/data/", corrupt_file, &plan);
-        sim_world_note(budget->cluster->world, i, "disk: damage in %u of 1000 sectors", plan.per_mille);
+        sim_world_note(budget->cluster->world, i, "disk: corruption in %u of 1000 sectors", plan.per_mille);
         sim_cluster_crash(budget->cluster, i, true, (time_ns)random_below(random, (uint64_t)OPERATOR_NS_MAX));
     }
 }

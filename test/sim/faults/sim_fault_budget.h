@@ -1,50 +1,44 @@
 /*
- * sim_fault_budget.h - tracks where good durable copies of everything are, and allows damage only while enough copies are
- * left.
+ * sim_fault_budget.h - limits data loss to what the cluster is designed to survive.
  *
- * The keeper guarantees this for the cluster that it watches:
+ * The fault budget tracks which members have intact durable replicas, and enforces three rules:
  *
- *   1. Copies. A damaged member is *suspect* until it has restarted, is certain (raft.h, 'Recovering'), has written a
- *      batch since it became certain, and holds everything that is committed. At most (n - 1) / 2 members are suspect
- *      at a time, which is as many as the cluster may lose. Committed entries are on a majority. So at least one member
- *      that isn't suspect has a good copy, and the members that aren't suspect form a quorum whose votes are intact.
- *   2. Evidence. Recovery can tell damage from the effects of a crash only if some evidence is left. If a sector of the
- *      log's last batch turns into zeros, or into what an interrupted write leaves, it looks like a batch whose sync
- *      never returned. No format can tell this from a disk that lied about the sync (docs/RECOVERY.md, 'Limits'). So
- *      the keeper makes a sector of the log look unwritten only if a batch that begins after it is durable. Flipped
- *      bits may hit any sector.
- *   3. Votes. The raft state has two slots. The keeper never leaves the older one as the only good slot if the member
- *      has relied on the newer save. Both slots may be damaged (SIM_CORRUPTION_STATE): then the member must know that its
- *      vote is lost.
+ * 1. Replicas. A corrupted member is *suspect* until it has restarted, has left recovery (raft.h, 'Recovering'), has
+ *    written a batch since then, and holds all committed entries. At most (n - 1) / 2 members are suspect at a time.
+ *    Committed entries are on a majority, so at least one healthy member has them, and the healthy members form a
+ *    quorum with intact votes.
+ * 2. Evidence. Recovery can distinguish corruption from a torn write only if evidence remains. If a sector of the last
+ *    WAL batch is zeroed or looks partially written, the batch looks as if its sync never returned. No format can
+ *    detect this (docs/RECOVERY.md, 'Limits'). So a WAL sector is made to look unwritten only if a later batch is
+ *    durable. Bit flips may hit any sector.
+ * 3. Votes. The raft state file has two slots. The older slot is never left as the only valid one if the member has
+ *    relied on the newer save. Both slots may be corrupted (SIM_CORRUPTION_STATE); the member must then detect that its
+ *    vote is lost.
  *
- * A device error while a node lists or reads its files counts as damage, because the node treats what it can't read as
- * lost.
+ * Corruption is injected at rest (even while the node is down), during a write (lost or misdirected), or during a read
+ * (misdirected). An I/O error on a read-only operation counts as corruption, because the node treats unreadable data as
+ * lost. Nothing is corrupted until all members have joined: an initial member that misses the bootstrap is also
+ * recovering, and more than a minority may miss it.
  *
- * Harmless damage is allowed on every member at any time, also in a cluster of one. Damage is harmless in a log segment
- * whose entries are covered by a valid snapshot, if the log continues in a later segment (docs/RECOVERY.md). Such
- * damage makes no member suspect. If a member starts recovering because of it, that is a violation.
+ * *Harmless* corruption is always allowed, even in a single-node cluster. It hits a WAL segment that a valid snapshot
+ * covers, while the log continues in a later segment (docs/RECOVERY.md). It makes no member suspect, and it is a
+ * violation if a member enters recovery because of it.
  *
- * A witness has no copy of the entries that it has dropped. Rule 1 still leaves one: all data members had these entries
- * (sim_checker.h), and one of these members isn't suspect. Damage before a witness's base is harmless, too.
+ * A witness has no replica of the entries that it has dropped. Rule 1 still leaves one, because all data members had
+ * these entries (sim_checker.h) and one of them is healthy. Corruption before a witness's base is also harmless.
  *
- * With SIM_BUDGET_UNLIMITED, rule 1 is off, and all members are damaged at different entries. Then there may be no quorum
- * of certain members and no good copy. The cluster may halt, but it must not forget what it has acknowledged, and must
- * not give wrong answers.
+ * During membership changes (sim_members.h), n is the smaller of the current and the future number of voters. A node
+ * that joined and is then wiped returns as a new member. It is suspect until the new member votes and the old one is
+ * removed.
  *
- * If members join and leave (sim_members.h), n is the smaller of the current and the future number of members. If a
- * node that joined gets an empty disk, it comes back as another member. The node is suspect until the new member votes
- * and the old one is removed.
+ * Two modes exceed the budget on purpose. The cluster may then halt, but must never return a wrong result:
+ * - SIM_BUDGET_UNLIMITED disables rule 1, so all members may be corrupted at different entries. The cluster must still
+ *   not forget what it has acknowledged.
+ * - sim_budget_corrupt_all corrupts every replica. Each member that halts must name the corrupt file or entry
+ *   (sim_budget_halt_reason) or, if its disk was empty, the members that it is waiting for.
  *
- * Damage happens at rest, even while the node is down, or with a write (lost, or written elsewhere), or with a read
- * (misdirected). There is none until all members have joined: a member that comes late to the founding is recovering as
- * well, and more than a minority may be late.
- *
- * Runs without these guarantees call sim_budget_corrupt_all, which damages every copy. Such a cluster may halt, but must not
- * give wrong answers. If it halts, each member that doesn't take part must name the damaged file or entry
- * (sim_budget_halt_reason). A member that had an empty disk has no such file: it must name the members that it waits for.
- *
- * The keeper also plays the operator: if a member refuses to start because its data can't be repaired, it gets an empty
- * disk as soon as all others are certain.
+ * This module also acts as the operator: if a member can't start because its data is beyond repair, its disk is wiped
+ * as soon as all other members are healthy.
  */
 #ifndef CORACLE_SIM_FAULTS_SIM_FAULT_BUDGET_H
 #define CORACLE_SIM_FAULTS_SIM_FAULT_BUDGET_H
@@ -54,12 +48,12 @@
 #define SIM_CORRUPTIONS(X)                                                                                             \
     X(FLIP, "bits flipped")                                                                                            \
     X(ZERO, "sectors zeroed")                                                                                          \
-    X(MISPLACED, "other sectors written over these")                                                                   \
+    X(MISPLACED, "sectors overwritten by others")                                                                      \
     X(UNREADABLE, "sectors unreadable")                                                                                \
     X(LOST, "a write lost")                                                                                            \
     X(MISREAD, "a read misdirected")                                                                                   \
-    X(READ_ERROR, "a look failed")                                                                                     \
-    X(STATE, "term and vote damaged")
+    X(READ_ERROR, "a read-only operation failed")                                                                      \
+    X(STATE, "term and vote corrupted")
 
 #define SIM_CORRUPTION_ENUM(name, text) SIM_CORRUPTION_##name,
 enum sim_corruption { SIM_CORRUPTIONS(SIM_CORRUPTION_ENUM) SIM_CORRUPTION_COUNT };
@@ -75,17 +69,18 @@ enum sim_budget_rule {
 
 struct sim_budget_node {
     bool suspect;
-    bool votes_lost;          /* possibly */
-    bool incarnation_lost;    /* possibly, until all others durably know its current one */
-    uint64_t starts;          /* number of starts when the last damage happened */
-    uint64_t recovered_start; /* the start in which it was seen certain, and its durable index then */
+    bool votes_lost; /* it may have lost its term and vote */
+    /* Its files may lack an incarnation; lasts until all others have persisted its current one. */
+    bool incarnation_lost;
+    uint64_t starts;          /* number of starts when the last corruption happened */
+    uint64_t recovered_start; /* the start in which it was seen recovered, and its durable index then */
     raft_index recovered_index;
-    bool joined;            /* it was seen certain once, and has written a batch since */
-    uint64_t joining_start; /* the same while it hasn't joined yet */
+    bool joined;            /* it was once seen not recovering, and has written a batch since */
+    uint64_t joining_start; /* like recovered_start, until it has joined */
     raft_index joining_index;
     bool lose_armed;    /* the next sync of a file that may lose a sector loses one */
     bool misread_armed; /* the next read may return another sector */
-    bool was_empty;     /* it was in no cluster when every copy was damaged, as its disk was empty */
+    bool was_empty;     /* it belonged to no cluster when all replicas were corrupted */
 };
 
 struct sim_fault_budget {
@@ -96,64 +91,63 @@ struct sim_fault_budget {
     unsigned saved_disk_node;   /* the node; SIM_NODES_MAX if there is no copy */
     struct sim_live_copy live_copy;
     time_ns copy_duration;   /* how long the next copy will run */
-    raft_index copied_index; /* the last entry that was applied when the copy began, */
-    uint32_t copied_chain;   /* and its chain value */
+    raft_index copied_index; /* the applied index when the copy began */
+    uint32_t copied_chain;   /* the chain value at copied_index */
     struct sim_budget_node nodes[SIM_NODES_MAX];
     enum sim_budget_rule rule;
-    bool all_corrupt; /* the cluster may halt, but must not give wrong answers */
-    bool ended;       /* no more damage comes */
+    bool all_corrupt; /* the cluster may halt, but must not give wrong responses */
+    bool ended;       /* no more corruption is injected */
     uint64_t counts[SIM_CORRUPTION_COUNT];
-    uint64_t harmless; /* the part of `counts` that must not make a member recovering */
+    uint64_t harmless; /* the part of `counts` that must not trigger recovery */
     uint64_t rejected, repaired, wipes;
 };
 
-/* Watches the cluster through hooks on its disks. The cluster must be initialized before, and must outlive the
-   keeper. */
+/* Installs hooks on the cluster's disks. The cluster must be initialized, and must outlive the budget. */
 void sim_budget_init(struct sim_fault_budget *budget, struct sim_cluster *cluster);
 void sim_budget_free(struct sim_fault_budget *budget);
 
-/* Damages something on the node's disk: at once, or soon for LOST and MISREAD. Returns false if no damage is allowed
-   there at the moment. Must not be called from within an event of the node's process. */
+/* Corrupts the node's disk: immediately, or at a later operation for LOST, MISREAD and READ_ERROR. Returns false if the
+   budget doesn't allow it now. Must not be called from within an event of the node's process. */
 bool sim_budget_corrupt(struct sim_fault_budget *budget, unsigned node, enum sim_corruption kind);
-/* Replaces the node's disk by an empty one, by the safe procedure: one at a time, while all others are certain. Returns
-   false if this isn't possible at the moment. */
+/* Wipes the node's disk by the safe procedure: one node at a time, while all others are healthy. Returns false if that
+   isn't possible now. */
 bool sim_budget_wipe(struct sim_fault_budget *budget, unsigned node, time_ns down_for);
-/* The same for a machine that is lost, together with its disk: a new one joins in the node's name, as another member. */
+/* Like sim_budget_wipe, but the host is lost too: a new node joins under the same name, as a new member. */
 bool sim_budget_replace(struct sim_fault_budget *budget, unsigned node, time_ns down_for);
 /* Stops a node that the cluster has locked out, and empties its disk, so that it can join as another member. Returns
    false if the cluster may need that disk. */
 bool sim_budget_reinstall(struct sim_fault_budget *budget, unsigned node);
-/* Takes the node's word that it is ready, as orchestrators do: it isn't suspect any more, unless it was damaged
-   again after its last start. Returns false if the node doesn't say so yet (api_vote_problem). */
+/* Trusts the node's readiness check, as an orchestrator does: the node stops being suspect, unless it was corrupted
+   again after its last start. Returns false if the node isn't ready yet (api_vote_problem). */
 bool sim_budget_trust_readiness(struct sim_fault_budget *budget, unsigned node);
 /* Gives an absent node an empty disk. The node then joins as a new member. */
 void sim_budget_new_node(struct sim_fault_budget *budget, unsigned node);
 /* Returns true if the cluster can do without this member: enough of the other `voters` members aren't suspect. */
 bool sim_budget_can_spare(const struct sim_fault_budget *budget, unsigned node, unsigned voters);
-/* Tells the keeper that the node is no longer a member. Nothing depends on its disk any more. */
+/* Records that the node is no longer a member, so nothing depends on its disk. */
 void sim_budget_forget(struct sim_fault_budget *budget, unsigned node);
-/* Replaces the node's disk by an earlier copy of it. The first call for a node only takes that copy. Returns false if
-   nothing was replaced. As with an empty disk, all others must be certain. Either they know the life that the old disk
-   has forgotten, or the node itself can see that its files are a copy. */
+/* Rolls the node's disk back to an earlier copy. The first call for a node only saves that copy. Returns false if
+   nothing was rolled back. As for a wipe, all other members must be healthy. The rollback must also be detectable:
+   either the others know an incarnation that the stale disk lacks, or the node can see that its files are a copy. */
 bool sim_budget_roll_back_disk(struct sim_fault_budget *budget, unsigned node, time_ns down_for);
-/* Copies the node's files while it runs. Then runs the copy for a while, beside the node or in its place, if this is
-   possible at that moment. In a cluster of one, the copy must start, with all that was applied when the copy began.
-   Returns false if the files can't be copied at the moment. */
+/* Copies the node's files while it runs. Then, if the budget allows it, runs a clone on the copy for `duration`, beside
+   the node or instead of it. In a single-node cluster, the clone must start with everything that was applied when the
+   copy began. Returns false if the files can't be copied now. */
 bool sim_budget_clone(struct sim_fault_budget *budget, unsigned node, time_ns duration);
-/* Damages every copy of some data, on all nodes, and restarts the nodes. */
+/* Corrupts the files of all nodes, and restarts the nodes. */
 void sim_budget_corrupt_all(struct sim_fault_budget *budget);
 
 /* Returns how many members may stay down so that the others can still elect a leader, serve, and recover. */
 unsigned sim_budget_remaining(const struct sim_fault_budget *budget);
 /* Returns how many segments the node's log has on its disk, without spares. */
 unsigned sim_budget_segment_count(const struct sim_fault_budget *budget, unsigned node);
-/* Returns the node's last message that names a damaged file or a lost entry. If the node had nothing that could be
-   damaged, returns its last message that names the missing members. Returns "" if there is none. */
+/* Returns the node's last log line that names a corrupt file or a lost entry or, if its disk was empty, the missing
+   members. Returns "" if there is none. */
 const char *sim_budget_halt_reason(const struct sim_fault_budget *budget, unsigned node);
 const char *sim_corruption_text(enum sim_corruption kind);
 
-/* Stops all damage, also damage that is armed. The keeper continues to watch until all members are well. If more
-   members are suspect than allowed, the run counts as one in which every copy was damaged. */
+/* Stops injecting corruption, and disarms pending corruption. Tracking continues until all members are healthy. If more
+   members are suspect than rule 1 allows, the run is treated as if all replicas were corrupt. */
 void sim_budget_end(struct sim_fault_budget *budget);
 
 #endif

@@ -13,7 +13,7 @@
 #define SIM_FAULT_GROUPS(X)                                                                                            \
     X(CRASHES, "crashes")                                                                                              \
     X(NETWORK, "network")                                                                                              \
-    X(DISK, "disk") X(CLOCK, "clock") X(PROCESS, "process") X(SCENARIO, "storms") X(OPERATOR, "operator")
+    X(DISK, "disk") X(CLOCK, "clock") X(PROCESS, "process") X(SCENARIO, "scenario") X(OPERATOR, "operator")
 
 #define SIM_FAULTS(X)                                                                                                  \
     X(KILL_ONE, "kill", CRASHES, "one node killed")                                                                    \
@@ -21,44 +21,44 @@
     X(KILL_ALL, "kill-all", CRASHES, "all nodes killed at once")                                                       \
     X(POWER_ALL, "power-all", CRASHES, "all nodes without power at once")                                              \
     X(CRASH_AT_WRITE, "crash-at-write", CRASHES, "power lost at a disk operation")                                     \
-    X(CRASH_POINT, "ambush", CRASHES, "a crash at a critical moment")                                                  \
-    X(ALTERNATE_OUTAGE, "in-turns", CRASHES, "beside a witness, a member down for long, then the leader")              \
-    X(ISOLATE, "isolate", NETWORK, "one node cut off")                                                                 \
+    X(CRASH_POINT, "crash-point", CRASHES, "a crash right after a critical step")                                      \
+    X(ALTERNATE_OUTAGE, "alternate-outage", CRASHES, "with a witness: some data members down, then the others")        \
+    X(ISOLATE, "isolate", NETWORK, "one node partitioned from the others")                                             \
     X(ONE_WAY, "one-way", NETWORK, "a link blocked one way")                                                           \
     X(BRIDGE, "bridge", NETWORK, "two nodes that reach each other only through others")                                \
     X(CLOG, "clog", NETWORK, "a link clogged")                                                                         \
     X(RESET, "reset", NETWORK, "connections reset")                                                                    \
-    X(ISOLATE_CLIENTS, "clients-cut", NETWORK, "a node cut off from clients")                                          \
-    X(PARTITION, "partition", NETWORK, "the nodes in two groups")                                                      \
+    X(ISOLATE_CLIENTS, "isolate-clients", NETWORK, "a node partitioned from clients")                                  \
+    X(PARTITION, "partition", NETWORK, "the nodes partitioned into two groups")                                        \
     X(CLOG_ALL, "clog-all", NETWORK, "all links clogged, each by a different delay")                                   \
     X(HALF_OPEN, "half-open", NETWORK, "connections half open")                                                        \
     X(HANG, "hang", NETWORK, "attempts to connect hang")                                                               \
     X(SLOW_READER, "slow-reader", NETWORK, "a host that reads slowly")                                                 \
-    X(TAMPER, "meddle", NETWORK, "frames between members dropped, duplicated, delayed or swapped")                     \
-    X(CANCEL, "cancel", NETWORK, "clients that give up")                                                               \
+    X(TAMPER, "tamper", NETWORK, "frames between members dropped, duplicated, delayed or swapped")                     \
+    X(CANCEL, "cancel", NETWORK, "clients abandon their requests")                                                     \
     X(DISK_ERROR, "disk-error", DISK, "a disk operation failed")                                                       \
     X(DISK_SLOW, "disk-slow", DISK, "a disk slow for a while")                                                         \
     X(DISK_STALL, "disk-stall", DISK, "a disk stalled")                                                                \
     X(DISK_FULL, "disk-full", DISK, "a disk full for a while")                                                         \
-    X(READ_ERROR, "read-error", DISK, "a read, or another look at a disk, failed")                                     \
+    X(READ_ERROR, "read-error", DISK, "a read-only disk operation failed")                                             \
     X(BIT_FLIP, "bit-flip", DISK, "bits flipped on a disk")                                                            \
     X(ZEROED, "zeroed", DISK, "sectors of a disk zeroed")                                                              \
     X(MISPLACED, "misplaced", DISK, "sectors of a disk overwritten by others")                                         \
     X(UNREADABLE, "unreadable", DISK, "sectors of a disk unreadable")                                                  \
-    X(LOST_WRITE, "lost-write", DISK, "a synced write lost, or landed elsewhere")                                      \
-    X(MISREAD, "misread", DISK, "a read that got another sector")                                                      \
-    X(STATE_LOST, "state-lost", DISK, "term and vote of a node damaged")                                               \
-    X(CORRUPT_ALL, "ruin", DISK, "every copy damaged, on all nodes")                                                   \
+    X(LOST_WRITE, "lost-write", DISK, "a synced write lost or misdirected")                                            \
+    X(MISREAD, "misread", DISK, "a read misdirected")                                                                  \
+    X(STATE_LOST, "state-lost", DISK, "a node's term and vote corrupted")                                              \
+    X(CORRUPT_ALL, "corrupt-all", DISK, "all replicas corrupted")                                                      \
     X(CLOCK_JUMP, "clock-jump", CLOCK, "a wall clock jumped")                                                          \
-    X(STOP, "stop", PROCESS, "one node stopped in order")                                                              \
+    X(STOP, "stop", PROCESS, "one node shut down gracefully")                                                          \
     X(PAUSE, "pause", PROCESS, "a process paused")                                                                     \
     X(WIPE, "wipe", PROCESS, "a node with an empty disk")                                                              \
-    X(STALE_DISK, "old-disk", PROCESS, "a node with its disk of an earlier time")                                      \
-    X(COPY, "copy", PROCESS, "a copy of a node beside it, or in its place")                                            \
+    X(STALE_DISK, "stale-disk", PROCESS, "a node's disk rolled back")                                                  \
+    X(COPY, "copy", PROCESS, "a clone of a node runs beside it or instead of it")                                      \
     X(OTHER_VERSION, "version", PROCESS, "a node restarted with another version of the protocol")                      \
-    X(LEADER_CHURN, "reigns", SCENARIO, "each new leader soon cut off, the previous one back")                         \
-    X(FRAME_DELAY, "hold-back", SCENARIO, "frames between members held back one by one")                               \
-    X(SNAPSHOT_RACE, "overtake", SCENARIO, "a snapshot overtaken by the next leader's log")                            \
+    X(LEADER_CHURN, "leader-churn", SCENARIO, "each new leader soon deposed, the previous one reconnected")            \
+    X(FRAME_DELAY, "frame-delay", SCENARIO, "individual frames between members delayed")                               \
+    X(SNAPSHOT_RACE, "snapshot-race", SCENARIO, "a snapshot overtaken by the next leader's log")                       \
     X(ATTACKER, "attacker", NETWORK, "a connection between a node and an attacker")                                    \
     X(MEMBERS, "members", OPERATOR, "a member that joined, or was removed")
 

@@ -54,7 +54,7 @@ static void on_copy_step(struct sim_event *event)
     live_copy->done(live_copy);
 }
 
-/* Adds the file at a random place of the list. */
+/* Inserts the file at a random position in the list. */
 static void add_file(void *user, const char *path)
 {
     struct sim_live_copy *live_copy = user;

@@ -4,7 +4,7 @@
 
 #include "base/mem.h"
 
-/* A frame that is held back. */
+/* A delayed frame. */
 struct held {
     TAILQ_ENTRY(held) in_box;
     time_ns at; /* TIME_NS_NEVER: until the next frame has passed */

@@ -15,11 +15,11 @@
 #include "base/types.h"
 #include "replog/peers/handshake_codec.h"
 
-/* The frames that the rules apply to. LOADED: frames with entries or a part of a snapshot. BARE: all others, such as
-   heartbeats, answers and votes. APPENDS: a leader's appends, including heartbeats. */
+/* The frames that the rules apply to. WITH_PAYLOAD: frames with entries or a snapshot chunk. WITHOUT_PAYLOAD: all
+   others, such as heartbeats, responses and votes. APPENDS: a leader's appends, including heartbeats. */
 enum sim_box_frames { SIM_BOX_ALL, SIM_BOX_WITH_PAYLOAD, SIM_BOX_WITHOUT_PAYLOAD, SIM_BOX_APPENDS };
 
-/* Chances per mille of a frame, drawn separately and in this order. If all are zero, every frame passes. */
+/* Per-frame probabilities, per mille, drawn independently. If all are zero, every frame passes. */
 struct sim_box_rules {
     enum sim_box_frames frames;
     unsigned drop;

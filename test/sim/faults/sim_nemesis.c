@@ -11,11 +11,11 @@
 #define STALL_NS_MAX (1500 * TIME_NS_PER_MS)
 /* The most disk operations until the injected fault. */
 #define OPERATIONS_AHEAD_MAX 40
-/* Share of seeds that end by damaging every copy. */
+/* Share of seeds whose last fault corrupts all replicas. */
 #define CORRUPT_ALL_PER_MILLE 30
-/* Share of seeds in which most faults are storms of one kind. */
+/* Share of seeds that focus on one kind of scenario. */
 #define FOCUS_PER_MILLE 250
-/* Share of seeds in which all members may be damaged at a time. */
+/* Share of seeds in which all members may be corrupted at the same time. */
 #define UNLIMITED_BUDGET_PER_MILLE 60
 
 static time_ns up_to(struct sim_nemesis *nemesis, time_ns limit)
@@ -101,7 +101,7 @@ static void inject_hang(struct sim_nemesis *nemesis, unsigned node)
     for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
         if (random_chance(&nemesis->random, 700)) sim_net_hang(nemesis->network, i, node, until);
     }
-    /* Without resets, nobody would try to connect. */
+    /* Reset some connections to force reconnects. */
     for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
         if (random_chance(&nemesis->random, 300)) sim_net_reset(nemesis->network, node, i);
     }
@@ -171,14 +171,14 @@ static void versions_heal_event(struct sim_event *event)
     struct sim_nemesis *nemesis = CONTAINER_OF(event, struct sim_nemesis, versions_heal);
     for (unsigned i = 0; i < nemesis->cluster->node_count; i++) {
         if (nemesis->network->hosts[i].version_max == 0) continue;
-        sim_world_note(nemesis->cluster->world, i, "has its own version again");
+        sim_world_note(nemesis->cluster->world, i, "returns to the current protocol version");
         sim_cluster_crash(nemesis->cluster, i, false, up_to(nemesis, DOWN_NS_MAX));
     }
     heal_versions(nemesis);
 }
 
-/* Takes as many data members down as the cluster can spare. The others lose power just before these are back. Then the
-   witness has entries that no running data member has. */
+/* Takes down as many data members as the cluster can tolerate. The other data members lose power just before the first
+   ones return. The witness then has entries that no running data member has. */
 static void begin_alternate_outage(struct sim_nemesis *nemesis, unsigned first)
 {
     struct sim_cluster *cluster = nemesis->cluster;
@@ -205,7 +205,7 @@ static void on_second_outage(struct sim_event *event)
 
 /* ---- disks ---- */
 
-/* Restarts the node in half of the cases, so that it finds the damage soon. */
+/* Restarts the node in half of the cases, so that it finds the corruption soon. */
 static void inject_corruption(struct sim_nemesis *nemesis, unsigned node, enum sim_corruption kind)
 {
     if (!sim_budget_corrupt(&nemesis->budget, node, kind) || random_chance(&nemesis->random, 500)) return;
@@ -215,7 +215,7 @@ static void inject_corruption(struct sim_nemesis *nemesis, unsigned node, enum s
     sim_cluster_crash(nemesis->cluster, node, power_loss, up_to(nemesis, DOWN_NS_MAX));
 }
 
-/* ---- all of them ---- */
+/* ---- scheduling and injection ---- */
 
 static void inject_fault(struct sim_nemesis *nemesis, enum sim_fault fault)
 {
@@ -412,7 +412,7 @@ static void sim_nemesis_next_event(struct sim_event *event)
 static void heal_event(struct sim_event *event)
 {
     struct sim_nemesis *nemesis = CONTAINER_OF(event, struct sim_nemesis, heal);
-    sim_world_note(nemesis->cluster->world, SIM_NO_PROCESS, "links are whole again");
+    sim_world_note(nemesis->cluster->world, SIM_NO_PROCESS, "links are healed");
     sim_net_heal(nemesis->network);
 }
 
@@ -428,7 +428,7 @@ static void heal_disks(struct sim_nemesis *nemesis)
 static void disks_heal_event(struct sim_event *event)
 {
     struct sim_nemesis *nemesis = CONTAINER_OF(event, struct sim_nemesis, disks_heal);
-    sim_world_note(nemesis->cluster->world, SIM_NO_PROCESS, "disks are whole again");
+    sim_world_note(nemesis->cluster->world, SIM_NO_PROCESS, "disks are healed");
     heal_disks(nemesis);
 }
 
@@ -487,7 +487,8 @@ static bool has_weight(const struct sim_nemesis *nemesis, unsigned fault)
     return fault != SIM_FAULT_ATTACKER && fault != SIM_FAULT_MEMBERS;
 }
 
-/* Gives most of the weight to one kind of storm, or to absences beside a witness, and reduces the others. */
+/* Gives most of the weight to one scenario, to crash points or to alternating outages, and disables some other
+   faults. */
 static void focus_weights(struct sim_nemesis *nemesis)
 {
     static const enum sim_fault kinds[] = {SIM_FAULT_LEADER_CHURN, SIM_FAULT_FRAME_DELAY, SIM_FAULT_SNAPSHOT_RACE,
@@ -556,7 +557,7 @@ void sim_nemesis_start(struct sim_nemesis *nemesis)
     schedule_next(nemesis);
 }
 
-/* The node continues to run, but only the other members of the minority can reach it, and possibly clients. */
+/* Leaves the node running, but reachable only by the rest of the minority, and possibly by clients. */
 static void partition_permanently(struct sim_nemesis *nemesis, unsigned number, unsigned first_down, unsigned down)
 {
     unsigned count = nemesis->cluster->node_count;

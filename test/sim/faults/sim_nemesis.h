@@ -1,6 +1,6 @@
 /*
- * sim_nemesis.h - injects faults into a cluster at random times. Each seed gives the kinds of faults new weights, some
- * of them 0.
+ * sim_nemesis.h - injects faults into a cluster at random times. Each seed draws its own weights for the kinds of
+ * faults, some of them 0 (swarm testing).
  */
 #ifndef CORACLE_SIM_FAULTS_SIM_NEMESIS_H
 #define CORACLE_SIM_FAULTS_SIM_NEMESIS_H
@@ -24,7 +24,7 @@ struct sim_nemesis {
     unsigned weights[SIM_FAULT_COUNT];
     time_ns interval; /* mean time between faults; 0: no faults */
     time_ns disk_latency_max;
-    bool will_corrupt_all; /* the last fault of the run damages every copy */
+    bool will_corrupt_all; /* the last fault of the run corrupts all replicas */
     uint64_t counts[SIM_FAULT_COUNT];
 };
 
@@ -32,9 +32,9 @@ struct sim_nemesis {
 void sim_nemesis_init(struct sim_nemesis *nemesis, struct sim_cluster *cluster, struct sim_net *network,
                       struct sim_workload *workload, sim_fault_set allowed);
 void sim_nemesis_start(struct sim_nemesis *nemesis);
-/* Stops the faults and repairs links, disks and processes, but not damaged data. With `minority_down`, a random
-   minority stays down or cut off; the keeper decides how large it may be. If every copy was damaged, the cluster need
-   not recover: see sim_fault_budget.h. */
+/* Stops injecting faults and heals links, disks and processes, but not corrupt data. With `minority_down`, a random
+   minority within the fault budget stays down or partitioned. If all replicas are corrupt, the cluster need not recover
+   (sim_fault_budget.h). */
 void sim_nemesis_end(struct sim_nemesis *nemesis, bool minority_down);
 
 #endif

@@ -9,11 +9,11 @@
 #define STALL_NS_MAX (800 * TIME_NS_PER_MS)
 #define DOWN_NS_MAX (500 * TIME_NS_PER_MS)
 #define HOLD_NS_MAX (500 * TIME_NS_PER_MS)
-/* The most disk operations between a cut of the log and the crash. */
+/* The maximum number of disk operations between a log truncation and the crash. */
 #define OPERATIONS_AHEAD_MAX 6
 /* After this many election timeouts without a leader, all links work for a while. */
 #define LEADERLESS_MAX 4
-/* The total time limit of an overtake. */
+/* The time limit of a snapshot race. */
 #define RACE_NS_MAX (12 * TIME_NS_PER_S)
 /* The longest time from the arrival of the snapshot's first bytes until the leader is killed. */
 #define KILL_NS_MAX (2 * TIME_NS_PER_MS)
@@ -41,7 +41,7 @@ static void block_both(struct sim_scenario *scenario, unsigned a, unsigned b, bo
     sim_net_block(scenario->network, b, a, blocked);
 }
 
-/* Blocks the links to all other nodes except `except`. If that is the node itself, there is no exception. */
+/* Blocks the node's links to all nodes but `except`. Pass the node itself for no exception. */
 static void isolate_node(struct sim_scenario *scenario, unsigned node, unsigned except)
 {
     for (unsigned i = 0; i < scenario->cluster->node_count; i++) {
@@ -55,7 +55,7 @@ static unsigned any_other(struct sim_scenario *scenario, unsigned node)
     return (node + 1 + (unsigned)random_below(&scenario->random, count - 1)) % count;
 }
 
-/* ---- reigns ---- */
+/* ---- leader churn ---- */
 
 static void stall_disks(struct sim_scenario *scenario)
 {
@@ -74,7 +74,7 @@ static void depose_leader(struct sim_scenario *scenario)
     sim_net_heal(scenario->network);
     schedule_step(scenario, LEADERLESS_MAX * election_timeout_of(scenario));
     if (leader >= cluster->node_count) return;
-    sim_world_note(cluster->world, SIM_NO_PROCESS, "fault: the reign of node-%u ends", leader + 1);
+    sim_world_note(cluster->world, SIM_NO_PROCESS, "fault: leader node-%u is deposed", leader + 1);
     if (choice < 25) {
         sim_cluster_crash(cluster, leader, random_chance(random, 700), sim_up_to(random, DOWN_NS_MAX));
         return;
@@ -127,8 +127,8 @@ static void churn_on_iteration(struct sim_scenario *scenario, unsigned node, con
     }
 }
 
-/* A write of the entries that were cut may still be under way. A member must not take its completion for that of the
-   new entries' write. A crash shortly afterwards shows such a bug. */
+/* Crashes a member shortly after it truncates its log. The truncated entries' write may still be in flight, and the
+   crash exposes a member that credits that write's completion to the new entries. */
 static void churn_on_log(struct sim_scenario *scenario, unsigned number, const char *event)
 {
     struct random *random = &scenario->random;
@@ -138,7 +138,7 @@ static void churn_on_log(struct sim_scenario *scenario, unsigned number, const c
     node->disk.crash_at = node->disk.counters.operations + random_between(random, 1, OPERATIONS_AHEAD_MAX);
 }
 
-/* ---- hold-back ---- */
+/* ---- frame delays ---- */
 
 /* Draws the delayed frames for each direction of a link. So one member may get entries but no heartbeats, and another
    one the opposite. */
@@ -159,8 +159,8 @@ static void delay_random_frames(struct sim_scenario *scenario)
 }
 
 /*
- * Delays everything from the leader to one member. The other members get entries in time, but heartbeats late. So
- * entries are committed that the one member doesn't have, while an earlier round of heartbeats is still under way.
+ * Delays the leader's appends to one member. The other members receive entries on time, but heartbeats late. So entries
+ * that the member lacks are committed while an earlier heartbeat round is still in flight.
  */
 static void delay_heartbeat_round(struct sim_scenario *scenario)
 {
@@ -180,7 +180,7 @@ static void delay_heartbeat_round(struct sim_scenario *scenario)
     }
 }
 
-/* ---- overtake ---- */
+/* ---- snapshot race ---- */
 
 static bool parse_log_field(const char *fields, const char *name, uint64_t *out)
 {
@@ -210,8 +210,8 @@ static void race_begin(struct sim_scenario *scenario)
     keep_behind(scenario, true);
 }
 
-/* Cuts off enough members that the others, without the leader, need this member for a quorum. So nothing is committed
-   that it doesn't have. */
+/* Partitions enough members that, without the leader, every quorum includes the lagging member. So nothing is committed
+   that it lacks. */
 static void isolate_spare_voters(struct sim_scenario *scenario)
 {
     unsigned count = scenario->cluster->node_count, left = count - 1;
@@ -270,7 +270,7 @@ static void race_step(struct sim_scenario *scenario)
     }
     sim_net_heal(scenario->network);
     if (scenario->stage == SIM_RACE_INSTALL) {
-        sim_world_note(world, SIM_NO_PROCESS, "fault: nobody tells node-%u what is committed", scenario->to + 1);
+        sim_world_note(world, SIM_NO_PROCESS, "fault: the commit index is withheld from node-%u", scenario->to + 1);
         sim_disk_queue_hold_normal(&scenario->cluster->nodes[scenario->to].queue, 0);
         for (unsigned i = 0; i < scenario->cluster->node_count; i++) {
             if (i != scenario->to) sim_net_block(scenario->network, i, scenario->to, true);
@@ -280,12 +280,12 @@ static void race_step(struct sim_scenario *scenario)
     }
     isolate_spare_voters(scenario);
     sim_disk_queue_hold_normal(&scenario->cluster->nodes[scenario->to].queue, now_of(scenario) + SNAPSHOT_HELD_NS);
-    sim_world_note(world, SIM_NO_PROCESS, "fault: the sender of a snapshot ends (node-%u)", scenario->from + 1);
+    sim_world_note(world, SIM_NO_PROCESS, "fault: the snapshot's sender crashes (node-%u)", scenario->from + 1);
     sim_cluster_crash(scenario->cluster, scenario->from, random_chance(&scenario->random, 300), 3 * TIME_NS_PER_S);
     sim_world_schedule(world, &scenario->end, now_of(scenario) + 3 * TIME_NS_PER_S);
 }
 
-/* ---- all of them ---- */
+/* ---- dispatch ---- */
 
 void sim_scenario_begin(struct sim_scenario *scenario, enum sim_fault kind)
 {
@@ -356,7 +356,7 @@ static void step_event(struct sim_event *event)
 static void end_event(struct sim_event *event)
 {
     struct sim_scenario *scenario = CONTAINER_OF(event, struct sim_scenario, end);
-    sim_world_note(scenario->cluster->world, SIM_NO_PROCESS, "the storm is over");
+    sim_world_note(scenario->cluster->world, SIM_NO_PROCESS, "the scenario is over");
     sim_scenario_end(scenario);
     sim_net_heal(scenario->network);
 }

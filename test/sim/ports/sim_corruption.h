@@ -1,10 +1,9 @@
 /*
- * sim_corruption.h - damage to sectors of a device behind the file system's back: bit rot, misdirected and lost writes, and
+ * sim_corruption.h - corrupts device sectors below the file system: bit rot, misdirected and lost writes, and
  * unreadable sectors.
  *
- * Functions take a path and a sector, by the current names of the files. Damage is on the device: a page of the cache
- * may still show the old content until the power fails or the page is read past the cache. sim_fault_budget.h decides whether
- * damage is allowed.
+ * Files are identified by their current paths. Corruption affects the device, so the page cache may show the old
+ * content until a power loss or an uncached read. sim_fault_budget.h decides whether corruption is allowed.
  */
 #ifndef CORACLE_SIM_PORTS_SIM_CORRUPTION_H
 #define CORACLE_SIM_PORTS_SIM_CORRUPTION_H

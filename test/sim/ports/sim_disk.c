@@ -156,7 +156,7 @@ __attribute__((format(printf, 3, 4))) static enum error disk_fail(struct sim_dis
     return error;
 }
 
-/* The fate of an operation that changes something. */
+/* What happens to a mutating operation. */
 enum fate { FATE_HAPPENS, FATE_FAILS, FATE_CRASH_BEFORE, FATE_CRASH_AFTER };
 
 static enum fate fate_of(struct sim_disk *disk, const char *operation, const char *path, uint64_t offset, uint64_t size)
@@ -179,14 +179,14 @@ static enum fate fate_of(struct sim_disk *disk, const char *operation, const cha
     return FATE_HAPPENS;
 }
 
-/* Returns true if an operation that changes nothing must fail. */
+/* Counts a read-only operation, and returns true if it must fail. */
 static bool read_must_fail(struct sim_disk *disk)
 {
     uint64_t number = ++disk->counters.reads;
     if (disk->fail_read_at == 0 || number < disk->fail_read_at) return false;
     disk->fail_read_at = 0;
     disk->counters.failures++;
-    sim_world_note(disk->world, disk->node, "disk: look %llu fails", (unsigned long long)number);
+    sim_world_note(disk->world, disk->node, "disk: read-only operation %llu fails", (unsigned long long)number);
     return true;
 }
 
@@ -554,7 +554,7 @@ static const struct disk_operations operations = {
     .is_being_copied = operation_is_copied,
 };
 
-/* ---- the machine around it ---- */
+/* ---- lifecycle and fault injection ---- */
 
 void sim_disk_init(struct sim_disk *disk, struct sim_world *world, unsigned node)
 {

@@ -1,24 +1,20 @@
 /*
  * sim_disk.h - implements port/disk.h with simulated sectors: one node's disk, and what a crash leaves on it.
  *
- * Written bytes are in the cache until they are synced. For each sector of SIM_SECTOR_BYTES, the device holds what the
- * last sync wrote. After a power loss, each unsynced sector has the new content, the old one, an older unsynced one, or
- * (rarely) was cut in the middle. This is decided for each sector on its own. Changes of a file's size, and creations,
- * renames and removals in a directory that wasn't synced, are lost or kept in the same way. Directories themselves are
- * durable at once, as os/disk.c makes them.
+ * Writes stay in the page cache until they are synced. The device holds what the last sync wrote to each sector of
+ * SIM_SECTOR_BYTES. After a power loss, each unsynced sector independently has its new content, its old content, an
+ * intermediate version, or (rarely) a torn mix. Unsynced size changes, creations, renames and removals are lost or kept
+ * in the same way. Directories are durable as soon as they are created, as in os/disk.c. If only the process dies, the
+ * cache survives: unsynced data is still readable, and still not durable.
  *
- * If only the process ends, the cache stays: unsynced data is still readable, and still not durable.
+ * A failed sync makes some sectors durable and *forgets* the others: they stay in the cache, no later sync writes them,
+ * and a DISK_UNCACHED read doesn't see them. If they came from a DISK_UNCACHED write, that read also evicts them. This
+ * matches os/disk.c, where O_DIRECT writes are never cached, and the fallback read evicts the pages.
  *
- * A failed sync makes some of the sectors durable and forgets the others: they stay in the cache, no later sync writes
- * them, and a DISK_UNCACHED read doesn't see them. If they came from a DISK_UNCACHED write, that read also removes them
- * from the cache. In os/disk.c, they were never there with O_DIRECT, and without it, the read evicts them.
+ * Mutating operations are counted, so that a fault can target the k-th one. Read-only operations (open, read, size,
+ * list, free space) have a separate counter. A write that fails or fills the disk may have written part of its data.
  *
- * Operations that change something are counted, so that a fault can be set for the k-th of them. Operations that only
- * look (open, read, size, list, free space) are counted separately. A write that fails, or that reaches the end of the
- * disk, may have written a part of its data.
- *
- * For damage behind the file system's back, see sim_corruption.h. If a sector is unreadable, every read of it fails until
- * it is written again.
+ * For corruption below the file system, see sim_corruption.h. Reads of an unreadable sector fail until it is rewritten.
  */
 #ifndef CORACLE_SIM_PORTS_SIM_DISK_H
 #define CORACLE_SIM_PORTS_SIM_DISK_H
@@ -53,10 +49,10 @@ struct sim_disk_counters {
     uint64_t operations, writes, syncs, power_losses;
     uint64_t sectors_lost, sectors_kept, sectors_older, sectors_cut; /* of unsynced ones, at power losses */
     uint64_t directory_changes_lost, sizes_lost, failures;
-    uint64_t reads, unreadable; /* operations that change nothing; reads that hit an unreadable sector */
+    uint64_t reads, unreadable; /* read-only operations; reads that hit an unreadable sector */
 };
 
-/* Called from within an operation, for damage that happens with a read or a write. Each may be NULL. */
+/* Called from within an operation, for corruption that happens with a read or a write. Each may be NULL. */
 struct sim_disk_hooks {
     /* An operation is about to fail because of fail_at or fail_read_at. */
     void (*failing)(void *user, unsigned node, const char *operation, const char *path, bool reads);
@@ -75,12 +71,12 @@ struct sim_disk {
     uint64_t crash_at; /* the power fails when the count of operations reaches this; 0: never */
     uint64_t fail_at;  /* this operation fails with fail_with; 0: none */
     enum error fail_with;
-    uint64_t fail_read_at;   /* the same for operations that change nothing; they fail with ERR_IO */
+    uint64_t fail_read_at;   /* the same for read-only operations, which fail with ERR_IO */
     uint64_t capacity_bytes; /* 0 if there is no limit */
-    bool dead;               /* the power failed or the process ended: every operation fails until the restart */
+    bool dead;               /* the power failed or the process exited: every operation fails until the restart */
     void (*crashed)(void *user, unsigned node); /* called from within the operation that reached crash_at */
     void *crashed_user;
-    bool copied;                        /* somebody copies the files, so that disk_is_being_copied returns true */
+    bool copied;                        /* the files are being copied; reported by disk_is_being_copied */
     const struct sim_disk_hooks *hooks; /* NULL if there are none */
     void *hooks_user;
 
@@ -102,7 +98,7 @@ struct sim_disk {
 void sim_disk_init(struct sim_disk *disk, struct sim_world *world, unsigned node);
 void sim_disk_free(struct sim_disk *disk);
 
-/* Announces the end of the process: all operations fail from now on, except closing. */
+/* Marks the process as dead: from now on, all operations except close fail. */
 void sim_disk_kill(struct sim_disk *disk);
 /* Ends the process: closes its files and releases its locks. With power_loss, the cache is lost as well. */
 void sim_disk_restart(struct sim_disk *disk, bool power_loss);
@@ -110,12 +106,11 @@ void sim_disk_restart(struct sim_disk *disk, bool power_loss);
 /* Replaces the disk by an empty one. No process may be using it. */
 void sim_disk_wipe(struct sim_disk *disk);
 
-/* Replaces the files on `to` by a copy of those of `from`, as they are at this moment. Everything is durable then. No
-   process may be using `to`. If `same_files` is set, the disk as a whole is copied or restored, and the files keep their
-   identity. */
+/* Replaces the files on `to` with a durable point-in-time copy of those on `from`. No process may be using `to`.
+   `same_files` simulates a block-level copy or restore, in which files keep their identity. */
 void sim_disk_copy(struct sim_disk *to, const struct sim_disk *from, bool same_files);
-/* Copies a part of one file, as it is at this moment. Returns false if the file has no more after it. If the file has
-   disappeared, the copy does, too. */
+/* Copies a range of one file. Returns false if the range reaches the end of the file. If the source no longer exists,
+   removes the copy. */
 bool sim_disk_copy_part(struct sim_disk *to, const struct sim_disk *from, const char *path, uint64_t offset,
                         uint64_t size);
 
@@ -131,7 +126,7 @@ uint64_t sim_disk_used_bytes(const struct sim_disk *disk);
 bool sim_disk_is_dirty(const struct sim_disk *disk);
 /* Returns true if the file's contents and its name are all on the device, or if there is no such file. */
 bool sim_disk_file_is_durable(const struct sim_disk *disk, const char *path);
-/* Reads what would at least be left of the file after a power loss, from `offset` on. Returns the number of bytes. */
+/* Reads the file's durable contents from `offset`, ignoring unsynced writes. Returns the number of bytes read. */
 size_t sim_disk_read_durable(const struct sim_disk *disk, const char *path, uint64_t offset, void *data, size_t size);
 /* Calls `visit` for each file whose path begins with `prefix`, sorted by bytes. */
 void sim_disk_each_file(const struct sim_disk *disk, const char *prefix, void (*visit)(void *user, const char *path),
@@ -158,7 +153,7 @@ void sim_disk_queue_init(struct sim_disk_queue *queue, struct sim_disk *disk);
 /* Makes jobs that aren't urgent wait until this time. A time in the past ends the wait. Must not be called from within
    an event of the node's process. */
 void sim_disk_queue_hold_normal(struct sim_disk_queue *queue, time_ns until);
-/* Drops all jobs when the process has ended: waiting jobs never run, and finished ones aren't reported. */
+/* Drops all jobs after the process has exited: waiting jobs never run, and finished ones aren't reported. */
 void sim_disk_queue_drop(struct sim_disk_queue *queue);
 bool sim_disk_queue_idle(const struct sim_disk_queue *queue);
 

@@ -2,7 +2,7 @@
 
 #include "base/check.h"
 
-/* The longest time from the end of a job's work until the core thread hears of it. The process may die in between. */
+/* The maximum delay between a job's completion and its callback on the core thread. The process may die in between. */
 #define DONE_NS_MAX ((time_ns)50 * 1000)
 
 static struct sim_disk_queue *sim_queue_of(struct disk_queue *queue)
@@ -95,8 +95,7 @@ void sim_disk_queue_init(struct sim_disk_queue *queue, struct sim_disk *disk)
     *queue = (struct sim_disk_queue){.queue.operations = &operations, .disk = disk};
     queue->latency_min = 50 * 1000;
     queue->latency_max = 2000 * 1000;
-    /* The writer is a thread of the process, so it pauses with it. Its `run` isn't on the core thread, so it ends no
-       turn. */
+    /* The writer thread pauses with its process. `run` isn't on the core thread, so it triggers no loop iteration. */
     queue->run_event =
         (struct sim_event){.run = run_event, .kind = SIM_EVENT_DISK_RUN, .process = (uint16_t)disk->node};
     queue->done_event =

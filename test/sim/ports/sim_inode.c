@@ -62,7 +62,7 @@ static uint8_t *durable_of(struct sim_disk *disk, struct sim_shadow *shadow)
     return shadow->durable->data;
 }
 
-/* Gives the page a shadow: the page's old content stays on the device, and `page` takes its place in the cache. */
+/* Gives the page a shadow: the old content stays on the device, and `page` replaces it in the cache. */
 static void shadow_new(struct sim_disk *disk, struct sim_inode *inode, uint64_t number, struct sim_page *page)
 {
     struct sim_shadow *shadow = LIST_FIRST(&disk->free_shadows);
@@ -299,7 +299,7 @@ void sim_inode_power_loss(struct sim_disk *disk, struct sim_inode *inode, unsign
                 counters->sectors_kept++;
                 continue;
             }
-            if (kept) { /* cut in the middle: the device was just writing this sector */
+            if (kept) { /* torn: the device was writing this sector */
                 size_t cut = (size_t)random_below(&disk->random, SIM_SECTOR_BYTES);
                 memcpy(cached + cut, durable + cut, SIM_SECTOR_BYTES - cut);
                 counters->sectors_cut++;
@@ -380,7 +380,7 @@ void sim_inode_set_unreadable(struct sim_inode *inode, uint64_t sector)
     inode->unreadable[inode->unreadable_count++] = sector;
 }
 
-/* ---- behind the file system's back ---- */
+/* ---- device access that bypasses the file system ---- */
 
 static struct sim_page *page_of(const struct sim_inode *inode, uint64_t sector)
 {

@@ -4,7 +4,7 @@
  *
  * A page of the cache has a shadow if the device differs from it, or may differ. A sector of such a page is *dirty* if
  * the next sync writes it. The sector is *forgotten* if the cache and the device differ and only a new write can change
- * that. A failed sync, a lost write, and damage under a cached page all leave forgotten sectors.
+ * that. A failed sync, a lost write, and corruption under a cached page all leave forgotten sectors.
  *
  * For sim_disk.c and sim_corruption.c. For the disk as a whole, see sim_disk.h.
  */
@@ -27,7 +27,7 @@ struct sim_shadow {
     uint64_t page_number;
     uint8_t dirty;                  /* bit mask of sectors that the next sync writes */
     uint8_t forgotten;              /* bit mask of sectors that differ on the device, which no sync will change */
-    bool uncached;                  /* the last write of the page went past the cache */
+    bool uncached;                  /* the last write to the page bypassed the cache */
     LIST_ENTRY(sim_shadow) in_list; /* in inode->shadows, or in disk->free_shadows */
 };
 
@@ -69,12 +69,11 @@ void sim_inode_write(struct sim_disk *disk, struct sim_inode *inode, uint64_t of
 void sim_inode_read(const struct sim_inode *inode, bool uncached, uint64_t offset, uint8_t *data, size_t size);
 /* Syncs [offset, end). If `failed` is set, each sector is written or forgotten by chance. */
 void sim_inode_sync(struct sim_disk *disk, struct sim_inode *inode, uint64_t offset, uint64_t end, bool failed);
-/* Drops the cached content of forgotten sectors, as a write past the cache does. The cache then shows what the device
-   holds. */
+/* Evicts forgotten sectors from the cache, as an uncached write does. The cache then matches the device. */
 void sim_inode_drop_forgotten(struct sim_inode *inode, uint64_t offset, uint64_t size);
-/* Records that the pages of this range were just written past the cache. */
+/* Records that the pages of this range were just written with DISK_UNCACHED. */
 void sim_inode_mark_uncached(struct sim_inode *inode, uint64_t offset, uint64_t size);
-/* Like sim_inode_drop_forgotten, but only for the pages that were written past the cache. */
+/* Like sim_inode_drop_forgotten, but only for pages that were written with DISK_UNCACHED. */
 void sim_inode_drop_uncached(struct sim_inode *inode, uint64_t offset, uint64_t size);
 /* Simulates a power loss. `survival` is the chance, per mille, that an unsynced sector survives. */
 void sim_inode_power_loss(struct sim_disk *disk, struct sim_inode *inode, unsigned survival);
@@ -85,8 +84,8 @@ void sim_inode_set_unreadable(struct sim_inode *inode, uint64_t sector);
 
 /* Reads SIM_SECTOR_BYTES from the device, synced or not. */
 void sim_inode_device_read(const struct sim_inode *inode, uint64_t sector, uint8_t *out);
-/* Changes a sector on the device behind the file system's back. If `cached` is set, a clean page of the cache still
-   shows the old content. */
+/* Overwrites a sector on the device, bypassing the file system. If `cached` is set, a clean cached page keeps the old
+   content. */
 void sim_inode_device_write(struct sim_disk *disk, struct sim_inode *inode, uint64_t sector, const uint8_t *content,
                             bool cached);
 bool sim_inode_is_dirty(const struct sim_inode *inode, uint64_t sector);

@@ -1,6 +1,6 @@
 /*
- * sim_keys.h - simulates the port to signatures (port/crypto.h). A simulated public key contains the private one, and a
- * signature is a hash of the key and the text. So it shows which key signed which text, but anybody can make it.
+ * sim_keys.h - simulates the signature port (port/crypto.h). The private key can be derived from the public key, and a
+ * signature is a hash of the key and the message. It identifies the key and the message, but is trivial to forge.
  */
 #ifndef CORACLE_SIM_PORTS_SIM_KEYS_H
 #define CORACLE_SIM_PORTS_SIM_KEYS_H

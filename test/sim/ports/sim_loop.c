@@ -20,7 +20,7 @@ static time_ns to_local(const struct sim_loop *loop, time_ns world_time)
     return loop->offset + world_time + scale(world_time, loop->drift_ppm, 1000000);
 }
 
-/* Returns the first moment in the world's time at which the node's clock shows `local`. */
+/* Returns the earliest simulated time at which the node's clock reads `local`. */
 static time_ns to_world(const struct sim_loop *loop, time_ns local)
 {
     time_ns world_time = scale(local - loop->offset, 1000000, 1000000 + loop->drift_ppm);
@@ -55,7 +55,7 @@ static void touched(void *user)
 {
     struct sim_loop *loop = user;
     if (loop->handler == NULL || loop->stopped || sim_event_scheduled(&loop->iteration_event)) return;
-    if (loop->process >= SIM_NODES_MAX) { /* a client has nothing to collect */
+    if (loop->process >= SIM_NODES_MAX) { /* clients don't batch events */
         loop->handler->iteration_end(loop->user);
         return;
     }

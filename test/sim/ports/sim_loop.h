@@ -1,10 +1,9 @@
 /*
- * sim_loop.h - implements port/loop.h for one simulated process: its clock, its timer, the ends of its turns, its
- * random numbers.
+ * sim_loop.h - implements port/loop.h for one simulated process: clocks, timer, loop iterations and entropy.
  *
- * A turn collects what happens to the process within a short time. The turn ends at once or up to SIM_ITERATION_NS_MAX
- * later, so batches of all sizes occur. The clock of each process has its own rate and a random start. The wall clock
- * may jump, but the monotonic clock doesn't, as on a machine whose time is set.
+ * A loop iteration batches the events that reach the process within a short time. It ends immediately or up to
+ * SIM_ITERATION_NS_MAX later, so that batches of all sizes occur. Each process's clock has its own drift and a random
+ * origin. The wall clock may jump; the monotonic clock never does.
  */
 #ifndef CORACLE_SIM_PORTS_SIM_LOOP_H
 #define CORACLE_SIM_PORTS_SIM_LOOP_H
@@ -13,7 +12,7 @@
 #include "test/sim/sim_world.h"
 
 #define SIM_ITERATION_NS_MAX ((time_ns)100 * 1000)
-/* The most that a clock may run too fast or too slow, in millionths. */
+/* The maximum clock drift in either direction, in parts per million. */
 #define SIM_DRIFT_PPM_MAX 500
 
 struct sim_loop {
@@ -35,8 +34,8 @@ struct sim_loop {
 };
 
 void sim_loop_init(struct sim_loop *loop, struct sim_world *world, unsigned process);
-/* Ends the process: nothing happens to it until the next attach. After a restart, its monotonic clock has another
-   value, further ahead. */
+/* Detaches the process: it receives no events until the next attach. Also advances its monotonic clock by a random
+   amount. */
 void sim_loop_detach(struct sim_loop *loop);
 
 /* Moves the wall clock forward or back. */

@@ -4,10 +4,10 @@
 #include "base/mem.h"
 
 #define FIRST_FREE_PORT 40000u
-/* When TCP first repeats a lost SYN, and when the caller gives up. */
+/* The SYN retransmission interval, and the maximum connect timeout. */
 #define SYN_RETRY_NS (1 * TIME_NS_PER_S)
 #define CONNECT_NS_MAX (5 * TIME_NS_PER_S)
-/* The longest time until lost bytes arrive after a link is repaired. */
+/* The maximum retransmission delay after a link heals. */
 #define RESEND_NS_MAX (300 * TIME_NS_PER_MS)
 /* One in SPIKE_ONE_IN deliveries takes up to SPIKE_NS_MAX. */
 #define SPIKE_ONE_IN 200u
@@ -22,10 +22,10 @@ struct segment {
     size_t size;
 };
 
-/* One direction of a connection: the bytes on their way to the stream that it belongs to. */
+/* One direction of a connection: the bytes in flight to the stream that owns the pipe. */
 struct pipe {
     struct sim_event event; /* the next arrival */
-    struct buffer bytes;    /* from `start` on: first `handed` bytes under way, then queued ones */
+    struct buffer bytes;    /* from `start`: `in_flight` bytes that were sent, then queued bytes */
     size_t start, in_flight;
     struct segment *segments;
     uint32_t segment_first, segment_count, segment_capacity; /* a ring buffer */
@@ -43,8 +43,8 @@ struct net_stream {
     uint16_t host;
     const struct net_stream_handler *handler;
     void *user;
-    bool gone;   /* its owner has closed it, or knows that it is closed */
-    bool zombie; /* its process has ended, but a handle may be left */
+    bool gone;   /* its owner closed it, or was notified that it is closed */
+    bool zombie; /* its process has exited, but a handle may be left */
     bool connected;
     bool paused;
     struct pipe in;
@@ -52,7 +52,7 @@ struct net_stream {
 };
 
 struct sim_connection {
-    struct net_stream ends[2]; /* ends[0] asked for the connection */
+    struct net_stream ends[2]; /* ends[0] is the connecting side */
     struct sim_net *network;
     uint64_t id; /* unique in the network */
     struct sim_event syn, established;
@@ -60,7 +60,7 @@ struct sim_connection {
     uint16_t port;
     bool accepted;
     bool rejected;
-    bool orphan;    /* the machine of one end lost power, and the other end doesn't know */
+    bool orphan;    /* one end's host lost power, and the other end hasn't noticed */
     bool half_open; /* nothing passes any more */
     bool retired;
     LIST_ENTRY(sim_connection) in_network;
@@ -170,7 +170,7 @@ static void connection_retire(struct sim_connection *connection)
         struct net_stream *end = &connection->ends[side];
         if (!end->gone || end->zombie) return;
     }
-    if (sim_event_scheduled(&connection->syn)) return; /* the other side hasn't been asked yet */
+    if (sim_event_scheduled(&connection->syn)) return; /* the SYN is still in flight */
     struct sim_net *network = connection->network;
     connection->retired = true;
     sim_world_cancel(network->world, &connection->established);
@@ -198,7 +198,7 @@ static void free_retired_connections(struct sim_net *network)
     }
 }
 
-/* Gives the network as many bytes as fit into the window. */
+/* Transmits as many queued bytes as the window allows. */
 static void pipe_transmit(struct net_stream *to)
 {
     struct pipe *pipe = &to->in;
@@ -222,7 +222,7 @@ static void schedule_drained(struct net_stream *from)
     sim_world_schedule(from->connection->network->world, &from->drained, from->connection->network->world->now);
 }
 
-/* Resets the stream at the other end. With `lose`, bytes on their way may be lost. */
+/* Sends a reset to `to`. Bytes in flight are always lost if `lose` is set, otherwise at random. */
 static void pipe_reset(struct net_stream *to, bool lose)
 {
     if (to->gone || to->in.end == END_RESET) return;
@@ -299,7 +299,7 @@ static void receive_event(struct sim_event *event)
             if (segment->size > 0) {
                 time_ns gap = slow ? host->slow_gap : (time_ns)random_below(&network->random, (uint64_t)SPLIT_NS_MAX);
                 segment->arrival = now + gap;
-                /* If a piece is cut off, it arrives later, and so does everything after it. */
+                /* The rest of a split segment arrives later, and so does everything after it. */
                 for (uint32_t i = 1; i < pipe->segment_count; i++) {
                     struct segment *later = &pipe->segments[(pipe->segment_first + i) % pipe->segment_capacity];
                     if (later->arrival < segment->arrival) later->arrival = segment->arrival;
@@ -359,7 +359,7 @@ static void syn_event(struct sim_event *event)
     struct sim_world *world = network->world;
     struct net_stream *client = &connection->ends[0], *server = &connection->ends[1];
     free_retired_connections(network);
-    if (client->gone) { /* it was given up before the other side was asked */
+    if (client->gone) { /* the client closed the stream before the SYN arrived */
         connection_retire(connection);
         return;
     }
@@ -517,8 +517,7 @@ static void operation_attach(struct net_stream *stream, const struct net_stream_
     pipe_schedule(stream);
 }
 
-/* Sets *out to the rules of the middle box between the two ends. Returns false if the box has nothing to do at the
-   moment. */
+/* Sets *out to the rules of the middle box between the two ends. Returns false if no rule is active. */
 static bool box_rules(struct sim_net *network, const struct net_stream *from, const struct net_stream *to,
                       struct sim_box_rules *out)
 {
@@ -543,7 +542,7 @@ static void box_event(struct sim_event *event)
     if (next != TIME_NS_NEVER) sim_world_schedule(world, &pipe->box_event, next);
 }
 
-/* Passes bytes on their way to the stream through the box. */
+/* Passes bytes for `to` through the middle box. */
 static void pass_box(struct net_stream *to, struct bytes bytes)
 {
     struct sim_net *network = to->connection->network;
@@ -570,19 +569,19 @@ static void sim_net_operation_write(struct net_stream *stream, const struct byte
     struct sim_net *network = connection->network;
     if (stream->zombie) return;
     CHECK(!stream->gone);
-    if (stream->in.end == END_RESET) { /* the end will be told soon, even if it doesn't read */
+    if (stream->in.end == END_RESET) { /* deliver the pending reset, even if the stream is paused */
         stream->paused = false;
         pipe_schedule(stream);
         return;
     }
     if (connection->orphan) {
-        /* The bytes are lost. The machine answers with a reset when it is up again. */
+        /* The bytes are lost. The other host responds with a reset once it has power again. */
         if (network->hosts[to->host].has_power) pipe_reset(stream, true);
         return;
     }
     bool waits_for_accept = side_of(stream) == 0 && !connection->accepted;
     if (to->gone && !waits_for_accept) {
-        /* Nobody reads any more. The other kernel sends a reset, after the data that it has already sent. */
+        /* The other end is closed. Its kernel sends a reset, after the data that it has already sent. */
         if (stream->in.end == END_NONE) pipe_reset(stream, false);
         return;
     }
@@ -883,8 +882,8 @@ void sim_net_host_up(struct sim_net *network, unsigned host)
     bool had_power = network->hosts[host].has_power;
     network->hosts[host].has_power = true;
     if (had_power) return;
-    /* If the other end has sent something meanwhile, it sends it again and gets a reset, because nobody knows the
-       stream any more. */
+    /* A peer that sent data during the outage retransmits it and gets a reset, because the rebooted host doesn't know
+       the stream. */
     struct sim_connection *connection;
     LIST_FOREACH (connection, &network->connections, in_network) {
         if (!connection->orphan) continue;

@@ -1,23 +1,20 @@
 /*
- * sim_net.h - implements port/net.h for all hosts of a simulation: byte streams like those of TCP, over links that
- * fail.
+ * sim_net.h - implements port/net.h for all simulated hosts: TCP-like byte streams over unreliable links.
  *
- * A stream is ordered and lossless while both ends live. Bytes arrive after the link's latency, cut at random points,
- * so that parsers see every possible split. At most SIM_NET_WINDOW_BYTES are under way; the rest is queued at the
- * sender.
+ * A stream is ordered and lossless while both ends are up. Bytes arrive after the link's latency, split at random
+ * points, so that parsers see every possible fragmentation. At most SIM_NET_WINDOW_BYTES are in flight; the rest is
+ * queued at the sender. A blocked link delivers nothing in that direction until it reopens, when the bytes are
+ * retransmitted. If a process exits, its peers notice after one latency. If a host loses power, they notice nothing
+ * until it is back and they send to it.
  *
- * A blocked link lets nothing through in that direction. The bytes arrive when it is open again, as TCP retransmits
- * them. If a process ends, the other ends of its streams notice it after a latency. If a machine loses power, they
- * notice nothing until it is up again and they send something. Other faults:
- *
- *   - a clogged link is slower for a while. When blocked links open again, the bytes of different connections arrive in
- *     any order;
- *   - streams are reset, or become half open: nothing passes in either direction, and neither end is told (as if a
- *     firewall forgot them);
- *   - attempts to connect hang: they are neither accepted nor refused while the fault lasts;
- *   - a host reads slowly, a little at a time and with pauses, so that senders have to queue;
- *   - on streams to the peer port, a middle box changes whole frames (sim_middle_box.h);
- *   - a connection to the peer port reaches another host than the one that was named (sim_attacker.h).
+ * Other faults:
+ * - a clogged link has extra latency for a while. When blocked links reopen, connections resume in any order;
+ * - streams are reset, or become half open: all data is dropped and neither end is notified, as when a firewall loses
+ *   its state;
+ * - connection attempts hang: they neither succeed nor fail while the fault lasts;
+ * - a host reads slowly, so that senders have to queue;
+ * - a middle box tampers with frames on streams to the peer port (sim_middle_box.h);
+ * - a connection to the peer port is routed to the wrong host (sim_attacker.h).
  *
  * Each host runs one process, which has the same number. Everything that arrives at the host is an event of that
  * process.
@@ -104,10 +101,10 @@ void sim_net_slow(struct sim_net *network, unsigned host, size_t bytes, time_ns 
 void sim_net_tamper(struct sim_net *network, unsigned from, unsigned to, const struct sim_box_rules *rules,
                     time_ns until);
 
-/* Must be called when the host's process has ended, or the machine if `power_loss` is set. The owner may still close
+/* Must be called when the host's process has exited, or the host has lost power. The owner may still close
    the process's streams, without effect, until it calls sim_net_host_forget. */
 void sim_net_host_down(struct sim_net *network, unsigned host, bool power_loss);
-/* Tells the network that no handles of the ended process are left. */
+/* Call once the exited process holds no more stream or listener handles. */
 void sim_net_host_forget(struct sim_net *network, unsigned host);
 void sim_net_host_up(struct sim_net *network, unsigned host);
 

@@ -21,7 +21,7 @@ struct sim_passwords {
 };
 
 void sim_passwords_init(struct sim_passwords *passwords, struct sim_world *world, unsigned process);
-/* Drops all jobs, because their process has ended. */
+/* Drops all jobs, because their process has exited. */
 void sim_passwords_drop(struct sim_passwords *passwords);
 
 #endif

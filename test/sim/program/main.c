@@ -35,7 +35,7 @@ struct simulation {
     struct sim_totals totals;
     struct sim_failure *failures;
     size_t failure_count, failure_capacity;
-    double began, before, shown; /* real time; `before` is that of earlier processes */
+    double began, before, shown; /* real time; `before` is the total of earlier, interrupted runs */
     double cpu_before;           /* to be added: the CPU time of earlier processes, minus that of children that aren't
                                     ours */
     bool terminal;
@@ -55,7 +55,7 @@ static double now_seconds(void)
     return (double)clock_now() / 1e9;
 }
 
-/* Returns the CPU time of all children that have ended. A shell that executed this program may have had some before. */
+/* Returns the CPU time of all exited children, including those of a shell that exec'd this process. */
 static double cpu_seconds(void)
 {
     struct rusage usage;
@@ -135,8 +135,7 @@ static void job_done(void *user, const struct sim_job *job, const struct sim_res
     if (result->report.outcome == SIM_RUN_CLEAN) return;
     MEM_GROW(simulation->failures, simulation->failure_count, simulation->failure_capacity);
     simulation->failures[simulation->failure_count++] = (struct sim_failure){.job = *job, .report = result->report};
-    /* Earlier jobs that are under way still run to their end. So the first seed that fails is reported, however many
-       run at once. */
+    /* Jobs in flight still finish, so the first failing seed is reported regardless of parallelism. */
     if (!simulation->options->keep_going) simulation->end = 0;
 }
 
@@ -203,7 +202,7 @@ static void explain(const struct sim_options *options, struct sim_failure *failu
     job.twice = false;
     sim_jobs_trace(&job, (unsigned)options->seed_timeout_s, NULL, 0, &lines, again, &cut);
     sim_trace_narrow(buffer_bytes(&lines), failure->report.text, &failure->trace);
-    /* A process that died didn't report what it drew. */
+    /* A process that crashed didn't report its configuration. */
     if (failure->report.drawn[0] == '\0') {
         memcpy(failure->report.drawn, again->report.drawn, sizeof failure->report.drawn);
     }
@@ -311,14 +310,14 @@ static int trace_seed(const struct simulation *simulation)
     if (result->report.outcome != SIM_RUN_CLEAN) {
         sim_report_failure(&failure, options->mutant, &text);
     } else {
-        buffer_append_format(&text, "seed %llu: clean, hash %016llx, commit %s; it drew: %s\n",
+        buffer_append_format(&text, "seed %llu: clean, hash %016llx, commit %s; configuration: %s\n",
                              (unsigned long long)failure.job.run.seed, (unsigned long long)result->report.trace_hash,
                              sim_report_commit(), result->report.drawn);
     }
     cli_print_and_free(&text);
     mem_free(result);
     if (cut) {
-        cli_fail(CLI_USAGE, "the trace is longer than its limit of %llu bytes; give more with --trace-limit",
+        cli_fail(CLI_USAGE, "the trace exceeds its limit of %llu bytes; raise --trace-limit",
                  (unsigned long long)options->trace_limit_bytes);
     }
     return cut && exit_code == CLI_OK ? CLI_USAGE : exit_code;

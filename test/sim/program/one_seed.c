@@ -1,9 +1,10 @@
 /*
- * one_seed - runs one seed of the simulator. This program is the smallest program that contains the whole simulator,
- * without any real port.
+ * one_seed - runs one seed of the simulator.
  *
- * Use it with a debugger. Another user is test/unit/layers/test_link_maps.py, which compares what it links with what the
- * server links. For everything else, use `./dev sim`. Exit codes: 0 clean, 2 usage, 3 a check was violated, 4 stuck.
+ * This is the smallest binary that contains the entire simulator and no real port. Use it with a debugger.
+ * test/unit/layers/test_link_maps.py also compares its objects with the server's. For everything else, use `./dev sim`.
+ *
+ * Exit codes: 0 clean, 2 usage, 3 a check was violated, 4 stuck.
  */
 #include <stdio.h>
 #include <stdlib.h>

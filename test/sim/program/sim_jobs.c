@@ -128,7 +128,7 @@ static void start_worker(struct pool *pool, struct worker *worker)
     worker->pid = fork();
     if (worker->pid < 0) exit_with_errno("coracle: fork");
     if (worker->pid == 0) {
-        /* The other workers' ends are closed too, since a pipe ends only when all its writers are gone. */
+        /* Close the other workers' pipes too: a reader sees EOF only when all write ends are closed. */
         for (unsigned i = 0; i < pool->count; i++) {
             if (&pool->workers[i] == worker || pool->workers[i].pid == 0) continue;
             close(pool->workers[i].jobs);
@@ -155,21 +155,21 @@ static void describe_death(int status, FILE *stderr_file, unsigned seed_timeout_
     while (size > 0 && stderr_text[size - 1] == '\n') stderr_text[--size] = '\0';
     if (WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM) {
         report->outcome = SIM_RUN_STUCK;
-        snprintf(report->text, sizeof report->text, "the run had no end within %u s of real time", seed_timeout_s);
+        snprintf(report->text, sizeof report->text, "the run didn't finish within %u s of real time", seed_timeout_s);
         return;
     }
     report->outcome = SIM_RUN_CRASHED;
     if (WIFSIGNALED(status)) {
-        snprintf(report->text, sizeof report->text, "the program died of signal %d (%s)%s%s", WTERMSIG(status),
+        snprintf(report->text, sizeof report->text, "the process was killed by signal %d (%s)%s%s", WTERMSIG(status),
                  strsignal(WTERMSIG(status)), size > 0 ? ": " : "", stderr_text);
     } else {
-        snprintf(report->text, sizeof report->text, "the program ended with code %d%s%s", WEXITSTATUS(status),
+        snprintf(report->text, sizeof report->text, "the process exited with code %d%s%s", WEXITSTATUS(status),
                  size > 0 ? ": " : "", stderr_text);
     }
 }
 
-/* Removes a worker that ended by itself. The job that it was running gets a result. The jobs that it hadn't begun are
-   kept. */
+/* Waits for a worker to exit. If it was running a job, reports that job as failed. The caller reassigns its queued
+   jobs. */
 static void reap_worker(struct pool *pool, struct worker *worker)
 {
     struct sim_result *result = mem_alloc_zero(sizeof *result);
@@ -182,7 +182,7 @@ static void reap_worker(struct pool *pool, struct worker *worker)
         describe_death(status, worker->stderr_file, pool->seed_timeout_s, &result->report);
         pool->handler->done(pool->user, &worker->given[0], result);
     } else if (!good && worker->any_done) {
-        /* The worker failed only at its end, for instance because of a leak. So its last job gets a second result. */
+        /* The worker failed only at exit, for example because of a leak. Report a second result for its last job. */
         describe_death(status, worker->stderr_file, pool->seed_timeout_s, &result->report);
         pool->handler->done(pool->user, &worker->last_done, result);
     }
@@ -194,7 +194,7 @@ static void reap_worker(struct pool *pool, struct worker *worker)
 static void assign_job(struct worker *worker, const struct sim_job *job)
 {
     worker->given[worker->given_count++] = *job;
-    /* If the worker has died meanwhile, the end of its results shows that. */
+    /* If the worker has died, EOF on its result pipe will show that. */
     write_all(worker->jobs, job, sizeof *job);
 }
 
@@ -204,7 +204,7 @@ static void fill_queue(struct pool *pool, struct worker *worker)
     while (worker->given_count < JOBS_AHEAD && pool->handler->next(pool->user, &job)) assign_job(worker, &job);
 }
 
-/* Called when something can be read from the worker: a result, or the end of the pipe. */
+/* Called when the worker's pipe is readable: there is a result, or EOF. */
 static void receive_result(struct pool *pool, struct worker *worker)
 {
     struct sim_result *result = mem_alloc(sizeof *result);
@@ -240,7 +240,7 @@ static void end_worker(struct pool *pool, struct worker *worker, bool kill_it)
     if (kill_it) kill(worker->pid, SIGKILL);
     if (kill_it) worker->given_count = 0;
     if (kill_it) worker->any_done = false;
-    /* The worker ends when its jobs end. */
+    /* The worker exits at EOF on its job pipe. */
     close(worker->jobs);
     worker->jobs = -1;
     reap_worker(pool, worker);

@@ -1,9 +1,9 @@
 /*
  * sim_jobs.h - runs seeds in processes of their own, several at a time, so that a crash ends only one seed.
  *
- * Workers are forked. Each one gets jobs over a pipe, and answers over another. If a worker dies while it has a job,
- * the job's result is SIM_RUN_CRASHED, with the worker's stderr as its text. If a job takes longer than the limit of
- * real time, its result is SIM_RUN_STUCK. Workers inherit the choice of a mutant.
+ * Workers are forked. Each one gets jobs over a pipe, and returns results over another. If a worker dies while it has a
+ * job, the job's result is SIM_RUN_CRASHED, with the worker's stderr as its text. If a job takes longer than the limit
+ * of real time, its result is SIM_RUN_STUCK. Workers inherit the choice of a mutant.
  */
 #ifndef CORACLE_SIM_PROGRAM_SIM_JOBS_H
 #define CORACLE_SIM_PROGRAM_SIM_JOBS_H
@@ -29,7 +29,7 @@ struct sim_result {
 struct sim_jobs_handler {
     /* Gives the next job to begin. Returns false if there are no more. */
     bool (*next)(void *user, struct sim_job *out);
-    /* A job ended. Jobs may end in any order. After this call, `next` may return false. */
+    /* A job finished. Jobs may finish in any order. After this call, `next` may return false. */
     void (*done)(void *user, const struct sim_job *job, const struct sim_result *result);
     /* Called a few times a second. Returns false to stop at once. */
     bool (*tick)(void *user);

@@ -14,12 +14,12 @@
 #define JOBS_MAX 256u
 
 static const char description[] =
-    "Runs whole clusters in this process, on simulated disks, networks and clocks, with the code that\n"
-    "serves; injects faults, and checks what clients and nodes see. A seed determines everything that\n"
-    "happens: cluster, load, faults and their times. The same seed of the same build gives the same run,\n"
-    "so a failure can be repeated by its seed.\n\n"
-    "Exit codes: 0 clean; 1 a mark was not reached (--require-marks), or interrupted; 2 the arguments are\n"
-    "wrong; 3 a check was violated; 4 a healed cluster was stuck; 5 the program crashed.\n";
+    "Runs entire clusters of the production server in one process, on simulated disks, networks and\n"
+    "clocks. Injects faults, and checks what clients and nodes see. The seed determines everything:\n"
+    "cluster, load, faults and timing. The same seed and build always give the same run, so every\n"
+    "failure is reproducible.\n\n"
+    "Exit codes: 0 clean; 1 a probe was not reached (--require-probes), or interrupted; 2 invalid\n"
+    "arguments; 3 a check was violated; 4 a healed cluster was stuck; 5 the process crashed.\n";
 
 static const char examples[] =
     "  ./dev sim                                      100 seeds on all cores\n"
@@ -51,7 +51,7 @@ static void append_names(struct buffer *out)
         buffer_append_byte(out, '\n');
     }
     if (!mutant_is_built()) {
-        buffer_append_string(out, "\nThis binary has neither marks nor mutants: ./dev sim builds one that has.\n");
+        buffer_append_string(out, "\nThis binary has neither probes nor mutants: ./dev sim builds one that has.\n");
     }
 }
 
@@ -91,8 +91,7 @@ static void read_mutant(const char *name, struct sim_options *out, struct buffer
     } else {
         out->mutant = mutant_find(name);
         if (out->mutant != MUTANT_NONE) return;
-        buffer_append_format(problems, "--mutant: there is none of that name (\"%s\"); --mutant=list lists them\n",
-                             name);
+        buffer_append_format(problems, "--mutant: unknown mutant \"%s\"; --mutant=list lists them\n", name);
     }
 }
 
@@ -110,7 +109,7 @@ static uint64_t fresh_seed(void)
 {
     uint32_t seed = 0;
     if (getrandom(&seed, sizeof seed, 0) != sizeof seed) seed = (uint32_t)getpid();
-    /* Few enough digits to be typed, and far from the seeds that everybody begins with. */
+    /* Short enough to type, and far from the low seeds that run by default. */
     return 1000000 + seed;
 }
 
@@ -133,34 +132,33 @@ enum options_outcome sim_options_read(int argument_count, char **arguments, stru
         OPT_TEXT("seed", &seed, "N", "Run this seed only."),
         OPT_NUMBER("seeds", &out->seeds, "N", "Run N seeds.", .low = 1, .high = 100000000),
         OPT_NUMBER("first", &out->first, "N", "The first seed.", .high = UINT64_MAX / 2),
-        OPT_SWITCH("fresh", &fresh, "Begin at a seed drawn at random; the report names it."),
+        OPT_SWITCH("fresh", &fresh, "Start at a random seed, which the report names."),
         OPT_TEXT("seed-file", &out->seed_file, "FILE", "Run the seeds listed there, each with its own settings."),
-        OPT_NUMBER("seconds", &seconds, "N", "Simulated seconds with load and faults, at most.", .high = 100000000),
+        OPT_NUMBER("seconds", &seconds, "N", "Maximum simulated seconds with load and faults.", .high = 100000000),
         OPT_NUMBER("seconds-mean", &seconds_mean, "N", "Draw the length of each run from its seed, with this mean.",
                    .low = 1, .high = 10000000),
         OPT_TEXT("nodes", &nodes, "N", "Members of the cluster, 1 to 7; drawn: 1, 3 or 5."),
-        OPT_TEXT("witness", &witness, "WORD", "yes: one founder is a witness; no; drawn: in a third of the clusters."),
-        OPT_TEXT("load", &load, "N", "Client operations a simulated second; drawn: 0 to 200."),
+        OPT_TEXT("witness", &witness, "WORD", "Whether an initial member is a witness: yes, no, or drawn (1 in 3)."),
+        OPT_TEXT("load", &load, "N", "Client operations per simulated second; drawn: 0 to 200."),
         OPT_NUMBER("writes", &out->run.writes_max, "N",
                    "End load and faults after N acknowledged writes. 0 means no limit."),
-        OPT_TEXT("faults", &out->faults_text, "MIX",
-                 "Kinds of faults that may come: all, none, or names and groups from below."),
+        OPT_TEXT("faults", &out->faults_text, "MIX", "Faults to inject: all, none, or names and groups from below."),
         OPT_SWITCH("defaults", &out->run.defaults,
                    "Use the default timeouts and limits of nodes, rather than drawn ones."),
-        OPT_NUMBER("jobs", &out->jobs, "N", "Run N processes at a time. 0 means one for each CPU.", .high = JOBS_MAX),
-        OPT_SWITCH("twice", &twice, "Run each seed twice, and compare the hashes of all that happened."),
-        OPT_SWITCH("once", &once, "Run no seed twice. By default every tenth is."),
+        OPT_NUMBER("jobs", &out->jobs, "N", "Run N processes at a time. 0 means one per CPU.", .high = JOBS_MAX),
+        OPT_SWITCH("twice", &twice, "Run each seed twice, and compare the trace hashes."),
+        OPT_SWITCH("once", &once, "Run no seed twice. By default, every tenth seed runs twice."),
         OPT_SWITCH("keep-going", &out->keep_going, "Don't stop at the first seed that fails."),
         OPT_TEXT("mutant", &mutant, "NAME", "Plant a bug, to see which check finds it. \"list\" prints their names."),
-        OPT_SWITCH("marks", &out->probes, "List the marks in the code, and how often each was reached."),
-        OPT_SWITCH("require-marks", &out->require_probes, "Fail if there is a mark that no seed reached."),
+        OPT_SWITCH("probes", &out->probes, "List the coverage probes, and how often each was reached."),
+        OPT_SWITCH("require-probes", &out->require_probes, "Fail if no seed reached some coverage probe."),
         OPT_SWITCH("trace", &out->trace, "Print every event of one seed."),
-        OPT_SIZE("trace-limit", &out->trace_limit_bytes, "BYTES", "How long a printed trace may be.", .low = 1),
-        OPT_TEXT("state", &out->state_file, "FILE", "Record progress in FILE, and go on from it the next time."),
+        OPT_SIZE("trace-limit", &out->trace_limit_bytes, "BYTES", "Maximum size of a printed trace.", .low = 1),
+        OPT_TEXT("state", &out->state_file, "FILE", "Save progress in FILE, and resume from it on the next run."),
         OPT_NUMBER("seed-timeout", &out->seed_timeout_s, "SECONDS", "Real time after which a seed counts as stuck.",
                    .low = 1, .high = 1000000),
-        OPT_SWITCH("json", &out->json, "The report as JSON."),
-        OPT_SWITCH("quiet", &out->quiet, "No progress; a report only of failures."),
+        OPT_SWITCH("json", &out->json, "Print the report as JSON."),
+        OPT_SWITCH("quiet", &out->quiet, "Print no progress, and report only failures."),
     };
     const struct option_table table = {
         .usage = "./dev sim [flags]",
@@ -206,7 +204,7 @@ enum options_outcome sim_options_read(int argument_count, char **arguments, stru
     if (!sim_options_parse_witness(witness, &out->run.witness)) {
         buffer_append_format(problems, "--witness: is neither yes, no nor drawn (\"%s\")\n", witness);
     } else if (out->run.witness == SIM_WITNESS_YES && out->run.node_count == 1) {
-        buffer_append_string(problems, "--witness: needs a member with data beside it; give more --nodes\n");
+        buffer_append_string(problems, "--witness: needs at least one data member; raise --nodes\n");
     }
     if (read_drawn("load", load, 0, 1000000, &drawn, &number, problems)) {
         out->run.load = drawn ? SIM_LOAD_DRAWN : (uint32_t)number;
@@ -218,8 +216,8 @@ enum options_outcome sim_options_read(int argument_count, char **arguments, stru
     }
     if (mutant != NULL) read_mutant(mutant, out, problems);
     if ((out->probes || out->require_probes) && !probe_is_built()) {
-        buffer_append_format(problems, "--%s: this binary has no marks; ./dev sim builds one that has\n",
-                             out->probes ? "marks" : "require-marks");
+        buffer_append_format(problems, "--%s: this binary has no probes; ./dev sim builds one that has\n",
+                             out->probes ? "probes" : "require-probes");
     }
     out->run.duration = (time_ns)seconds * TIME_NS_PER_S;
     if (seconds_mean != 0) {

@@ -1,5 +1,5 @@
 /*
- * sim_options.h - the flags of `./dev sim`, read and checked as a whole.
+ * sim_options.h - parses and validates the flags of `./dev sim`.
  */
 #ifndef CORACLE_SIM_PROGRAM_SIM_OPTIONS_H
 #define CORACLE_SIM_PROGRAM_SIM_OPTIONS_H

@@ -19,7 +19,7 @@ const char *sim_outcome_word(enum sim_run_outcome outcome)
     return words[outcome];
 }
 
-/* ---- figures ---- */
+/* ---- stats ---- */
 
 void sim_totals_add(struct sim_totals *totals, const struct sim_result *result)
 {
@@ -94,7 +94,7 @@ unsigned sim_report_progress(const struct sim_totals *totals, uint64_t seeds_of,
     buffer_append_byte(out, '\n');
     if (!probe_is_built()) return lines;
     unsigned missed = sim_totals_probes_missed(totals);
-    buffer_append_format(out, "  %u of %u states reached", PROBE_COUNT - missed, PROBE_COUNT);
+    buffer_append_format(out, "  %u of %u probes reached", PROBE_COUNT - missed, PROBE_COUNT);
     if (missed > 0) buffer_append_string(out, "; not yet: ");
     sim_totals_missed(totals, 4, out);
     buffer_append_byte(out, '\n');
@@ -110,14 +110,14 @@ static int compare_logged(const void *a, const void *b)
 
 static void append_probes(const struct sim_totals *totals, struct buffer *out)
 {
-    buffer_append_string(out, "\nmarks: times, seeds, what was reached\n");
+    buffer_append_string(out, "\ncoverage probes: hits, seeds, name, description\n");
     for (unsigned i = 0; probe_is_built() && i < PROBE_COUNT; i++) {
         buffer_append_format(out, "  %10" PRIu64 " %7" PRIu64 "  %-32s %s\n", totals->probes[i], totals->probe_seeds[i],
                              probe_name((enum probe)i), probe_text((enum probe)i));
     }
     struct sim_log_counts logged = totals->logged;
     qsort(logged.entries, logged.count, sizeof *logged.entries, compare_logged);
-    buffer_append_string(out, "\nwhat nodes logged: times, event\n");
+    buffer_append_string(out, "\nlog events: count, event\n");
     for (unsigned i = 0; i < logged.count; i++) {
         buffer_append_format(out, "  %10" PRIu64 "  %s\n", logged.entries[i].count, logged.entries[i].event);
     }
@@ -135,16 +135,16 @@ void sim_report_text(const struct sim_totals *totals, bool with_probes, struct b
                          core_speed(totals), sum->events, sum->checks, totals->hash, sim_report_commit());
     buffer_append_format(out,
                          "  clients: %" PRIu64 " acknowledged writes of %" PRIu64 " keys, %" PRIu64 " reads, %" PRIu64
-                         " outcomes unknown, %" PRIu64 " refused; %" PRIu64 " keys too hard to decide\n",
+                         " outcomes unknown, %" PRIu64 " rejected; %" PRIu64 " keys undecided\n",
                          sum->writes, sum->keys, sum->reads, sum->unknown, sum->rejected, sum->keys_undecided);
     buffer_append_format(out,
-                         "  nodes: %" PRIu64 " leaders elected, %" PRIu64 " kills, %" PRIu64
-                         " losses of power, %" PRIu64 " stops, %" PRIu64 " starts that failed\n",
+                         "  nodes: %" PRIu64 " leaders elected, %" PRIu64 " kills, %" PRIu64 " power losses, %" PRIu64
+                         " stops, %" PRIu64 " starts that failed\n",
                          sum->elections, sum->crashes, sum->power_losses, sum->stops, sum->failed_starts);
     buffer_append_format(out,
                          "  disks: %" PRIu64 " operations, %" PRIu64 " syncs, %" PRIu64
                          " failures; unsynced sectors: %" PRIu64 " kept, %" PRIu64 " lost, %" PRIu64 " older, %" PRIu64
-                         " cut; %" PRIu64 " directory changes and %" PRIu64 " sizes lost\n",
+                         " torn; %" PRIu64 " directory changes and %" PRIu64 " sizes lost\n",
                          disks->operations, disks->syncs, disks->failures, disks->sectors_kept, disks->sectors_lost,
                          disks->sectors_older, disks->sectors_cut, disks->directory_changes_lost, disks->sizes_lost);
     buffer_append_format(out, "  faults: %" PRIu64 "\n", fault_count(totals));
@@ -155,12 +155,12 @@ void sim_report_text(const struct sim_totals *totals, bool with_probes, struct b
     }
     if (probe_is_built()) {
         unsigned missed = sim_totals_probes_missed(totals);
-        buffer_append_format(out, "  states: %u of %u reached", PROBE_COUNT - missed, PROBE_COUNT);
+        buffer_append_format(out, "  probes: %u of %u reached", PROBE_COUNT - missed, PROBE_COUNT);
         if (missed > 0) buffer_append_string(out, "; not ");
         sim_totals_missed(totals, 8, out);
         buffer_append_byte(out, '\n');
     } else {
-        buffer_append_string(out, "  this binary has neither marks nor mutants; ./dev sim builds one that has\n");
+        buffer_append_string(out, "  this binary has neither probes nor mutants; ./dev sim builds one that has\n");
     }
     if (with_probes) append_probes(totals, out);
 }
@@ -186,7 +186,7 @@ void sim_report_failure(const struct sim_failure *failure, enum mutant mutant, s
     buffer_append_format(out, "\nseed %" PRIu64 " %s: %s\n", failure->job.run.seed, sim_outcome_word(report->outcome),
                          report->text);
     buffer_append_format(out, "commit: %s\n", sim_report_commit());
-    if (report->drawn[0] != '\0') buffer_append_format(out, "it drew: %s\n", report->drawn);
+    if (report->drawn[0] != '\0') buffer_append_format(out, "configuration: %s\n", report->drawn);
     buffer_append_string(out, "replay: ");
     append_replay(failure, mutant, out);
     buffer_append_byte(out, '\n');
@@ -229,7 +229,7 @@ void sim_report_json(const struct sim_totals *totals, const struct sim_failure *
         {"writes", sum->writes},
         {"reads", sum->reads},
         {"unknown", sum->unknown},
-        {"refused", sum->rejected},
+        {"rejected", sum->rejected},
         {"keys", sum->keys},
         {"keys_undecided", sum->keys_undecided},
         {"contents_compared", sum->contents_compared},
@@ -248,7 +248,7 @@ void sim_report_json(const struct sim_totals *totals, const struct sim_failure *
     for (unsigned i = 0; i < SIM_FAULT_COUNT; i++) {
         json_append_format(out, ",\n    %s: %" PRIu64, sim_fault_name((enum sim_fault)i), sum->faults[i]);
     }
-    buffer_append_string(out, "\n  },\n  \"marks\": {");
+    buffer_append_string(out, "\n  },\n  \"probes\": {");
     for (unsigned i = 0; probe_is_built() && i < PROBE_COUNT; i++) {
         json_append_format(out, ",\n    %s: %" PRIu64, probe_name((enum probe)i), totals->probes[i]);
     }

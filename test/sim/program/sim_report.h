@@ -1,6 +1,5 @@
 /*
- * sim_report.h - the figures of many seeds, printed as progress while they run, as the report at the end, or as a
- * failure.
+ * sim_report.h - aggregates the stats of many seeds, and formats progress, the final report and failures.
  */
 #ifndef CORACLE_SIM_PROGRAM_SIM_REPORT_H
 #define CORACLE_SIM_PROGRAM_SIM_REPORT_H
@@ -18,22 +17,22 @@ struct sim_totals {
     uint64_t probe_seeds[PROBE_COUNT]; /* in how many seeds */
     uint64_t hash;                     /* of all trace hashes, in any order */
     double seconds;                    /* of real time */
-    double cpu_seconds;                /* of all workers that have ended */
+    double cpu_seconds;                /* of all workers that have exited */
 };
 
 void sim_totals_add(struct sim_totals *totals, const struct sim_result *result);
-/* Returns the number of marks that no seed reached. */
+/* Returns the number of probes that no seed reached. */
 unsigned sim_totals_probes_missed(const struct sim_totals *totals);
-/* Appends the names of those marks, separated by ", ": at most `limit` names, then "and 3 more". */
+/* Appends the names of those probes, separated by ", ": at most `limit` names, then "and 3 more". */
 void sim_totals_missed(const struct sim_totals *totals, unsigned limit, struct buffer *out);
 
-/* Returns the commit that the program was built from, or "unknown" if there was none. */
+/* Returns the commit that the binary was built from, or "unknown" if there was none. */
 const char *sim_report_commit(void);
 
 /* Appends a few lines about the progress, each ended by a newline. Returns the number of lines. */
 unsigned sim_report_progress(const struct sim_totals *totals, uint64_t seeds_of, unsigned jobs, uint64_t failures,
                              struct buffer *out);
-/* Appends all figures. */
+/* Appends all stats. */
 void sim_report_text(const struct sim_totals *totals, bool with_probes, struct buffer *out);
 
 struct sim_failure {

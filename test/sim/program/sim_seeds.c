@@ -68,7 +68,7 @@ static void read_field(struct reading *reading, const char *name, const char *va
     } else if (strcmp(name, "commit") == 0) {
         snprintf(seed->commit, sizeof seed->commit, "%s", value);
     } else {
-        problem(reading, "there is no field \"%s\"", name);
+        problem(reading, "unknown field \"%s\"", name);
     }
 }
 
@@ -90,7 +90,7 @@ static void read_seed(struct reading *reading, char *line, struct sim_seeds *out
         read_field(reading, word, equals + 1, &seed, &has_seed);
     }
     if (empty) return;
-    if (!has_seed) problem(reading, "there is no seed");
+    if (!has_seed) problem(reading, "the seed field is missing");
     MEM_GROW(out->seeds, out->count, out->capacity);
     out->seeds[out->count++] = seed;
 }
@@ -105,9 +105,9 @@ bool sim_seeds_read(struct bytes text, const char *file, struct sim_seeds *out, 
     buffer_append_byte(&copy, '\0');
     char *line = (char *)copy.data;
     if (strncmp(line, HEAD, strlen(HEAD)) != 0) {
-        problem(&reading, "this isn't a file of seeds: it doesn't begin with \"" HEAD "%d\"", SIM_SEEDS_VERSION);
+        problem(&reading, "not a seed file: it doesn't begin with \"" HEAD "%d\"", SIM_SEEDS_VERSION);
     } else if (atoi(line + strlen(HEAD)) != SIM_SEEDS_VERSION) {
-        problem(&reading, "the format has version %d; this program reads version %d", atoi(line + strlen(HEAD)),
+        problem(&reading, "the format has version %d; this binary reads version %d", atoi(line + strlen(HEAD)),
                 SIM_SEEDS_VERSION);
     }
     line = problems->size == problems_before ? strchr(line, '\n') : NULL;

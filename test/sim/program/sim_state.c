@@ -6,7 +6,7 @@
 
 #define HEAD "coracle-sim-state "
 
-/* The figures that are kept, by name. */
+/* The stats that are kept, by name. */
 struct stat_field {
     const char *name;
     uint64_t *value;
@@ -26,7 +26,7 @@ static size_t stats_of(struct sim_totals *totals, struct stat_field *out)
         {"writes", &sum->writes},
         {"reads", &sum->reads},
         {"unknown", &sum->unknown},
-        {"refused", &sum->rejected},
+        {"rejected", &sum->rejected},
         {"keys", &sum->keys},
         {"keys_undecided", &sum->keys_undecided},
         {"contents_compared", &sum->contents_compared},
@@ -45,12 +45,12 @@ static size_t stats_of(struct sim_totals *totals, struct stat_field *out)
         {"directory_changes_lost", &sum->disks.directory_changes_lost},
         {"sizes_lost", &sum->disks.sizes_lost},
     };
-    _Static_assert(ARRAY_COUNT(stats) <= STATS_MAX, "there is room for all");
+    _Static_assert(ARRAY_COUNT(stats) <= STATS_MAX, "STATS_MAX is too small");
     memcpy(out, stats, sizeof stats);
     return ARRAY_COUNT(stats);
 }
 
-/* Sets one figure, fault or mark. A name that this build doesn't have is ignored. */
+/* Sets one counter, fault count or probe count. Unknown names are ignored. */
 static void set_stat(struct sim_totals *totals, const char *name, uint64_t value, uint64_t more)
 {
     struct stat_field stats[STATS_MAX];
@@ -74,7 +74,7 @@ static bool read_line(const char *file, char *line, const char *options, unsigne
     line[strcspn(line, "\n")] = '\0';
     if (number == 1) {
         if (strncmp(line, HEAD, strlen(HEAD)) == 0 && atoi(line + strlen(HEAD)) == SIM_STATE_VERSION) return true;
-        buffer_append_format(problems, "--state: %s isn't a state of version %d of a simulation\n", file,
+        buffer_append_format(problems, "--state: %s isn't a simulation state file of version %d\n", file,
                              SIM_STATE_VERSION);
         return false;
     }
@@ -84,8 +84,8 @@ static bool read_line(const char *file, char *line, const char *options, unsigne
     const char *value = space + 1;
     if (strcmp(line, "options") == 0 && strcmp(value, options) != 0) {
         buffer_append_format(
-            problems, "--state: %s is of a simulation with other options (%s, not %s); remove it to begin anew\n", file,
-            value, options);
+            problems, "--state: %s is from a simulation with other options (%s, not %s); remove it to start over\n",
+            file, value, options);
         return false;
     }
     char *end = NULL;
@@ -114,7 +114,7 @@ bool sim_state_read(const char *file, const char *options, uint64_t *finished, s
         good = read_line(file, line, options, ++number, finished, totals, problems);
     }
     if (good && number == 0) {
-        buffer_append_format(problems, "--state: %s is empty; remove it to begin anew\n", file);
+        buffer_append_format(problems, "--state: %s is empty; remove it to start over\n", file);
         good = false;
     }
     fclose(in);

@@ -7,8 +7,8 @@
  *     finished 5000
  *     events 123…
  *
- * All seeds before `finished` (counted from the first) were clean, and the figures are those of these seeds. The file
- * is replaced as a whole.
+ * All seeds before `finished` (counted from the first) were clean, and the stats are those of these seeds. The file
+ * is replaced atomically.
  */
 #ifndef CORACLE_SIM_PROGRAM_SIM_STATE_H
 #define CORACLE_SIM_PROGRAM_SIM_STATE_H

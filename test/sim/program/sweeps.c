@@ -3,7 +3,7 @@
  * state and snapshot flipped, each disk operation of a run failed once. Without --full, it runs an evenly spread part
  * of the cases.
  *
- * Exit codes: 0 clean, 2 usage, 3 a case failed, 5 the program crashed.
+ * Exit codes: 0 clean, 2 usage, 3 a case failed, 5 the process crashed.
  */
 #include <inttypes.h>
 #include <signal.h>
@@ -119,14 +119,14 @@ static bool parse(int count, char **arguments, struct options *options)
             unsigned sweep = 0;
             while (all_sweeps[sweep] != NULL && strcmp(all_sweeps[sweep]->name, argument) != 0) sweep++;
             if (all_sweeps[sweep] == NULL || options->name_count == ARRAY_COUNT(options->names)) {
-                fprintf(stderr, "there is no option and no sweep %s\n", argument);
+                fprintf(stderr, "unknown flag or sweep: %s\n", argument);
                 return false;
             }
             options->names[options->name_count++] = argument;
         }
     }
     if (options->has_case && options->name_count != 1) {
-        fputs("--case goes with the name of one sweep\n", stderr);
+        fputs("--case needs the name of exactly one sweep\n", stderr);
         return false;
     }
     return true;
@@ -148,7 +148,7 @@ static uint64_t run_sweep(const struct options *options, const struct sim_sweep 
     uint64_t count = sweep->begin(options->full, &state, text, sizeof text), failures = 0;
     uint64_t ran = 0, halted = 0, noticed = 0;
     if (count == 0) {
-        printf("FAIL %s: the common start failed: %s\n", sweep->name, text);
+        printf("FAIL %s: setup failed: %s\n", sweep->name, text);
         failures = 1;
     }
     if (options->has_case && options->number >= count && count > 0) {
@@ -162,7 +162,7 @@ static uint64_t run_sweep(const struct options *options, const struct sim_sweep 
         if (options->has_case) number = options->number;
         if (!options->has_case && round % options->parts != options->part - 1) continue;
         struct sim_sweep_case one = {.number = number, .trace = options->trace ? &trace : NULL};
-        snprintf(crash_text, sizeof crash_text, "the program crashed; replay: sweeps %s --case %" PRIu64 " --trace%s\n",
+        snprintf(crash_text, sizeof crash_text, "the process crashed; replay: sweeps %s --case %" PRIu64 " --trace%s\n",
                  sweep->name, number, options->full ? " --full" : "");
         sweep->run(state, &one);
         ran++;

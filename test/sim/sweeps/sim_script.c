@@ -32,7 +32,7 @@ void sim_script_config(struct server_config *config)
     config->member.log_tail_bytes = 0;
 }
 
-/* ---- messages and ends of nodes ---- */
+/* ---- log output and exits of nodes ---- */
 
 static void sim_script_logged(void *user, unsigned node, enum logger_level level, const char *event, const char *fields)
 {
@@ -55,7 +55,7 @@ static const struct sim_cluster_hooks hooks = {.logged = sim_script_logged, .end
 
 /* ---- time ---- */
 
-/* Plans the faults again, because a process that ends before it reaches a planned fault forgets it. */
+/* Rearms the planned faults, because the disk clears them when a process exits. */
 static void rearm_faults(struct sim_script *script)
 {
     for (unsigned i = 0; i < script->cluster.node_count; i++) {
@@ -148,7 +148,7 @@ static void on_response(void *user, const struct sim_response *response)
     operation->existed = operation->kind == SIM_DELETE && response->existed;
     if (operation->kind != SIM_GET || !response->existed) return;
     if (sim_workload_read_value(response->value, &operation->value)) return;
-    sim_script_fail(script, "key %u has a value that nobody wrote: %.*s", operation->key,
+    sim_script_fail(script, "key %u has a value that no client wrote: %.*s", operation->key,
                     (int)(response->value.size < 100 ? response->value.size : 100), (const char *)response->value.data);
 }
 
@@ -170,7 +170,7 @@ static bool run_operation(struct sim_script *script, enum sim_operation_kind kin
     script->waiting = true;
     script->status = 0;
     sim_kv_client_send(script->kv_client, &request, on_response, script);
-    sim_script_iteration_end(script); /* the script sends outside of events, so it ends the turn itself */
+    sim_script_iteration_end(script); /* the script sends outside of events, so it ends the iteration itself */
     buffer_free(&key_text);
     buffer_free(&value);
     await_response(script);
@@ -304,7 +304,7 @@ bool sim_script_check(struct sim_script *script)
             while (!sim_script_get(script, key) && script->world.now < end && script->text[0] == 0) {
                 sim_script_run(script, 10 * STEP);
             }
-            if (script->status == 0) return sim_script_fail(script, "node-%u doesn't answer", i + 1);
+            if (script->status == 0) return sim_script_fail(script, "node-%u doesn't respond", i + 1);
         }
     }
     for (unsigned i = 0; i < script->cluster.node_count; i++) {
@@ -323,8 +323,8 @@ bool sim_script_check(struct sim_script *script)
     struct sim_verdict verdict;
     sim_history_check(&script->history, &verdict);
     if (verdict.violated) return sim_script_fail(script, "%s", verdict.text);
-    if (verdict.keys_undecided > 0) return sim_script_fail(script, "a history is too hard to decide");
-    if (script->bad_end) return sim_script_fail(script, "a node ended without saying why");
+    if (verdict.keys_undecided > 0) return sim_script_fail(script, "the linearizability search hit its limit");
+    if (script->bad_end) return sim_script_fail(script, "a node exited without an error message");
     return script->text[0] == 0;
 }
 
@@ -410,7 +410,7 @@ static void load_disk(const struct sim_image_disk *image, struct sim_script *scr
     for (uint32_t i = 0; i < image->count; i++) {
         const struct sim_image_file *file = &image->files[i];
         sim_script_overwrite(script, node, file->path, 0, file->data, file->size);
-        sim_disk_set_identity(disk, file->path, file->identity); /* else the file is a copy */
+        sim_disk_set_identity(disk, file->path, file->identity); /* otherwise the node would detect a copy */
     }
     disk->counters = (struct sim_disk_counters){0};
 }

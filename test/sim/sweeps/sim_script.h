@@ -2,8 +2,8 @@
  * sim_script.h - a scripted run of a cluster: one client, one step after the other, and images of the disks.
  *
  * sim_run.h draws everything from a seed. A script does the same steps each time, so that a sweep can repeat them with
- * one thing changed. An image holds the contents of all disks and the state of the checkers at one moment. A run can
- * start from an image, with a disk damaged before the start.
+ * one thing changed. An image holds the contents of all disks and the state of the checkers at one point in time. A run
+ * can start from an image, with a disk corrupt before the start.
  */
 #ifndef CORACLE_SIM_SWEEPS_SIM_SCRIPT_H
 #define CORACLE_SIM_SWEEPS_SIM_SCRIPT_H
@@ -25,11 +25,11 @@ struct sim_script {
     struct sim_kv_client *kv_client;
     bool waiting;
     uint32_t operation;
-    int status;             /* of the last answer; 0 if there was none */
-    struct buffer response; /* the last answer to sim_script_post, as text that ends with a 0 */
+    int status;             /* of the last response; 0 if there was none */
+    struct buffer response; /* the last response to sim_script_post, as text that ends with a 0 */
 
     struct buffer said[SIM_NODES_MAX]; /* warnings and errors of each node, one per line */
-    char cut_text[SIM_NODES_MAX][512]; /* its message when it cut the torn end of its log, or "" */
+    char cut_text[SIM_NODES_MAX][512]; /* the log fields of its last torn-tail truncation, or "" */
     /* See sim_script_fail_at and sim_script_crash_at. */
     uint64_t fail_at[SIM_NODES_MAX], fail_read_at[SIM_NODES_MAX], crash_at[SIM_NODES_MAX];
     bool all_lose_power;
@@ -39,9 +39,9 @@ struct sim_script {
     time_ns cut_after_kill;
     time_ns cut_at; /* 0 if no power loss is planned */
 
-    unsigned ended[SIM_NODES_MAX];     /* how often it ended, or failed to start, by itself */
-    char end_text[SIM_NODES_MAX][512]; /* of the last time */
-    bool bad_end;                      /* a node ended with exit code 0 or without a text */
+    unsigned ended[SIM_NODES_MAX];     /* how often it exited on its own, or failed to start */
+    char end_text[SIM_NODES_MAX][512]; /* the message of the last exit */
+    bool bad_end;                      /* a node exited with code 0 or without a message */
     char text[1024];                   /* the first problem, or "" */
 };
 
@@ -56,28 +56,28 @@ void sim_script_end(struct sim_script *script);
 
 void sim_script_start_all(struct sim_script *script);
 void sim_script_run(struct sim_script *script, time_ns duration);
-/* Runs until a leader serves. With `all`, also until all nodes that should run are certain and have applied the same
+/* Runs until a leader serves. With `all`, also until all nodes that should run have recovered and applied the same
    entries. Returns false after `limit`. */
 bool sim_script_settle(struct sim_script *script, bool all, time_ns limit);
 
-/* Makes the node's disk operation with this number fail, counted from the node's first start. `looks` selects the
-   operations that change nothing (sim_disk.h). */
+/* Makes the node's disk operation with this number fail, counted from its first start. `reads` selects the counter of
+   read-only operations (sim_disk.h). */
 void sim_script_fail_at(struct sim_script *script, unsigned node, uint64_t number, bool reads);
-/* Makes the power fail at this disk operation: the node's, or with `all` everybody's. */
+/* Cuts the node's power at this disk operation. With `all`, all nodes lose power. */
 void sim_script_crash_at(struct sim_script *script, unsigned node, uint64_t number, bool all);
 
 /* Makes the client send to this node, and with `only` to no other. */
 void sim_script_use_node(struct sim_script *script, unsigned node, bool only);
-/* Send one operation and wait for the answer. A put writes a new value. Return false if the outcome is unknown, or if
-   nothing was done. */
+/* These send one operation and wait for the response. A put writes a new value. They return false if the outcome is
+   unknown or the operation was rejected. */
 bool sim_script_put(struct sim_script *script, uint32_t key, size_t value_bytes);
 bool sim_script_get(struct sim_script *script, uint32_t key);
 bool sim_script_delete(struct sim_script *script, uint32_t key);
-/* Sends any other request. It is sent again while the answer says that nothing was done. */
+/* Sends any other request. It is retried while the response is a retryable error. */
 void sim_script_post(struct sim_script *script, const char *path, const char *body);
-/* Waits for the answer to sim_script_post. Returns its status, or 0 if there was none. */
+/* Waits for the response to sim_script_post. Returns its status, or 0 if there was none. */
 int sim_script_await(struct sim_script *script);
-/* Makes the node create a snapshot, and waits until it counts. Returns false if this takes too long. */
+/* Makes the node create a snapshot, and waits until it is durable. Returns false on timeout. */
 bool sim_script_snapshot(struct sim_script *script, unsigned node);
 
 /* Reads every key through every running node, then checks stores, history and checkers. Returns false, with the reason

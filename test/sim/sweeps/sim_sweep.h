@@ -15,8 +15,8 @@ struct sim_sweep_case {
     struct sim_trace *trace; /* NULL if there is none */
     char what[512];          /* describes the case */
     char text[1200];         /* describes the failure; "" if there is none */
-    bool halted;             /* the cluster refused to serve, as expected */
-    bool noticed;            /* a node reported damage, or ended */
+    bool halted;             /* the cluster stopped serving, as expected */
+    bool noticed;            /* a node logged a warning, or exited */
 };
 
 struct sim_sweep {

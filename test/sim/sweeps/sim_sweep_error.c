@@ -1,13 +1,12 @@
 /*
- * sim_sweep_error.c - makes each disk operation of a whole run fail once. Other sweeps cut the power or kill the
- * process at each operation.
+ * sim_sweep_error.c - injects an I/O error, a power loss or a process kill at each disk operation of a run.
  *
- * The run uses a cluster of three: it is founded, takes writes, makes snapshots, stops one node in order, cuts the
- * power of another, and sends a snapshot to a node that was away for long. The k-th operation of one node fails. The
- * run continues in any case, and skips steps that aren't possible.
+ * The script bootstraps three nodes, writes, creates snapshots, restarts the target node gracefully and after a power
+ * loss, and keeps it down until it needs a snapshot. The fault hits the target's k-th operation. The script continues
+ * regardless, and skips steps that are impossible.
  *
- * A failed write or sync ends the process with a message that names the file. Other errors that the process can't work
- * around do the same. Then the node starts again, and must agree with the others at the end.
+ * A failed write or sync must make the process exit with a message that names the file, as do other errors that it
+ * can't work around. The node then restarts, and must converge with the others.
  */
 #include "base/check.h"
 #include "base/mem.h"
@@ -40,7 +39,7 @@ static void failing(void *user, unsigned node, const char *operation, const char
     failure->reads = reads;
     snprintf(failure->operation, sizeof failure->operation, "%s", operation);
     snprintf(failure->path, sizeof failure->path, "%s", path);
-    /* Data that can't be read counts as damaged. */
+    /* Data that can't be read counts as corrupt. */
     if (reads) sim_checker_corrupt(&failure->script->cluster.checker, node, 1, true);
 }
 
@@ -70,7 +69,7 @@ static void run_script(struct sim_script *script, unsigned target)
     sim_cluster_crash(cluster, target, true, 200 * TIME_NS_PER_MS);
     sim_script_run(script, TIME_NS_PER_S);
     put_some(script, 3, 2, 100);
-    /* The node is away until the others' logs no longer reach back far enough. */
+    /* The node stays down until the others have compacted the entries that it needs. */
     sim_cluster_crash(cluster, target, false, 2 * TIME_NS_PER_S);
     sim_script_use_node(script, other, false);
     put_some(script, 6, 4, 9000);
@@ -112,7 +111,7 @@ static uint64_t sweep_begin(enum mode mode, void **out, char *text, size_t text_
             struct replog_status status;
             installed |= sim_cluster_status(&script.cluster, i, &status) && status.raft.first_index > 10;
         }
-        if (!installed) sim_script_fail(&script, "no log was cut by a snapshot");
+        if (!installed) sim_script_fail(&script, "no log was compacted after a snapshot");
         snprintf(text, text_bytes, "%s", script.text);
         sim_script_end(&script);
         if (text[0] != 0) return 0;
@@ -167,15 +166,16 @@ static void check_exit(struct sim_script *script, unsigned target, const struct 
     if (failure->count == 0) return;
     const char *said = script->end_text[target];
     if (script->ended[target] > 1) {
-        sim_script_fail(script, "node-%u ended %u times after one failure, the last time with: %s", target + 1,
+        sim_script_fail(script, "node-%u exited %u times after one failure, last with: %s", target + 1,
                         script->ended[target], said);
     }
     if (script->ended[target] == 0) {
-        if (is_write_or_sync(failure->operation)) sim_script_fail(script, "node-%u went on", target + 1);
+        if (is_write_or_sync(failure->operation))
+            sim_script_fail(script, "node-%u kept running after a failed write or sync", target + 1);
         return;
     }
     if (strstr(said, failure->path) == NULL) {
-        sim_script_fail(script, "node-%u ended without the name of the file: %s", target + 1, said);
+        sim_script_fail(script, "node-%u exited without naming the file: %s", target + 1, said);
     }
 }
 
@@ -232,10 +232,9 @@ static void run(void *state, struct sim_sweep_case *one)
     const struct sim_sweep variable = {                                                                                \
         .name = label, .what = text, .begin = first, .run = run, .end = end, .stride = step}
 
-SWEEP(sim_sweep_error_write, "error-change", "each write, sync, rename, … of a life fails once", begin_write_errors, 3);
-SWEEP(sim_sweep_error_read, "error-look", "each read, open, … of a life fails once", begin_read_errors, 3);
-SWEEP(sim_sweep_kill, "kill-one", "a process is killed at each operation of its life, and loses power after its start",
+SWEEP(sim_sweep_error_write, "error-write", "each write, sync, rename, … of a run fails once", begin_write_errors, 3);
+SWEEP(sim_sweep_error_read, "error-read", "each read, open, … of a run fails once", begin_read_errors, 3);
+SWEEP(sim_sweep_kill, "kill-one", "a process is killed at each disk operation, and loses power after its restart",
       begin_kill, 3);
-SWEEP(sim_sweep_crash_one, "crash-one", "the power of a node fails at each operation of a life", begin_crash_one, 3);
-SWEEP(sim_sweep_crash_all, "crash-all", "the power of all fails at each operation of a node's life", begin_crash_all,
-      3);
+SWEEP(sim_sweep_crash_one, "crash-one", "a node loses power at each of its disk operations", begin_crash_one, 3);
+SWEEP(sim_sweep_crash_all, "crash-all", "all nodes lose power at each disk operation of one node", begin_crash_all, 3);

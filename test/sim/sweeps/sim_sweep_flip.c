@@ -2,9 +2,9 @@
  * sim_sweep_flip.c - flips a bit in a file of a node that is down. The sweeps cover each byte of each kind of file, the
  * last acknowledged batch while the leader dies, random bytes of a large log, and the same byte on all nodes.
  *
- * The entries that a flip may cost are known before. In the log, they start with the batch that is hit. In a snapshot,
- * it is everything, because the log before it is gone. In a file with two slots, nothing is lost. The checker is told
- * exactly this.
+ * The entries that a flip may destroy are known in advance, and the checker excuses exactly these. In the WAL, they
+ * start with the affected batch. In a snapshot, they are all entries, because the log before it is gone. In a file with
+ * two slots, nothing is lost.
  */
 #include "base/check.h"
 #include "base/mem.h"
@@ -13,7 +13,7 @@
 #include "test/sim/sweeps/sim_sweep.h"
 
 enum { NODES = 3, LARGE_WRITES = 220, LARGE_FLIPS = 100000 };
-/* How long a cluster is watched that must not serve. */
+/* How long to wait before concluding that a cluster has halted. */
 #define HALT_WATCHED (4 * TIME_NS_PER_S)
 
 /* A range of a file. Each of its bytes is a case. */
@@ -55,7 +55,7 @@ static bool read_block(const struct sim_image_file *file, const struct wal_segme
                             out) == WAL_BLOCK_GOOD;
 }
 
-/* Returns the first entry that a node may lose if this byte of a segment is damaged, or 0 if it loses none. */
+/* Returns the first entry that a node may lose if this byte of a segment is corrupt, or 0 if it loses none. */
 static raft_index first_lost(const struct sim_image_file *file, uint64_t offset)
 {
     struct wal_segment_header header;
@@ -71,7 +71,7 @@ static raft_index first_lost(const struct sim_image_file *file, uint64_t offset)
         const uint8_t *first = file->data + (sector - block.number) * WAL_BLOCK_BYTES + WAL_BLOCK_CONTENT_OFFSET;
         return get_u64(first);
     }
-    /* There is no batch here. But a node that finds damage after the last batch can't know that there was none. */
+    /* There is no batch here. But a node that finds corruption after the last batch can't know that there was none. */
     while (sector * WAL_BLOCK_BYTES >= WAL_SEGMENT_HEADER_BYTES) {
         if (read_block(file, &header, sector, &block)) return block.last_index + 1;
         sector--;
@@ -79,9 +79,8 @@ static raft_index first_lost(const struct sim_image_file *file, uint64_t offset)
     return header.first_index;
 }
 
-/* Returns true if a node may take damage at this byte for a lost batch. In an unused block, this applies to the last
-   bytes, because they show whether a block was written completely. The same applies to a block from the file's earlier
-   use that is damaged now. */
+/* Returns true if a node may mistake corruption at this byte for a lost batch. In an unused block, this applies to the
+   last bytes, which mark a complete write. It also applies to any stale block of a recycled segment. */
 static bool looks_written(const struct sim_image_file *file, uint64_t offset)
 {
     bool of_block = offset < WAL_BLOCK_BYTES || offset >= WAL_SEGMENT_HEADER_BYTES;
@@ -109,7 +108,7 @@ static void flip(struct sim_script *script, unsigned node, const struct sim_imag
     declare_corruption(script, node, file, offset);
 }
 
-/* ---- the common start ---- */
+/* ---- common setup ---- */
 
 static bool write_small_state(struct flips *flips, struct sim_script *script)
 {
@@ -149,7 +148,8 @@ static bool run_script(struct flips *flips, struct sim_script *script)
 {
     sim_script_begin(script, 1, &flips->config, NODES);
     sim_script_start_all(script);
-    if (!sim_script_settle(script, true, 10 * TIME_NS_PER_S)) return sim_script_fail(script, "no cluster came about");
+    if (!sim_script_settle(script, true, 10 * TIME_NS_PER_S))
+        return sim_script_fail(script, "the cluster didn't bootstrap");
     if (!(flips->mode == FLIP_LARGE ? write_large_state(script) : write_small_state(flips, script))) return false;
     if (!sim_script_settle(script, true, 10 * TIME_NS_PER_S)) return sim_script_fail(script, "no agreement");
     sim_script_run(script, TIME_NS_PER_S);
@@ -312,7 +312,7 @@ static void run_large(void *state, struct sim_sweep_case *one)
 }
 
 /*
- * The leader and the target acknowledged the last write. Then the target's copy is damaged, and the leader is gone. In
+ * The leader and the target acknowledged the last write. Then the target's copy is corrupt, and the leader is gone. In
  * even cases the third node has the write too. In odd cases it doesn't, so no node may claim that there was no such
  * write. The two nodes may wait for the leader (docs/RECOVERY.md, 'A recovering member'), but must serve when it is
  * back.
@@ -335,7 +335,7 @@ static void run_leader_dies(void *state, struct sim_sweep_case *one)
     one->halted = !sim_script_settle(&script, false, HALT_WATCHED);
     if (!one->halted) {
         sim_script_use_node(&script, flips->other, false);
-        sim_script_get(&script, 5); /* the history shows whether the answer was correct */
+        sim_script_get(&script, 5); /* the history shows whether the response was correct */
         sim_script_put(&script, 6, 100);
     }
     leader->stay_down = false;
@@ -343,7 +343,7 @@ static void run_leader_dies(void *state, struct sim_sweep_case *one)
     sim_sweep_done(&script, one);
 }
 
-/* Damages both slots of a file, so that its content is lost. */
+/* Corrupts both slots of a file, so that its content is lost. */
 static void run_both(void *state, struct sim_sweep_case *one)
 {
     const struct flips *flips = state;
@@ -359,7 +359,7 @@ static void run_both(void *state, struct sim_sweep_case *one)
     bool of_state = strcmp(file->path, state_file) == 0, of_snapshot = begins(file->path, snapshot_files);
     sim_checker_corrupt(&script.cluster.checker, flips->target, of_snapshot ? 1 : 0, of_state);
     sim_sweep_recovers(&script, one);
-    if (script.said[flips->target].size == 0) sim_script_fail(&script, "the node didn't notice");
+    if (script.said[flips->target].size == 0) sim_script_fail(&script, "the node didn't report the corruption");
     sim_sweep_done(&script, one);
 }
 
@@ -370,8 +370,8 @@ static bool has_logged(const struct sim_script *script, unsigned node, const cha
 }
 
 /*
- * Damages all copies. No wrong answer may be served, and each node must name the damaged file. If the last batch isn't
- * the same on all nodes, one node may take the damage for a torn write, and report only that.
+ * Corrupts all replicas. No wrong result may be served, and each node must name the corrupt file. If the last batch
+ * differs between nodes, one node may mistake the corruption for a torn write, and report only that.
  */
 static void run_everywhere(void *state, struct sim_sweep_case *one)
 {
@@ -398,7 +398,7 @@ static void run_everywhere(void *state, struct sim_sweep_case *one)
         named = named && has_logged(&script, node, file->path) && has_logged(&script, node, "offset");
     }
     if (one->halted) {
-        if (!named) sim_script_fail(&script, "the cluster halted, and not every node said which file and offset");
+        if (!named) sim_script_fail(&script, "the cluster halted, but not every node named the file and offset");
         if (script.cluster.checker.violated) sim_script_fail(&script, "%s", script.cluster.checker.text);
     } else {
         sim_sweep_recovers(&script, one);

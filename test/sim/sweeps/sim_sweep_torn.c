@@ -58,7 +58,7 @@ static unsigned find_changes(struct torn *torn, unsigned node)
 /* The kind of write that the sweep tears. */
 struct last_write {
     bool begins_segment;
-    bool in_used_file; /* the file was used by an older segment before */
+    bool in_used_file; /* the segment file is recycled */
 };
 
 static bool is_as_wanted(const struct torn *torn, struct last_write want)
@@ -73,7 +73,8 @@ static bool run_script(struct torn *torn, struct last_write want, struct sim_scr
 {
     sim_script_begin(script, 1, &torn->config, NODES);
     sim_script_start_all(script);
-    if (!sim_script_settle(script, true, 10 * TIME_NS_PER_S)) return sim_script_fail(script, "no cluster came about");
+    if (!sim_script_settle(script, true, 10 * TIME_NS_PER_S))
+        return sim_script_fail(script, "the cluster didn't bootstrap");
     for (uint32_t key = 0; key < 6; key++) {
         if (!sim_script_put(script, key, 100)) return sim_script_fail(script, "a put failed");
     }
@@ -100,7 +101,7 @@ static bool run_script(struct torn *torn, struct last_write want, struct sim_scr
     if (torn->leader >= NODES || torn->sector_count < 4 || torn->sector_count > SECTORS_MAX) {
         return sim_script_fail(script, "the last write changed %u sectors", torn->sector_count);
     }
-    if (!done) return sim_script_fail(script, "no write was as it is wanted");
+    if (!done) return sim_script_fail(script, "no write had the required position in its segment");
     for (unsigned node = 1; node < NODES; node++) {
         if (find_changes(torn, node) != torn->sector_count) return sim_script_fail(script, "the logs differ");
     }
@@ -175,7 +176,7 @@ static void tear(const struct torn *torn, struct sim_script *script, unsigned no
     }
 }
 
-/* Removes the answer to the last write, because no node has all of it. */
+/* Records the last write without its response, because no node has all of it. */
 static void forget_response(struct sim_script *script, const struct torn *torn)
 {
     for (uint32_t i = torn->before.history.count; i < torn->after.history.count; i++) {
@@ -252,13 +253,13 @@ const struct sim_sweep sim_sweep_torn_segment = {.name = "torn-segment",
                                                  .end = end,
                                                  .stride = 7};
 const struct sim_sweep sim_sweep_torn_used = {.name = "torn-used",
-                                              .what = "as torn-all, in a file that was used before",
+                                              .what = "like torn-all, in a recycled segment file",
                                               .begin = begin_used,
                                               .run = run,
                                               .end = end,
                                               .stride = 3};
 const struct sim_sweep sim_sweep_torn_used_segment = {.name = "torn-used-segment",
-                                                      .what = "as torn-segment, in a file that was used before",
+                                                      .what = "like torn-segment, in a recycled segment file",
                                                       .begin = begin_used_segment,
                                                       .run = run,
                                                       .end = end,

@@ -66,7 +66,7 @@ static void mutate_history(struct sim_history *history, struct random *random)
         struct sim_operation *a = pick(history, random), *b = pick(history, random);
         bool write = a->kind != SIM_GET;
         switch (random_below(random, 8)) {
-        case 0: /* two gets swap their answers */
+        case 0: /* two gets swap their responses */
             if (a->kind != SIM_GET || b->kind != SIM_GET || a->key != b->key || a->value == b->value) continue;
             if (a->outcome != SIM_DONE || b->outcome != SIM_DONE) continue;
             {
@@ -111,7 +111,7 @@ static void mutate_history(struct sim_history *history, struct random *random)
             if (a->kind != SIM_DELETE || a->outcome != SIM_DONE) continue;
             a->existed = !a->existed;
             return;
-        case 6: /* an answer contains a false detail */
+        case 6: /* a response contains a false detail */
             if (a->kind != SIM_GET || a->version == 0) continue;
             switch (random_below(random, 3)) {
             case 0:
@@ -125,7 +125,7 @@ static void mutate_history(struct sim_history *history, struct random *random)
                 break;
             }
             return;
-        default: /* an acknowledged operation becomes a refused one, or the reverse */
+        default: /* an acknowledged operation becomes a rejected one, or the reverse */
             if (a->kind != SIM_PUT || a->responded == 0) continue;
             a->outcome = a->outcome == SIM_DONE ? SIM_REJECTED : SIM_DONE;
             if (a->outcome == SIM_REJECTED) a->revision = 0;
@@ -178,7 +178,7 @@ void history_generate(const struct history_generator *generator, struct random *
             if (operation->kind == SIM_PUT || client->existed) operation->revision = client->revision;
         }
     }
-    /* Operations that are still in progress never get an answer. */
+    /* Operations that are still in progress never get a response. */
     for (unsigned i = 0; i < generator->clients && generator->order_known; i++) {
         struct sim_operation *operation = &out->operations[clients[i].operation];
         bool changed = clients[i].happened && (operation->kind == SIM_PUT || clients[i].existed);

@@ -1,10 +1,10 @@
 /*
- * history_generator.h - random histories for tests of the checker. A history is correct, or contains a deliberate mistake.
+ * history_generator.h - random histories for testing the linearizability checker. A history is correct, or contains a
+ * deliberate mistake.
  *
- * A correct history comes from a sequential execution: clients send operations, and each operation happens at one
- * moment before its answer, which reports the state of that moment. A mistake changes the execution (a write is lost, a
- * read is stale) or the finished history. The history may still be valid by chance, so a test needs a second way to
- * judge it.
+ * A correct history comes from a sequential execution: each operation takes effect at one instant before its response,
+ * which reports the state at that instant. A mistake changes the execution (a lost write, a stale read) or the finished
+ * history. The result may still be valid by chance, so a test needs an independent oracle.
  */
 #ifndef CORACLE_TEST_HISTORY_GENERATOR_H
 #define CORACLE_TEST_HISTORY_GENERATOR_H
@@ -17,7 +17,7 @@
 
 struct history_generator {
     unsigned keys, clients, operations;
-    unsigned unknown_per_mille; /* answers that are lost */
+    unsigned unknown_per_mille; /* responses that are lost */
     unsigned rejected_per_mille;
     bool reports_revisions; /* gets return the mod revision, the create revision and the version */
     bool order_known;       /* the revision of every completed write is known */

@@ -1,4 +1,4 @@
-/* The checker of clusters, with fake nodes. For each rule, one case obeys it and one breaks it. */
+/* The invariant checker, with fake nodes. For each rule, one case obeys it and one breaks it. */
 #include "test/sim/checks/sim_checker.h"
 
 #include <setjmp.h>
@@ -290,7 +290,7 @@ static void test_committed_entries_stay(void **state)
     commit(1, 1);
     append(3, 1, 3, 9);
     commit(3, 1);
-    assert_found("node-3 has another entry 1 committed");
+    assert_found("node-3 committed a different entry 1");
 }
 
 static void test_what_was_in_memory_only_may_be_replaced_after_a_restart(void **state)
@@ -317,7 +317,7 @@ static void test_what_is_applied_is_what_is_committed(void **state)
     f.nodes[1].in_memory = 4; /* the checker can't read this node's log any more */
     f.nodes[1].log[2].chain += 2;
     commit(2, 2);
-    assert_found("node-2 applied another entry 2 than is committed");
+    assert_found("node-2 applied an entry 2 that differs from the committed one");
     begin();
     append_all(1, 2, 1);
     commit(1, 1);
@@ -327,14 +327,14 @@ static void test_what_is_applied_is_what_is_committed(void **state)
     begin();
     append_all(1, 2, 1);
     raft_of(1)->applied = 1;
-    assert_found("applied 1, commit 0, durable 1, last 1 can't be");
+    assert_found("inconsistent indexes: applied 1, commit 0, durable 1, last 1");
     begin();
     append_all(1, 2, 1);
     raft_of(1)->commit = 2;
-    assert_found("applied 0, commit 2, durable 1, last 1 can't be");
+    assert_found("inconsistent indexes: applied 0, commit 2, durable 1, last 1");
     begin();
     f.nodes[0].status.diverged = true;
-    assert_found("says that its state differs");
+    assert_found("reports that its state has diverged");
 }
 
 static void test_committed_is_durable_on_a_majority(void **state)
@@ -343,10 +343,11 @@ static void test_committed_is_durable_on_a_majority(void **state)
     begin();
     append(1, 1, 2, 1);
     append(2, 1, 2, 1);
-    raft_of(2)->durable_index = 0; /* node 2 drops the entry before the checker looks */
+    raft_of(2)->durable_index = 0; /* node 2 drops the entry before the next check */
     f.checker.nodes[1].durable_last = 0;
     commit(1, 1);
-    assert_found("node-1 has index 1 committed, but durable on the nodes are, of that log: 1 not 0 not 0");
+    assert_found(
+        "node-1 has index 1 committed, but it isn't durable on a quorum; durable indexes by node: 1 not 0 not 0");
     /* A different durable entry at this index doesn't count. */
     begin();
     append(1, 1, 2, 1);
@@ -440,7 +441,7 @@ static void test_corruption_excuses_only_affected_entries(void **state)
         restart(2);
         if (variant == 0) assert_true(clean());
         if (variant == 1) assert_found("node-2 had made index 3 durable, and has only 1"); /* more is lost than that */
-        if (variant == 2) assert_found("node-2 lost the entries from 2 to 3, and doesn't know");
+        if (variant == 2) assert_found("node-2 lost the entries from 2 to 3, but isn't recovering");
         if (variant < 3) continue;
         /* After it has recovered, the node may not lose anything again. */
         raft_of(2)->recovering = false;
@@ -492,7 +493,7 @@ static void test_votes_are_on_the_device(void **state)
         if (variant == 0 || variant == 4) {
             assert_true(clean());
         } else {
-            assert_found("node-1 leads term 5, but the votes that are durable are");
+            assert_found("node-1 leads term 5 without a quorum of durable votes");
         }
     }
 }
@@ -517,7 +518,8 @@ static void test_term_and_vote_outlive_restarts(void **state)
         if (variant == 5) raft_of(1)->no_vote_before_term = 6;
         sim_checker_started(&f.checker, 0);
         if (variant == 0 || (variant >= 3 && variant <= 5)) assert_true(clean());
-        if (variant == 6) assert_found("node-1 may vote in term 5, and did so before it lost its raft state");
+        if (variant == 6)
+            assert_found("node-1 can vote again in term 5, in which it voted before it lost its raft state");
         if (variant == 1) assert_found("node-1 was in term 5, and is in term 4 after its restart");
         if (variant == 2) assert_found("node-1 forgot its vote in term 5");
     }
@@ -544,7 +546,7 @@ static void test_durable_means_synced(void **state)
         if (variant == 0 || variant == 3) {
             assert_true(clean());
         } else {
-            assert_found("node-1 says that entry 1 is durable, but /data/log/log-1.seg isn't synced");
+            assert_found("node-1 reports that entry 1 is durable, but /data/log/log-1.seg isn't synced");
         }
     }
 }
@@ -565,7 +567,7 @@ static void test_what_is_durable_is_replaced_or_stays(void **state)
         }
     }
     /* By variant, after a restart: the same entry; another entry where none was durable; another entry where one was
-       durable; another entry after damage that the node knows of. */
+       durable; another entry after corruption that the node knows of. */
     for (unsigned variant = 0; variant < 4; variant++) {
         begin();
         append(2, 1, 1, 1);
@@ -578,7 +580,7 @@ static void test_what_is_durable_is_replaced_or_stays(void **state)
         if (variant != 2) {
             assert_true(clean());
         } else {
-            assert_found("node-2 had made entry 2 durable, and has another one after its restart");
+            assert_found("node-2 had made entry 2 durable, but has a different one after its restart");
         }
     }
 }
@@ -630,7 +632,7 @@ static void test_a_recovered_member_has_everything_committed_before_its_restart(
         if (variant == 0 || variant == 2) {
             assert_true(clean());
         } else {
-            assert_found("node-3 takes its log up to 1 for complete, and 2 was committed before it came back");
+            assert_found("node-3 left recovery with a log up to 1, but 2 was committed before its restart");
         }
     }
 }
@@ -670,12 +672,13 @@ static void test_the_current_snapshot_is_durable(void **state)
         if (variant == 0 || variant == 3) {
             assert_true(clean());
         } else {
-            assert_found("node-1 has a snapshot of entry 1 that counts, but /data/snapshot/");
+            assert_found("node-1 has a current snapshot of entry 1, but /data/snapshot/");
         }
     }
 }
 
-/* Makes node 3 a witness. Entries 1 and 2 are committed, and entry 3 isn't. Node 2 has the entries up to `last_of_2`. */
+/* Makes node 3 a witness. Entries 1 and 2 are committed, and entry 3 isn't. Node 2 has the entries up to
+   `last_of_2`. */
 static void begin_with_witness(raft_index last_of_2)
 {
     begin();
@@ -736,10 +739,10 @@ static void test_leadership_transfers_from_and_to_a_witness(void **state)
     begin_with_witness(2);
     lead(3, 3);
     raft_of(3)->handed_to = 2;
-    assert_found("node-3, a witness, hands over to node-2, which lacks entry 3");
+    assert_found("node-3, a witness, transfers leadership to node-2, which lacks entry 3");
     begin_with_witness(2);
     raft_of(1)->handed_to = 3;
-    assert_found("node-1 hands term 2 over to a witness");
+    assert_found("node-1 transfers leadership of term 2 to a witness");
 }
 
 int main(void)

@@ -86,9 +86,9 @@ static uint32_t send(enum sim_operation_kind kind, uint32_t key, uint64_t value)
 
 static void response(uint32_t operation, store_revision revision, bool existed)
 {
-    struct sim_operation *answered = sim_history_respond(&f.history, operation, SIM_DONE, 0);
-    answered->revision = revision;
-    answered->existed = existed;
+    struct sim_operation *completed = sim_history_respond(&f.history, operation, SIM_DONE, 0);
+    completed->revision = revision;
+    completed->existed = existed;
 }
 
 /* A put that is applied and acknowledged. */
@@ -218,31 +218,31 @@ static void test_nothing_else_is_there(void **state)
     begin();
     sim_history_respond(&f.history, send(SIM_PUT, 1, 10), SIM_REJECTED, 0);
     store_change(f.a, 1, "10");
-    assert_found("a put was answered as not done, and is in the store");
+    assert_found("a put was rejected, but is in the store");
     begin();
     put(1, 10);
     store_change(f.a, 1, "77");
-    assert_found("the store holds what nobody wrote: \"1\" (mod 3");
+    assert_found("the store contains a record that no client wrote: \"1\" (mod 3");
     begin();
     put(1, 10);
     send(SIM_PUT, 2, 11);
     store_change(f.a, 1, "11"); /* the value of another key */
-    assert_found("the store holds what nobody wrote");
+    assert_found("the store contains a record that no client wrote");
     begin();
     put(1, 10);
     store_change(f.a, 9, "10");
-    assert_found("the store holds what nobody wrote");
+    assert_found("the store contains a record that no client wrote");
     begin();
     put(1, 10);
     sim_history_respond(&f.history, send(SIM_DELETE, 1, 0), SIM_REJECTED, 0);
     store_change(f.a, 1, NULL);
-    assert_found("the store holds a delete that nobody asked for");
+    assert_found("the store contains a delete that no client sent");
     begin();
     put(1, 10);
     put(2, 11);
     send(SIM_DELETE, 2, 0); /* a delete of another key */
     store_change(f.a, 1, NULL);
-    assert_found("the store holds a delete that nobody asked for");
+    assert_found("the store contains a delete that no client sent");
 }
 
 static void test_after_a_compaction(void **state)
@@ -269,7 +269,7 @@ static void test_after_a_compaction(void **state)
             assert_clean();
         }
         if (variant == 1) assert_found("a write of key 2 was acknowledged with revision 4, and is lost");
-        if (variant == 2) assert_found("a put of key 2 was acknowledged with revision 3, nobody deleted it since");
+        if (variant == 2) assert_found("a put of key 2 was acknowledged with revision 3 and never deleted");
         if (variant == 3) assert_clean(); /* the remaining contents don't show the duplicate */
     }
 }

@@ -123,8 +123,8 @@ static void test_what_was_synced_survives_every_loss_of_power(void **state)
     }
 }
 
-/* After a power loss, each unsynced sector has its old content, its new content or one in between, or is cut off. All
-   cases occur, independently for each sector. */
+/* After a power loss, each unsynced sector independently has its old content, its new content or an intermediate
+   version, or is torn. All cases occur. */
 static void test_unsynced_sectors_are_kept_lost_older_or_torn(void **state)
 {
     (void)state;
@@ -273,7 +273,7 @@ static void test_a_killed_process_leaves_the_cache(void **state)
     assert_true(lost_later > 10);
 }
 
-/* After a failed sync, the cache differs from the device. A later sync doesn't fix this. Reads past the cache show the
+/* After a failed sync, the cache differs from the device. A later sync doesn't fix this. Uncached reads show the
    real contents. */
 static void test_a_failed_sync_forgets(void **state)
 {
@@ -302,7 +302,7 @@ static void test_a_failed_sync_forgets(void **state)
         if (memcmp(page, data, SIM_PAGE_BYTES) != 0) lies++;
         sim_disk_restart(&disk, true);
         assert_int_equal(read_at("/data/log/a", 0, data, sizeof data), sizeof data);
-        assert_memory_equal(data, page, SIM_PAGE_BYTES); /* the file now holds what the read past the cache showed */
+        assert_memory_equal(data, page, SIM_PAGE_BYTES); /* the file now holds what the uncached read showed */
         tear_down();
     }
     assert_true(lies > 40);
@@ -337,7 +337,7 @@ static void test_an_uncached_read_drops_a_failed_uncached_write(void **state)
     assert_true(forgetful > 0);
 }
 
-/* A write past the cache drops the cached page. After a partial write, the rest of the page therefore holds no older
+/* An uncached write drops the cached page. After a partial write, the rest of the page therefore holds no older
    cached data. */
 static void test_an_uncached_write_drops_what_was_forgotten(void **state)
 {
@@ -545,7 +545,7 @@ static void test_dropped_jobs_never_complete(void **state)
     assert_int_equal(ran_unheard, 50);
 }
 
-/* ---- damage ---- */
+/* ---- corruption ---- */
 
 #define CORRUPT "/data/log/a"
 
@@ -610,7 +610,7 @@ static void test_corruption_shows_past_the_cache_and_after_a_loss_of_power(void 
     }
 }
 
-/* A later write replaces the damage once it is synced. A write to a neighboring sector doesn't. */
+/* A later write replaces the corruption once it is synced. A write to a neighboring sector doesn't. */
 static void test_a_synced_write_replaces_corruption(void **state)
 {
     (void)state;
@@ -628,7 +628,7 @@ static void test_a_synced_write_replaces_corruption(void **state)
     }
 }
 
-/* The damage is below a write that wasn't synced yet. A power loss may reveal it. */
+/* The corruption is below a write that wasn't synced yet. A power loss may reveal it. */
 static void test_corruption_under_an_unsynced_write(void **state)
 {
     (void)state;
@@ -661,7 +661,7 @@ static void test_a_lost_write_leaves_what_was_there(void **state)
     struct disk_file *file = open_file(CORRUPT, DISK_WRITE);
     assert_int_equal(disk_sync(&disk.disk, file), ERR_OK);
     disk_close(&disk.disk, file);
-    assert_true(sim_disk_file_is_durable(&disk, CORRUPT)); /* the damage isn't visible yet */
+    assert_true(sim_disk_file_is_durable(&disk, CORRUPT)); /* the corruption isn't visible yet */
     assert_int_equal(see(0, 3), 'n');
     assert_int_equal(see(DISK_UNCACHED, 3), 'o');
     sim_disk_kill(&disk);
@@ -689,7 +689,7 @@ static void test_an_unreadable_sector_fails_reads_until_it_is_written(void **sta
     assert_int_equal(disk_read(&disk.disk, file, 3 * SIM_SECTOR_BYTES - 1, data, 2, &got), ERR_IO);
     assert_int_equal(disk.counters.unreadable, 3);
     assert_true(sim_corruption_is_unreadable(&disk, CORRUPT, 3) && !sim_corruption_is_unreadable(&disk, CORRUPT, 4));
-    sim_disk_restart(&disk, true); /* the damage is on the device, so it stays */
+    sim_disk_restart(&disk, true); /* the corruption is on the device, so it stays */
     assert_true(sim_corruption_is_unreadable(&disk, CORRUPT, 3));
     overwrite(3, 'n', true);
     assert_int_equal(see(DISK_UNCACHED, 3), 'n');

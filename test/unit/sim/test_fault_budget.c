@@ -1,5 +1,5 @@
-/* The keeper decides which members may be damaged at a time, makes sure that the damage can be noticed, and knows when
-   a member has recovered. */
+/* The fault budget limits how many members are corrupt at a time, keeps corruption detectable, and tracks when a member
+   has recovered. */
 #include "test/sim/faults/sim_fault_budget.h"
 
 #include <setjmp.h>
@@ -109,13 +109,14 @@ static void test_a_minority_may_be_suspect(void **state)
         run_for(5 * TIME_NS_PER_S);
         unsigned limit = (count - 1) / 2;
         for (unsigned i = 0; i < count; i++) assert_int_equal(corrupt_state_is_rejected(i), i >= limit);
-        if (limit > 0) assert_false(corrupt_state_is_rejected(0)); /* a suspect member may be damaged further */
+        if (limit > 0) assert_false(corrupt_state_is_rejected(0)); /* a suspect member may be corrupted further */
         assert_int_equal(sim_budget_remaining(&budget), 0);
         tear_down();
     }
 }
 
-/* A running node says that it is ready, because it hasn't read what is damaged. Its word counts after its next start. */
+/* A running node reports ready because it hasn't read the corrupt data. Its readiness is trusted only after its next
+   start. */
 static void test_a_node_is_not_trusted_about_corruption_that_it_has_not_seen(void **state)
 {
     (void)state;
@@ -131,7 +132,7 @@ static void test_a_node_is_not_trusted_about_corruption_that_it_has_not_seen(voi
 }
 
 /* A member is suspect until it has restarted, recovered, and then written something. After that, another member may be
-   damaged. */
+   corrupted. */
 static void test_a_member_becomes_healthy(void **state)
 {
     (void)state;
@@ -140,7 +141,7 @@ static void test_a_member_becomes_healthy(void **state)
     assert_int_equal(sim_budget_remaining(&budget), 1);
     assert_false(corrupt_state_is_rejected(0));
     run_for(2 * TIME_NS_PER_S);
-    assert_true(corrupt_state_is_rejected(1)); /* the member still runs, and hasn't noticed the damage */
+    assert_true(corrupt_state_is_rejected(1)); /* the member still runs, and hasn't noticed the corruption */
     restart(0, false);
     assert_true(corrupt_state_is_rejected(1));
     run_for(5 * TIME_NS_PER_S);
@@ -217,15 +218,15 @@ static void test_zeroed_sectors_leave_evidence(void **state)
         struct last_batch last = {.disk = &node->disk, .log_id = saved.log_id};
         sim_disk_each_file(&node->disk, "/data/log/", inspect_segment, &last);
         assert_int_equal(last.whole, 1);
-        run_for(10 * TIME_NS_PER_S); /* the checker verifies that the node knows its loss */
+        run_for(10 * TIME_NS_PER_S); /* the checker verifies that the node detects its loss */
         assert_int_equal(budget.repaired, 1);
         tear_down();
     }
     assert_true(zeroed > 500 / quick_step(3));
 }
 
-/* Only one slot of the raft state may be damaged. The damage must not leave an older save than the one that others rely
-   on. */
+/* Only one slot of the raft state may be corrupted. The corruption must not leave an older save than the one that
+   others rely on. */
 static void test_one_slot_of_the_raft_state_is_always_good(void **state)
 {
     (void)state;
@@ -245,7 +246,7 @@ static void test_one_slot_of_the_raft_state_is_always_good(void **state)
     tear_down();
 }
 
-/* Each kind of damage has an effect, and the cluster recovers from it. */
+/* Each kind of corruption has an effect, and the cluster recovers from it. */
 static void test_every_kind_is_survived(void **state)
 {
     (void)state;
@@ -266,7 +267,7 @@ static void test_every_kind_is_survived(void **state)
     }
 }
 
-/* All copies are damaged. No node serves wrong data, and each node that doesn't take part logs the reason. */
+/* All copies are corrupt. No node serves wrong data, and each node that doesn't take part logs the reason. */
 static void test_an_all_corrupt_cluster_names_the_corrupt_files(void **state)
 {
     (void)state;
@@ -287,7 +288,7 @@ static void test_an_all_corrupt_cluster_names_the_corrupt_files(void **state)
     assert_true(halted > 3);
 }
 
-/* A node with an empty disk has no damaged file to report. The node logs the members that it waits for, because they
+/* A node with an empty disk has no corrupt file to report. The node logs the members that it waits for, because they
    have lost their knowledge of the cluster. */
 static void test_an_empty_member_of_an_all_corrupt_cluster_names_missing_members(void **state)
 {

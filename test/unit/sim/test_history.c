@@ -1,4 +1,4 @@
-/* The checker of histories, with histories that are known to be valid or invalid. */
+/* The linearizability checker, with histories that are known to be valid or invalid. */
 #include "test/sim/checks/sim_history.h"
 
 #include <setjmp.h>
@@ -210,7 +210,7 @@ static void test_revisions_reported_by_gets(void **state)
         got_all(send_get(0), 8, 4, variant == 1 ? 2 : 4, variant == 2 ? 2 : 1);
         assert_int_equal(right(), variant == 0);
     }
-    /* If a get shows the revisions of a put that was never answered, all later answers must agree with them. */
+    /* If a get shows the revisions of a put that got no response, all later responses must agree with them. */
     for (unsigned variant = 0; variant < 5; variant++) {
         static const store_revision first[] = {5, 5, 3, 5, 5}, next[] = {9, 5, 9, 9, 9}, later[] = {5, 5, 3, 6, 5};
         wrote(send_put(0, 7), 3);
@@ -228,7 +228,7 @@ static void test_revisions_reported_by_gets(void **state)
         got_all(send_get(1), 8, 6, variant == 0 ? 4 : 5, 2);
         assert_int_equal(right(), variant == 0);
     }
-    /* Known revisions must leave room for the writes between them. */
+    /* Known revisions must leave gaps for the writes between them. */
     for (store_revision last = 4; last <= 5; last++) {
         wrote(send_put(0, 7), 3);
         send_put(0, 8);
@@ -343,7 +343,7 @@ static void test_which_state_gets_saw(void **state)
     }
 }
 
-/* Clients use a correct register at the same time. In half of the runs, one answer is then changed to an impossible
+/* Clients use a correct register at the same time. In half of the runs, one response is then changed to an impossible
    value. */
 static void test_random_histories(void **state)
 {
@@ -403,7 +403,8 @@ static void test_random_histories(void **state)
         assert_false(verdict.violated);
         assert_int_equal(verdict.keys_undecided, 0);
         if (last_get != UINT32_MAX && seed % 2 == 0) {
-            /* Changes the answer to a value that was already overwritten, and acknowledged, before the get was sent. */
+            /* Changes the response to a value that was already overwritten, and acknowledged, before the get was
+               sent. */
             struct sim_operation *get = &history.operations[last_get];
             for (uint32_t i = 0; i < last_get; i++) {
                 const struct sim_operation *old = &history.operations[i];

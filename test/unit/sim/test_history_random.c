@@ -1,6 +1,6 @@
 /*
- * Compares the checker of histories with a very simple one that tries every order of the operations. Both must agree on
- * thousands of tiny histories, with and without mistakes.
+ * Compares the linearizability checker with a brute-force one that tries every order of the operations. Both must agree
+ * on thousands of tiny histories, with and without mistakes.
  */
 #include "test/sim/checks/sim_history.h"
 
@@ -34,8 +34,8 @@ static bool must_happen(const struct sim_operation *operation)
 /*
  * Returns true if the operations may have happened in this order, one after the other, on an empty store at revision 1.
  * Each operation has a revision that must be found. A change has a higher revision than all operations before it, and a
- * delete of a missing key has the store's revision. Some revisions are known, from the operation's own answer or from a
- * read of its value. Other clients' writes may raise the revision at any time.
+ * delete of a missing key has the store's revision. Some revisions are known, from the operation's own response or from
+ * a read of its value. Other clients' writes may raise the revision at any time.
  */
 static bool order_is_right(const struct brute *brute)
 {
@@ -124,12 +124,11 @@ static bool brute_right(const struct sim_history *history)
     return some_order_is_right(&brute);
 }
 
-/* ---- both ---- */
+/* ---- comparing the checkers ---- */
 
 static void print_history(const struct sim_history *history)
 {
-    static const char *const kinds[] = {"put", "get", "delete"}, *const outcomes[] = {"unknown", "done",
-                                                                                      "nothing done"};
+    static const char *const kinds[] = {"put", "get", "delete"}, *const outcomes[] = {"unknown", "done", "rejected"};
     for (uint32_t i = 0; i < history->count; i++) {
         const struct sim_operation *o = &history->operations[i];
         print_message("%2llu to %2llu: %s key %u value %llu, %s, revision %lld%s, mod %lld create %lld version %lld\n",

@@ -1,5 +1,5 @@
-/* The box between members forwards whole frames, however the stream is cut. Frames are dropped or repeated only by its
-   rules. */
+/* The middle box forwards complete frames, however the stream is split. It drops or repeats frames only as its rules
+   say. */
 #include "test/sim/faults/sim_middle_box.h"
 
 #include <setjmp.h>
@@ -36,7 +36,7 @@ static void make_frame(uint64_t term, struct buffer *frame)
     peer_message_encode(&message, frame);
 }
 
-/* Feeds frames with the terms 1 to FRAMES, cut at any position. */
+/* Feeds frames with the terms 1 to FRAMES, split at random positions. */
 static void feed(const struct sim_box_rules *rules)
 {
     struct buffer all = {0};

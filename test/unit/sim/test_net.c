@@ -1,4 +1,4 @@
-/* The simulated network: streams are ordered and lossless, however they are cut. Partitions delay them, and crashes
+/* The simulated network: streams are ordered and lossless, however they are split. Partitions delay them, and crashes
    reset them. */
 #include "test/sim/ports/sim_net.h"
 
@@ -279,7 +279,7 @@ static void test_failed_connections(void **state)
         assert_int_equal(accepted_count, 0);
         assert_true(LIST_EMPTY(&network.connections));
         tear_down();
-        /* The listener refuses the stream. */
+        /* The listener rejects the stream. */
         set_up(seed);
         reject_streams = true;
         connect_client();
@@ -370,7 +370,7 @@ static void test_a_killed_process_ends_its_streams(void **state)
         assert_true(client.closed && !server.closed);
         assert_got(&server, "");
         resets += client.reason == NET_RESET;
-        /* A new connection is refused until there is a listener again. */
+        /* A new connection is rejected until there is a listener again. */
         client = (struct end){.net = nets[A]};
         connect_client();
         run_for(TIME_NS_PER_S);

@@ -32,7 +32,7 @@ static void expect(bool holds, const char *what)
 {
     if (holds && !cluster->checker.violated) return;
     for (unsigned i = 0; i < cluster->node_count; i++)
-        print_error("node-%u said:\n%.*s", i + 1, (int)script.said[i].size, (const char *)script.said[i].data);
+        print_error("node-%u logged:\n%.*s", i + 1, (int)script.said[i].size, (const char *)script.said[i].data);
     fail_msg("admission %d, witness %d, seed %llu: %s", admission, has_witness, (unsigned long long)script.world.seed,
              cluster->checker.violated ? cluster->checker.text : what);
 }
@@ -109,7 +109,7 @@ static void stop(unsigned node)
     sim_cluster_crash(cluster, node, true, 0);
 }
 
-/* Waits until the cluster can afford it. */
+/* Waits until the fault budget allows the wipe. */
 static void wipe(unsigned node)
 {
     while (!sim_budget_wipe(&budget, node, 100 * TIME_NS_PER_MS)) {
@@ -141,7 +141,8 @@ static void force_start(unsigned node)
     sim_cluster_start(cluster, node);
 }
 
-/* Without a leader, nobody can make a token. So a cluster without a secret needs one now, and must say so. */
+/* A join token can't be issued without a leader. So a cluster without a secret needs one now, and must log that
+   advice. */
 static void follow_advice_without_leader(unsigned intact_node)
 {
     if (admission != TOKENS) return;

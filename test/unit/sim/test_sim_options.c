@@ -1,5 +1,5 @@
 /*
- * The flags of `./dev sim`: their effects, combinations that are refused, and a seed's replay line, which must read
+ * The flags of `./dev sim`: their effects, combinations that are rejected, and a seed's replay line, which must read
  * back as the same options.
  */
 #include <setjmp.h>
@@ -120,7 +120,7 @@ static void invalid_flags_are_reported(void **state)
         {"--twice --once", "--once: can't be used with --twice\n"},
         {"--state=f --fresh", "--state: can't be used with --seed-file, --keep-going or --fresh\n"},
         {"--mutant=ABORT", "--mutant: this binary has none; ./dev sim builds one that has\n"},
-        {"--marks", "--marks: this binary has no marks; ./dev sim builds one that has\n"},
+        {"--probes", "--probes: this binary has no probes; ./dev sim builds one that has\n"},
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         struct reading reading;

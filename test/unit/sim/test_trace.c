@@ -120,7 +120,7 @@ static void test_what_matters_is_kept(void **state)
     assert_false(has(&out, "node-3            disk: write"));
     assert_false(has(&out, "client-1"));
     buffer_clear(&out);
-    size_t count = sim_trace_narrow(buffer_bytes(&lines), "key 4321 has a value that nobody wrote", &out);
+    size_t count = sim_trace_narrow(buffer_bytes(&lines), "key 4321 has a value that no client wrote", &out);
     assert_true(has(&out, "put key 4321: done"));
     assert_false(has(&out, "put key 432:"));
     assert_int_equal(count, 2);

@@ -46,7 +46,7 @@ static void test_events_run_in_order_of_time_then_of_scheduling(void **state)
             at[i] = (time_ns)random_below(&random, 50);
             sim_world_schedule(&world, &items[i].event, at[i]);
         }
-        /* A moved event counts as newly scheduled. A cancelled event never runs. */
+        /* A moved event counts as newly scheduled. A canceled event never runs. */
         for (unsigned i = 0; i < EVENT_COUNT; i++) order[i] = rank++;
         for (unsigned k = 0; k < 200; k++) {
             unsigned i = (unsigned)random_below(&random, EVENT_COUNT);

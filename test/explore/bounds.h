@@ -16,7 +16,7 @@
 /* Each leader adds one entry of its own. */
 #define EXPLORE_LOG_MAX (EXPLORE_TERMS_MAX + EXPLORE_PROPOSALS_MAX + EXPLORE_CHANGES_MAX)
 
-/* main.c has a sentence for each of these. */
+/* main.c has a help text for each field. */
 struct bounds {
     uint64_t nodes, spare, learners;
     uint64_t terms, proposals, changes, reads;
@@ -34,7 +34,7 @@ struct bounds {
     X(DURABLE_VOTE, "durable-vote", "a message revealed a term or a vote that isn't on the disk (contract rule 1)")    \
     X(DURABLE_ACK, "durable-ack", "a member acknowledged an entry that isn't on its disk (contract rule 2)")           \
     X(DURABLE_COMMIT, "durable-commit", "a leader committed an entry that isn't on a quorum of disks (rule 3)")        \
-    X(RECOVERING, "recovering", "a member campaigned, voted wrongly or counted before it had what it may have lost")   \
+    X(RECOVERING, "recovering", "a recovering member campaigned, voted wrongly or was counted toward a quorum")        \
     X(FRESH_READ, "fresh-read", "a read was allowed to miss an entry that was committed before the read began")        \
     X(NO_ERROR, "no-error", "an assertion failed, or a member logged an error")
 

@@ -10,7 +10,7 @@
 const member_id namings[NAMINGS][EXPLORE_NODES_MAX + 1] = {{0, 1, 2, 3, 4}, {0, 1, 3, 2, 4}, {0, 2, 1, 3, 4},
                                                            {0, 2, 3, 1, 4}, {0, 3, 1, 2, 4}, {0, 3, 2, 1, 4}};
 
-/* ---- numbered items, found by a key. They never move, so others can read them while one thread adds ---- */
+/* ---- interned items. They never move, so other threads can read them while one thread adds ---- */
 
 #define PAGE_ITEMS 4096u
 #define PAGES_MAX 65536u
@@ -23,7 +23,7 @@ struct slot {
 struct intern_table {
     struct slot *slots;
     size_t slot_count; /* a power of two */
-    uint32_t count;    /* the items have the numbers 1 to this */
+    uint32_t count;    /* items are numbered from 1 to count */
     char *pages[PAGES_MAX];
 };
 
@@ -78,7 +78,7 @@ static void intern_free(struct intern_table *intern_table)
 
 struct catalog {
     const struct bounds *bounds;
-    pthread_mutex_t lock; /* for finding and adding */
+    pthread_mutex_t lock; /* protects lookups and insertions */
     struct intern_table members, messages;
 };
 
@@ -127,7 +127,7 @@ static uint32_t number_message(struct catalog *catalog, const struct peer_messag
             .type = message->type, .from = (uint8_t)message->from, .to = (uint8_t)message->to, .frame = frame};
         for (uint32_t i = 0; i < NAMINGS; i++) known->digests[i] = raft_message_digest(message, namings[i]);
     } else {
-        /* Only the first message with this digest is ever delivered, so no test would see a difference. */
+        /* Only the first message with this digest is ever delivered, so a difference would otherwise go unnoticed. */
         CHECK(bytes_equal(buffer_bytes(&frame), buffer_bytes(&catalog_message(catalog, number)->frame)));
         buffer_free(&frame);
     }
@@ -230,7 +230,7 @@ void catalog_step_member(struct catalog_reader *reader, struct member *member, u
     memset(out->read_indexes, READ_WAITS, sizeof out->read_indexes);
     for (uint32_t i = 0; i < effects->read_count; i++) {
         const struct raft_read_result *read = &effects->reads[i];
-        out->responses_read |= read->error == ERR_OK;
+        out->completes_read |= read->error == ERR_OK;
         out->read_indexes[read->context - 1] = read->error == ERR_OK ? (uint8_t)read->index : READ_FAILED;
     }
 }

@@ -1,18 +1,18 @@
 /*
- * catalog.h - gives a number to each state of a member and to each message, and remembers what each input does.
+ * catalog.h - assigns a number to each member state and each message, and caches the result of each input.
  *
- * A billion states of a cluster are made of far fewer states of members. So raft is stepped only once for each state of
- * a member and each input, and a cluster is only a few numbers. States with equal digests get the same number.
+ * A billion cluster states consist of far fewer member states. So Raft is stepped only once for each pair of member
+ * state and input, and a cluster state is only a few numbers. States with equal digests get the same number.
  *
- * The catalog doesn't keep the members, which are large. It keeps the input that first led to each one, and makes it
- * again when it is needed. All threads share the catalog, and each has a reader of its own.
+ * The catalog doesn't store the members, which are large. It stores the input that first led to each one, and rebuilds
+ * the member on demand. All threads share the catalog, and each has its own reader.
  */
 #ifndef CORACLE_TEST_EXPLORE_CATALOG_H
 #define CORACLE_TEST_EXPLORE_CATALOG_H
 
 #include "member.h"
 
-/* The ways to name three members. With four nodes, these leave the fourth one as it is. */
+/* The permutations of three member IDs. With four nodes, the fourth keeps its ID. */
 #define NAMINGS 6u
 extern const member_id namings[NAMINGS][EXPLORE_NODES_MAX + 1];
 
@@ -26,7 +26,7 @@ struct known_member {
 struct known_message {
     uint64_t digests[NAMINGS];
     uint8_t type, from, to;
-    struct buffer frame; /* as between real members: peer_codec.h */
+    struct buffer frame; /* encoded as between real members (peer_codec.h) */
 };
 
 #define OUTCOME_MESSAGES_MAX 12u
@@ -36,7 +36,7 @@ struct known_message {
 struct outcome {
     uint32_t member; /* 0 if it is beyond the bounds */
     rule_set broken;
-    bool responses_read;                     /* with an index */
+    bool completes_read;                     /* a read succeeded, and got its index */
     uint8_t read_indexes[EXPLORE_READS_MAX]; /* or READ_WAITS, READ_FAILED */
     uint32_t message_count;
     uint32_t messages[OUTCOME_MESSAGES_MAX];
@@ -55,9 +55,10 @@ const struct known_message *catalog_message(const struct catalog *catalog, uint3
 
 struct catalog_reader *catalog_reader_new(struct catalog *catalog);
 void catalog_reader_free(struct catalog_reader *reader);
-/* Returns what the input does to the member with this number; valid until the reader's next call. */
+/* Returns the result of applying the input to the member with this number. Valid until the reader's next call. */
 const struct outcome *catalog_step(struct catalog_reader *reader, uint32_t number, struct input input);
-/* Really steps this member, and fills in `out`. If `number` isn't the member's number, the catalog becomes wrong. */
+/* Steps this member without using the cache, and fills in `out`. `number` must be the member's number, or the catalog
+   becomes inconsistent. */
 void catalog_step_member(struct catalog_reader *reader, struct member *member, uint32_t number, struct input input,
                          struct outcome *out);
 

@@ -10,7 +10,7 @@ struct writer {
     struct explorer explorer;
     struct move *moves;
     uint32_t move_count;
-    /* The messages that the harness has under way. It keeps the lost ones, too: they are never delivered. */
+    /* The messages in flight in the harness. This includes the lost ones, which are never delivered. */
     uint32_t *network;
     uint32_t network_count, network_capacity;
     struct buffer text;
@@ -89,7 +89,7 @@ static void write_restart(struct writer *writer, const struct move *move, const 
     if (corruption == CORRUPTION_WIPED) {
         buffer_append_format(text, "wipe %u\n", move->id);
     } else if (corruption != CORRUPTION_NONE) {
-        buffer_append_format(text, "damage %u %u%s\n", move->id, member->disk.last_index,
+        buffer_append_format(text, "corrupt %u %u%s\n", move->id, member->disk.last_index,
                              corruption == CORRUPTION_UNKNOWN_END ? " unknown" : "");
     }
     buffer_append_format(text, "isolate %u\nstart %u\nheal\n", move->id, move->id);
@@ -137,7 +137,7 @@ static void write_move(struct writer *writer, uint32_t at)
     case INPUT_RESTART:
         write_restart(writer, move, member);
         break;
-    case INPUT_HELLO: /* one command for the moves of both sides, of which the lower id is the first */
+    case INPUT_HELLO: /* one command covers both sides; the lower ID moves first */
         if (id > HELLO_PEER(argument)) break;
         buffer_append_format(text, "connect %u %u\n", id, HELLO_PEER(argument));
         lose_between(writer, id, HELLO_PEER(argument));
@@ -151,20 +151,20 @@ static void write_cluster(const struct bounds *bounds, struct buffer *text)
 {
     uint64_t initial_members = bounds->nodes - bounds->spare;
     buffer_append_format(text, "quietly cluster %" PRIu64, bounds->nodes);
-    if (bounds->spare > 0) buffer_append_format(text, " founders=%" PRIu64, initial_members);
+    if (bounds->spare > 0) buffer_append_format(text, " initial=%" PRIu64, initial_members);
     if (bounds->learners > 0) buffer_append_format(text, " learners=%" PRIu64, bounds->learners);
     if (bounds->witness) buffer_append_format(text, " witness=%" PRIu64, initial_members - bounds->learners);
     buffer_append_string(text, bounds->single_entries ? " append=1\n" : "\n");
 }
 
 struct second_opinion {
-    struct buffer commands, traced, breaches;
+    struct buffer commands, traced, violations;
 };
 
 static void run_in_harness(void *argument)
 {
     struct second_opinion *opinion = argument;
-    script_run((char *)opinion->commands.data, &opinion->traced, &opinion->breaches);
+    script_run((char *)opinion->commands.data, &opinion->traced, &opinion->violations);
 }
 
 void counterexample_write_script(const struct bounds *bounds, struct catalog *catalog, const uint32_t *path,
@@ -191,13 +191,13 @@ void counterexample_write_script(const struct bounds *bounds, struct catalog *ca
         buffer_append_string(out, "\n# The harness agrees: an assertion fails\n");
     } else {
         buffer_append(out, opinion.traced.data, opinion.traced.size);
-        buffer_append_string(out,
-                             opinion.breaches.size > 0 ? "# The harness agrees: " : "# The harness sees no breach\n");
-        if (opinion.breaches.size > 0) buffer_append(out, opinion.breaches.data, opinion.breaches.size);
+        buffer_append_string(out, opinion.violations.size > 0 ? "# The harness agrees: "
+                                                              : "# The harness sees no violation\n");
+        if (opinion.violations.size > 0) buffer_append(out, opinion.violations.data, opinion.violations.size);
     }
     buffer_free(&opinion.commands);
     buffer_free(&opinion.traced);
-    buffer_free(&opinion.breaches);
+    buffer_free(&opinion.violations);
     buffer_free(&writer.text);
     mem_free(writer.network);
     mem_free(writer.moves);

@@ -1,4 +1,4 @@
-/* coracle-explore, which `./dev explore` runs: flags, the prepared bounds, and the report. */
+/* coracle-explore, which `./dev explore` runs: flags, the predefined bounds, and the report. */
 #include <inttypes.h>
 #include <unistd.h>
 
@@ -9,7 +9,7 @@
 
 enum { EXIT_CLEAN, EXIT_GAVE_UP, EXIT_USAGE, EXIT_BROKEN };
 
-/* docs/SIMULATION.md says what each of these is for. Each list ends with zeros. */
+/* docs/SIMULATION.md gives the purpose of each set of bounds. Each list ends with a zeroed element. */
 static const struct bounds usual[] = {
     {3, .terms = 4, .messages = 1, .single_entries = true},
     {3, .terms = 3, .proposals = 1, .messages = 1},
@@ -51,33 +51,32 @@ static const struct option_row rows[] = {
     OPT_NUMBER("spare", &bounds.spare, "N", "Nodes that aren't members at first.", .high = 2),
     OPT_NUMBER("learners", &bounds.learners, "N", "Members that don't vote at first.", .high = 2),
     OPT_SWITCH("witness", &bounds.witness, "One voter is a witness."),
-    OPT_NUMBER("terms", &bounds.terms, "N", "The highest term. Needed for bounds of your own.",
-               .high = EXPLORE_TERMS_MAX),
+    OPT_NUMBER("terms", &bounds.terms, "N", "The highest term. Required for custom bounds.", .high = EXPLORE_TERMS_MAX),
     OPT_NUMBER("proposals", &bounds.proposals, "N", "Commands in a log. Each leader may propose until its log has N.",
                .high = EXPLORE_PROPOSALS_MAX),
     OPT_NUMBER("changes", &bounds.changes, "N", "Changes of members in a log: a voter is added, promoted or removed.",
                .high = EXPLORE_CHANGES_MAX),
     OPT_NUMBER("reads", &bounds.reads, "N", "Linearizable reads, at any member.", .high = EXPLORE_READS_MAX),
-    OPT_SWITCH("transfers", &bounds.transfers, "Leaders may be asked to hand over."),
+    OPT_SWITCH("transfers", &bounds.transfers, "Leaders may be requested to transfer leadership."),
     OPT_NUMBER("crashes", &bounds.crashes, "N", "Restarts of a member, or of a connection.", .high = 9),
     OPT_NUMBER("damages", &bounds.corruptions, "N", "Crashes after which the disk lacks its last entry, or is wiped.",
                .high = 3),
     OPT_NUMBER("slow-disks", &bounds.slow_disks, "N",
-               "Disks that may be busy while other things happen. A crash loses their work.",
+               "Disks that may have I/O in flight during other events. A crash loses that I/O.",
                .high = EXPLORE_NODES_MAX),
     OPT_NUMBER("messages", &bounds.messages, "N",
-               "Messages under way at once. If there are more, any of them are lost.", .low = 1,
+               "Messages in flight at once. If there are more, any of them may be lost.", .low = 1,
                .high = EXPLORE_MESSAGES_MAX),
     OPT_SWITCH("repeats", &bounds.repeats, "A message may arrive any number of times."),
     OPT_SWITCH(
         "prompt", &bounds.prompt,
-        "PreVotes are answered at once or never, and a message is lost as soon as its receiver would ignore it."),
+        "PreVotes get a response at once or never, and a message is lost as soon as its receiver would ignore it."),
     OPT_SWITCH("single-entries", &bounds.single_entries, "An append has one entry at most, as with large values."),
 
-    OPT_SWITCH("long", &is_long, "Run the larger prepared bounds instead."),
+    OPT_SWITCH("long", &is_long, "Run the larger predefined bounds instead."),
     OPT_TEXT("rule", &rule_name, "NAME", "Check only this rule. `list` names them."),
     OPT_TEXT("mutant", &mutant, "NAME", "Switch on a planted bug of test/sim/mutant.h."),
-    OPT_NUMBER("states", &options.states_max, "N", "Give up after N states. Each takes about 25 bytes of memory."),
+    OPT_NUMBER("states", &options.states_max, "N", "Abort after N states. Each takes about 25 bytes of memory."),
     OPT_SIZE("frontier-memory", &options.frontier_bytes, "SIZE", "The rest of the frontier goes to a file in TMPDIR."),
     OPT_NUMBER("threads", &threads, "N", "By default one for each core.", .high = 64),
     OPT_SWITCH("no-symmetry", &no_symmetry, "Also visit states that differ only by the names of members."),
@@ -86,10 +85,10 @@ static const struct option_row rows[] = {
 static const struct option_table table = {
     .usage = "./dev explore [flags]",
     .description =
-        "Tries all orders of events in a small cluster, with the raft that ships, and checks each state.\n"
-        "Without --terms it runs the prepared bounds, which take about two minutes on two cores.\n"
-        "If a rule is broken, it prints the shortest way there as a script for test/unit/replog/scripts.\n"
-        "Exit codes: 0 no rule is broken, 1 it gave up, 2 usage, 3 a rule is broken. See docs/SIMULATION.md.\n",
+        "Tries all orders of events in a small cluster, with the production Raft code, and checks each state.\n"
+        "Without --terms it runs the predefined bounds, which take about two minutes on two cores.\n"
+        "If a rule is broken, it prints a shortest counterexample as a script for test/unit/replog/scripts.\n"
+        "Exit codes: 0 no rule is broken, 1 incomplete, 2 usage, 3 a rule is broken. See docs/SIMULATION.md.\n",
     .examples = "./dev explore --terms=2 --proposals=1 --crashes=1\n"
                 "./dev explore --terms=1 --mutant=VOTES_TWICE\n",
     .rows = rows,
@@ -153,19 +152,18 @@ static int explore_prepared(void)
     return EXIT_CLEAN;
 }
 
-/* Returns what is wrong with the flags, or NULL. */
+/* Returns an error message if the flags are invalid, or NULL. */
 static const char *validate_flags(void)
 {
     for (enum rule rule = 0; rule < RULE_COUNT; rule++) {
         if (rule_name == NULL || strcmp(rule_name, rules[rule].name) == 0) options.rules |= (rule_set)(1u << rule);
     }
-    if (options.rules == 0) return "there is no such rule; --rule=list names them";
-    if (mutant != NULL && !mutant_is_built())
-        return "this build has no planted bugs; ./dev explore --mutant=NAME makes one";
+    if (options.rules == 0) return "unknown rule; --rule=list names them";
+    if (mutant != NULL && !mutant_is_built()) return "this build has no planted bugs; use ./dev explore --mutant=NAME";
     if (mutant != NULL && mutant_find(mutant) == MUTANT_NONE)
-        return "there is no such bug; ./dev sim --mutant=list names them";
+        return "unknown planted bug; ./dev sim --mutant=list names them";
     if (mutant != NULL) mutant_switch_on(mutant_find(mutant));
-    /* A build with planted bugs also counts marks, in plain globals. */
+    /* A build with planted bugs also counts coverage probes, in globals that aren't thread-safe. */
     options.threads =
         mutant_is_built() ? 1 : (uint32_t)(threads != 0 ? threads : (uint64_t)sysconf(_SC_NPROCESSORS_ONLN));
     options.progress = stderr;
@@ -173,10 +171,10 @@ static const char *validate_flags(void)
         struct bounds unchanged = {.nodes = 3, .messages = 1};
         return memcmp(&bounds, &unchanged, offsetof(struct bounds, single_entries) + 1) == 0
                    ? NULL
-                   : "bounds of your own need --terms";
+                   : "custom bounds need --terms";
     }
-    if (is_long) return "--long runs prepared bounds, so it doesn't go with --terms";
-    if (bounds.corruptions > bounds.crashes) return "each damage needs a crash; raise --crashes";
+    if (is_long) return "--long runs predefined bounds, and can't be combined with --terms";
+    if (bounds.corruptions > bounds.crashes) return "each disk corruption needs a crash; raise --crashes";
     if (bounds.spare + bounds.learners + bounds.witness >= bounds.nodes)
         return "no voter with data is left; raise --nodes";
     return NULL;

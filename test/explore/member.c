@@ -19,14 +19,14 @@ struct member {
     struct raft *raft;
     time_ns now;
     struct log_disk disk;
-    struct raft_uncertainty lost; /* what damage has taken, while the member recovers */
+    struct raft_uncertainty lost; /* what the corruption destroyed, while the member recovers */
     struct raft_save save;        /* in progress; number 0: none */
     struct raft_write write;      /* in progress; entry_count 0: none */
     struct raft_read_log log_reads[EXPLORE_NODES_MAX];
     uint32_t log_read_count;
 };
 
-/* ---- failures in raft ---- */
+/* ---- assertion failures in Raft ---- */
 
 static _Thread_local jmp_buf *failure_jump;
 static _Thread_local bool has_logged_error;
@@ -74,7 +74,7 @@ static void step_raft(struct member *member, struct raft_event event, struct raf
     raft_step(member->raft, member->now, &event, effects);
 }
 
-/* The last founders are the learners. A witness is the last voter. */
+/* The last initial members are the learners. A witness is the last voter. */
 static void start(struct member *member, struct raft_effects *effects)
 {
     const struct bounds *bounds = member->bounds;
@@ -114,7 +114,7 @@ static void stop(struct member *member)
     member->log_read_count = 0;
 }
 
-/* A member knows how far its log reached only at the first start after the damage. */
+/* A member knows the extent of its log only at the first start after the corruption. */
 static void corruption_disk(struct member *member, enum corruption corruption)
 {
     struct log_disk *disk = &member->disk;
@@ -152,7 +152,7 @@ struct member *member_new(const struct bounds *bounds, member_id id)
     *member = (struct member){.bounds = bounds, .id = id, .now = 2 * ELECTION_TIMEOUT};
     struct raft_effects effects = {0};
     start(member, &effects);
-    take_disk_work(member, &effects); /* a sole founder campaigns at once */
+    take_disk_work(member, &effects); /* a sole initial member campaigns at once */
     raft_effects_free(&effects);
     return member;
 }
@@ -183,7 +183,7 @@ void member_free(struct member *member)
     mem_free(member);
 }
 
-/* ---- looking ---- */
+/* ---- inspection ---- */
 
 static void inspect_logs(const struct member *member, struct member_view *out)
 {
@@ -202,7 +202,7 @@ static void inspect_logs(const struct member *member, struct member_view *out)
     }
 }
 
-/* Counts the entries of this type in the log. Applied entries may have left the memory. */
+/* Counts the entries of this type in the log. Applied entries may have been evicted from memory. */
 static uint64_t count_entries(const struct member *member, const struct log_view *log, enum entry_type type)
 {
     uint64_t count = 0;
@@ -259,7 +259,7 @@ uint64_t member_digest(const struct member *member, const member_id *names)
     return digest;
 }
 
-/* ---- a turn ---- */
+/* ---- one loop iteration ---- */
 
 struct iteration {
     struct member *member;
@@ -360,7 +360,7 @@ static rule_set check_message(const struct member *member, const struct peer_mes
     return message->index > disk->last_index || (is_current && differs) ? RULE(DURABLE_ACK) : 0;
 }
 
-/* Returns true if the turn has confirmed a read barrier, for this member or for another one. */
+/* Returns true if the iteration confirmed a read barrier, for this member or for another one. */
 static bool confirms_read(const struct raft_effects *effects)
 {
     bool confirms = false;
@@ -408,7 +408,7 @@ static void run_iteration(void *argument)
     for (uint32_t i = 0; i < effects->message_count; i++) {
         const struct peer_message *message = &effects->messages[i];
         result->broken |= check_message(member, message);
-        /* A repeated request would begin one read barrier after the other. */
+        /* A duplicated request would start an endless series of read barriers. */
         result->beyond_bounds |= message->type == PEER_APPEND && message->context > bounds->reads + bounds->corruptions;
     }
 }

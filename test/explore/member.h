@@ -1,8 +1,9 @@
 /*
- * member.h - one explored member: the raft that ships, its disk, and the disk's work in progress.
+ * member.h - one explored member: the production Raft code, its disk, and its disk I/O in flight.
  *
- * A step is one turn of the host: an input, then RAFT_FLUSH, then applying what is committed. The member's clock stands
- * still, except for the two inputs that fire timers. A step checks the rules that concern this member alone.
+ * A step is one loop iteration of the host: an input, then RAFT_FLUSH, then applying the committed entries. The
+ * member's clock advances only for the two inputs that fire timers. A step checks the rules that concern this member
+ * alone.
  */
 #ifndef CORACLE_TEST_EXPLORE_MEMBER_H
 #define CORACLE_TEST_EXPLORE_MEMBER_H
@@ -11,18 +12,18 @@
 #include "replog/raft/raft.h"
 
 enum input_kind {
-    INPUT_TIMEOUT,   /* every timer runs out */
+    INPUT_TIMEOUT,   /* every timer expires */
     INPUT_HEARTBEAT, /* only a leader's heartbeat is due */
     INPUT_MESSAGE,   /* argument: its number in the catalog */
-    INPUT_SAVED,     /* the save in progress is on the disk */
-    INPUT_WRITTEN,   /* and the write */
-    INPUT_LOG_READ,  /* the entries that a leader has asked its disk for */
+    INPUT_SAVED,     /* the save in flight completes */
+    INPUT_WRITTEN,   /* the log write in flight completes */
+    INPUT_LOG_READ,  /* a leader's log read completes */
     INPUT_PROPOSE,
     INPUT_READ,     /* argument: the read's number, from 1 */
     INPUT_TRANSFER, /* argument: the next leader */
     INPUT_CHANGE,   /* argument: a voter that is removed, a learner that is promoted, or a node that is added */
-    INPUT_RESTART,  /* argument: enum damage. Work in progress is lost */
-    INPUT_HELLO,    /* argument: GREETING. The peer connects, again or for the first time */
+    INPUT_RESTART,  /* argument: the kind of disk corruption. I/O in flight is lost */
+    INPUT_HELLO,    /* argument: HELLO. The peer connects or reconnects */
 };
 
 enum corruption { CORRUPTION_NONE, CORRUPTION_LAST_ENTRY, CORRUPTION_UNKNOWN_END, CORRUPTION_WIPED };
@@ -56,7 +57,7 @@ struct member_view {
 };
 
 struct step_result {
-    struct raft_effects effects; /* only `messages` and `reads` are left to the caller */
+    struct raft_effects effects; /* the caller only needs to handle `messages` and `reads` */
     rule_set broken;
     bool beyond_bounds; /* the member must not be used any more, except by member_free */
 };
@@ -69,16 +70,16 @@ struct member *member_new(const struct bounds *bounds, member_id id);
 struct member *member_copy(const struct member *member);
 void member_free(struct member *member);
 
-/* `message` is borrowed, and NULL unless the input is one. `result` is zeroed, or comes from an earlier step; the caller
-   frees its effects in the end. */
+/* `message` is borrowed, and NULL unless the input is INPUT_MESSAGE. `result` is zeroed, or comes from an earlier step.
+   The caller frees its effects after the last step. */
 void member_step(struct member *member, struct input input, const struct peer_message *message,
                  struct step_result *result);
 
 void member_inspect(const struct member *member, struct member_view *out);
-/* As raft_digest, with the disk. */
+/* Like raft_digest, but includes the disk. */
 uint64_t member_digest(const struct member *member, const member_id *names);
 
-/* Calls the function. Returns false if a CHECK fails in it; whatever it had allocated is lost then. */
+/* Calls the function. Returns false if a CHECK fails in it, in which case its allocations leak. */
 bool survives(void (*function)(void *argument), void *argument);
 
 #endif

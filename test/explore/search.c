@@ -12,10 +12,10 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-#define BATCH_WORLDS 65536u /* the threads meet after each batch */
-#define CHUNK_WORLDS 32u    /* a thread takes this many at once */
+#define BATCH_WORLDS 65536u /* the threads synchronize after each batch */
+#define CHUNK_WORLDS 32u    /* a thread claims this many at once */
 #define SLOTS_MIN (1u << 21)
-/* A link leads back from a world: the number of the world before it, and the position of the step. */
+/* A link leads back from a world. It holds the number of the predecessor, and the position of the step. */
 #define POSITION_BITS 24u
 
 /* ---- the worlds of one depth, in the order of their numbers ---- */
@@ -31,8 +31,8 @@ static void need_file(bool succeeded)
 {
     if (succeeded) return;
     fprintf(stderr,
-            "coracle-explore: can't keep the frontier in a temporary file: %s. Set TMPDIR to a directory with "
-            "more room, or raise --frontier-memory\n",
+            "coracle-explore: can't write the frontier to a temporary file: %s. Set TMPDIR to a directory with "
+            "more free space, or raise --frontier-memory\n",
             strerror(errno));
     exit(1);
 }
@@ -48,7 +48,7 @@ static FILE *temporary_file(void)
     return file;
 }
 
-/* Returns how many bytes went to the disk. */
+/* Returns the number of bytes spilled to disk. */
 static size_t level_add(struct level *level, struct bytes worlds, uint64_t memory_bytes)
 {
     if (worlds.size == 0) return 0;
@@ -120,7 +120,7 @@ struct batch {
     atomic_bool has_violation;
 };
 
-/* A next world, whose slot in `visited` is on its way into the cache. */
+/* A successor world whose slot in `visited` is being prefetched. */
 struct candidate {
     uint64_t hash, link;
     struct world world;

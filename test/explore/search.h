@@ -17,7 +17,7 @@ struct search_options {
     bool symmetric; /* see world_hash */
     uint32_t threads;
     uint64_t frontier_bytes; /* in memory */
-    uint64_t states_max;     /* the search gives up after more worlds than this; 0 means no limit */
+    uint64_t states_max;     /* the search aborts after more worlds than this; 0 means no limit */
     FILE *progress;          /* gets a line every ten seconds; NULL for none */
 };
 
@@ -25,12 +25,12 @@ struct search_options {
 
 struct search_report {
     uint64_t states, steps;
-    uint64_t spilled_bytes; /* of the frontier, to the disk */
+    uint64_t spilled_bytes; /* frontier bytes written to disk */
     uint32_t depth;         /* all histories with at most this number of steps were tried */
     double seconds;
     bool is_complete; /* longer histories lead to no other worlds */
     rule_set broken;
-    /* If a rule is broken: a shortest way there, as positions for world_step. It has depth + 1 steps. */
+    /* If a rule is broken: a shortest counterexample, as positions for world_step. It has depth + 1 steps. */
     uint32_t path[SEARCH_DEPTH_MAX + 1];
 };
 

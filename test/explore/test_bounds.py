@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""No rule is broken within the prepared bounds, and they have as many states as docs/SIMULATION.md says. A change of raft may
-change these numbers. Then look whether it should have, and put the new ones there.
+"""No rule is broken within the predefined bounds, and the state counts match docs/SIMULATION.md.
 
-A quick run takes the prepared bounds that have few states, and smaller versions of the others. A long run takes all prepared bounds.
+A change to Raft may change these counts. Check that this is intended, and then update the document. A quick run uses the predefined bounds that have few
+states, and smaller versions of the others. A long run uses all predefined bounds.
 """
 
 import os

@@ -1,6 +1,6 @@
 /*
- * The explorer believes that members with equal digests react equally, and that names decide nothing. If that were
- * wrong, it would silently miss histories. These tests check both.
+ * The explorer assumes that members with equal digests behave identically, and that member IDs don't matter. If that
+ * were wrong, it would silently miss histories. These tests check both assumptions.
  */
 #include <inttypes.h>
 #include <setjmp.h>
@@ -30,8 +30,8 @@ struct choice {
     struct step step;
 };
 
-/* Chooses a step at random. Most steps that are possible are timeouts and crashes, which would keep the cluster from
-   getting anywhere. So deliveries and the disks' work weigh more. */
+/* Chooses a step at random. Most possible steps are timeouts and crashes, which would keep the cluster from making
+   progress. So deliveries and disk completions get a higher weight. */
 static void choose_step(void *user, const struct step *step)
 {
     struct choice *choice = user;
@@ -71,7 +71,8 @@ static void compare_copy(const struct explorer *explorer, const struct member *m
     member_free(copy);
 }
 
-/* Tries each message and each timer. A walk takes only one of them, and never one that the catalog's member ignores. */
+/* Tries each message and each timer. A random walk follows only one of them, and never one that the catalog's member
+   ignores. */
 static void look_ahead(const struct explorer *explorer, const struct world *world, struct member *const *members)
 {
     for (uint32_t i = 0; i < world->message_count; i++) {
@@ -85,8 +86,8 @@ static void look_ahead(const struct explorer *explorer, const struct world *worl
     }
 }
 
-/* Each walk has members of its own, which are never copied, and have their own past. The catalog has made its members by
-   other ways, as copies, and only their digests are the same. Each input must have the same outcome for both. */
+/* Each random walk has its own members, which are never copied. The catalog built its members from other histories, as
+   copies, so only the digests are the same. Each input must have the same outcome for both. */
 static void test_equal_digests_react_equally(void **state)
 {
     (void)state;
@@ -118,8 +119,8 @@ static void test_equal_digests_react_equally(void **state)
             commits += choice.step.world.past.commit;
             for (uint32_t i = 0; i < bounds->nodes; i++) member_free(members[i]);
         }
-        print_message("%" PRIu64 " inputs, %" PRIu64 " of them after another past; %" PRIu64 " commits\n", compared,
-                      by_another_path, commits);
+        print_message("%" PRIu64 " inputs, %" PRIu64 " of them after a different history; %" PRIu64 " commits\n",
+                      compared, by_another_path, commits);
         assert_true(by_another_path > compared / 2 && commits > 0);
         catalog_reader_free(explorer.reader);
         catalog_free(catalog);
@@ -160,7 +161,7 @@ static void count_world(void *user, const struct step *step)
     const struct world *world = &step->world;
     for (uint32_t i = 0; i < step->move_count; i++) note_move(census, step->moves[i].before, step->moves[i].input);
     if (!add(census->seen, world_hash(&census->explorer, world, census->symmetric))) return;
-    for (uint32_t i = 0; i < world->message_count; i++) { /* no step has the ones that are ignored */
+    for (uint32_t i = 0; i < world->message_count; i++) { /* ignored messages appear in no step */
         uint32_t to = catalog_message(census->explorer.catalog, world->messages[i])->to;
         note_move(census, world->members[to - 1], (struct input){INPUT_MESSAGE, world->messages[i]});
     }
@@ -195,7 +196,7 @@ static void census_free(struct census *census)
     mem_free(census);
 }
 
-/* Makes the member by the way on which the catalog first met it. */
+/* Rebuilds the member from the inputs by which the catalog first reached it. */
 static struct member *make_member(const struct explorer *explorer, uint32_t number)
 {
     const struct known_member *known = catalog_member(explorer->catalog, number);
@@ -205,8 +206,8 @@ static struct member *make_member(const struct explorer *explorer, uint32_t numb
     return member;
 }
 
-/* Walks miss rare states. So within small bounds, each input that leads to a digest is followed by each input that a
-   member with this digest can get. */
+/* Random walks miss rare states. So within small bounds, each input that leads to a digest is followed by each input
+   that a member with this digest can receive. */
 static void test_all_paths_to_a_digest_behave_equally(void **state)
 {
     (void)state;

@@ -13,7 +13,7 @@ EXPLORER = ROOT / "build/sim/test/explore/coracle-explore"
 SCRIPTS = pathlib.Path(os.environ.get("CORACLE_BUILD_DIR", ROOT / "build/debug")) / "test/unit/test_replog_scripts"
 GAVE_UP, USAGE, BROKEN = 1, 2, 3
 
-# The rule, the bug, the bounds, and the number of steps of the shortest way.
+# The rule, the bug, the bounds, and the number of steps of the shortest counterexample.
 BUGS = [
     ("election-safety", "VOTES_TWICE", "--terms=1 --messages=2", 10),
     ("leader-append-only", "LEADER_TRUNCATES_ITS_LOG", "--terms=2", 11),
@@ -35,7 +35,7 @@ BUGS = [
     ("fresh-read", "READ_BEFORE_OWN_COMMIT", "--terms=2 --reads=1", 15),
     ("no-error", "VOTES_TWICE", "--terms=1 --messages=2", 11),
 ]
-# The harness has no such rule. It would object only later, when an entry is lost.
+# The harness has no such rule. It would report a violation only later, when an entry is lost.
 UNSEEN_BY_THE_HARNESS = {"LEADER_TRUNCATES_ITS_LOG", "WIPED_VOTES"}
 
 
@@ -55,7 +55,7 @@ class Mutants(unittest.TestCase):
                 self.assertEqual(done.returncode, BROKEN, done.stdout + done.stderr)
                 self.assertIn(f"\n# {rule}: ", done.stdout)
                 self.assertIn(f" states, {steps} steps deep", done.stdout)
-                verdict = "sees no breach" if mutant in UNSEEN_BY_THE_HARNESS else "agrees"
+                verdict = "sees no violation" if mutant in UNSEEN_BY_THE_HARNESS else "agrees"
                 self.assertIn(f"\n# The harness {verdict}", done.stdout)
 
     def test_the_output_is_a_script_that_only_the_bug_breaks(self):
@@ -71,7 +71,7 @@ class Mutants(unittest.TestCase):
         self.assertNotIn("\nBREACH: ", traced)
         self.assertEqual(re.findall("^> .*", traced, re.MULTILINE), re.findall("^> .*", printed, re.MULTILINE))
 
-    def test_a_search_that_gives_up_says_so(self):
+    def test_an_aborted_search_is_reported(self):
         done = explore("--terms=3 --states=1000")
         self.assertEqual(done.returncode, GAVE_UP)
         self.assertIn("# Given up: ", done.stdout)
@@ -81,8 +81,8 @@ class Mutants(unittest.TestCase):
             ("--crashes=1", "need --terms"),
             ("--terms=1 --damages=1", "raise --crashes"),
             ("--terms=1 --nodes=2 --learners=1 --witness", "no voter with data"),
-            ("--terms=1 --rule=x", "no such rule"),
-            ("--terms=1 --mutant=X", "no such bug"),
+            ("--terms=1 --rule=x", "unknown rule"),
+            ("--terms=1 --mutant=X", "unknown planted bug"),
             ("--terms=7", "--terms"),
         ]:
             done = explore(flags)

@@ -51,8 +51,8 @@ static rule_set check_leaders(const struct explorer *explorer, const struct worl
     return 0;
 }
 
-/* Judges a leader whose commit index has just grown. The leader may count a member that has lost the entry since, if it
-   can't know that yet. */
+/* Checks a leader whose commit index has just advanced. The leader may count a member that has since lost the entry, if
+   it can't know that yet. */
 static rule_set check_commit(const struct explorer *explorer, const struct world *world, uint32_t leader_id)
 {
     const struct member_view *leader = view_of(explorer, world, leader_id);
@@ -86,8 +86,8 @@ static rule_set note_commit(struct world *world, const struct member_view *membe
     return 0;
 }
 
-/* A member may stop recovering only once its disk has all that was committed when the damage came. If several members
-   recover at once, the first damage counts. */
+/* A member may stop recovering only once its disk has every entry that was committed at the time of the corruption. If
+   several members recover at once, the first corruption counts. */
 static rule_set check_recovery(const struct explorer *explorer, struct world *world, const struct member_view *member)
 {
     uint32_t recovering = 0;
@@ -101,7 +101,7 @@ static rule_set check_recovery(const struct explorer *explorer, struct world *wo
     return member->disk.terms[owed] == world->past.terms[owed] ? 0 : RULE(RECOVERING);
 }
 
-/* Checks all that can have changed with this member, and adds to the past. */
+/* Checks all rules that this member's step can affect, and updates the world's history. */
 static rule_set check_rules(const struct explorer *explorer, struct world *world, uint32_t id,
                             const struct member_view *before)
 {
@@ -143,10 +143,10 @@ static void send_message(const struct explorer *explorer, struct world *world, u
 static bool is_ignored(const struct explorer *explorer, uint32_t member, struct input input)
 {
     const struct outcome *outcome = catalog_step(explorer->reader, member, input);
-    return outcome->member == member && outcome->message_count == 0 && outcome->broken == 0 && !outcome->responses_read;
+    return outcome->member == member && outcome->message_count == 0 && outcome->broken == 0 && !outcome->completes_read;
 }
 
-/* Adds the move to the step. Returns false if the step can't go on, because it has left the bounds. */
+/* Adds the move to the step. Returns false if the step has exceeded the bounds. */
 static bool move(const struct explorer *explorer, struct step *step, uint32_t id, enum input_kind kind,
                  uint32_t argument)
 {
@@ -173,15 +173,15 @@ static bool move(const struct explorer *explorer, struct step *step, uint32_t id
     return true;
 }
 
-/* ---- the end of a step: back within the bounds ---- */
+/* ---- the end of a step: restoring the bounds ---- */
 
 static struct step *copy_step(struct step *to, const struct step *from)
 {
     return memcpy(to, from, offsetof(struct step, moves) + from->move_count * sizeof from->moves[0]);
 }
 
-/* Tries each way to keep as many messages as the bounds allow. The first `kept` ones are chosen already, and the next
-   one is among those from `next` on. */
+/* Enumerates the subsets of messages of the largest size that the bounds allow. The first `kept` messages are already
+   chosen, and the next is chosen from index `next` on. */
 static void lose_messages(const struct explorer *explorer, const struct world *all, struct step *step, uint32_t kept,
                           uint32_t next)
 {
@@ -202,7 +202,7 @@ static bool is_busy(const struct member_view *member)
     return member->saves || member->writes;
 }
 
-/* Reads of the log are always answered at once. If `all`, saves and writes are finished as well. */
+/* Completes log reads, which never stay in flight. If `all` is true, completes saves and writes as well. */
 static bool let_disk_work(const struct explorer *explorer, struct step *step, uint32_t id, bool all)
 {
     while (true) {
@@ -215,7 +215,7 @@ static bool let_disk_work(const struct explorer *explorer, struct step *step, ui
 
 static void finish(const struct explorer *explorer, struct step *step);
 
-/* Goes on with each busy disk as the one that finishes its work. Returns false if no disk has to. */
+/* Branches on which busy disk completes its I/O. Returns false if no disk has to. */
 static bool limit_busy_disks(const struct explorer *explorer, const struct step *step)
 {
     node_set busy = 0;
@@ -245,8 +245,8 @@ static void deliver_now(const struct explorer *explorer, const struct step *step
         finish(explorer, &choice);
 }
 
-/* Goes on in all ways in which PreVotes and their answers can arrive now, and leaves `step` as it is if all are lost.
-   The requests go to different members, so one order of them is enough. */
+/* Branches on all combinations of PreVotes and responses that can arrive now. Leaves `step` unchanged for the case that
+   all are lost. The requests go to different members, so one order is enough. */
 static void settle_prevotes(const struct explorer *explorer, struct step *step)
 {
     struct world *world = &step->world;
@@ -305,7 +305,7 @@ static struct step *begin(struct step *step, const struct world *world)
     return step;
 }
 
-/* An input that the member ignores leads to nothing new: all that can follow it can also follow without it. */
+/* An input that the member ignores is skipped, because every later state is also reachable without it. */
 static void try_input(const struct explorer *explorer, struct step *step, uint32_t id, enum input_kind kind,
                       uint32_t argument)
 {
@@ -313,7 +313,7 @@ static void try_input(const struct explorer *explorer, struct step *step, uint32
     if (move(explorer, step, id, kind, argument)) finish(explorer, step);
 }
 
-/* Loses the messages between `a` and any of `others`. */
+/* Drops the messages between `a` and any of `others`. */
 static void cut(const struct explorer *explorer, struct world *world, uint32_t a, node_set others)
 {
     uint8_t kept = 0;
@@ -326,7 +326,7 @@ static void cut(const struct explorer *explorer, struct world *world, uint32_t a
     world->message_count = kept;
 }
 
-/* A greeting has the term that is on the sender's disk. */
+/* A hello carries the sender's durable term. */
 static bool connect_pair(const struct explorer *explorer, struct step *step, uint32_t a, uint32_t b)
 {
     struct world *world = &step->world;

@@ -1,12 +1,12 @@
 /*
- * world.h - one state of a whole cluster, the states that can follow it, and the rules that concern several members.
+ * world.h - one state of the entire cluster (a "world"), its successors, and the rules that concern several members.
  *
  * The network is a set of messages. Any of them may arrive next, or never, so loss and reordering need no events of
  * their own. With bounds.repeats, a message stays in the set after it has arrived.
  *
- * A step is one event at one member, or a new connection. If more disks are busy afterwards than the bounds allow, one
- * of them finishes its work in the same step. If more messages are under way, some are lost. Each such choice is
- * another next state. With bounds.prompt, a step also has the whole round of PreVotes that it begins.
+ * A step is one event at one member, or a new connection. If more disks are busy afterward than the bounds allow, one
+ * of them completes its I/O in the same step. If too many messages are in flight, some are lost. Each such choice
+ * yields another successor. With bounds.prompt, a step also includes the entire PreVote round that it starts.
  */
 #ifndef CORACLE_TEST_EXPLORE_WORLD_H
 #define CORACLE_TEST_EXPLORE_WORLD_H
@@ -16,9 +16,10 @@
 /* The arrays of members are indexed by id - 1. */
 struct world {
     uint32_t members[EXPLORE_NODES_MAX]; /* numbers in the catalog */
-    /* The nodes whose present life this member hasn't met. No message passes between the two until they connect. */
+    /* The nodes whose current incarnation this member hasn't connected to. No message passes between the two until they
+       connect. */
     node_set unmet[EXPLORE_NODES_MAX];
-    /* The past, as far as the rules and the bounds need it. */
+    /* The history, as far as the rules and the bounds need it. */
     struct {
         uint8_t crashes, corruptions, reads;
         uint8_t led_terms;                      /* bit N: term N has had a leader */
@@ -29,7 +30,7 @@ struct world {
         uint8_t committed_in[EXPLORE_LOG_MAX + 1];
     } past;
     uint8_t message_count;
-    uint32_t messages[EXPLORE_MESSAGES_MAX + 3 * OUTCOME_MESSAGES_MAX]; /* all but the first ones only within a step */
+    uint32_t messages[EXPLORE_MESSAGES_MAX + 3 * OUTCOME_MESSAGES_MAX]; /* exceeds bounds.messages only within a step */
 };
 
 /* Returns how many bytes of a world must be kept between steps. */
@@ -43,16 +44,16 @@ struct move {
     struct input input;
 };
 
-/* The way from one world to the next. */
+/* The transition from one world to the next. */
 struct step {
-    struct world world; /* afterwards */
+    struct world world; /* after the step */
     rule_set broken;
     bool is_last; /* the step broke a rule and went beyond the bounds, so `world` isn't valid */
     uint32_t move_count;
     struct move moves[STEP_MOVES_MAX];
 };
 
-/* All that one thread needs to find next states. */
+/* The per-thread state for generating successors. */
 struct explorer {
     const struct bounds *bounds;
     struct catalog *catalog;
@@ -61,14 +62,14 @@ struct explorer {
     void *user;
 };
 
-/* Makes the step that connects all nodes of a new cluster. */
+/* Creates the step that connects all nodes of a new cluster. */
 void world_begin(const struct explorer *explorer, struct step *out);
 /* Calls explorer.on_step for each step that is possible, always in the same order. */
 void world_expand(const struct explorer *explorer, const struct world *world);
 /* Finds the step with this position in that order. Returns the number of steps. explorer.on_step isn't called. */
 uint32_t world_step(const struct explorer *explorer, const struct world *world, uint32_t position, struct step *out);
 
-/* Returns true if the members' names decide nothing within these bounds (see raft_digest). */
+/* Returns true if member IDs don't affect behavior within these bounds (see raft_digest). */
 bool world_is_symmetric(const struct bounds *bounds);
 /* Returns a hash of the world. If `symmetric`, worlds that differ only by the names of members have the same hash. */
 uint64_t world_hash(const struct explorer *explorer, const struct world *world, bool symmetric);

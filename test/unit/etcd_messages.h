@@ -1,5 +1,5 @@
 /*
- * etcd_messages.h - every request and answer of the etcd v3 interface, for tests that go through all of them.
+ * etcd_messages.h - every request and response of the etcd v3 API, for tests that iterate over all of them.
  */
 #ifndef CORACLE_TEST_ETCD_MESSAGES_H
 #define CORACLE_TEST_ETCD_MESSAGES_H
@@ -18,7 +18,7 @@ static const ProtobufCServiceDescriptor *const etcd_services[] = {
 };
 #define ETCD_SERVICE_COUNT (sizeof etcd_services / sizeof etcd_services[0])
 
-/* Returns a request for each even `index`, and an answer for each odd one. Some of them are shared by several methods.
+/* Returns a request for each even `index`, and a response for each odd one. Some of them are shared by several methods.
    Returns NULL after the last one. */
 static inline const ProtobufCMessageDescriptor *etcd_message(size_t index)
 {

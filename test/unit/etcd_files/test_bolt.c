@@ -1,5 +1,5 @@
-/* bbolt's pages: everything that is written can be read back, and reading is safe for any damage. test/compat/etcd checks that
-   bbolt itself agrees. */
+/* bbolt's pages: everything that is written can be read back, and reading is safe under any corruption.
+   test/compat/etcd checks that bbolt itself agrees. */
 #include "etcd_files/bolt.h"
 
 #include <setjmp.h>
@@ -164,7 +164,8 @@ static uint64_t walk(struct bolt *bolt, const struct bolt_bucket *bucket, uint32
     bolt_cursor_open(cursor, bolt, bucket);
     while (bolt_cursor_next(cursor, &item) == ERR_OK) {
         count++;
-        for (size_t i = 0; i < item.value.size; i += 512) count += item.value.data[i] == 0xff; /* it can be read */
+        /* Checks that the value is readable. */
+        for (size_t i = 0; i < item.value.size; i += 512) count += item.value.data[i] == 0xff;
         if (item.is_bucket && depth < 3) count += walk(bolt, &item.bucket, depth + 1);
     }
     mem_free(cursor);

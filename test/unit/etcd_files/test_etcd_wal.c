@@ -1,4 +1,4 @@
-/* etcd's log: records across files, entries that replace others, incomplete ends, and damage.
+/* etcd's WAL: records across files, entries that replace others, torn tails, and corruption.
    test/compat/etcd/test_migration.py reads real logs. */
 #include "etcd_files/etcd_wal.h"
 

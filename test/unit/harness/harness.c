@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "harness_internal.h"
 
-/* Far more than any test needs. The limit ends a storm of messages that feeds itself. */
+/* Far more than any test needs. The limit stops a self-sustaining message storm. */
 #define STABILIZE_ROUNDS_MAX 5000
 
 void harness_breach(struct harness *harness, const char *format, ...)
@@ -251,7 +251,7 @@ static void recover(struct harness *harness, struct harness_member *member)
         struct entry *entry = log_disk_entry(disk, index);
         bytes += entry->record_bytes;
         replog_recover_entry(member->replog, entry_ref(entry));
-        /* A real log knows the commit index only from its batches, so it reports the index about as rarely. */
+        /* A real WAL records the commit index only once per batch, so this reports it about as rarely. */
         if (index % 7 != 0) continue;
         replog_recover_commit(member->replog, disk->commit, bytes);
         bytes = 0;
@@ -304,7 +304,7 @@ void harness_crash(struct harness *harness, member_id id, bool reset)
 {
     struct harness_member *member = harness_member(harness, id);
     if (member->replog == NULL) return;
-    harness_print(harness, "%" PRIu64 " crashes%s", id, reset ? "" : ", and nobody notices");
+    harness_print(harness, "%" PRIu64 " crashes%s", id, reset ? "" : ", and no peer notices");
     sim_checker_stopped(&harness->checker, (unsigned)id - 1);
     replog_free(member->replog);
     kv_free(member->kv);
@@ -388,7 +388,7 @@ void harness_stabilize(struct harness *harness)
     harness_flush_all(harness);
     for (int rounds = 0; busy_round(harness); rounds++) {
         if (rounds == STABILIZE_ROUNDS_MAX) {
-            harness_breach(harness, "the cluster does not get quiet");
+            harness_breach(harness, "the cluster doesn't stabilize");
             return;
         }
     }
@@ -437,7 +437,7 @@ member_id harness_elect(struct harness *harness)
         member_id leader = harness_leader(harness);
         if (leader != 0 && harness->members[leader].status.raft.may_serve) return leader;
     }
-    harness_breach(harness, "nobody was elected");
+    harness_breach(harness, "no leader was elected");
     return 0;
 }
 

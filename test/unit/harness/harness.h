@@ -1,17 +1,18 @@
 /*
- * harness.h - several replicas in one process, with a network, disks and clients that a test drives by hand.
+ * harness.h - several members in one process, with a network, disks and clients that a test drives manually.
  *
  * Messages travel as the frames of peer_codec.h. A disk holds only completed writes of the term and vote, the log, and
  * the current snapshot. A crash loses all other writes, and the results that were not delivered yet.
  *
- * The simulator's checkers judge the members after each turn (sim_checker.h), and check the contents of the stores and
- * the clients' history at the end (sim_contents.h, sim_history.h). `violation` keeps the first breach. The harness also
- * checks that
+ * The simulator's checkers check the members after each loop iteration (sim_checker.h), and check the contents of the
+ * stores and the clients' history at the end (sim_contents.h, sim_history.h). `violation` records the first violation.
+ * The harness also checks that
  *
- *   - no message reveals state that isn't durable (contract rules 1 and 2);
- *   - a request has at most one result, and the member has applied the index that the result names (rule 4);
- *   - no lease expires before its TTL has passed since it was granted or since the request of its last acknowledged
- *     renewal; and that a request for a lease that was already gone neither renews it nor reports time left.
+ * - no message reveals state that isn't durable (contract rules 1 and 2);
+ * - a request has at most one result, and the member has applied the index that the result names (rule 4);
+ * - no lease expires before its TTL has passed since it was granted, or since its last acknowledged renewal was
+ *   requested;
+ * - a request for a lease that was already gone neither renews it nor reports a remaining TTL.
  */
 #ifndef CORACLE_TEST_HARNESS_H
 #define CORACLE_TEST_HARNESS_H
@@ -50,11 +51,11 @@ struct harness_options {
     struct content_scrub_limits content_scrub;
     uint64_t apply_cost_max;
     size_t value_bytes;  /* values are padded to this size */
-    bool make_snapshots; /* make snapshots when they are due; otherwise only harness_snapshot_begin makes them */
+    bool make_snapshots; /* create snapshots when due; otherwise only harness_snapshot_begin does */
     raft_index log_tail; /* entries that the log keeps before a snapshot's index */
-    bool duplicates;     /* the test duplicates messages, so a refusal may answer a copy */
+    bool duplicates;     /* the test duplicates messages, so a rejection may refer to a duplicate */
     bool any_commands;   /* the test uses harness_command: no history is recorded, and only agreement is checked */
-    bool manual_ticks;   /* only harness_run and the test tick members whose time has come */
+    bool manual_ticks;   /* members with expired timers are ticked only by harness_run and the test */
 };
 
 struct harness_receive {
@@ -82,7 +83,7 @@ struct harness_member {
     member_id id;
     struct harness_logger logger;
     struct kv *kv;
-    struct replog *replog; /* the log that drives `kv`; NULL if the member is down */
+    struct replog *replog; /* the replicated log that drives `kv`; NULL if the member is down */
     struct replog_config config;
     struct configuration initial_members;
     struct kv_config kv_config;
@@ -99,13 +100,13 @@ struct harness_member {
     struct harness_receive receive;
     struct harness_making making;
     uint64_t incarnation;
-    time_ns ahead; /* of the other members' clocks: harness_hurry */
+    time_ns ahead; /* offset from the other members' clocks; see harness_hurry */
     /* The log's state that a restart reports to the member. */
     bool corrupt;
     struct raft_uncertainty uncertainty;
     bool disk_hangs; /* harness_stabilize completes no writes of this member */
     bool touched;    /* the member was stepped since its last flush */
-    bool due;        /* the last flush said that a snapshot is due */
+    bool due;        /* the last flush reported that a snapshot is due */
     bool tampered;   /* the test changed this member's state: only the other members must agree */
     bool links[MEMBERS_MAX + 1];
     bool cuts[MEMBERS_MAX + 1]; /* messages to this member are lost, and neither side notices */
@@ -137,10 +138,10 @@ struct harness_request {
     enum harness_kind kind;
     member_id member;
     uint32_t key;
-    store_revision floor; /* the highest revision that any member had answered when this request was made */
+    store_revision floor; /* the highest revision in any response before this request was sent */
     raft_index applied;   /* the highest index that any member had applied by then */
     bool done;
-    bool lost; /* the member crashed before it answered */
+    bool lost; /* the member crashed before it responded */
     enum error error;
     store_revision revision;
     bool existed;
@@ -160,7 +161,7 @@ struct harness_lease {
     int64_t ttl_s;
     bool there;
     raft_index granted_at;
-    bool client_revokes; /* a client has asked to revoke this ID, so any lease with this ID may end early */
+    bool client_revokes; /* a client has requested a revoke, so any lease with this ID may disappear early */
     time_ns safe_until;  /* the lease may not expire before this time, according to acknowledged requests */
 };
 
@@ -186,7 +187,7 @@ struct harness {
     store_revision revision;
     struct sim_history history;
     struct harness_lease leases[HARNESS_LEASES];
-    uint64_t expired; /* count of leases that ended although no client revoked them */
+    uint64_t expired; /* count of leases that expired, rather than being revoked by a client */
 };
 
 struct harness *harness_new(const struct harness_options *options);
@@ -208,19 +209,18 @@ void harness_disconnect(struct harness *harness, member_id a, member_id b);
 void harness_isolate(struct harness *harness, member_id id);
 void harness_heal(struct harness *harness);
 
-/* ---- single events; effects gather until the flush ---- */
+/* ---- single events; effects accumulate until the flush ---- */
 
 void harness_step(struct harness *harness, member_id id, struct replog_event *event);
 void harness_tick(struct harness *harness, member_id id);
-/* Ends the member's turn and carries out its effects. */
+/* Ends the member's loop iteration and executes its effects. */
 void harness_flush(struct harness *harness, member_id id);
 void harness_flush_all(struct harness *harness); /* the members that were stepped */
 
-/* Lets time pass. The members keep having turns in which nothing happens, so that none of them seems to have
-   stalled. */
+/* Advances the clock. The members keep running idle loop iterations, so that none of them appears to have been
+   paused. */
 void harness_pass(struct harness *harness, time_ns duration);
-/* Does the same for one member only. Its clock stays ahead, which harness_run and the checks of leases don't allow
-   for. */
+/* Does the same for one member only. Its clock stays ahead, which harness_run and the lease checks don't support. */
 void harness_hurry(struct harness *harness, member_id id, time_ns duration);
 
 /* These functions return the request's number. */
@@ -240,8 +240,8 @@ uint64_t harness_want_snapshot(struct harness *harness, member_id id);
 uint64_t harness_move_leader(struct harness *harness, member_id id, member_id target);
 const struct harness_request *harness_request(const struct harness *harness, uint64_t number);
 
-/* Completes the save or write in progress on the disk. If `report` is true, the replog is told. Returns false if none
-   was in progress. */
+/* Completes the save or write in flight. If `report` is true, notifies the replog. Returns false if none was in
+   flight. */
 bool harness_complete_save(struct harness *harness, member_id id, bool report);
 bool harness_complete_write(struct harness *harness, member_id id, bool report);
 /* If `gone` is true, the log no longer has the entries. */
@@ -261,7 +261,8 @@ void harness_tamper(struct harness *harness, member_id id, unsigned revisions);
 /* ---- snapshots ---- */
 
 enum error harness_snapshot_begin(struct harness *harness, member_id id);
-/* Writes one slice. Returns true if it was the last one; the snapshot is then saved, and the log is cut. */
+/* Writes one step of the snapshot. Returns true after the last step, when the snapshot is saved and the log
+   compacted. */
 bool harness_snapshot_step(struct harness *harness, member_id id);
 void harness_snapshot_fail(struct harness *harness, member_id id);
 /* Copies a snapshot's file. Each chunk of type `type` appears `times` times in the copy, with `payload` if that isn't
@@ -286,7 +287,7 @@ void harness_add(struct harness *harness, const struct harness_frame *frame);
 uint32_t harness_find(const struct harness *harness, enum peer_message_type type, member_id from, member_id to);
 /* Drops all messages of this type, and returns their number. */
 uint32_t harness_drop_all(struct harness *harness, enum peer_message_type type, member_id from, member_id to);
-/* Delivers a message that the test made. */
+/* Delivers a message that the test built. */
 void harness_receive(struct harness *harness, const struct peer_message *message);
 
 /* ---- longer runs ---- */
@@ -311,7 +312,7 @@ void harness_print_status(struct harness *harness, member_id id);
 /* Checks the member after a flush. */
 void harness_check_member(struct harness *harness, struct harness_member *member);
 void harness_check_result(struct harness *harness, struct harness_member *member, const struct kv_result *result);
-/* Checks that all running members hold the same state, and that it agrees with the answers that clients got. */
+/* Checks that all running members hold the same state, and that it agrees with the responses that clients received. */
 void harness_check_end(struct harness *harness);
 /* Returns true if a running member has applied the put and its change hasn't been lost. */
 bool harness_is_applied(const struct harness *harness, uint64_t number);

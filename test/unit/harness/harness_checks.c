@@ -94,7 +94,8 @@ void harness_check_message(struct harness *harness, const struct harness_member 
     } else if (message->index >= disk->base_index && leader->replog != NULL && theirs->role == RAFT_LEADER &&
                theirs->term == message->term && replog_entry_at(leader->replog, message->index, &term, &chain) &&
                chain != log_disk_chain_at(disk, message->index)) {
-        harness_breach(harness, "contract rule 2: %" PRIu64 " acknowledges %" PRIu64 ", which the leader has otherwise",
+        harness_breach(harness,
+                       "contract rule 2: %" PRIu64 " acknowledges %" PRIu64 ", which differs from the leader's entry",
                        member->id, message->index);
     }
 }
@@ -115,7 +116,7 @@ struct harness_lease *harness_lease(struct harness *harness, uint64_t id)
     return &harness->leases[id - 1];
 }
 
-/* Records which leases appeared or ended. The member has applied at least as much as any other. */
+/* Records which leases appeared or disappeared. The member has applied at least as much as any other. */
 static void observe_leases(struct harness *harness, const struct store *store)
 {
     for (uint64_t id = 1; id <= HARNESS_LEASES; id++) {
@@ -152,14 +153,14 @@ static void check_lease_result(struct harness *harness, struct harness_request *
     }
     time_ns left = request->lease_safe_until - harness->now;
     if (request->kind == HARNESS_TIME && request->ttl_s < left / TIME_NS_PER_S) {
-        harness_breach(harness, "request %" PRIu64 " says that too little time is left", number);
+        harness_breach(harness, "request %" PRIu64 " reports too short a remaining TTL", number);
     }
     if (request->kind == HARNESS_TIME || !lease->there) return;
     time_ns until = request->sent_at + request->granted_ttl_s * TIME_NS_PER_S;
     if (lease->ttl_s == request->granted_ttl_s && until > lease->safe_until) lease->safe_until = until;
 }
 
-/* ---- turns and answers ---- */
+/* ---- loop iterations and responses ---- */
 
 void harness_check_member(struct harness *harness, struct harness_member *member)
 {
@@ -173,7 +174,7 @@ void harness_check_member(struct harness *harness, struct harness_member *member
     sim_checker_check(&harness->checker, (unsigned)member->id - 1);
     if (harness->checker.violated) harness_breach(harness, "%s", harness->checker.text);
     if (status->durable_index > member->disk.last_index) {
-        harness_breach(harness, "%" PRIu64 " calls %" PRIu64 " durable, which isn't on its disk", member->id,
+        harness_breach(harness, "%" PRIu64 " reports %" PRIu64 " as durable, but it isn't on its disk", member->id,
                        status->durable_index);
     }
 }
@@ -197,14 +198,14 @@ static bool is_of_history(enum harness_kind kind)
     return kind == HARNESS_PUT || kind == HARNESS_DELETE || kind == HARNESS_READ;
 }
 
-/* If the test duplicates messages, a refusal may answer a copy, so the outcome is unknown. */
+/* If the test duplicates messages, a rejection may refer to a duplicate, so the outcome is unknown. */
 static enum sim_operation_outcome outcome_of(const struct harness *harness, enum error error)
 {
     if (error == ERR_OK) return SIM_DONE;
     return error == ERR_TIMEOUT || harness->options.duplicates ? SIM_UNKNOWN : SIM_REJECTED;
 }
 
-/* Records the answer in the history. A successful request must be applied on this member (contract rule 4). */
+/* Records the response in the history. A successful request must be applied on this member (contract rule 4). */
 static void record_response(struct harness *harness, const struct harness_member *member,
                             struct harness_request *request)
 {
@@ -226,7 +227,7 @@ static void record_response(struct harness *harness, const struct harness_member
     operation->existed = request->existed;
     if (request->kind == HARNESS_READ) {
         operation->value = request->value;
-        operation->revision = store_current_revision(store); /* the member may have applied more in this turn */
+        operation->revision = store_current_revision(store); /* the member may have applied more in this iteration */
     }
 }
 
@@ -234,15 +235,15 @@ void harness_check_result(struct harness *harness, struct harness_member *member
 {
     uint64_t number = result->request;
     if (number == 0 || number > harness->request_count) {
-        harness_breach(harness, "a result for a request that nobody made");
+        harness_breach(harness, "a result for an unknown request");
         return;
     }
     struct harness_request *request = &harness->requests[number];
     if (request->done || request->lost || request->member != member->id) {
-        harness_breach(harness, "a second or strange result for request %" PRIu64, number);
+        harness_breach(harness, "a duplicate or unexpected result for request %" PRIu64, number);
         return;
     }
-    harness_print(harness, "%" PRIu64 " answers request %" PRIu64 "%s%s", member->id, number,
+    harness_print(harness, "%" PRIu64 " responds to request %" PRIu64 "%s%s", member->id, number,
                   result->error == ERR_OK ? "" : ": ", result->error == ERR_OK ? "" : error_code(result->error));
     request->done = true;
     request->error = result->error;
@@ -262,11 +263,12 @@ void harness_check_result(struct harness *harness, struct harness_member *member
         harness_breach(harness, "request %" PRIu64 " read an older state than a member had before", number);
     }
     if (is_of_lease(request->kind)) check_lease_result(harness, request, number);
-    /* The snapshot must be the current one on disk, and include every revision that was answered before the request. */
+    /* The snapshot must be the current one on disk, and include every revision that was acknowledged before the
+       request. */
     if (request->kind == HARNESS_SNAPSHOT &&
         (result->index != member->disk.snapshot_index || result->revision < request->floor)) {
-        harness_breach(harness, "request %" PRIu64 " got a snapshot of index %" PRIu64 ", which isn't one", number,
-                       result->index);
+        harness_breach(harness, "request %" PRIu64 " got a snapshot of index %" PRIu64 ", which is missing or stale",
+                       number, result->index);
     }
     if (is_of_history(request->kind) && request->revision > harness->floor) harness->floor = request->revision;
 }
@@ -301,6 +303,6 @@ void harness_check_end(struct harness *harness)
     if (contents.violated || verdict.violated) {
         harness_breach(harness, "%s", contents.violated ? contents.text : verdict.text);
     } else if (verdict.keys_undecided > 0) {
-        harness_breach(harness, "the history is too hard to decide");
+        harness_breach(harness, "the history is too complex to check for linearizability");
     }
 }

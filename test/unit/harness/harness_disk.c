@@ -69,7 +69,7 @@ bool harness_complete_log_read(struct harness *harness, member_id id, bool gone)
     return true;
 }
 
-/* ---- damage ---- */
+/* ---- corruption ---- */
 
 void harness_disk_corruption(struct harness *harness, member_id id, raft_index index, bool extent_known)
 {

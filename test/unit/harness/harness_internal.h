@@ -1,10 +1,13 @@
 /*
  * harness_internal.h - functions that the parts of the harness share.
  *
- *     harness.c             members: their steps, effects, starts and crashes; and the passing of time harness_disk.c
- *     disks, and writes in progress harness_network.c     messages in transit, and connections harness_snapshot.c
- *     making, sending and installing snapshots harness_requests.c    requests of clients harness_checks.c      the
- *     checks harness_trace.c       the trace of events as text
+ *     harness.c           members: their steps, effects, starts and crashes; the clock
+ *     harness_disk.c      disks, and writes in flight
+ *     harness_network.c   messages in flight, and connections
+ *     harness_snapshot.c  creating, sending and installing snapshots
+ *     harness_requests.c  client requests
+ *     harness_checks.c    the invariant checks
+ *     harness_trace.c     the trace of events as text
  */
 #ifndef CORACLE_TEST_HARNESS_INTERNAL_H
 #define CORACLE_TEST_HARNESS_INTERNAL_H
@@ -16,7 +19,7 @@ struct harness_member *harness_member(struct harness *harness, member_id id);
 /* ---- disks ---- */
 
 void harness_keep_snapshot(struct log_disk *disk, const struct snapshot_header *header, struct bytes file);
-/* Takes over the write that the member's effects ask for, as the write in progress. */
+/* Moves the write from the member's effects to its disk, as the write in flight. */
 void harness_begin_write(struct harness_member *member);
 
 /* ---- network ---- */
@@ -24,7 +27,7 @@ void harness_begin_write(struct harness_member *member);
 void harness_send(struct harness *harness, struct harness_member *member, const struct peer_message *message);
 /* Drops all messages in transit between the two members. */
 void harness_drop_between(struct harness *harness, member_id a, member_id b);
-/* Tells `id` that its connection to the peer is lost. `crashed` means that the peer's process ended. */
+/* Notifies `id` that its connection to the peer is lost. `crashed` means that the peer's process exited. */
 void harness_lose_connection(struct harness *harness, member_id id, member_id peer, bool crashed);
 
 /* ---- snapshots ---- */
@@ -47,7 +50,7 @@ void harness_log(struct logger *logger, enum logger_level level, const char *eve
 /* `arrow` is "->" or "<-". */
 void harness_print_message(struct harness *harness, const char *arrow, const struct peer_message *message,
                            const char *end);
-/* Prints the disk work that the member's effects ask for. */
+/* Prints the disk I/O that the member's effects request. */
 void harness_print_disk_work(struct harness *harness, const struct harness_member *member);
 /* Prints how the member's status differs from the old one. */
 void harness_print_changes(struct harness *harness, const struct harness_member *member, const struct raft_status *old);

@@ -149,7 +149,7 @@ void harness_connect(struct harness *harness, member_id a, member_id b)
 {
     struct harness_member *first = harness_member(harness, a), *second = harness_member(harness, b);
     if (first->replog == NULL || second->replog == NULL || a == b) return;
-    if (first->cuts[b] || second->cuts[a]) return; /* no greeting gets through */
+    if (first->cuts[b] || second->cuts[a]) return; /* the handshake can't complete */
     harness_disconnect(harness, a, b);
     connect_side(harness, first, second);
     connect_side(harness, second, first);

@@ -80,7 +80,7 @@ uint64_t harness_put_leased(struct harness *harness, member_id id, uint32_t key,
     uint64_t number = submit(harness, HARNESS_PUT, id, key);
     harness->requests[number].lease = lease;
     char text[12];
-    /* Keys with a lease are deleted when it ends, without a client's request. So these keys aren't part of the
+    /* Keys with a lease are deleted when it expires, without a client's request. So these keys aren't part of the
        history. */
     snprintf(text, sizeof text, lease == 0 ? "key-%02u" : "leased-%02u", key);
     struct buffer value = {0};

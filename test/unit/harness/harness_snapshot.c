@@ -1,4 +1,4 @@
-/* harness_snapshot.c - makes snapshots, sends them in chunks, and installs them. */
+/* harness_snapshot.c - creates snapshots, sends them in chunks, and installs them. */
 #include <inttypes.h>
 
 #include "base/check.h"
@@ -63,7 +63,7 @@ void harness_drop_receive(struct harness_member *member)
     member->receive = (struct harness_receive){0};
 }
 
-/* ---- making ---- */
+/* ---- creating ---- */
 
 enum error harness_snapshot_begin(struct harness *harness, member_id id)
 {
@@ -78,7 +78,7 @@ enum error harness_snapshot_begin(struct harness *harness, member_id id)
     snapshot_write_header(&making->writer, &making->header, &making->bytes);
     /* Contract rule 5: the snapshot's index must be durable on this member. */
     if (making->header.index > member->disk.last_index) {
-        harness_breach(harness, "%" PRIu64 " makes a snapshot of what isn't durable", id);
+        harness_breach(harness, "%" PRIu64 " creates a snapshot of entries that aren't durable", id);
     }
     return ERR_OK;
 }
@@ -124,7 +124,7 @@ void harness_snapshot_fail(struct harness *harness, member_id id)
 void harness_send_snapshot(struct harness *harness, struct harness_member *member, member_id to)
 {
     const struct log_disk *disk = &member->disk;
-    if (disk->snapshot.size == 0) return; /* the member will ask for it again */
+    if (disk->snapshot.size == 0) return; /* the member will request the transfer again */
     if (harness->members[to].receive.installing) return;
     if (harness_find(harness, PEER_SNAPSHOT, member->id, to) < harness->network_count) return;
     if (harness_find(harness, PEER_SNAPSHOT_REPLY, to, member->id) < harness->network_count) return;

@@ -25,7 +25,7 @@ void harness_log(struct logger *logger, enum logger_level level, const char *eve
                   fields[0] == 0 ? "" : ", ", fields);
 }
 
-/* Appends the members as "{1,2,3}", with learners in brackets. */
+/* Appends the members as "{1,2,3}", with learners in parentheses. */
 static void append_members(const struct configuration *members, struct buffer *out)
 {
     for (uint32_t i = 0; i < members->count; i++) {
@@ -167,7 +167,7 @@ void harness_print_changes(struct harness *harness, const struct harness_member 
                       (ull)status->term);
     }
     if (old->recovering && !status->recovering) {
-        harness_print(harness, "%llu is certain of its log again", (ull)member->id);
+        harness_print(harness, "%llu has recovered", (ull)member->id);
     }
     if (status->commit != old->commit) {
         harness_print(harness, "%llu commits %llu", (ull)member->id, (ull)status->commit);

@@ -15,7 +15,7 @@ struct script {
     struct buffer trace;
     char *words[WORDS_MAX];
     uint32_t word_count;
-    struct buffer *breaches;
+    struct buffer *violations;
 };
 
 __attribute__((format(printf, 1, 2))) static _Noreturn void reject(const char *format, ...)
@@ -82,7 +82,7 @@ static member_id id_at(struct script *script, uint32_t position)
 static void end_cluster(struct script *script)
 {
     if (script->harness != NULL && script->harness->violation[0] != 0) {
-        buffer_append_format(script->breaches, "%s\n", script->harness->violation);
+        buffer_append_format(script->violations, "%s\n", script->harness->violation);
     }
     harness_free(script->harness);
     script->harness = NULL;
@@ -93,7 +93,7 @@ static void do_cluster(struct script *script)
     end_cluster(script);
     struct harness_options options = {
         .count = (uint32_t)number(script, 1),
-        .initial_members = (uint32_t)option_number(script, "founders"),
+        .initial_members = (uint32_t)option_number(script, "initial"),
         .learners = (uint32_t)option_number(script, "learners"),
         .witness = option_number(script, "witness"),
         .seed = option_number(script, "seed"),
@@ -253,7 +253,7 @@ static void do_receive(struct script *script)
     for (enum peer_message_type type = PEER_PREVOTE; type < PEER_MESSAGE_TYPE_END; type++) {
         if (strcmp(peer_message_type_name(type), word(script, 2)) == 0) message.type = type;
     }
-    if (message.type == 0) reject("no message type '%s'", word(script, 2));
+    if (message.type == 0) reject("unknown message type '%s'", word(script, 2));
     add_entries(&message, option(script, "log"), chain_of(script->harness, message.index, message.log_term));
     harness_receive(script->harness, &message);
     peer_message_release(&message);
@@ -263,7 +263,7 @@ static void do_partition(struct script *script, bool cut)
 {
     const char *links = word(script, 1);
     const char *dash = strchr(links, '-');
-    if (dash == NULL) reject("cut or mend: '%s' is no link", links);
+    if (dash == NULL) reject("cut or uncut: '%s' is not a link", links);
     bool one_way = dash[1] == '>';
     uint64_t a = strtoull(links, NULL, 10), b = strtoull(dash + (one_way ? 2 : 1), NULL, 10);
     script->harness->members[a].cuts[b] = cut;
@@ -374,7 +374,7 @@ static bool do_lifecycle(struct script *script)
         do_cluster(script);
     } else if (is(script, "disk")) {
         do_disk(script);
-    } else if (is(script, "damage")) {
+    } else if (is(script, "corrupt")) {
         harness_disk_corruption(harness, id_at(script, 1), number(script, 2), !flag(script, "unknown"));
     } else if (is(script, "wipe")) {
         harness_disk_wipe(harness, id_at(script, 1));
@@ -406,7 +406,7 @@ static bool do_network(struct script *script)
         do_reorder(script);
     } else if (is(script, "receive")) {
         do_receive(script);
-    } else if (is(script, "cut") || is(script, "mend")) {
+    } else if (is(script, "cut") || is(script, "uncut")) {
         do_partition(script, is(script, "cut"));
     } else if (is(script, "isolate")) {
         isolate(harness, id_at(script, 1), true);
@@ -416,7 +416,7 @@ static bool do_network(struct script *script)
         harness_connect(harness, id_at(script, 1), id_at(script, 2));
     } else if (is(script, "disconnect")) {
         harness_disconnect(harness, id_at(script, 1), id_at(script, 2));
-    } else if (is(script, "greet")) {
+    } else if (is(script, "hello")) {
         do_hello(script);
     } else {
         return false;
@@ -458,9 +458,9 @@ static bool do_disk_work(struct script *script)
     struct harness *harness = script->harness;
     member_id id = id_at(script, 1);
     bool done = true;
-    if (is(script, "save") || is(script, "save-unheard")) {
+    if (is(script, "save") || is(script, "save-unreported")) {
         done = harness_complete_save(harness, id, is(script, "save"));
-    } else if (is(script, "write") || is(script, "write-unheard")) {
+    } else if (is(script, "write") || is(script, "write-unreported")) {
         done = harness_complete_write(harness, id, is(script, "write"));
     } else if (is(script, "report-save") || is(script, "report-write")) {
         struct replog_event event = {
@@ -522,7 +522,7 @@ static void run_command(struct script *script, char *line)
     if (script->harness != NULL) script->harness->quiet = quiet;
     if (!do_lifecycle(script) && !do_network(script) && !do_time(script) && !do_request(script) &&
         !do_disk_work(script)) {
-        reject("no command '%s'", script->words[0]);
+        reject("unknown command '%s'", script->words[0]);
     }
     if (flushed) harness_flush_all(script->harness);
     script->harness->quiet = false;
@@ -568,9 +568,9 @@ static void run_block(struct script *script, struct buffer *commands, uint32_t c
     if (out->size == before) append_line(out, "(nothing)");
 }
 
-void script_run(char *text, struct buffer *out, struct buffer *breaches)
+void script_run(char *text, struct buffer *out, struct buffer *violations)
 {
-    struct script script = {.breaches = breaches};
+    struct script script = {.violations = violations};
     struct buffer commands = {0};
     uint32_t command_count = 0;
     char *line;

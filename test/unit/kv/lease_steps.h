@@ -9,7 +9,7 @@
 struct harness *lease_harness(uint32_t count);
 void lease_grant(struct harness *harness, member_id id, uint64_t lease, int64_t ttl_s);
 void lease_put(struct harness *harness, member_id id, uint32_t key, uint64_t lease);
-/* Runs until the request is answered, and checks its error. No time passes. */
+/* Runs until the request has a response, and checks its error. No time passes. */
 const struct harness_request *lease_await(struct harness *harness, uint64_t number, enum error error);
 const struct lease *lease_at(const struct harness *harness, member_id id, uint64_t lease);
 bool lease_is_there(const struct harness *harness, uint64_t lease);

@@ -1,4 +1,4 @@
-/* Alarms: every member refuses the same commands, alarms are replicated, and an exceeded quota raises one. */
+/* Alarms: every member rejects the same commands, alarms are replicated, and an exceeded quota raises one. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -98,7 +98,7 @@ static void test_corrupt(void **state)
     requests_end(harness);
 }
 
-/* Commands that members propose themselves are delayed, too, and carried out afterwards. */
+/* Commands that members propose themselves are deferred, too, and executed afterward. */
 static void test_corrupt_alarm_defers_internal_commands(void **state)
 {
     (void)state;

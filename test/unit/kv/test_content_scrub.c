@@ -1,4 +1,4 @@
-/* Scrubbing the contents finds damage in a member's memory, and bars that member, within a limited number of
+/* The content scrub detects corruption in a member's memory, and bars that member, within a bounded number of
    entries. */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -59,7 +59,7 @@ static raft_index applied(const struct harness *harness, member_id id)
     return replog_current(harness->members[id].replog)->applied;
 }
 
-/* Puts key 0 again and again through the other members, until the damaged member is barred. Returns the number of
+/* Puts key 0 repeatedly through the other members, until the corrupt member is barred. Returns the number of
    entries that this took. */
 static raft_index entries_until_barred(struct harness *harness, member_id odd, raft_index at_most)
 {
@@ -130,7 +130,7 @@ static void test_a_flip_is_found(void **state)
             member_id leader;
             struct harness *harness = new_harness(&(struct harness_options){.count = 3}, &leader);
             member_id odd = of_leader == 1 ? leader : harness_follower(harness);
-            /* Different keys, so that the scrub doesn't always begin at the damaged one. */
+            /* Different keys, so that the scrub doesn't always begin at the corrupt one. */
             uint32_t key = 5 + 4 * (uint32_t)what;
             harness_put(harness, leader, key); /* a second version, with its own version number */
             harness_stabilize(harness);
@@ -142,7 +142,7 @@ static void test_a_flip_is_found(void **state)
             end(harness);
         }
     }
-    /* At least once, the scrub needed more than its first slices. */
+    /* At least once, the scrub needed more than its first steps. */
     assert_true(latest > 2 * INTERVAL);
 }
 
@@ -206,7 +206,7 @@ static struct bytes cursor_of(const struct harness *harness, member_id id)
     return buffer_bytes(&harness->members[id].kv->scrub.next_key);
 }
 
-/* Runs until the scrub stands in the middle of the keys, halfway between two slices. */
+/* Runs until the scrub's cursor is in the middle of the keys, halfway between two steps. */
 static void run_to_mid_scrub(struct harness *harness, member_id leader)
 {
     do {
@@ -272,14 +272,14 @@ static void test_resumes_after_a_snapshot_is_installed(void **state)
     assert_int_equal(harness->members[away].snapshots_installed, 1);
     assert_true(cursor_of(harness, away).size > 0);
     assert_true(bytes_equal(cursor_of(harness, away), cursor_of(harness, leader)));
-    /* Later damage on this member is found as on any other. */
+    /* Later corruption on this member is found as on any other. */
     flip(harness, away, 9, FLIP_VALUE);
     entries_until_barred(harness, away, ROUND + 2);
     end(harness);
 }
 
-/* One member frees compacted records at once, one is blocked by a snapshot that never ends, and one restarts again and
-   again. */
+/* One member frees compacted records at once, one is blocked by a snapshot that never finishes, and one restarts
+   repeatedly. */
 static void test_when_members_free_makes_no_difference(void **state)
 {
     (void)state;
@@ -350,7 +350,7 @@ static void test_encode_decode(void **state)
         assert_int_equal(content_scrub_decode(&loaded, buffer_bytes(&out)), ERR_BAD_VERSION);
     }
     put_u32(out.data, 1);
-    /* With slices of size 0, the scrub would never finish a round. */
+    /* With steps of size 0, the scrub would never finish a round. */
     for (size_t at = 8; at <= 12; at += 4) {
         uint32_t value = get_u32(out.data + at);
         put_u32(out.data + at, 0);

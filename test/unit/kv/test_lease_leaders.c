@@ -13,7 +13,7 @@
 #define MS TIME_NS_PER_MS
 #define S TIME_NS_PER_S
 
-/* Isolates the leader until the others have elected a new one. The old leader believes that it still leads. */
+/* Isolates the leader until the others have elected a new one. The old leader doesn't know that it was deposed. */
 static member_id depose(struct harness *harness, member_id old)
 {
     harness_isolate(harness, old);
@@ -31,7 +31,7 @@ static member_id depose(struct harness *harness, member_id old)
 
 /* ---- leader changes ---- */
 
-/* A deposed leader can neither extend a lease nor end it. */
+/* A deposed leader can neither renew a lease nor revoke it. */
 static void test_deposed_leader(void **state)
 {
     (void)state;
@@ -70,7 +70,7 @@ static void test_deposed_leader(void **state)
     requests_end(harness);
 }
 
-/* A deposed leader forwards the requests that it couldn't answer to the new leader. */
+/* A deposed leader forwards its pending requests to the new leader. */
 static void test_forwarded_by_a_deposed_leader(void **state)
 {
     (void)state;
@@ -115,7 +115,7 @@ static void test_deposed_leader_for_good(void **state)
     requests_end(harness);
 }
 
-/* A new leader gives each lease its whole TTL plus one election timeout, counted from when it may serve
+/* A new leader gives each lease its full TTL plus one election timeout, counted from when it may serve
    (kv/lessor.h). */
 static void test_new_leader_extends(void **state)
 {
@@ -162,7 +162,7 @@ static void test_revoke_lost_with_its_leader(void **state)
     requests_end(harness);
 }
 
-/* A leader that was cut off and replaced can't end a lease that the new leader has renewed. */
+/* A leader that was partitioned and replaced can't revoke a lease that the new leader has renewed. */
 static void test_pause(void **state)
 {
     (void)state;
@@ -170,7 +170,7 @@ static void test_pause(void **state)
     member_id leader = harness_elect(harness);
     lease_grant(harness, leader, 1, 4);
     harness_run(harness, 3 * S);
-    /* The leader is cut off until another one was elected, and then comes back. */
+    /* The leader is partitioned until another one is elected, and then reconnects. */
     harness_isolate(harness, leader);
     harness_run(harness, 4 * S);
     member_id next = harness_leader(harness);
@@ -277,14 +277,14 @@ static void test_leases_end_under_leaders_that_come_and_go(void **state)
             harness_run(harness, reign);
         }
         assert_false(lease_is_there(harness, 1));
-        /* The harness checks that the lease doesn't end early. The last leader must stay for the remaining time and the
-           election timeout. */
+        /* The harness checks that the lease doesn't expire early. The last leader must stay for the remaining time and
+           the election timeout. */
         assert_in_range(harness->now - granted, ttl_s * S, 2 * ttl_s * S + 2 * reign);
         requests_end(harness);
     }
 }
 
-/* The log says that little time is left. The renewal must reset that before it is acknowledged. */
+/* The checkpoint in the log has little time left. The renewal must reset it before being acknowledged. */
 static void test_renewal_of_a_checkpointed_lease(void **state)
 {
     (void)state;
@@ -296,7 +296,7 @@ static void test_renewal_of_a_checkpointed_lease(void **state)
     raft_index before = lease_last_index(harness, leader);
     uint64_t renewals[] = {harness_renew(harness, leader, 1), harness_renew(harness, follower, 1)};
     harness_flush_all(harness);
-    /* The answers to the barrier arrive, but nothing can be committed, because no write completes. */
+    /* The responses to the barrier arrive, but nothing can be committed, because no write completes. */
     for (int i = 0; i < 20; i++) {
         while (harness->network_count > 0) harness_deliver(harness, 0);
         harness_flush_all(harness);
@@ -314,7 +314,7 @@ static void test_renewal_of_a_checkpointed_lease(void **state)
     lease_await(harness, renewals[1], ERR_OK);
     lease_await(harness, third, ERR_OK);
     assert_int_equal(lease_at(harness, leader, 1)->remaining_s, 0);
-    /* The leader crashes at once, and the next one gives the lease its whole TTL. */
+    /* The leader crashes at once, and the next one gives the lease its full TTL. */
     harness_crash(harness, leader, true);
     harness_run(harness, 39 * S);
     assert_true(lease_is_there(harness, 1));
@@ -325,7 +325,7 @@ static void test_renewal_of_a_checkpointed_lease(void **state)
     requests_end(harness);
 }
 
-/* Nothing can be proposed during a leadership transfer. The final leader answers. */
+/* Nothing can be proposed during a leadership transfer. The final leader responds. */
 static void test_reset_during_a_leadership_transfer(void **state)
 {
     (void)state;

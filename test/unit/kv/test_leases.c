@@ -171,7 +171,8 @@ static void test_time(void **state)
     requests_end(harness);
 }
 
-/* A follower answers only when it has applied as much as the leader had, so that the lease's keys can be read there. */
+/* A follower responds only when it has applied as much as the leader had, so that the lease's keys can be read
+   there. */
 static void test_follower_responds_when_applied(void **state)
 {
     (void)state;
@@ -287,7 +288,7 @@ static void test_too_many(void **state)
     requests_end(harness);
 }
 
-/* ---- on the way to the leader ---- */
+/* ---- forwarding to the leader ---- */
 
 static void test_no_leader(void **state)
 {
@@ -326,7 +327,7 @@ static void test_lost_in_transit(void **state)
         } else {
             harness_disconnect(harness, follower, leader);
             harness_stabilize(harness);
-            later = harness_time(harness, follower, 1); /* the connection is broken at this moment */
+            later = harness_time(harness, follower, 1); /* the connection is down at this point */
             harness_run(harness, 100 * MS);
             assert_false(requests_done(harness, renewal));
             harness_connect(harness, follower, leader);
@@ -347,7 +348,7 @@ static void test_late_and_repeated_responses(void **state)
     uint64_t renewal = harness_renew(harness, follower, 1);
     harness_flush(harness, follower);
     harness_duplicate(harness, harness_find(harness, PEER_MACHINE_REQUEST, follower, leader));
-    lease_await(harness, renewal, ERR_OK); /* a second result would be a breach */
+    lease_await(harness, renewal, ERR_OK); /* a second result would be a violation */
     uint64_t second = harness_renew(harness, follower, 1);
     struct peer_message strange = {.type = PEER_MACHINE_REPLY,
                                    .from = leader,
@@ -408,8 +409,8 @@ static void test_rejected_by_a_follower(void **state)
     requests_end(harness);
 }
 
-/* The member that was asked says that it isn't the leader, and no other leader is known. The request is repeated a
-   little later. */
+/* The receiver responds that it isn't the leader, and no other leader is known. The request is retried a little
+   later. */
 static void test_rejected_temporarily(void **state)
 {
     (void)state;
@@ -431,7 +432,7 @@ static void test_rejected_temporarily(void **state)
     assert_false(requests_done(harness, renewal));
     harness_run(harness, HARNESS_HEARTBEAT + 10 * MS);
     requests_assert_done(harness, renewal, ERR_OK);
-    /* Any other refusal is final. */
+    /* Any other rejection is final. */
     uint64_t second = harness_renew(harness, follower, 1);
     harness_flush(harness, follower);
     harness_drop_all(harness, PEER_MACHINE_REQUEST, follower, leader);
@@ -444,7 +445,7 @@ static void test_rejected_temporarily(void **state)
 
 /* ---- at random ---- */
 
-/* The harness checks that no lease expires early, and that the answers are correct. */
+/* The harness checks that no lease expires early, and that the responses are correct. */
 static void random_run(uint64_t seed)
 {
     struct harness_options options = {.count = 3, .seed = seed, .make_snapshots = true, .snapshot_log_bytes_min = 3000};
@@ -503,7 +504,7 @@ static void random_run(uint64_t seed)
     harness_heal(harness);
     harness_run(harness, 5 * S);
     assert_int_equal(harness->open_reads + harness->open_writes, 0);
-    /* No lease stays for ever. */
+    /* Every lease expires eventually. */
     harness_run(harness, 60 * S);
     for (uint64_t lease = 1; lease <= HARNESS_LEASES; lease++) assert_false(lease_is_there(harness, lease));
     requests_end(harness);
@@ -515,7 +516,7 @@ static void test_random(void **state)
     for (uint64_t seed = 1; seed <= 30; seed++) random_run(seed);
 }
 
-/* Somebody who knows the seed could choose keys that collide. Also, no ID may be used twice. */
+/* An attacker who knows the seed could choose keys that collide. Also, no ID may be used twice. */
 static void test_new_ids_do_not_reveal_the_seed(void **state)
 {
     (void)state;

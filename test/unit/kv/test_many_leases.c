@@ -1,4 +1,4 @@
-/* Hundreds of thousands of leases: the work per turn is limited, and the log gets few entries. */
+/* Hundreds of thousands of leases: the work per loop iteration is bounded, and the log gets few entries. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -19,11 +19,11 @@ struct single_node {
     struct harness *harness;
     struct harness_member *member;
     const struct store *store;
-    uint32_t entries_max; /* the most in one turn */
+    uint32_t entries_max; /* the most in one loop iteration */
     uint64_t entries, bytes, iterations;
 };
 
-/* Reports the completed writes, and runs one turn. */
+/* Reports the completed writes, and runs one loop iteration. */
 static void single_node_iterate(struct single_node *single_node)
 {
     harness_complete_save(single_node->harness, 1, true);
@@ -57,7 +57,7 @@ static void alone_grant(struct single_node *single_node, uint32_t count, int64_t
     assert_int_equal(store_lease_count(single_node->store), count);
 }
 
-/* Checks that the member has nothing left to do at once. */
+/* Checks that the member has no immediate work left. */
 static void assert_rests(const struct single_node *single_node)
 {
     assert_true(replog_deadline(single_node->member->replog) > single_node->harness->now);
@@ -77,7 +77,7 @@ static void test_many_expire(void **state)
     single_node.iterations = 0;
     uint64_t left = MANY;
     while (left > 0) {
-        /* The member asks for another turn while there is more to do that isn't in progress. */
+        /* The member requests another loop iteration as long as it has work that isn't in flight yet. */
         single_node_iterate(&single_node);
         assert_true(store_lease_count(single_node.store) + LESSOR_ITERATION_REVOKES_MAX >= left);
         assert_true(store_lease_count(single_node.store) < left || single_node.iterations <= 3);

@@ -1,4 +1,4 @@
-/* Commands whose answers contain more than numbers, on three members: the client's answer is correct, and all members
+/* Commands whose responses contain more than numbers, on three members: the client's response is correct, and all members
    agree. */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -52,7 +52,7 @@ static void end(struct harness *harness)
     requests_end(harness);
 }
 
-/* Sends a command through a member, and returns the answered request. */
+/* Sends a command through a member, and returns the completed request. */
 static const struct harness_request *command(struct harness *harness, member_id id, struct entry *entry,
                                              enum error error)
 {
@@ -212,7 +212,7 @@ static void test_transaction(void **state)
     assert_int_equal(response->response_count, 1);
     assert_record(response->responses[0].records[0], "a", "two");
 
-    /* An answer stays valid when its keys change. */
+    /* A response stays valid when its keys change. */
     for (int i = 0; i < 20; i++) put(harness, leader, (struct put_request){.key = TEXT("a"), .value = TEXT("later")});
     command(harness, leader, command_compact(store_current_revision(store_of(harness, leader))), ERR_OK);
     harness_run(harness, 10 * HARNESS_HEARTBEAT);
@@ -270,7 +270,7 @@ static void test_applied_after_its_timeout(void **state)
     end(harness);
 }
 
-/* The member crashes between the answer and the end of the turn. The outcome that nobody took is freed. */
+/* The member crashes between the response and the end of the loop iteration. The uncollected outcome is freed. */
 static void test_uncollected_outcome_is_freed(void **state)
 {
     (void)state;
@@ -344,8 +344,8 @@ static struct entry *random_change_of_a_key(struct random *random)
     return command_put(TEXT(key), TEXT("v"), lease);
 }
 
-/* A lease that exists only for its keys ends with the last of them. Other leases don't. This holds on all members,
-   however they got the lease, and with or without deadlines. */
+/* A lease that exists only for its keys is revoked when the last of them is deleted. Other leases aren't. This holds on
+   all members, however they got the lease, and with or without deadlines. */
 static void test_leases_that_end_with_their_keys(void **state)
 {
     (void)state;

@@ -109,7 +109,7 @@ static void test_by_number(void **state)
     requests_end(harness);
 }
 
-/* A leader with too many unapplied entries refuses the compaction, and proposes it again as soon as it can. */
+/* A leader with too many unapplied entries rejects the compaction, and proposes it again as soon as it can. */
 static void test_a_rejected_compaction_is_repeated(void **state)
 {
     (void)state;
@@ -172,7 +172,7 @@ static void test_the_smallest_member_budget_applies(void **state)
     struct harness *harness = harness_new(&options);
     for (member_id id = 1; id <= 3; id++) harness->members[id].config.memory_budget = 10000 * id;
     harness->members[2].config.memory_budget =
-        0; /* an older version offers none, and wouldn't understand the command */
+        0; /* an older release reports no budget, and wouldn't understand the command */
     harness_elect(harness);
     assert_budget(harness, KV_HISTORY_BYTES_BUDGET);
 
@@ -182,8 +182,8 @@ static void test_the_smallest_member_budget_applies(void **state)
     harness_start(harness, 2);
     assert_budget(harness, 10000);
 
-    /* The budget stays while the member with the lowest offer is down, under any leader. The budget grows when that
-       member offers more. */
+    /* The budget stays while the member with the smallest budget is down, under any leader. It grows when that member
+       reports a larger one. */
     harness_crash(harness, 1, true);
     harness_run(harness, 5 * HARNESS_ELECTION_TIMEOUT);
     assert_budget(harness, 10000);

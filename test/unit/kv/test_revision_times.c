@@ -1,4 +1,4 @@
-/* The times of revisions: the marks by themselves, and how a leader puts its clock into the log. */
+/* The timestamps of revisions: the markers in isolation, and how a leader writes its clock to the log. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,7 +15,7 @@
 #define HOUR 3600
 #define AMBIGUOUS (-1)
 
-/* The member that is asked has the clock of the newest mark. */
+/* The queried member's clock shows the time of the newest marker. */
 static const struct timeline *timeline_of(const struct revision_times *times, store_revision compacted,
                                           store_revision current)
 {
@@ -74,7 +74,7 @@ static void markers_are_limited_and_checked_when_loaded(void **state)
 {
     (void)state;
     struct revision_times times = {.markers = {0}}, loaded = {.markers = {0}};
-    store_revision current = 5; /* older revisions were made without times */
+    store_revision current = 5; /* older revisions have no timestamps */
     assert_int_equal(reach_of(&times, 0, current), REVISION_TIMES_UNKNOWN);
     for (; current < REVISION_TIMES_MARKERS_MAX + 10; current++)
         revision_times_record(&times, (struct clock_reading){.second = NOON + current}, 0, current);
@@ -110,13 +110,13 @@ static void times_reset_once_those_of_a_wrong_clock_are_compacted(void **state)
 /* A leader changes a key every ten seconds, in periods of a hundred. Each period has its own clock. */
 struct period {
     int64_t error_s;
-    int64_t downtime_s; /* before it; 0 if the leader keeps running */
+    int64_t downtime_s; /* before this period; 0 if the leader keeps running */
     bool is_trusted;    /* what the test expects */
 };
 
 #define PERIOD_CHANGES 10
 
-/* No second may give a wrong revision. The trusted periods keep their times, also in a snapshot. */
+/* No second may map to a wrong revision. The trusted periods keep their timestamps, also in a snapshot. */
 static void check_periods(const struct period *periods, size_t count)
 {
     struct revision_times noted = {.markers = {0}}, times = {.markers = {0}};
@@ -169,7 +169,7 @@ static void a_clock_that_was_wrong_spoils_only_its_own_period(void **state)
         int64_t error_s = errors_s[i];
         CHECK_PERIODS({0, 0, true}, {error_s, 0, false}, {0, 0, true});
         CHECK_PERIODS({error_s, 0, false}, {0, 0, true});
-        CHECK_PERIODS({0, 0, true}, {error_s, 20, false}, {0, 0, true}); /* from a boot on */
+        CHECK_PERIODS({0, 0, true}, {error_s, 20, false}, {0, 0, true}); /* starting with a reboot */
     }
     CHECK_PERIODS({0, 0, true}, {-HOUR, 2 * HOUR, false}, {0, 0, true}); /* by less than the downtime */
     CHECK_PERIODS({0, 0, true}, {-HOUR, 0, false}, {HOUR, 0, false}, {0, 0, true});
@@ -216,7 +216,7 @@ static void segments_are_limited(void **state)
     assert_int_equal(times.segment_count, 1);
     assert_int_equal(revision_times_decode(&times, buffer_bytes(&more)), ERR_OK);
     assert_int_equal(revision_times_decode(&times, buffer_bytes(&more)),
-                     ERR_CORRUPT_FILE); /* a segment without marks */
+                     ERR_CORRUPT_FILE); /* a segment without markers */
     buffer_free(&more);
     buffer_free(&times.markers);
 }
@@ -260,13 +260,13 @@ static void leaders_log_their_clock_once_a_second_and_when_it_changes(void **sta
     member_id first = harness_elect(harness), follower = first % 3 + 1;
     assert_int_equal(put(harness, 0, 3), 4);
     assert_int_equal(put(harness, 0, 0), 0);
-    assert_int_equal(put(harness, 1, 1), 2); /* too small for a step */
+    assert_int_equal(put(harness, 1, 1), 2); /* too small to count as a clock step */
     assert_int_equal(put(harness, -HOUR, 1), 3);
     assert_trusted(harness, follower, 0, "++++-");
     assert_int_equal(put(harness, 0, 0), 1);
     assert_trusted(harness, first, 0, "++++-");
 
-    /* Only its time as a follower tells the next leader that its predecessor was behind. */
+    /* The next leader knows that its predecessor's clock was behind only from what it observed as a follower. */
     put(harness, -HOUR, 1);
     harness_crash(harness, first, true);
     harness_run(harness, 5 * HARNESS_ELECTION_TIMEOUT);

@@ -21,7 +21,7 @@ static const struct store_record *value_at(const struct store *store, uint32_t k
     return record;
 }
 
-/* All keys are overwritten again and again, while the history is compacted. */
+/* All keys are overwritten repeatedly, while the history is compacted. */
 static void test_lost_when_it_keeps_too_much(void **state)
 {
     (void)state;

@@ -1,5 +1,5 @@
 /*
- * Transactions as bytes: decoding returns what was encoded. Any other input is refused, or encodes to exactly the same
+ * Transactions as bytes: decoding returns what was encoded. Any other input is rejected, or encodes to exactly the same
  * bytes.
  */
 #include "kv/command.h"
@@ -211,7 +211,7 @@ static void the_layout_is_the_one_of_the_header(void **state)
     buffer_free(&bytes);
 }
 
-/* ---- damage ---- */
+/* ---- corruption ---- */
 
 static void every_truncation_is_rejected_and_every_byte_more(void **state)
 {
@@ -233,7 +233,7 @@ static void every_truncation_is_rejected_and_every_byte_more(void **state)
     arena_free(&arena);
 }
 
-/* Changed bytes are refused, or encode to the same bytes again. The decoder neither ignores nor invents anything. */
+/* Changed bytes are rejected, or encode to the same bytes again. The decoder neither ignores nor invents anything. */
 static void flipped_bytes_are_rejected_or_round_trip(void **state)
 {
     (void)state;
@@ -277,7 +277,7 @@ static struct buffer encoded_op(const struct txn_op *op)
     return encoded(&txn);
 }
 
-/* Changes one byte of the only operation, which begins with its kind. Returns true if the result is refused. */
+/* Changes one byte of the only operation, which begins with its kind. Returns true if the result is rejected. */
 static bool is_rejected_with(const struct txn_op *op, size_t at, uint8_t byte)
 {
     struct buffer bytes = encoded_op(op);

@@ -137,7 +137,7 @@ static void test_permissions_unite(void **state)
 
 /* ---- random permissions, compared with a model that checks each key ---- */
 
-/* All keys of up to three of these letters, and one number for all keys behind them. */
+/* All keys of up to three of these letters, and one number for all keys after them. */
 static const uint8_t letters[] = {0, 'a', 'b'};
 #define MODEL_KEYS (3 + 9 + 27)
 #define BEHIND_ALL MODEL_KEYS
@@ -227,7 +227,7 @@ static void test_encoding(void **state)
     assert_int_equal(may_read(copy, "ann", "b", ""), ERR_OK);
     users_encode(copy, &again);
     assert_true(bytes_equal(buffer_bytes(&bytes), buffer_bytes(&again)));
-    /* Any bytes that are missing or added make the encoding damaged. */
+    /* Missing or extra bytes make the encoding invalid. */
     for (size_t size = 0; size < bytes.size; size++) {
         struct users *none = NULL;
         assert_int_equal(users_decode(bytes_of(bytes.data, size), &none), ERR_CORRUPT_FILE);

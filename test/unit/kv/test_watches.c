@@ -25,7 +25,7 @@ static void watch(struct harness *harness, member_id id)
     compacted = 0;
 }
 
-/* Takes the waiting events. Each revision is one put, so every revision must have an event. */
+/* Consumes the pending events. Each revision is one put, so every revision must have an event. */
 static void pump(struct harness *harness, member_id id)
 {
     struct watch_registry *registry = kv_watch_registry(harness->members[id].kv);
@@ -102,7 +102,7 @@ static void test_a_snapshot_too_late(void **state)
     end(harness, away);
 }
 
-/* Compacted revisions are kept until the watchers were told of them, and then freed automatically. */
+/* Compacted revisions are kept until they have been delivered to the watchers, and then freed automatically. */
 static void test_compacted_before_delivery(void **state)
 {
     (void)state;

@@ -1,8 +1,8 @@
 /*
- * disk_fixture.h - for tests of modules that own files: the simulated disk, and a queue whose jobs run only when the test
- * runs them.
+ * disk_fixture.h - for tests of modules that own files: the simulated disk, and a job queue that the test runs
+ * manually.
  *
- * The simulated disk causes the faults: rig.disk.crash_at and fail_at give the number of an operation. After a crash,
+ * The simulated disk injects the faults: disk.crash_at and disk.fail_at give the number of an operation. After a crash,
  * no job runs and no callback is called until disk_fixture_restart.
  */
 #ifndef CORACLE_TEST_REPLOG_DISK_FIXTURE_H

@@ -254,7 +254,7 @@ static struct fixture_found scan_from(struct fixture *fixture, uint32_t first, s
         for (uint64_t at = 0; at < segment->size;) {
             uint64_t size = random_between(&fixture->random, 1, 16) * WAL_BLOCK_BYTES;
             if (size > segment->size - at) size = segment->size - at;
-            /* Uses a copy, so that the sanitizer notices a read past the slice, or after its end of life. */
+            /* Uses a copy, so that the sanitizer detects a read past the buffer, or after it is freed. */
             uint8_t *slice = mem_alloc(size);
             memcpy(slice, segment->data + at, size);
             for (uint64_t b = 0; b < size; b += WAL_BLOCK_BYTES) {
@@ -268,7 +268,7 @@ static struct fixture_found scan_from(struct fixture *fixture, uint32_t first, s
             while (wal_scan_next_batch(scan, &batch)) {
                 assert_true(batch.segment_number == segment->file.number);
                 take_batch(&found, &batch);
-                /* The batch can be read again at the place that the scan reported. */
+                /* The batch can be read again at the location that the scan reported. */
                 struct wal_batch_location location = {FIXTURE_LOG_ID, segment->file, batch.offset,
                                                       get_u32(segment->data + batch.offset + 8)};
                 struct entry **again;

@@ -1,8 +1,8 @@
 /*
- * log_fixture.h - logs for tests, written like a member's log, and a simple model of their contents.
+ * log_fixture.h - in-memory WAL segments for tests of the format and the scan, and a simple model of their contents.
  *
- * Segments are arrays in memory. For each batch, the fixture keeps its position and the whole log as it was after the
- * batch. A test can therefore damage any bytes, and ask which of these logs recovery found.
+ * Segments are written like a member's. For each batch, the fixture records its position and the entire log as it was
+ * after the batch. A test can therefore corrupt any bytes, and check which of these logs recovery found.
  */
 #ifndef CORACLE_TEST_STORAGE_LOG_FIXTURE_H
 #define CORACLE_TEST_STORAGE_LOG_FIXTURE_H
@@ -65,8 +65,8 @@ void fixture_free(struct fixture *fixture);
 struct fixture_segment *fixture_add_segment(struct fixture *fixture, uint64_t size);
 /* Writes a header that continues the log at its current end. */
 void fixture_write_header(struct fixture *fixture);
-/* Writes one batch at the end, with entries from first_index on and payloads of up to payload_max bytes. Existing
-   entries from first_index on are cut off. The segment's first batch also writes the header. */
+/* Appends one batch, with entries from first_index on and payloads of up to payload_max bytes. Existing entries from
+   first_index on are truncated. The segment's first batch also writes the header. */
 struct fixture_batch *fixture_write_batch(struct fixture *fixture, raft_index first_index, uint32_t count,
                                           size_t payload_max);
 /* Does the same with the given entries, which are moved. */
@@ -105,9 +105,9 @@ struct fixture_found {
     uint32_t start; /* the last segment that a scan may begin with (wal.h) */
 };
 
-/* Scans all segments that aren't missing, in slices of random sizes. Fails the test if the entries don't fit together,
-   if the result doesn't name the last of them, or if a scan that begins at the last segment that wal.h allows
-   gives another result. */
+/* Scans all segments that aren't missing, in pieces of random sizes. Fails the test if the entries aren't contiguous,
+   if the result doesn't name the last of them, or if a scan that begins at the last segment that wal.h allows gives
+   another result. */
 struct fixture_found fixture_scan(struct fixture *fixture, struct fixture_base base, uint64_t expected_last_segment);
 struct fixture_base fixture_base_at(const struct fixture_log *log, raft_index index);
 bool fixture_found_is(const struct fixture_found *found, const struct fixture_log *log);

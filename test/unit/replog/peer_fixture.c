@@ -317,7 +317,7 @@ void fake_abort(struct fake_peer *fake)
     fake->stream = NULL;
 }
 
-/* Takes the next complete frame from `left`. */
+/* Consumes the next complete frame from `left`. */
 static bool take_frame(struct bytes *left, struct peer_frame *out)
 {
     size_t frame_bytes;

@@ -1,8 +1,8 @@
 /*
- * peer_fixture.h - one real `struct peers` on the simulated network, and fake peers that say whatever a test wants.
+ * peer_fixture.h - one real `struct peers` on the simulated network, and fake peers that send whatever a test wants.
  *
- * The cluster has two members, and each one's host has its name. Admission is decided by the real admission_decide, from
- * rules that a test may change. At first, both keys are pinned, and the cluster has a secret.
+ * The cluster has two members, and each one's host is named after it. Admission is decided by the real
+ * admission_decide, from rules that a test may change. Initially, both keys are pinned, and the cluster has a secret.
  */
 #ifndef CORACLE_TEST_REPLOG_PEER_FIXTURE_H
 #define CORACLE_TEST_REPLOG_PEER_FIXTURE_H
@@ -38,7 +38,7 @@ struct fake_peer {
 };
 
 struct peer_fixture {
-    struct loop loop; /* first: it is cast to the rig */
+    struct loop loop; /* must be first, because it is cast to the fixture */
     struct logger logger;
     struct sim_world world;
     struct sim_net network;
@@ -48,7 +48,7 @@ struct peer_fixture {
     struct peers *peers;
     const char *self, *other; /* the members' names */
 
-    /* What the handler works with. Call peer_fixture_refresh after a change. */
+    /* The handler's inputs. Call peer_fixture_refresh after a change. */
     struct configuration members;
     struct admission_rules rules;
     struct peer_hello hello;
@@ -57,7 +57,7 @@ struct peer_fixture {
     /* What the handler and the logger have seen. */
     unsigned verdict_count, connected_count, lost_count, rejected_count, message_count;
     struct peer_identity connected; /* the last one */
-    unsigned logged_count;          /* of lines about rejections */
+    unsigned logged_count;          /* of log lines about rejections */
     char logged[2048];              /* the last of them */
 
     struct fake_script listener_script;
@@ -74,11 +74,11 @@ void peer_fixture_run(struct peer_fixture *fixture, time_ns duration);
 /* Runs for a few round trips, which is far less than any timeout. */
 void peer_fixture_settle(struct peer_fixture *fixture);
 
-/* Returns the script of a member of the rig's cluster that proves only this key. */
+/* Returns the script of a member of the fixture's cluster that proves only this key. */
 struct fake_script fake_script_of(const char *node_id, const struct private_key *key);
-/* The rig owns all fake peers. `script` may be NULL for one that sends nothing by itself. */
+/* The fixture owns all fake peers. `script` may be NULL for one that sends nothing by itself. */
 struct fake_peer *fake_connect(struct peer_fixture *fixture, unsigned host, const struct fake_script *script);
-/* Accepts connections at the other member's address. Each is added to rig->fakes. */
+/* Accepts connections at the other member's address. Each is added to fixture->fakes. */
 void fake_listen(struct peer_fixture *fixture, const struct fake_script *script);
 void fake_abort(struct fake_peer *fake);
 

@@ -1,6 +1,6 @@
 /*
- * snapshot_fixture.h - for tests of the snapshot handler: a node with a handler on a rig, and a log whose state machine
- * holds a string of bytes. The bytes identify the state, so that a test notices a mix of two states.
+ * snapshot_fixture.h - for tests of the snapshot store: a node with a store on a disk fixture, and a replog whose state
+ * machine holds a string of bytes. The bytes identify the state, so that a test detects a mix of two states.
  */
 #ifndef CORACLE_TEST_REPLOG_SNAPSHOT_FIXTURE_H
 #define CORACLE_TEST_REPLOG_SNAPSHOT_FIXTURE_H
@@ -301,8 +301,8 @@ static inline raft_index applied(const struct node *node)
     return replog_current(node->replog)->applied;
 }
 
-/* Checks that `index` is applied and that the machine holds its state. Loading has already checked that the state is
-   whole. */
+/* Checks that `index` is applied and that the state machine holds its state. Loading has already checked that the state
+   is intact. */
 static inline void assert_state(const struct node *node, raft_index index)
 {
     const struct buffer *state = &node->machine.state;

@@ -11,7 +11,7 @@
 
 #define NOW_S 1000u
 
-/* A key is one byte that stands for all of it. */
+/* In these tests, one byte stands for an entire key. */
 enum { KEY_A = 1, KEY_B, KEY_C, KEY_REMOVED, KEY_NEW, TOKEN, TOKEN_EXPIRED, TOKEN_FOREVER, SECRET, SECRET_2, SECRET_3 };
 /* Members. This node is A. INVITED, LATE and PATIENT have join tokens. ADDED and RESTORED have no key. */
 enum { A = 1, B, C, INVITED, LATE, PATIENT, ADDED, RESTORED, REMOVED, UNKNOWN };
@@ -133,7 +133,7 @@ static void enter_with_log(size_t situation)
 }
 
 static const struct row with_log[] = {
-    /* Nothing but a new key. */
+    /* A new key, and no credential. */
     {"-------", {0}, ANYBODY},
     {"-------", {0}, MEMBER(B, "b")},
     {"-------", {0}, EMPTY(ADDED, "new")},
@@ -152,7 +152,7 @@ static const struct row with_log[] = {
     {"-------", {.key = KEY_B}, EMPTY(ADDED, "b")},
     {"-------", {.secret = KEY_B}, MEMBER(B, "b")},
 
-    /* A removed key is told so, wherever it is found. */
+    /* A removed key is rejected as removed, at any address. */
     {"rrrrrrr", {.key = KEY_REMOVED}, ANYBODY},
     {"rrrrrrr", {.key = KEY_REMOVED}, MEMBER(REMOVED, "removed")},
     {"rrrrrrr", {.key = KEY_REMOVED, .at = "b"}, MEMBER(B, "b")},
@@ -160,7 +160,7 @@ static const struct row with_log[] = {
     {"-------", {.token = KEY_REMOVED}, ANYBODY},
     {"-------", {.at = "removed"}, ANYBODY},
 
-    /* A join token is for its entry only, and is no member key. */
+    /* A join token is valid for its entry only, and can't serve as a member key. */
     {"TTTTT--", {.token = TOKEN}, ANYBODY},
     {"TTTTT--", {.token = TOKEN}, EMPTY(UNKNOWN, "new")},
     {"TTTTT--", {.token = TOKEN}, MEMBER(INVITED, "new")},
@@ -246,7 +246,7 @@ static void test_what_holds_for_all_combinations(void **unused)
         if (configuration_find(&members, claim.member) != NULL && !is_for_any)
             assert_int_equal(decision.member, claim.member);
 
-        /* The handshake asks without a claim first. And neither a leader nor a looser policy locks anybody out. */
+        /* The handshake first checks without a claim. Neither a leader nor a looser policy locks out any peer. */
         assert_int_equal(decide(proven, (struct admission_claim)ANYBODY).error, ERR_OK);
         rules.stale = rules.has_users = false;
         members.policy = ADMISSION_ADDRESSES;
@@ -356,7 +356,7 @@ static void test_a_node_without_a_log(void **unused)
 
 #define AWAY UINT8_MAX
 
-/* Lets a leader look at three members with these secrets. Returns true if it has changed the configuration. */
+/* Lets a leader evaluate three members with these secrets. Returns true if it changed the configuration. */
 static bool update(uint8_t first, uint8_t second, uint8_t third)
 {
     const uint8_t secrets[] = {first, second, third};
@@ -420,7 +420,7 @@ static void test_a_rolling_restart_rotates_the_secret_once(void **unused)
     assert_false(update(SECRET, SECRET, SECRET_2));
     assert_false(update(SECRET, 0, AWAY));
 
-    /* Members that disagree don't make it change back and forth. */
+    /* Members that disagree don't make the secret flap. */
     assert_true(update(0, SECRET_3, SECRET));
     assert_false(update(SECRET, SECRET_3, 0));
 }

@@ -1,4 +1,4 @@
-/* Decides when a cluster may be founded, based on the Hello messages of three members. */
+/* When a cluster may be bootstrapped, based on the Hello messages of three members. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,7 +16,7 @@ static bool forced;
 static struct raft_state state;
 static struct bootstrap bootstrap;
 
-/* This member is node-1, has an empty disk, and hasn't met the others yet. */
+/* This member is node-1, has an empty disk, and hasn't connected to the others yet. */
 static void begin(void)
 {
     members = (struct configuration){.count = 3};
@@ -64,8 +64,8 @@ static void assert_missing(const char *expected)
     buffer_free(&missing);
 }
 
-/* The absent member may have founded the cluster with node-3's old disk. With the new disk, it would be another
-   cluster. */
+/* The absent member may have bootstrapped the cluster with node-3's previous disk. With the new disk, it would be
+   another cluster. */
 static void test_no_bootstrap_while_a_member_is_absent(void **unused)
 {
     (void)unused;
@@ -86,7 +86,7 @@ static void test_all_must_meet(void **unused)
     assert_decides(0, false);
     assert_missing("node-2,node-3");
     meet(2, 2, 0);
-    assert_decides(0, false); /* otherwise two of three could found a second cluster */
+    assert_decides(0, false); /* otherwise two of three could bootstrap a second cluster */
     assert_missing("node-3");
     meet(3, 3, 0);
     assert_decides(id_of(1, 2, 3), false);
@@ -128,7 +128,7 @@ static void test_a_wiped_disk(void **unused)
 {
     (void)unused;
     begin();
-    state.bootstrap_nonce = 9; /* this was 1 when the cluster was founded */
+    state.bootstrap_nonce = 9; /* this was 1 when the cluster was bootstrapped */
     meet(2, 2, id_of(1, 2, 3));
     assert_decides(0, false); /* node-3 may be in the same state */
     meet(3, 3, id_of(1, 2, 3));
@@ -138,7 +138,7 @@ static void test_a_wiped_disk(void **unused)
 }
 
 /* The member has lost its raft state and its log, and so its cluster's identity. Such a member may join a cluster, but
-   not found one. */
+   not bootstrap one. */
 static void test_nothing_is_known(void **unused)
 {
     (void)unused;

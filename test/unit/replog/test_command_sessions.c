@@ -68,7 +68,7 @@ static void test_incarnations(void **state)
     assert_false(admit(&sessions, 1, 4, 1));
     assert_false(admit(&sessions, 1, 4, 999));
     assert_false(admit(&sessions, 1, 0, 3));
-    /* Asking for a newer incarnation changes nothing. */
+    /* Querying a newer incarnation changes nothing. */
     assert_false(sessions_contains(&sessions, 1, 6, 1));
     assert_true(sessions_contains(&sessions, 1, 5, 2));
     assert_false(sessions_contains(&sessions, 1, 5, 3));
@@ -279,7 +279,7 @@ static void test_corruption(void **state)
     struct buffer out = {0};
     sessions_encode(&sessions, &out);
     struct sessions loaded = fresh();
-    /* Cut at any position. */
+    /* Truncated at any offset. */
     for (size_t size = 0; size < out.size; size += size < 64 || size > out.size - 64 ? 1 : 37) {
         uint8_t *exact = mem_alloc(size + 1);
         memcpy(exact, out.data, size);
@@ -334,7 +334,7 @@ static void test_full_table_round_trip(void **state)
     buffer_free(&out);
 }
 
-/* The digest shows members that one of them has different sessions. */
+/* The digest reveals any difference between the sessions of two members. */
 static void test_any_difference_is_in_the_digest(void **state)
 {
     (void)state;

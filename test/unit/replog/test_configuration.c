@@ -69,7 +69,7 @@ static int descending(const void *a, const void *b)
     return *left > *right ? -1 : *left < *right;
 }
 
-/* This is the middle one of the voters' indexes, in descending order. */
+/* The quorum index is the median of the voters' indexes, in descending order. */
 static void test_the_index_that_a_quorum_has_reached(void **state)
 {
     (void)state;
@@ -141,12 +141,12 @@ static void test_a_member_takes_over_the_vote_of_another(void **state)
         joiner->replaces = change.items[0].id;
         after.items[0].role = MEMBER_LEARNER;
         after.items[voters].role = MEMBER_VOTER;
-        all.items[voters].role = MEMBER_VOTER; /* as members of release 0.3 count */
+        all.items[voters].role = MEMBER_VOTER; /* as release 0.3 counts the voters */
         assert_true(all_quorums_meet(&before, &change));
         assert_true(all_quorums_meet(&change, &change));
         assert_true(all_quorums_meet(&change, &after));
         assert_true(all_quorums_meet(&change, &all));
-        /* In one plain step, the old and the new majority could decide without each other. */
+        /* Without joint consensus, the old and the new majority could be disjoint. */
         assert_int_equal(all_quorums_meet(&before, &after), voters % 2 == 0);
         /* If only the replaced member is dead, as many others may fail as without the change. */
         member_set living = (1u << (voters + 1)) - 2;
@@ -358,7 +358,7 @@ static void test_invalid_members_are_rejected(void **state)
     }
 }
 
-/* Any bytes are refused, or can be encoded to the same bytes again. */
+/* Any bytes are rejected, or can be encoded to the same bytes again. */
 static void test_any_bytes_are_rejected_or_mean_something(void **state)
 {
     (void)state;

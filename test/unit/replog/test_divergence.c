@@ -63,7 +63,7 @@ static void assert_result(const struct harness *harness, uint64_t number, enum e
     assert_string_equal(error_code(request->error), error_code(error));
 }
 
-/* Returns the n-th member after this one, in a circle. */
+/* Returns the n-th member after this one, wrapping around. */
 static member_id after(const struct harness *harness, member_id id, uint32_t n)
 {
     return (id - 1 + n) % harness->options.count + 1;
@@ -110,7 +110,7 @@ static void test_a_follower_that_differs_stops_serving(void **state)
     end(harness);
 }
 
-/* Requests that wait on the member are answered when it stops, and not at their deadlines. */
+/* Pending requests fail as soon as the member stops serving, and not at their deadlines. */
 static void test_requests_in_flight_fail_at_once(void **state)
 {
     (void)state;
@@ -164,7 +164,7 @@ static void test_a_leader_that_differs_steps_down(void **state)
     }
 }
 
-/* Two of five members differ, each in another way. Both are told to stop. */
+/* Two of five members diverge, each differently. The leader stops both. */
 static void test_a_minority_of_two(void **state)
 {
     (void)state;
@@ -205,7 +205,7 @@ static void test_an_old_agreement_is_no_witness(void **state)
     end(harness);
 }
 
-/* Three members have three different states. Nobody can decide which is right, so none serves. */
+/* Three members have three different states. No state has a majority, so no member serves. */
 static void test_without_a_majority_all_stop(void **state)
 {
     (void)state;

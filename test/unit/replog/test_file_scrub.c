@@ -1,4 +1,4 @@
-/* The scrub: the order and times of its reads. The scrub must find all damage, and report nothing else. */
+/* The scrub: the order and times of its reads. The scrub must find all corruption, and report nothing else. */
 #include "snapshot_fixture.h"
 
 #include "../quick.h"
@@ -13,7 +13,7 @@
 #define INTERVAL (1000 * TIME_NS_PER_S)
 #define RATE MIB
 
-static struct node n; /* all parts use its rig */
+static struct node n; /* all parts use its disk fixture */
 static struct state_file *state_file;
 static struct raft_state state;
 static struct wal *manager;
@@ -170,7 +170,8 @@ static void begin_scrub(time_ns interval)
     scrub_start(scrub, now);
 }
 
-/* Creates a node with a raft state, three segments, of which the last is in use, and a snapshot with several slices. */
+/* Creates a node with a raft state, three segments, of which the last is in use, and a snapshot that takes several
+   reads. */
 static void set_up(time_ns interval)
 {
     static const struct state_file_handler state_handler = {.saved = saved, .failed = failed, .repaired = nothing};
@@ -317,7 +318,7 @@ static void test_every_slot(void **unused)
                 disk_fixture_flip(&n.disk_fixture, paths[file], slot * SLOT_BYTES + at, 4);
             }
         }
-        /* If both slots are damaged, one is reported, and a save repairs both. */
+        /* If both slots are corrupt, one is reported, and a save repairs both. */
         disk_fixture_flip(&n.disk_fixture, paths[file], 50, 4);
         disk_fixture_flip(&n.disk_fixture, paths[file], SLOT_BYTES + 50, 4);
         forget_found();
@@ -383,7 +384,7 @@ static void test_every_offset_of_the_log(void **unused)
         mem_free(path);
     }
     assert_true(segments >= 3);
-    /* Known damage isn't reported again. */
+    /* Known corruption isn't reported again. */
     wal_mark_corrupt(manager, 1, 0, "known");
     disk_fixture_run(&n.disk_fixture);
     char *path = wal_segment_path(manager, (struct wal_file){1, 1});
@@ -395,7 +396,7 @@ static void test_every_offset_of_the_log(void **unused)
     tear_down();
 }
 
-/* No start has read this segment, but it may still be needed. */
+/* Startup skipped this segment, but it may still be needed. */
 static void test_a_segment_that_the_start_left_out(void **unused)
 {
     (void)unused;
@@ -487,7 +488,7 @@ static void test_what_cannot_be_read(void **unused)
 
 /* ---- while files change ---- */
 
-/* Writes, removals, saves and snapshots at every moment of a pass. None of them may look like damage. */
+/* Writes, removals, saves and snapshots at every point of a pass. None of them may be reported as corruption. */
 static void test_files_that_change(void **unused)
 {
     (void)unused;
@@ -497,7 +498,7 @@ static void test_files_that_change(void **unused)
             for (unsigned i = 0; i < at && status().passes == 0; i++) {
                 next_tick();
                 if (i + 1 < at)
-                    disk_fixture_run(&n.disk_fixture); /* the last slice isn't read yet when the files change */
+                    disk_fixture_run(&n.disk_fixture); /* the last read is still in flight when the files change */
             }
             switch (change) {
             case 0:
@@ -544,7 +545,7 @@ static void test_a_suspected_snapshot(void **unused)
             assert_int_equal(now, requested_at); /* without pauses */
             assert_int_equal(found_count(), 1);
             disk_fixture_flip(&n.disk_fixture, current_path(&n), 900 * KIB, 1);
-            /* A second suspicion soon afterwards has no effect. */
+            /* Reporting the snapshot as suspect again soon afterward has no effect. */
             uint64_t bytes = status().bytes;
             scrub_suspect_snapshot(scrub, now);
             scrub_tick(scrub, now);

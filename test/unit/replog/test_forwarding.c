@@ -1,4 +1,4 @@
-/* Writes that must find a leader: they are forwarded, refused, sent again, and held until there is a leader. */
+/* Writes that must find a leader: they are forwarded, rejected, sent again, and held until there is a leader. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -33,7 +33,7 @@ static void test_duplicates_in_flight(void **state)
     harness_run(harness, 300 * MS);
     requests_assert_done(harness, put, ERR_OK);
     assert_int_equal(harness->revision, 2);
-    /* The repeats were in the log, but had no effect. */
+    /* The duplicates were in the log, but had no effect. */
     assert_int_equal(harness->members[leader].status.proposals_applied, 3);
     requests_end(harness);
 }
@@ -53,7 +53,7 @@ static void test_duplicate_after_it_was_applied(void **state)
     harness_add(harness, &late);
     harness_stabilize(harness);
     harness_run(harness, 300 * MS);
-    assert_int_equal(harness->members[leader].status.raft.last_index, last); /* the repeat wasn't even proposed */
+    assert_int_equal(harness->members[leader].status.raft.last_index, last); /* the duplicate wasn't even proposed */
     assert_int_equal(harness->revision, 2);
     requests_end(harness);
 }
@@ -81,7 +81,7 @@ static void begin_to_lead(struct harness *harness, member_id from, member_id to,
     assert_int_equal(harness->members[voter].status.raft.leader, to);
 }
 
-/* If the old leader says that it didn't propose the write, the follower sends it to the new leader. This may be the
+/* If the old leader responds that it didn't propose the write, the follower sends it to the new leader. This may be the
    follower itself. */
 static void sent_again(bool to_self)
 {
@@ -105,7 +105,7 @@ static void sent_again(bool to_self)
     requests_end(harness);
 }
 
-/* The message arrives twice. The leader has proposed the first copy, and must not refuse the second one because it no
+/* The message arrives twice. The leader has proposed the first copy, and must not reject the second one because it no
    longer leads. Otherwise the sender would report the write as not done. */
 static void test_second_copy_is_not_rejected(void **state)
 {
@@ -134,7 +134,7 @@ static void test_second_copy_is_not_rejected(void **state)
     requests_end(harness);
 }
 
-/* The leader refused the first copy, and the write continued as another command. So the leader must refuse the second
+/* The leader rejected the first copy, and the write continued as another command. So the leader must reject the second
    copy as well, even if it could propose it now. */
 static void test_second_copy_of_what_was_rejected_is_rejected(void **state)
 {
@@ -181,7 +181,7 @@ static void test_sent_again_to_self(void **state)
     sent_again(true);
 }
 
-/* Nobody has said that the write wasn't proposed, so it is never sent again, to any leader. */
+/* No leader has confirmed that the write wasn't proposed, so it is never sent again, to any leader. */
 static void test_not_sent_again_over_a_new_connection(void **state)
 {
     (void)state;
@@ -213,7 +213,7 @@ static void test_leader_changed(void **state)
     struct harness_frame held = harness_take(harness, harness_find(harness, PEER_FORWARD, follower, leader));
     requests_transfer(harness, leader, other);
     requests_assert_done(harness, put, ERR_OK);
-    /* The late refusal has no effect. */
+    /* The late rejection has no effect. */
     harness_add(harness, &held);
     requests_deliver_first(harness, PEER_FORWARD, follower, leader);
     harness_flush(harness, leader);
@@ -245,7 +245,7 @@ static void test_late_message_to_a_leader_that_came_back(void **state)
     requests_end(harness);
 }
 
-/* The leader that proposed the write was cut off, and the entry is lost. The follower finds the next leader. */
+/* The leader that proposed the write was partitioned, and the entry is lost. The follower finds the next leader. */
 static void test_lost_with_its_leader(void **state)
 {
     (void)state;
@@ -303,7 +303,7 @@ static void test_waits_for_the_first_leader(void **state)
     requests_end(harness);
 }
 
-/* The write wasn't done, and the answer says so. */
+/* The write wasn't applied, and the response reports that. */
 static void test_no_leader_comes(void **state)
 {
     (void)state;
@@ -335,7 +335,7 @@ static void put_until(struct harness *harness, member_id id, uint64_t request, s
     replog_step(harness->members[id].replog, &event, &harness->members[id].effects);
 }
 
-/* Stores the errors of all results of the member. Requests without an answer also get ERR_OK. */
+/* Stores the errors of all results of the member. Requests without a response also get ERR_OK. */
 static void take_errors(struct harness *harness, member_id id, enum error *errors)
 {
     struct harness_member *member = &harness->members[id];
@@ -448,7 +448,7 @@ static void test_strange_rejections(void **state)
     harness_receive(harness, &reply);
     reply.context = 1 + 2 * REPLOG_REQUESTS_LIMIT; /* the same slot, but another sequence */
     harness_receive(harness, &reply);
-    /* The leader's own request wasn't forwarded, so no peer can refuse it. */
+    /* The leader's own request wasn't forwarded, so no peer can reject it. */
     struct peer_message to_leader = {.type = PEER_FORWARD_REPLY,
                                      .from = follower,
                                      .to = leader,
@@ -464,7 +464,7 @@ static void test_strange_rejections(void **state)
     harness_stabilize(harness);
     requests_assert_done(harness, put, ERR_OK);
     requests_assert_done(harness, here, ERR_OK);
-    /* A refusal without a valid reason counts as an internal error, never as a success. */
+    /* A rejection without a valid reason counts as an internal error, never as a success. */
     uint64_t another = harness_put(harness, follower, 1);
     harness_flush(harness, follower);
     harness_drop_all(harness, PEER_FORWARD, follower, leader);

@@ -81,7 +81,7 @@ static void assert_dropped_silently(const struct fake_peer *fake)
     assert_nothing_reached_the_member();
 }
 
-/* ---- the normal course ---- */
+/* ---- the normal case ---- */
 
 static void test_both_ends_prove_their_keys(void **unused)
 {
@@ -258,7 +258,7 @@ static void test_an_unauthenticated_client_learns_only_a_public_key(void **unuse
     unknown.keys[PROOF_OF_CLUSTER_SECRET] = &(const struct private_key){"a guess"};
     unknown.keys[PROOF_OF_JOIN_TOKEN] = &token;
     const struct fake_peer *fake = connect_and_settle(&unknown);
-    peer_fixture_run(&fixture, fixture.config.rpc_timeout); /* a rejected peer has this long to hang up */
+    peer_fixture_run(&fixture, fixture.config.rpc_timeout); /* a rejected peer has this long to disconnect */
     assert_null(fake->stream);
     assert_nothing_reached_the_member();
 
@@ -313,7 +313,7 @@ static void test_a_proof_cannot_be_replayed(void **unused)
     send_handshake(fake, fake_authenticate(overheard, &member));
     assert_dropped_silently(fake);
 
-    /* Nor can the proof of a credential be put beside a fresh proof of an own key. */
+    /* A replayed proof of a credential can't be combined with a fresh proof of the attacker's key either. */
     unknown.keys[PROOF_OF_CLUSTER_SECRET] = &peer_fixture_secret;
     fake = connect_and_settle(NULL);
     struct handshake_message message = fake_authenticate(fake, &unknown);
@@ -431,12 +431,12 @@ static void test_a_new_key_is_admitted_once_it_is_found_at_the_address(void **un
     peer_fixture_free(&fixture);
 }
 
-/* Neither the address that a connection comes from counts, nor the one in its Hello. */
+/* Neither the connection's source address nor the address in its Hello counts. */
 static void test_another_key_at_the_address_admits_nobody_else(void **unused)
 {
     (void)unused;
     begin_open();
-    member.hello.member = 0; /* the member doesn't finish its handshake, so it isn't in the way */
+    member.hello.member = 0; /* the member doesn't finish its handshake, so it doesn't interfere */
     fake_listen(&fixture, &member);
     for (unsigned i = 0; i < 10; i++)
         assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_PEER_UNAUTHENTICATED);
@@ -474,7 +474,7 @@ static void test_a_stricter_policy_closes_connections(void **unused)
     peer_fixture_free(&fixture);
 }
 
-/* A peer doesn't get around that by holding back its Hello. */
+/* A peer can't avoid that by delaying its Hello. */
 static void test_a_new_secret_closes_connections(void **unused)
 {
     (void)unused;
@@ -523,7 +523,7 @@ static void test_a_removed_member_is_notified(void **unused)
     fixture.members.index = 12;
     peer_fixture_refresh(&fixture);
     const struct fake_peer *both[] = {connected, connect_and_settle(&member)};
-    peer_fixture_run(&fixture, fixture.config.rpc_timeout); /* a rejected peer has this long to hang up */
+    peer_fixture_run(&fixture, fixture.config.rpc_timeout); /* a rejected peer has this long to disconnect */
     for (size_t i = 0; i < ARRAY_COUNT(both); i++) {
         struct handshake_message message;
         assert_null(both[i]->stream);
@@ -548,7 +548,8 @@ static void test_a_later_hello_is_validated_again(void **unused)
     assert_int_equal(fixture.connected.hello.incarnation, member.hello.incarnation);
     assert_false(fixture.connected.has_history);
 
-    /* A peer never leaves its cluster. What it has said as a member would count without being vetted. */
+    /* A peer can't leave its cluster. Otherwise its earlier messages as a member would count without startup
+       verification. */
     struct peer_hello others[] = {member.hello, member.hello};
     others[0].cluster.id++;
     others[1].cluster_state = PEER_BOOTSTRAPPING;

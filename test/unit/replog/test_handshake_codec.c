@@ -1,4 +1,4 @@
-/* The messages of the handshake: what is encoded comes back, and what is invalid is rejected. */
+/* The handshake's messages: valid ones round-trip, and invalid ones are rejected. */
 #include "replog/peers/handshake_codec.h"
 
 #include <setjmp.h>

@@ -48,7 +48,7 @@ static void test_unreachable_target(void **state)
     uint64_t put = harness_put(harness, leader, 1);
     harness_stabilize(harness);
     requests_assert_done(harness, put, ERR_OK);
-    /* Once the target is known to be unreachable, a transfer to it is refused at once, and delays nothing. */
+    /* Once the target is known to be unreachable, a transfer to it is rejected at once, and delays nothing. */
     uint64_t rejected = harness_move_leader(harness, leader, target);
     harness_flush_all(harness);
     requests_assert_done(harness, rejected, ERR_NOT_READY);
@@ -109,7 +109,7 @@ static void test_away_from_a_full_disk(void **state)
     requests_end(harness);
 }
 
-/* A follower with a full log couldn't apply the writes that it forwards, and so couldn't answer them. */
+/* A follower with a full log couldn't apply the writes that it forwards, and so couldn't respond to them. */
 static void test_a_full_follower_forwards_while_it_can(void **state)
 {
     (void)state;
@@ -162,7 +162,7 @@ static struct ranked begin_ranked(struct harness_options options, uint32_t high,
     return ranked;
 }
 
-/* The member leads now, and there is no election for the time. */
+/* Checks that the member is the leader, and that no election occurs for this duration. */
 static void assert_keeps_leading(struct harness *harness, member_id id, time_ns duration)
 {
     assert_int_equal(harness_leader(harness), id);
@@ -186,7 +186,7 @@ static void test_the_highest_priority_leads_and_no_write_is_rejected(void **stat
     struct ranked ranked = begin_ranked((struct harness_options){.seed = 25}, 100, 50);
     struct harness *harness = ranked.harness;
     assert_keeps_leading(harness, ranked.first, STEADY_TIME - SECOND); /* the others have just connected */
-    /* Each tick finds writes of all members under way, and more of them come before any message is delivered. */
+    /* At each tick, all members have writes in flight, and more arrive before any message is delivered. */
     uint64_t first_put = harness_put(harness, ranked.first, 0), last_put = first_put;
     for (uint32_t round = 0; round < 30; round++) {
         harness->now += HARNESS_HEARTBEAT;
@@ -236,7 +236,7 @@ static void test_no_move_to_a_member_in_trouble(void **state)
         assert_keeps_leading(harness, ranked.first, STEADY_TIME - SECOND);
     }
 
-    /* A wiped member stays recovering until it has heard all others. */
+    /* A wiped member stays recovering until it has received the terms of all others. */
     harness_crash(harness, ranked.high, true);
     harness_disk_wipe(harness, ranked.high);
     harness->members[ranked.high].cuts[ranked.low] = harness->members[ranked.low].cuts[ranked.high] = true;
@@ -244,7 +244,7 @@ static void test_no_move_to_a_member_in_trouble(void **state)
     assert_keeps_leading(harness, ranked.first, MINUTE);
     assert_true(harness->members[ranked.high].status.raft.recovering);
 
-    /* No handover was even tried, or the member would have to wait for minutes now. */
+    /* No transfer was attempted. Otherwise the member would now back off for minutes. */
     harness_heal(harness);
     assert_leads_within(harness, ranked.high, 2 * STEADY_TIME);
     requests_end(harness);
@@ -275,7 +275,7 @@ static void test_an_operators_move_holds_for_ten_minutes(void **state)
     assert_leads_within(harness, ranked.high, 2 * STEADY_TIME);
     assert_keeps_leading(harness, ranked.high, 2 * MINUTE);
 
-    /* A restart is the end of the work that the operator moved the leader for. */
+    /* A restart ends the maintenance for which the operator moved the leader. */
     harness_move_leader(harness, ranked.high, ranked.low);
     assert_leads_within(harness, ranked.low, SECOND);
     restart_with(harness, ranked.high, 100);
@@ -283,7 +283,7 @@ static void test_an_operators_move_holds_for_ten_minutes(void **state)
     requests_end(harness);
 }
 
-/* Writes until the leader, whose disk does nothing, has handed over. */
+/* Writes until the leader, whose disk is stalled, has transferred leadership. */
 static void outrun_disk(struct harness *harness, member_id leader)
 {
     harness->members[leader].disk_hangs = true;
@@ -294,7 +294,7 @@ static void outrun_disk(struct harness *harness, member_id leader)
     harness->members[leader].disk_hangs = false;
 }
 
-/* The disk is in trouble only while its member leads. */
+/* The disk is slow only while its member leads. */
 static void test_a_bad_disk_gets_leadership_back_ever_later(void **state)
 {
     (void)state;
@@ -318,7 +318,7 @@ static void test_a_bad_disk_gets_leadership_back_ever_later(void **state)
     requests_end(harness);
 }
 
-/* Runs, and loses each message that would make the member take over. Returns their number. */
+/* Runs, and drops each message that would transfer leadership to the member. Returns their number. */
 static uint32_t lose_handovers(struct harness *harness, member_id leader, member_id to, time_ns duration)
 {
     uint32_t lost = 0;
@@ -342,7 +342,7 @@ static void test_a_failing_handover_is_tried_ever_less_often(void **state)
     assert_leads_within(harness, ranked.high, 2 * MINUTE);
     requests_end(harness);
 
-    /* The next priority gets its turn meanwhile. */
+    /* Meanwhile, the member with the next highest priority becomes the leader. */
     ranked = begin_ranked((struct harness_options){.seed = 32}, 100, 50);
     assert_int_equal(lose_handovers(ranked.harness, ranked.first, ranked.high, MINUTE), 1);
     assert_int_equal(harness_leader(ranked.harness), ranked.first);

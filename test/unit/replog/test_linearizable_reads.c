@@ -1,4 +1,4 @@
-/* Linearizable reads: several reads share one barrier, and are answered when this member has applied its index. */
+/* Linearizable reads: several reads share one barrier, and are served when this member has applied its index. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -66,7 +66,7 @@ static void test_sees_what_was_acknowledged(void **state)
     requests_end(harness);
 }
 
-/* A follower that hasn't applied enough entries delays the answer. */
+/* A follower that hasn't applied enough entries delays the response. */
 static void test_follower_waits_until_applied(void **state)
 {
     (void)state;
@@ -200,7 +200,7 @@ static void test_no_leader_comes(void **state)
     requests_end(harness);
 }
 
-/* The leader is cut off and doesn't know it, while the others continue. The old leader must not answer with old
+/* The leader is partitioned and doesn't know it, while the others continue. The old leader must not serve stale
    data. */
 static void test_deposed_leader_serves_no_read(void **state)
 {
@@ -234,7 +234,7 @@ static void test_deposed_leader_serves_no_read(void **state)
         assert_false(requests_done(harness, stale));
         harness_heal(harness);
         harness_run(harness, 1000 * MS);
-        /* When the old leader becomes a follower, it asks the new leader. */
+        /* When the old leader becomes a follower, it requests the read index from the new leader. */
         assert_saw(harness, stale, second);
         if (early) assert_saw(harness, before, second);
         requests_end(harness);
@@ -296,7 +296,7 @@ static void test_leader_changes_under_a_barrier(void **state)
     harness_step(harness, leader, &event);
     harness_run(harness, 100 * MS);
     assert_int_equal(harness_leader(harness), requests_third(leader, follower));
-    /* Their barriers failed, so both members asked the next leader. */
+    /* Their barriers failed, so both members retried with the next leader. */
     requests_assert_done(harness, at_follower, ERR_OK);
     requests_assert_done(harness, at_leader, ERR_OK);
     requests_end(harness);
@@ -360,7 +360,7 @@ static void test_expiry(void **state)
     requests_end(harness);
 }
 
-/* The answer to an abandoned barrier arrives late. The late answer must not count for the reads of the next barrier. */
+/* The response to an abandoned barrier arrives late. The late response must not count for the reads of the next barrier. */
 static void test_late_response(void **state)
 {
     (void)state;
@@ -445,7 +445,7 @@ static void test_too_many(void **state)
 }
 
 /* Writes and reads on all members. Messages are delivered in order on each link, but in random order between links. The
-   harness checks each answer. */
+   harness checks each response. */
 static void test_random_interleaving(void **state)
 {
     (void)state;

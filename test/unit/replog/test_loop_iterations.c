@@ -1,4 +1,4 @@
-/* Entries that need several turns to apply, and members that stand still. */
+/* Entries that need several loop iterations to apply, and members that are paused. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,7 +15,7 @@ static struct raft_status status_of(const struct harness *harness, member_id id)
     return status.raft;
 }
 
-/* Runs until the leader has learned that its write is committed. The leader isn't flushed afterwards. */
+/* Runs until the leader has learned that its write is committed. The leader isn't flushed afterward. */
 static void commit_on_leader(struct harness *harness, member_id leader, member_id follower)
 {
     harness_flush(harness, leader);
@@ -27,7 +27,7 @@ static void commit_on_leader(struct harness *harness, member_id leader, member_i
     requests_deliver_first(harness, PEER_APPEND_REPLY, follower, leader);
 }
 
-/* A put counts as 16 looks, so a turn has room for two of them. */
+/* A put costs 16 key visits, so two of them fit into the budget of an iteration. */
 static void test_many_entries_span_iterations(void **state)
 {
     (void)state;
@@ -46,7 +46,7 @@ static void test_many_entries_span_iterations(void **state)
     assert_int_equal(status_of(harness, leader).applied, before + 2);
     requests_assert_done(harness, puts[1], ERR_OK);
     assert_false(requests_done(harness, puts[2]));
-    /* The next turn follows at once, without an event. */
+    /* The next iteration follows at once, without an event. */
     assert_true(replog_deadline(harness->members[leader].replog) <= harness->now);
     harness_tick(harness, leader);
     assert_int_equal(status_of(harness, leader).applied, before + 4);
@@ -55,7 +55,7 @@ static void test_many_entries_span_iterations(void **state)
     requests_end(harness);
 }
 
-/* An entry that takes more than a turn waits until the followers have been told to apply it, too. */
+/* An entry that exceeds the budget of an iteration is applied only after its commit index was sent to the followers. */
 static void test_a_heavy_entry_is_announced(void **state)
 {
     (void)state;
@@ -80,7 +80,7 @@ static void test_a_heavy_entry_is_announced(void **state)
     requests_end(harness);
 }
 
-/* All members were busy, or their machine slept. The first one that wakes up must not treat the others as dead. */
+/* All members were busy, or their host was suspended. The first one that resumes must not treat the others as dead. */
 static void test_all_members_pause_together(void **state)
 {
     (void)state;

@@ -162,7 +162,7 @@ static void test_a_token_tells_clusters_apart(void **unused)
     struct raft_state saved = {.member = name_hash("node-2"), .bootstrap_nonce = 2, .node_id = "node-2"};
     other.cluster_token = "the old one";
     struct peer_identity empty = peer_with(&other, &saved);
-    other.cluster_token = "what it says after the bootstrap has no effect";
+    other.cluster_token = "a change after the bootstrap has no effect";
     saved.cluster_id = CLUSTER;
     saved.cluster_token = name_hash("the old one");
     struct peer_identity member = peer_with(&other, &saved);
@@ -210,7 +210,7 @@ static void test_later_members_rule_alone(void **unused)
     begin();
     membership_record_initial_members(&config.members, &state);
     state.members.index = 7;
-    state.members.items[1].id = 222; /* it has replaced a founder, and has the same name */
+    state.members.items[1].id = 222; /* it has replaced an initial member, and has the same name */
     set_member(&config.members.items[1], 2, 22);
     membership_init(&membership);
     assert_int_equal(membership.members.items[1].id, 222);
@@ -244,7 +244,7 @@ static void meet(unsigned number, uint64_t cluster_id)
     membership_connected(&membership, &peer);
 }
 
-/* Founds a cluster if possible, and returns the state that a restart would load. */
+/* Bootstraps a cluster if possible, and returns the state that a restart would load. */
 static struct raft_state try_bootstrap(void)
 {
     char text[ERROR_TEXT_BYTES] = "";
@@ -259,7 +259,7 @@ static void test_the_bootstrap_is_durable(void **unused)
 {
     (void)unused;
     begin();
-    meet(4, 0); /* node-4 isn't a founder */
+    meet(4, 0); /* node-4 isn't an initial member */
     meet(2, 0);
     assert_int_equal(try_bootstrap().cluster_id, 0);
     meet(3, 0);
@@ -278,7 +278,7 @@ static void test_the_bootstrap_is_durable(void **unused)
     end();
 }
 
-/* The other members founded the cluster with an earlier disk of this member. */
+/* The other members bootstrapped the cluster with an earlier disk of this member. */
 static void test_a_wiped_member_joins(void **unused)
 {
     (void)unused;
@@ -292,7 +292,7 @@ static void test_a_wiped_member_joins(void **unused)
     end();
 }
 
-/* This node is new. `members` may contain it in different ways: not at all, by its ID, or only by its address. */
+/* This node is new. `members` may omit it, list it by its ID, or list it only by its address. */
 static void begin_joining(struct configuration *members)
 {
     begin();
@@ -374,7 +374,7 @@ static void test_a_rejected_joiner_retries_and_then_says_why(void **unused)
     }
 }
 
-/* A founder was removed, and its disk is empty. The node may only return as another member. */
+/* An initial member was removed, and its disk is empty. The node may only return as another member. */
 static void test_no_id_is_used_again(void **unused)
 {
     (void)unused;
@@ -397,7 +397,7 @@ static void test_no_id_is_used_again(void **unused)
     }
 }
 
-/* The report is a warning, because the member has lost its raft state, and can't found a cluster. */
+/* The report is a warning, because the member has lost its raft state, and can't bootstrap a cluster. */
 static void test_reports_the_members_it_waits_for(void **unused)
 {
     (void)unused;
@@ -464,7 +464,7 @@ static void test_a_member_validates_its_peers(void **unused)
     wiped.hello.bootstrap.cluster_token = membership_cluster_token_hash(&config);
     assert_verdict_with(log, &wiped, HANDSHAKE_CLOSED, ERR_WRONG_CLUSTER);
 
-    /* An unknown member was removed, unless it has newer members. */
+    /* An unknown member counts as removed, unless its configuration is newer. */
     member.hello.member = 4;
     assert_verdict_with(log, &member, HANDSHAKE_CLOSED, ERR_REMOVED);
     member.hello.cluster.members_index = 100;

@@ -1,4 +1,4 @@
-/* Changes of members: the refused ones, the results of the others, and requests as entries. */
+/* Changes of members: the rejected ones, the results of the others, and requests as entries. */
 #include "replog/cluster/membership_change.h"
 
 #include <setjmp.h>
@@ -73,7 +73,7 @@ static void test_a_member_comes_votes_and_goes(void **state)
     assert_int_equal(change(MEMBER_UPDATE, 4), ERR_NO_MEMBER);
 }
 
-/* A member that was added by its address has no name until it takes part. */
+/* A member that was added by its address has no name until it has started. */
 static void test_a_member_without_a_name_cannot_vote(void **state)
 {
     (void)state;
@@ -97,7 +97,8 @@ static void test_members_that_cannot_be_added(void **state)
     assert_int_equal(add(4, MEMBER_VOTER, 0, 4), ERR_BAD_REQUEST); /* it would vote with an empty log */
     struct configured_member nowhere = {.id = 4, .role = MEMBER_JOINING};
     assert_int_equal(apply(MEMBER_ADD, &nowhere), ERR_BAD_REQUEST);
-    struct configured_member late = member_at(4, 3); /* an old request of the node that is member 3 by now */
+    /* A delayed request from the node that has since become member 3. */
+    struct configured_member late = member_at(4, 3);
     late.replaces = 3;
     late.key = members.items[2].key = (struct public_key){{7}};
     assert_int_equal(apply(MEMBER_ADD, &late), ERR_MEMBER_EXISTS);
@@ -124,7 +125,7 @@ static void test_there_are_seven_voters_and_few_learners(void **state)
     assert_int_equal(add(13, MEMBER_JOINING, 0, 13), ERR_TOO_MANY_MEMBERS);
     assert_int_equal(change(MEMBER_PROMOTE, 10), ERR_TOO_MANY_MEMBERS);
     assert_int_equal(change(MEMBER_PROMOTE, 12), ERR_OK);
-    /* The new member takes the place of the voter that it replaces. */
+    /* A replacement doesn't count as an additional voter. */
     assert_int_equal(add(13, MEMBER_JOINING, 1, 13), ERR_OK);
     assert_int_equal(change(MEMBER_PROMOTE, 13), ERR_OK);
 }
@@ -339,7 +340,7 @@ static void test_no_change_moves_more_than_one_vote(void **state)
         assert_true(differences <= 1);
         assert_true(configuration_count_voters(&members, UINT32_MAX) <=
                     VOTERS_MAX + 1);                                         /* one member will leave soon */
-        if (configuration_count_voters(&members, UINT32_MAX) == 0) begin(3); /* the leader refuses that */
+        if (configuration_count_voters(&members, UINT32_MAX) == 0) begin(3); /* the leader rejects that */
     }
     assert_true(made > 1000);
 }

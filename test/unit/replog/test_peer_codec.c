@@ -12,7 +12,7 @@
 #include "base/random.h"
 #include "proto/peer.pb-c.h"
 
-/* Returns a command with any payload. The codec doesn't look into it. */
+/* Returns a command with any payload. The codec doesn't inspect it. */
 static struct entry *new_command(struct bytes payload)
 {
     struct entry *entry = entry_new(ENTRY_COMMAND, payload.size);
@@ -20,7 +20,7 @@ static struct entry *new_command(struct bytes payload)
     return entry;
 }
 
-/* Decodes a copy of the bytes that ends with its allocation. */
+/* Decodes an exactly sized copy of the bytes, so that the sanitizer detects a read past the end. */
 static enum error receive(struct bytes bytes, struct peer_message *message, struct buffer *copy)
 {
     buffer_clear(copy);
@@ -319,7 +319,7 @@ static void test_other_protocols(void **state)
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         struct peer_frame frame;
         size_t frame_bytes;
-        /* Each text is refused at its fourth byte. */
+        /* Each text is rejected at its fourth byte. */
         assert_int_equal(peer_frame_next(bytes_of(texts[i], 3), &frame, &frame_bytes), ERR_NOT_READY);
         assert_int_equal(peer_frame_next(bytes_of(texts[i], 4), &frame, &frame_bytes), ERR_BAD_FRAME);
         assert_int_equal(peer_frame_next(bytes_of_string(texts[i]), &frame, &frame_bytes), ERR_BAD_FRAME);
@@ -476,7 +476,7 @@ static void test_invalid_messages(void **state)
     buffer_free(&copy);
 }
 
-/* Damaged contents with valid checksums. No read goes past the end, and nothing leaks. */
+/* Corrupt contents with valid checksums. No read goes past the end, and nothing leaks. */
 static void test_random_contents(void **state)
 {
     (void)state;

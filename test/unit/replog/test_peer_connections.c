@@ -1,4 +1,4 @@
-/* Making and keeping connections between members. test_handshake.c has what is said on them. */
+/* Establishing and maintaining connections between members. test_handshake.c tests the handshake on them. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -251,7 +251,7 @@ static void simultaneous_dials_keep_the_connection_of_the_smaller_id(void **stat
     }
 }
 
-/* The member has noticed first that the connection is dead. */
+/* The other member is the first to notice that the connection is dead. */
 static void a_new_connection_of_the_same_process_replaces_the_old_one(void **state)
 {
     (void)state;
@@ -426,7 +426,7 @@ static void a_joiner_with_a_member_s_name_needs_a_certificate_for_that_member_s_
     peer_fixture_free(&fixture);
 }
 
-/* The address in the member's Hello doesn't count, because anybody can claim it. */
+/* The address in the member's Hello doesn't count, because any peer can claim it. */
 static void a_member_needs_a_certificate_for_its_address(void **state)
 {
     (void)state;

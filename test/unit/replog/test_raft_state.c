@@ -84,7 +84,7 @@ static struct configuration most_members(void)
         members.items[i].peer_urls = member_urls_of(host, (uint16_t)(60000 + i));
         members.items[i].peer_urls.items[0].https = i % 2 == 0;
         members.items[i].role = i == 7 ? MEMBER_LEARNER : i == 8 ? MEMBER_JOINING : MEMBER_VOTER;
-        if (i >= 7) members.items[i].id = 12345 + i; /* not a founder */
+        if (i >= 7) members.items[i].id = 12345 + i; /* not an initial member */
     }
     members.items[8].replaces = members.items[1].id;
     members.items[8].key = (struct public_key){"a token's public key"};
@@ -142,7 +142,7 @@ static void a_corrupt_slot_never_takes_back_a_vote(void **state)
     later.vote = 77;
     raft_state_encode(&example, 1, file);
     raft_state_encode(&example, 1, file + SLOT_BYTES);
-    /* A save is complete when both slots contain it. So the vote is known even if one slot is damaged. */
+    /* A save is complete when both slots contain it. So the vote is known even if one slot is corrupt. */
     raft_state_encode(&later, 2, file);
     raft_state_encode(&later, 2, file + SLOT_BYTES);
     for (size_t at = 0; at < sizeof file; at++) {
@@ -193,7 +193,7 @@ static void invalid_payloads_are_corruption(void **state)
     assert_int_equal(decode(&out, &generation), ERR_BAD_VERSION);
 }
 
-/* If a new record needs space, the record of a node that isn't a member is dropped. Members' records stay. */
+/* If a new record needs a slot, the record of a node that isn't a member is evicted. Members' records stay. */
 static void records_of_non_members_are_evicted_first(void **state)
 {
     (void)state;

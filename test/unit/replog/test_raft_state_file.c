@@ -162,7 +162,7 @@ static void test_saves_and_loads(void **unused)
     tear_down();
 }
 
-/* Founds a member, and saves five times, with a restart before the last one. Returns the last number that was
+/* Bootstraps a member, and saves five times, with a restart before the last one. Returns the last number that was
    reported. */
 static uint64_t live(uint64_t *begun)
 {
@@ -266,12 +266,12 @@ static void test_a_process_exit_followed_by_a_power_loss(void **unused)
     }
 }
 
-/* One good slot is enough to continue. The next save repairs the damaged one, even if it is interrupted. */
+/* One good slot is enough to continue. The next save repairs the corrupt one, even if it is interrupted. */
 static void test_a_corrupt_slot(void **unused)
 {
     (void)unused;
     for (unsigned slot = 0; slot < SLOT_COUNT; slot++) {
-        /* Sectors are rarely cut in the middle, so this needs many seeds. */
+        /* Torn sectors are rare, so this needs many seeds. */
         for (uint64_t seed = 1; seed <= 3000; seed += quick_step(3)) {
             set_up(seed);
             assert_int_equal(save_now(1), ERR_OK);
@@ -311,7 +311,7 @@ static void test_what_cannot_be_loaded(void **unused)
     assert_int_equal(state_file_load(file, &state, text), ERR_CORRUPT_FILE);
     assert_non_null(strstr(text, PATH));
 
-    /* Zeros are damage as well, because the file never existed without a record. */
+    /* All zeros count as corruption, too, because the file never existed without a record. */
     uint8_t zeros[SLOT_BYTES * SLOT_COUNT] = {0};
     disk_fixture_write(&fixture, PATH, 0, zeros, sizeof zeros);
     assert_int_equal(state_file_load(file, &state, text), ERR_CORRUPT_FILE);
@@ -358,7 +358,7 @@ static void test_what_cannot_be_read(void **unused)
     tear_down();
 }
 
-/* If a slot turns out to be damaged on a running node, it is written first. So a crash during the repair leaves the
+/* If a slot turns out to be corrupt on a running node, it is written first. So a crash during the repair leaves the
    good one. */
 static void test_a_slot_is_repaired(void **unused)
 {
@@ -377,7 +377,7 @@ static void test_a_slot_is_repaired(void **unused)
             disk_fixture_run(&fixture);
             if (at == 0) {
                 assert_int_equal(repaired_count, 1);
-                assert_int_equal(saved_count, 1); /* nobody requested this save */
+                assert_int_equal(saved_count, 1); /* the repair isn't reported as a save */
                 uint8_t slots[SLOT_BYTES * SLOT_COUNT];
                 disk_fixture_read(&fixture, PATH, 0, slots, sizeof slots);
                 assert_memory_equal(slots, slots + SLOT_BYTES, SLOT_BYTES);

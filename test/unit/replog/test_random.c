@@ -1,6 +1,6 @@
 /*
  * Thousands of short random runs of a cluster, event by event. Messages are lost, repeated, delayed and reordered,
- * crashes lose any work in progress, logs are damaged and wiped, and snapshots are made. The harness checks the cluster
+ * crashes lose any work in progress, logs are corrupt and wiped, and snapshots are made. The harness checks the cluster
  * all the time. At the end everything is healed. A leader must then be elected, and all members must have the same
  * state.
  *
@@ -91,7 +91,7 @@ static void disturb_message(struct run *run)
     }
 }
 
-/* Damages only one disk at a time. Otherwise no member might have some of the entries. */
+/* Corrupts only one disk at a time. Otherwise some entries could be lost on all members. */
 static void spoil_disk(struct run *run, const struct harness_member *member)
 {
     struct harness *harness = run->harness;
@@ -243,10 +243,10 @@ static void recover(struct run *run)
     for (member_id id = 1; id <= harness->options.count; id++) {
         const struct raft_status *status = &harness->members[id].status.raft;
         if (status->recovering || status->leader != leader || status->durable_index != status->last_index) {
-            harness_breach(harness, "%llu isn't well at the end", (ull)id);
+            harness_breach(harness, "%llu is unhealthy at the end", (ull)id);
         }
     }
-    if (harness->open_reads + harness->open_writes > 0) harness_breach(harness, "a request was never answered");
+    if (harness->open_reads + harness->open_writes > 0) harness_breach(harness, "a request never got a response");
 }
 
 static void run_seed(uint64_t seed, struct buffer *trace, struct totals *totals, char problem[512])

@@ -26,7 +26,7 @@ static void the_newest_heartbeat_counts(void **state)
     send(&trip, 0, 200);
     response(&trip, 0, 205);
     assert_int_equal(trip.last, 5);
-    response(&trip, 0, 300); /* answers no message */
+    response(&trip, 0, 300); /* matches no sent message */
     assert_int_equal(trip.last, 5);
 }
 

@@ -42,13 +42,13 @@ static void print_difference(const char *path, char *expected, char *found)
 static void test_script(void **state)
 {
     const char *path = *state;
-    struct buffer expected = {0}, text = {0}, found = {0}, breaches = {0};
+    struct buffer expected = {0}, text = {0}, found = {0}, violations = {0};
     read_file(path, &expected);
     buffer_append(&text, expected.data, expected.size);
-    script_run((char *)text.data, &found, &breaches);
-    bool kept = breaches.size == 0;
-    if (!kept) fprintf(stderr, "breach: %.*s", (int)breaches.size, breaches.data);
-    buffer_free(&breaches);
+    script_run((char *)text.data, &found, &violations);
+    bool kept = violations.size == 0;
+    if (!kept) fprintf(stderr, "violation: %.*s", (int)violations.size, violations.data);
+    buffer_free(&violations);
     buffer_append_byte(&found, 0);
     const char *rewrite = getenv("CORACLE_REWRITE");
     bool same = strcmp((const char *)expected.data, (const char *)found.data) == 0;

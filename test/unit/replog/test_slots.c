@@ -112,7 +112,7 @@ static void with_both_slots_corrupt_nothing_is_taken(void **state)
         file[at] ^= flip;
         file[other] ^= flip;
     }
-    /* One slot is damaged, and the other one is empty. So there was a save. */
+    /* One slot is corrupt, and the other one is empty. So there was a save. */
     file[50] ^= 1;
     memset(file + SLOT_BYTES, 0, SLOT_BYTES);
     assert_int_equal(choose(&content), ERR_CORRUPT_FILE);

@@ -22,7 +22,8 @@ static void put_and_run(struct harness *harness, member_id id, time_ns duration,
     requests_assert_done(harness, put, expected);
 }
 
-/* The others commit without the leader's disk. Before the rest takes too much of its memory, one of them leads. */
+/* The others commit without the leader's disk. One of them becomes the leader before unwritten entries use too much of
+   the old leader's memory. */
 static void test_away_from_a_disk_that_hangs(void **state)
 {
     (void)state;
@@ -39,8 +40,8 @@ static void test_away_from_a_disk_that_hangs(void **state)
     requests_end(harness);
 }
 
-/* Nobody else can lead, since only the leader's disk isn't full. Entries that its disk hasn't written stay in memory,
-   so there is a limit. */
+/* No other member can lead, because all other disks are full. Entries that the leader hasn't written stay in memory, so
+   their size is limited. */
 static void test_what_is_not_durable_is_limited(void **state)
 {
     (void)state;
@@ -64,7 +65,7 @@ static void test_what_is_not_durable_is_limited(void **state)
     requests_end(harness);
 }
 
-/* Whenever a write of this member ends, newer entries are already committed by the others. */
+/* Whenever a write of this member completes, the others have already committed newer entries. */
 static void test_a_slow_disk_gets_its_snapshot(void **state)
 {
     (void)state;

@@ -70,7 +70,7 @@ struct reading {
     char corruption[256];
 };
 
-/* Reads the file in slices of random sizes up to chunk_max. */
+/* Reads the file in pieces of random sizes up to chunk_max. */
 static struct reading read_all(struct bytes file, struct random *random, size_t chunk_max)
 {
     struct reading reading = {.error = ERR_NOT_READY};

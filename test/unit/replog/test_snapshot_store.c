@@ -1,9 +1,9 @@
-/* The snapshot handler: making and loading snapshots. test_snapshot_transfer.c tests sending and receiving. */
+/* The snapshot store: creating and loading snapshots. test_snapshot_transfer.c tests sending and receiving. */
 #include "snapshot_fixture.h"
 
 #include "../quick.h"
 
-/* ---- making and loading ---- */
+/* ---- creating and loading ---- */
 
 static struct node a;
 
@@ -128,7 +128,7 @@ static void test_disk_full(void **state)
     node_free(&a);
 }
 
-/* Makes up to three snapshots, and stops if the disk fails. */
+/* Creates up to three snapshots, and stops if the disk fails. */
 static void live(struct node *node)
 {
     for (raft_index index = applied(node) + 1, end = index + 3; index < end; index++) {
@@ -168,7 +168,7 @@ static void test_a_crash_at_every_operation(void **state)
                 assert_in_range(applied(&a), made, made + 1);
                 newer_count += applied(&a) > made;
                 a.made_index = applied(&a);
-                /* The first snapshot may be there without having counted. */
+                /* The first snapshot's file may exist although it never became the current one. */
                 assert_in_range(disk_fixture_count(&a.disk_fixture, DIRECTORY, ".snap"), applied(&a) > 0, 1);
                 assert_int_equal(disk_fixture_count(&a.disk_fixture, DIRECTORY, "damaged"), 0);
             }
@@ -215,7 +215,7 @@ static void test_a_failure_at_every_operation(void **state)
     assert_true(rejected_count > 0);
 }
 
-/* ---- damage ---- */
+/* ---- corruption ---- */
 
 static void test_a_corrupt_snapshot(void **state)
 {
@@ -319,7 +319,7 @@ static void test_corrupt_metadata(void **state)
     (void)state;
     start(&a, LEADER, 1);
     make(&a, 5, 1000);
-    /* One slot is damaged. */
+    /* One slot is corrupt. */
     disk_fixture_flip(&a.disk_fixture, DIRECTORY "/metadata", 30, 1);
     node_restart(&a, true);
     assert_int_equal(recover(&a), ERR_OK);
@@ -333,7 +333,7 @@ static void test_corrupt_metadata(void **state)
     assert_int_equal(applied(&a), 5);
     assert_false(disk_fixture_logged(&a.disk_fixture, "snapshot metadata are damaged"));
     make(&a, 6, 1000);
-    /* If both slots are damaged, a valid snapshot is still used. */
+    /* If both slots are corrupt, a valid snapshot is still used. */
     disk_fixture_flip(&a.disk_fixture, DIRECTORY "/metadata", 30, 1);
     disk_fixture_flip(&a.disk_fixture, DIRECTORY "/metadata", SLOT_BYTES + 30, 1);
     node_restart(&a, true);
@@ -348,7 +348,7 @@ static void test_corrupt_metadata(void **state)
     assert_int_equal(recover(&a), ERR_OK);
     assert_int_equal(applied(&a), 6);
     assert_true(disk_fixture_logged(&a.disk_fixture, "snapshot metadata are missing"));
-    /* Both slots are damaged, and there is no valid snapshot. The metadata prove that there was one. */
+    /* Both slots are corrupt, and there is no valid snapshot. The metadata prove that there was one. */
     disk_fixture_flip(&a.disk_fixture, DIRECTORY "/metadata", 30, 1);
     disk_fixture_flip(&a.disk_fixture, DIRECTORY "/metadata", SLOT_BYTES + 30, 1);
     disk_fixture_remove(&a.disk_fixture, current_path(&a));
@@ -382,10 +382,10 @@ static void test_corruption_found_by_reading_back(void **state)
     node_free(&a);
 }
 
-/* ---- damage that is found on a running node ---- */
+/* ---- corruption that is found on a running node ---- */
 
-/* A new snapshot of the same index replaces the damaged one. Until then, the damaged one isn't offered, and afterwards
-   it is set aside. */
+/* A new snapshot of the same index replaces the corrupt one. Until then, the corrupt one isn't sent to peers, and
+   afterward it is set aside. */
 static void test_a_corrupt_snapshot_is_renewed(void **state)
 {
     (void)state;
@@ -401,7 +401,7 @@ static void test_a_corrupt_snapshot_is_renewed(void **state)
         snapshot_store_mark_bad(a.handler, epoch, true);
         assert_true(snapshot_store_needs_replacement(a.handler));
         snapshot_store_send(a.handler, 2, 3);
-        assert_int_equal(disk_fixture_waiting(&a.disk_fixture), 0); /* nobody gets the damaged one */
+        assert_int_equal(disk_fixture_waiting(&a.disk_fixture), 0); /* the corrupt one isn't sent */
         if (at > 0) a.disk_fixture.disk.crash_at = a.disk_fixture.disk.counters.operations + at;
         begin_make(&a, 5, 400 * KIB);
         disk_fixture_run(&a.disk_fixture);
@@ -425,7 +425,7 @@ static void test_a_corrupt_snapshot_is_renewed(void **state)
     assert_true(renewed > 3 && missed > 3);
 }
 
-/* A transfer in progress ends, and the peer asks again. If only the metadata are damaged, they are renewed, and the
+/* A transfer in progress is aborted, and requested again. If only the metadata are corrupt, they are rewritten, and the
    file stays. */
 static void test_a_renewal_ends_transfers(void **state)
 {

@@ -1,4 +1,4 @@
-/* The snapshot handler: sending a snapshot to a peer, and receiving one from a leader. */
+/* The snapshot store: sending a snapshot to a peer, and receiving one from a leader. */
 #include "snapshot_fixture.h"
 
 #include "../quick.h"
@@ -164,7 +164,7 @@ static void test_what_got_lost_is_sent_again(void **state)
     }
 }
 
-/* A slow peer delays nobody, and no more than one window of data is in transit to it. */
+/* A slow peer delays no other peer, and at most one window of data is in flight to it. */
 static void test_the_window(void **state)
 {
     (void)state;
@@ -172,7 +172,7 @@ static void test_the_window(void **state)
     make(&a, 50, 5 * MIB);
     snapshot_store_send(a.handler, FOLLOWER, TERM);
     disk_fixture_run(&a.disk_fixture);
-    assert_int_equal(mail_count(&a), 1); /* first it asks for the peer's progress */
+    assert_int_equal(mail_count(&a), 1); /* the leader first queries the peer's progress */
     while (b.received_count == 0) {
         disk_fixture_run(&a.disk_fixture);
         uint64_t in_flight = 0;
@@ -181,7 +181,7 @@ static void test_the_window(void **state)
         if (a.data_bytes_sent > 2 * MIB && a.data_bytes_sent < 4 * MIB) {
             assert_int_equal(mail_count(&a), SNAPSHOT_SEND_WINDOW / SNAPSHOT_SEND_BYTES);
         }
-        /* The last answer is only sent after the snapshot was installed. */
+        /* The last response is only sent after the snapshot was installed. */
         while (deliver_one(&a, &b)) continue;
         disk_fixture_run(&b.disk_fixture);
         while (deliver_one(&b, &a)) continue;
@@ -275,7 +275,7 @@ static void test_resumes(void **state)
         /* After a restart, the follower may find the complete file, which wasn't installed yet. */
         if (!lost_all) assert_int_equal(b.received_count, 1);
         assert_state(&b, 50);
-        /* After each interruption, at most one window and the first question are sent again. */
+        /* After each interruption, at most one window and the initial query are sent again. */
         if (!lost_all) assert_true(a.data_bytes_sent <= size + cuts * (SNAPSHOT_SEND_WINDOW + SNAPSHOT_SEND_BYTES));
         free_both();
     }
@@ -338,10 +338,10 @@ static void test_responses_of_the_receiver(void **state)
     chunk(&b, 50, 100, size, data + 100, 10); /* a gap */
     expect_reply(&b, 50, 0, true, ERR_OK);
     chunk(&b, 50, 0, size, data, 1000);
-    assert_null(b.outbox); /* no answer before the chunk is written */
+    assert_null(b.outbox); /* no response before the chunk is written */
     disk_fixture_run(&b.disk_fixture);
     expect_reply(&b, 50, 1000, false, ERR_OK);
-    chunk(&b, 50, 0, size, data, 1000); /* a repeat */
+    chunk(&b, 50, 0, size, data, 1000); /* a duplicate */
     expect_reply(&b, 50, 1000, false, ERR_OK);
     chunk(&b, 50, 2000, size, data + 2000, 10);
     expect_reply(&b, 50, 1000, true, ERR_OK);
@@ -368,7 +368,7 @@ static void test_responses_of_the_receiver(void **state)
     expect_reply(&b, 50, 0, true, ERR_OK);
     chunk(&b, 50, 0, size, data, size);
     while (b.received_count == 0) assert_true(disk_fixture_run_one(&b.disk_fixture));
-    /* Before the snapshot is installed, neither the last chunk nor repeats are answered. */
+    /* Before the snapshot is installed, neither the last chunk nor duplicates get a response. */
     chunk(&b, 50, 0, size, data, size);
     assert_null(b.outbox);
     chunk(&b, 60, 0, other_size, other, 100);
@@ -378,7 +378,7 @@ static void test_responses_of_the_receiver(void **state)
     expect_reply(&b, 60, 0, true, ERR_OK);
     assert_null(b.outbox);
 
-    /* An index that is already covered is answered as complete. */
+    /* An index that is already covered is reported as complete. */
     chunk(&b, 50, 0, size, data, 100);
     expect_reply(&b, 50, size, false, ERR_OK);
     chunk(&b, 40, 0, 777, data, 100);
@@ -391,7 +391,7 @@ static void test_responses_of_the_receiver(void **state)
     free_both();
 }
 
-/* Damage at any position is noticed when it arrives, and none of the data is kept. */
+/* Corruption at any position is noticed when it arrives, and none of the data is kept. */
 static void test_corruption_in_transit(void **state)
 {
     (void)state;
@@ -466,7 +466,7 @@ static void test_corruption_found_by_reading_back(void **state)
     free_both();
 }
 
-/* A damaged file of the leader never reaches another member's state. */
+/* A corrupt file of the leader never reaches another member's state. */
 static void test_the_leaders_file_is_corrupt(void **state)
 {
     (void)state;
@@ -495,7 +495,7 @@ static void test_the_leaders_file_is_corrupt(void **state)
     free_both();
 }
 
-/* Sends the snapshot again, as raft does with each heartbeat, until a peer that refused is tried again. */
+/* Sends the snapshot again, as raft does with each heartbeat, until a peer that rejected is tried again. */
 static void resend_snapshot(void)
 {
     uint64_t before = a.data_bytes_sent;
@@ -531,7 +531,7 @@ static void test_the_replog_rejects(void **state)
     }
     assert_int_equal(disk_fixture_count(&b.disk_fixture, DIRECTORY, "damaged"), 0);
     b.machine.load_error = ERR_OK;
-    /* The same snapshot isn't sent a third time, unless the peer was away. */
+    /* The same snapshot isn't sent a third time, unless the peer has reconnected. */
     uint64_t before = a.data_bytes_sent;
     for (unsigned i = 0; i < 2 * SNAPSHOT_SEND_RETRY_HEARTBEATS; i++) {
         snapshot_store_send(a.handler, FOLLOWER, TERM);
@@ -629,7 +629,7 @@ static void test_terms(void **state)
     assert_int_equal(disk_fixture_count(&a.disk_fixture, DIRECTORY, ".snap"), 1);
     assert_int_equal(a.sent_count, 1);
     assert_int_equal(a.rejected_count, 0);
-    /* Unexpected answers have no effect. */
+    /* Unexpected responses have no effect. */
     struct peer_message late = {.type = PEER_SNAPSHOT_REPLY, .from = FOLLOWER, .index = 60, .offset = 5};
     snapshot_store_handle_reply(a.handler, &late);
     late.from = 99;

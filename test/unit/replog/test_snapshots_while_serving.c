@@ -1,4 +1,4 @@
-/* Snapshots of a replica: made at one index while it serves, and loaded at a start or installed. */
+/* A member's snapshots: created at one index while it serves, and loaded at startup or installed. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -20,7 +20,8 @@ static void end(struct harness *harness)
     harness_free(harness);
 }
 
-/* All keys are overwritten and deleted while the slices are written. The file contains the state at the beginning. */
+/* All keys are overwritten and deleted while the snapshot is being written. The file contains the state at the
+   beginning. */
 static void test_the_state_at_its_index(void **state)
 {
     (void)state;
@@ -71,7 +72,7 @@ static void test_the_state_at_its_index(void **state)
     end(harness);
 }
 
-/* A file that was cut at any byte, or has a changed byte, is refused. The replica can then be freed. */
+/* A file that is truncated at any byte, or has a changed byte, is rejected. The replog can then be freed. */
 static void test_a_bad_file_is_rejected(void **state)
 {
     (void)state;
@@ -124,7 +125,7 @@ static void test_a_follower_far_behind(void **state)
     end(harness);
 }
 
-/* A requested snapshot is made even if little was written. The request is answered when the snapshot is saved. */
+/* A requested snapshot is created even if little was written. The request completes when the snapshot is saved. */
 static void test_wanted(void **state)
 {
     (void)state;
@@ -176,7 +177,7 @@ static void test_wanted_in_vain(void **state)
     harness_step(harness, leader, &removed);
     harness_stabilize(harness);
     assert_false(harness->members[leader].due);
-    /* These requests count towards the limit of pending requests. */
+    /* These requests count toward the limit of pending requests. */
     for (int i = 0; i < 3; i++) harness_want_snapshot(harness, leader);
     harness_stabilize(harness);
     want = harness_want_snapshot(harness, leader);
@@ -197,8 +198,8 @@ static void test_wanted_in_vain(void **state)
     end(harness);
 }
 
-/* A member that lost its disk makes no snapshot until it has heard from all members. Requests for a snapshot don't
-   block reads. */
+/* A member that lost its disk creates no snapshot until it has received the terms of all members. Snapshot requests
+   don't block reads. */
 static void test_wanted_of_a_recovering_member(void **state)
 {
     (void)state;
@@ -240,7 +241,7 @@ static void test_wanted_of_a_recovering_member(void **state)
     end(harness);
 }
 
-/* After a restore by an older version, the window of repeats is full of members of other clusters. */
+/* After a restore by an older release, the table of command sessions is full of members of other clusters. */
 static void test_sessions_of_foreign_members_are_evicted(void **state)
 {
     (void)state;

@@ -1,4 +1,4 @@
-/* A member's record of its own incarnations, and the detection of an outdated disk. */
+/* A member's record of its own incarnations, and the detection of a stale disk. */
 #include "../harness/harness.h"
 #include "../harness/requests.h"
 #include "replog/recovery/stale_disk.h"
@@ -30,7 +30,7 @@ static void a_stale_disk_lacks_an_incarnation(void **unused)
     struct raft_state disk = {.incarnation = incarnation_next(0, 1000, 7)}, old = disk;
     stale_disk_begin_incarnation(&disk, 1001, 8);
     struct incarnation_record known = {.incarnation = disk.incarnation};
-    /* However often the old disk is started, it doesn't know the missing incarnation. */
+    /* However often the stale disk is started, it has no record of the missing incarnation. */
     for (uint64_t i = 0; i < 5; i++) {
         stale_disk_begin_incarnation(&old, 2000 + i, i << 40);
         assert_non_null(stale_disk_detect(&old, &nothing, &known));
@@ -39,7 +39,7 @@ static void a_stale_disk_lacks_an_incarnation(void **unused)
     }
     stale_disk_mark_handled(&old, known.incarnation);
     assert_null(stale_disk_detect(&old, &nothing, &known));
-    known.incarnation--; /* a member whose own disk is old may still know an earlier incarnation */
+    known.incarnation--; /* a peer with a stale disk may still remember an earlier incarnation */
     assert_null(stale_disk_detect(&old, &nothing, &known));
 }
 
@@ -60,7 +60,7 @@ static void the_newest_incarnations_are_remembered(void **unused)
         assert_true(state.past_incarnations[i - 1] > state.past_incarnations[i]);
 }
 
-/* The files know the last life, but they are from the middle of it. */
+/* The files record the latest incarnation, but were copied while it was still running. */
 static void a_stale_disk_lacks_terms_and_entries(void **unused)
 {
     (void)unused;
@@ -77,13 +77,14 @@ static void a_stale_disk_lacks_terms_and_entries(void **unused)
     known.last_index = 9;
     known.term = 5;
     assert_non_null(stale_disk_detect(&state, &files, &known));
-    /* A life of this process has moved on since the start. */
+    /* The process has switched to another incarnation since it started. */
     stale_disk_switch_incarnation(&state, 7);
     known.incarnation = 6;
     assert_null(stale_disk_detect(&state, &files, &known));
 }
 
-/* Later leaders may replace an entry that was acknowledged. So it is remembered only for the term in which that was. */
+/* Later leaders may replace an acknowledged entry. So the acknowledgment is remembered only for the term in which it
+   was sent. */
 static void an_acknowledged_entry_belongs_to_its_term(void **unused)
 {
     (void)unused;

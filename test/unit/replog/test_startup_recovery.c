@@ -22,7 +22,7 @@
 #define CLUSTER 0xabcdefull
 #define ENTRIES 9
 
-/* ---- one member's files, on a rig ---- */
+/* ---- one member's files, on a disk fixture ---- */
 
 struct member {
     struct disk_fixture disk_fixture;
@@ -209,7 +209,7 @@ static struct replog_status status(void)
     return out;
 }
 
-/* Creates a founded member whose log has entries of term 6, and returns its raft state. */
+/* Creates a bootstrapped member whose log has entries of term 6, and returns its raft state. */
 static struct raft_state begin(uint64_t seed, uint32_t member_count)
 {
     set_up(seed, member_count);
@@ -259,7 +259,7 @@ static void lose(const char *path, enum loss loss)
     }
 }
 
-/* ---- */
+/* ---- tests ---- */
 
 static void test_a_first_start_and_a_second(void **unused)
 {
@@ -290,7 +290,7 @@ static void assert_kept(const struct raft_state *before)
 }
 
 /* A member that had lost its votes promised not to vote before a certain term. The promise ends when that term comes.
-   Otherwise, later damage of the log would look like lost votes. */
+   Otherwise, later corruption of the log would look like lost votes. */
 static void test_a_promise_ends_with_its_term(void **unused)
 {
     (void)unused;
@@ -321,7 +321,7 @@ static void test_a_lost_state_leaves_the_log(void **unused)
         assert_kept(&before);
         assert_true(disk_fixture_logged(&m.disk_fixture, "the raft state is lost"));
         assert_true(disk_fixture_logged(&m.disk_fixture, STATE));
-        /* The damaged file is kept, so that an operator can examine it. */
+        /* The corrupt file is kept, so that an operator can examine it. */
         assert_int_equal(disk_fixture_count(&m.disk_fixture, "/data", "state.damaged-1"), loss != LOSS_REMOVED);
         disk_fixture_readable(&m.disk_fixture);
         load_replog();
@@ -351,7 +351,7 @@ static void test_a_lost_snapshot_reached_beyond_the_log(void **unused)
         begin(i, 3);
         struct snapshot_metadata metadata = {
             .epoch = 1, .index = cases[i].index, .term = cases[i].term, .size_bytes = 4096, .snapshot_id = 5};
-        uint8_t slots[2 * SLOT_BYTES] = {0}; /* index 0: damaged slots, which don't show how far the snapshot reached */
+        uint8_t slots[2 * SLOT_BYTES] = {0}; /* index 0: corrupt slots, which don't show how far the snapshot reached */
         for (size_t slot = 0; slot < 2; slot++) {
             if (metadata.index > 0) snapshot_metadata_encode(&metadata, 1, slots + slot * SLOT_BYTES);
         }
@@ -440,7 +440,7 @@ static void test_a_copy_of_running_files_catches_up(void **unused)
     }
 }
 
-/* A single member never asked others for votes, so nothing is lost. */
+/* A single member has never exchanged votes with others, so nothing is lost. */
 static void test_alone(void **unused)
 {
     (void)unused;
@@ -460,7 +460,7 @@ static void test_alone(void **unused)
     }
 }
 
-/* The log's metadata know of the members that have joined since. */
+/* The log's metadata list the members that have joined since. */
 static void test_a_single_node_cluster_that_has_grown(void **unused)
 {
     (void)unused;
@@ -572,7 +572,7 @@ static void test_single_node_data_with_three_configured_members(void **unused)
     tear_down();
 }
 
-/* The restore of a backup that gives no name makes data of the node "default". Hosts get new names, too. */
+/* Restoring a backup without a name creates data for the node "default". Hosts get renamed, too. */
 static void test_a_new_name(void **unused)
 {
     (void)unused;
@@ -587,7 +587,7 @@ static void test_a_new_name(void **unused)
     }
 }
 
-/* Somebody has mixed up the directories of two nodes. */
+/* An operator has mixed up the directories of two nodes. */
 static void test_the_name_of_another_node(void **unused)
 {
     (void)unused;
@@ -637,7 +637,7 @@ static void test_the_operator_forces_it(void **unused)
     }
 }
 
-/* The member may also vote although its log is damaged, and doesn't remember the damage at the next start. */
+/* The member may also vote although its log is corrupt, and doesn't remember the corruption at the next start. */
 static void test_the_operator_forces_a_corrupt_log(void **unused)
 {
     (void)unused;

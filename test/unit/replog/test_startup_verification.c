@@ -1,4 +1,4 @@
-/* Tests what a node that has just started believes (replog/cluster/startup_verification.h). */
+/* Which peers a node trusts directly after startup (replog/cluster/startup_verification.h). */
 #include "replog/cluster/startup_verification.h"
 
 #include <setjmp.h>
@@ -111,11 +111,11 @@ static void a_peer_that_another_reports_as_removed_is_held(void **state)
     assert_true(holds(scene, LIAR, true));
     assert_false(holds(scene, HONEST, true));
 
-    /* If it accuses its accuser, neither is used until one of them is gone. */
+    /* If two peers report each other as removed, neither is trusted until one of them disconnects. */
     configuration_remove(&scene->reports[LIAR], HONEST);
     assert_true(holds(scene, LIAR, true) && holds(scene, HONEST, true));
 
-    /* Nor does an accomplice help it. */
+    /* A second dishonest peer doesn't change that. */
     configuration_remove(report(scene, THIRD, ADMITTED_BY_KEY), HONEST);
     configuration_remove(&scene->reports[HONEST], THIRD);
     assert_true(holds(scene, LIAR, true) && holds(scene, THIRD, true));
@@ -163,7 +163,7 @@ static void whatever_was_revoked_is_held_in_any_standing(void **state)
         honest->secret_key.bytes[0]++; /* the secret was rotated */
         assert_true(holds(scene, LIAR, true));
 
-        scene->own.index = honest->index; /* an old configuration disowns nobody */
+        scene->own.index = honest->index; /* an outdated configuration invalidates no peer */
         assert_false(holds(scene, LIAR, true));
     }
 }

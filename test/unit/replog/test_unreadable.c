@@ -203,7 +203,7 @@ static struct entry *any_command(struct random *random, struct arena *arena)
     }
 }
 
-/* Changes some bytes of the entry, or cuts its end. The entry is moved. */
+/* Changes some bytes of the entry, or truncates it. The entry is moved. */
 static struct entry *mutated(struct random *random, struct entry *entry)
 {
     struct bytes payload = entry_payload_bytes(entry);
@@ -219,8 +219,7 @@ static struct entry *mutated(struct random *random, struct entry *entry)
     return other;
 }
 
-/* Sends a command to the leader in the name of a member that is down. Anybody who reaches the leader's port can do
-   this. */
+/* Sends a command to the leader on behalf of a member that is down. Any admitted peer can do this. */
 static void send_forward(struct harness *harness, member_id from, uint64_t sequence, struct entry *entry)
 {
     uint64_t incarnation = harness->members[from].incarnation;
@@ -239,7 +238,7 @@ static void send_forward(struct harness *harness, member_id from, uint64_t seque
     entry_unref(entry);
 }
 
-/* Any member may raise an alarm, which would then refuse changes. */
+/* Any member may raise an alarm, which would then reject changes. */
 static void disarm_all(struct harness *harness, member_id leader)
 {
     const struct alarms *alarms = kv_alarms(harness->members[leader].kv);

@@ -1,4 +1,4 @@
-/* A cluster of an older release runs a newer program, and its leader finishes the upgrade. */
+/* A cluster of an older release runs a newer binary, and its leader finishes the upgrade. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -38,7 +38,7 @@ static void test_it_finishes_by_itself(void **state)
     harness_elect(harness);
     harness_run(harness, WAIT / 2);
     assert_release(harness, OLD);
-    /* A member that is away for a moment doesn't begin the wait anew. */
+    /* A brief absence of a member doesn't restart the waiting period. */
     harness_isolate(harness, harness_follower(harness));
     harness_run(harness, HARNESS_ELECTION_TIMEOUT);
     harness_heal(harness);
@@ -79,7 +79,7 @@ static void test_it_waits_for_a_member_of_the_old_release(void **state)
     requests_end(harness);
 }
 
-/* The host passes the time that has been waited on to the next start. A member that goes back makes it void. */
+/* The host carries the elapsed waiting time over to the next start. Downgrading a member resets it. */
 static void test_it_resumes_after_restarts(void **state)
 {
     (void)state;

@@ -1,5 +1,5 @@
-/* The log manager: appending, new segments, reading, removing, a full disk, and damage. test_wal_faults.c tests crashes
-   and failures at every operation. */
+/* The WAL: appending, new segments, reading, removing, a full disk, and corruption. test_wal_faults.c tests crashes and
+   failures at every operation. */
 #include "wal_fixture.h"
 
 #include <setjmp.h>
@@ -107,7 +107,7 @@ static void test_segments_grow(void **state)
     wal_fixture_free(&fixture);
 }
 
-/* A batch can be written between two slices of a spare that is being filled. */
+/* A batch can be written between two steps of filling a spare. */
 static void test_an_append_does_not_wait_for_a_spare(void **state)
 {
     (void)state;
@@ -117,7 +117,7 @@ static void test_an_append_does_not_wait_for_a_spare(void **state)
     assert_int_equal(fixture.written_count, 1);
     unsigned between = 0;
     while (metadata().last_segment < 2) {
-        assert_int_equal(disk_fixture_waiting(&fixture.disk_fixture), 1); /* a slice of the spare */
+        assert_int_equal(disk_fixture_waiting(&fixture.disk_fixture), 1); /* one step of filling the spare */
         wal_fixture_begin_write(&fixture, fixture.log.last_index, 1, 10);
         unsigned before = fixture.written_count;
         assert_true(disk_fixture_run_one(&fixture.disk_fixture));
@@ -259,7 +259,7 @@ static void test_removes_what_a_snapshot_covers(void **state)
     wal_fixture_free(&fixture);
 }
 
-/* A start doesn't read entries that a snapshot covers, whether they are damaged or not. If that snapshot is lost, the
+/* A start doesn't read entries that a snapshot covers, whether they are corrupt or not. If that snapshot is lost, the
    entries are read. */
 static void test_reads_only_what_no_snapshot_covers(void **state)
 {
@@ -383,7 +383,7 @@ static void test_a_full_disk(void **state)
 
     fixture.disk_fixture.disk.capacity_bytes = 0;
     disk_fixture_run(&fixture.disk_fixture);
-    assert_int_equal(fixture.written_count, before); /* the manager hasn't checked the disk yet */
+    assert_int_equal(fixture.written_count, before); /* the WAL hasn't checked the disk yet */
     wal_tick(fixture.manager);
     disk_fixture_run(&fixture.disk_fixture);
     assert_int_equal(fixture.written_count, before + 1);
@@ -454,7 +454,7 @@ static void test_a_spare_that_cannot_grow(void **state)
     wal_fixture_free(&fixture);
 }
 
-/* ---- damage ---- */
+/* ---- corruption ---- */
 
 /* Returns the offset of a batch, in a segment where each batch takes one unit. */
 static uint64_t batch_offset(unsigned number)
@@ -482,7 +482,7 @@ static void test_a_corrupt_batch(void **state)
     start(64 * KIB);
     for (unsigned i = 0; i < 8; i++) wal_fixture_append(&fixture, 1, 100);
     disk_fixture_flip(&fixture.disk_fixture, wal_fixture_segment(1), batch_offset(5) + 60, 4);
-    /* A read ends before the damage, and logs its position. */
+    /* A read ends before the corruption, and logs its position. */
     assert_int_equal(wal_fixture_read(&fixture, 1, 8, UINT64_MAX), 5);
     assert_true(disk_fixture_logged(&fixture.disk_fixture, wal_fixture_segment(1)));
     assert_true(disk_fixture_logged(&fixture.disk_fixture, "offset=24576"));
@@ -527,7 +527,7 @@ static void test_a_corrupt_batch(void **state)
     assert_int_equal(fixture.result.last_index, 8);
     assert_int_equal(wal_fixture_read(&fixture, 1, 8, UINT64_MAX), 8);
 
-    /* The damaged segment is set aside instead of deleted. */
+    /* The corrupt segment is set aside instead of deleted. */
     wal_fixture_snapshot(&fixture, 8);
     wal_remove_before(fixture.manager, 8, 0);
     disk_fixture_run(&fixture.disk_fixture);
@@ -547,8 +547,8 @@ static void recover_uncertain(void)
     fixture.next = fixture.found;
 }
 
-/* wal_clear_uncertainty is called while a header is being written that says the log is uncertain. The next
-   segment's header doesn't. */
+/* wal_clear_uncertainty is called while a header that marks the log as uncertain is being written. The next segment's
+   header doesn't have the mark. */
 static void test_uncertainty_is_cleared_during_a_write(void **state)
 {
     (void)state;
@@ -679,7 +679,7 @@ static void test_other_files(void **state)
     start(64 * KIB);
     wal_fixture_append(&fixture, 2, 10);
 
-    /* One damaged slot of the metadata does no harm, and is repaired. */
+    /* One corrupt slot of the metadata does no harm, and is repaired. */
     for (unsigned slot = 0; slot < SLOT_COUNT; slot++) {
         disk_fixture_flip(&fixture.disk_fixture, LOG_METADATA, slot * SLOT_BYTES + 40, 1);
         restart(WAL_CLEAN);
@@ -706,7 +706,7 @@ static void test_other_files(void **state)
     assert_false(disk_fixture_exists(&fixture.disk_fixture, wal_fixture_segment(1)));
     assert_true(disk_fixture_exists(&fixture.disk_fixture, LOG_DIRECTORY "/notes.txt"));
 
-    /* A log of a newer version is refused, and not changed. */
+    /* A log of a newer version is rejected, and not changed. */
     uint8_t block[WAL_BLOCK_BYTES];
     uint64_t number = metadata().first_segment;
     disk_fixture_read(&fixture.disk_fixture, wal_fixture_segment(number), 0, block, sizeof block);
@@ -721,7 +721,7 @@ static void test_other_files(void **state)
     wal_fixture_free(&fixture);
 }
 
-/* Unreadable sectors count as damage at any position. All readable data around them are used. */
+/* Unreadable sectors count as corruption at any position. All readable data around them are used. */
 static void test_what_cannot_be_read(void **state)
 {
     (void)state;
@@ -758,9 +758,9 @@ static void test_what_cannot_be_read(void **state)
     wal_fixture_free(&fixture);
 }
 
-/* ---- damage that is found on a running node ---- */
+/* ---- corruption that is found on a running node ---- */
 
-/* The damage is in a full segment, or in the current one. In both cases, the segment is removed as soon as a snapshot
+/* The corruption is in a full segment, or in the current one. In both cases, the segment is removed as soon as a snapshot
    covers it. */
 static void test_corruption_found_while_serving(void **state)
 {
@@ -790,7 +790,7 @@ static void test_corruption_found_while_serving(void **state)
             assert_true(until <= last);
             assert_int_equal(wal_fixture_read(&fixture, last + 1, last + 3, UINT64_MAX), 3);
 
-            /* No snapshot covers the damaged segment yet, so it stays. */
+            /* No snapshot covers the corrupt segment yet, so it stays. */
             wal_remove_before(fixture.manager, until - 1, UINT64_MAX);
             disk_fixture_run(&fixture.disk_fixture);
             assert_true(disk_fixture_exists(&fixture.disk_fixture, wal_fixture_segment(number)));
@@ -801,7 +801,8 @@ static void test_corruption_found_while_serving(void **state)
             assert_int_equal(disk_fixture_count(&fixture.disk_fixture, LOG_DIRECTORY, ".damaged-1"), 1);
             assert_false(disk_fixture_exists(&fixture.disk_fixture, wal_fixture_segment(number)));
             assert_false(disk_fixture_exists(&fixture.disk_fixture,
-                                             wal_fixture_segment(1))); /* gone with the damaged one after it */
+                                             /* Removed together with the corrupt segment after it. */
+                                             wal_fixture_segment(1)));
             restart(WAL_CLEAN);
             assert_int_equal(fixture.result.last_index, last + 3);
             wal_fixture_append(&fixture, 1, 10);
@@ -811,7 +812,7 @@ static void test_corruption_found_while_serving(void **state)
     }
 }
 
-/* The log is idle, and the snapshot covers everything. The damaged segment is removed, and the log begins again with
+/* The log is idle, and the snapshot covers everything. The corrupt segment is removed, and the log begins again with
    only a header. */
 static void test_corruption_in_an_idle_log(void **state)
 {

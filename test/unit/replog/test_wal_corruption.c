@@ -1,5 +1,5 @@
 /*
- * Recovery of a damaged log: damage is noticed at any position. If it can't be distinguished from a torn end, it isn't
+ * Recovery of a corrupt log: corruption is noticed at any position. If it can't be distinguished from a torn end, it isn't
  * treated as one. log_fixture.h describes the logs.
  */
 #include <setjmp.h>
@@ -20,8 +20,8 @@ static bool at_least(raft_term term_a, raft_index index_a, raft_term term_b, raf
 }
 
 /*
- * Checks the scan after a single damage. Either nothing is lost, or the log is uncertain. In that case the proven part
- * is the log as it was after some batch, or the beginning of it, and the extent, if known, includes the true end.
+ * Checks the scan after a single corruption. Either nothing is lost, or the log is uncertain. In that case the verified
+ * part is the log as it was after some batch, or a prefix of that, and the extent, if known, includes the true end.
  */
 static void expect_detected(struct fixture *fixture, const char *where, size_t at)
 {
@@ -143,12 +143,12 @@ static void corruption_in_the_last_batch_is_uncertain_not_torn(void **state)
         assert_true(result.corrupt_blocks == 1);
         block[100] ^= 0x10;
     }
-    /* One damaged and several missing blocks. A crash doesn't leave this either. */
+    /* One corrupt and several missing blocks. A crash doesn't leave this either. */
     memset(fixture_block(&fixture, last, 0), 0, WAL_BLOCK_BYTES);
     fixture_block(&fixture, last, 1)[77] ^= 1;
     struct wal_scan_result result = fixture_expect(&fixture, WAL_UNCERTAIN, fixture_before_last(&fixture));
     assert_true(result.extent_known && result.known_last_index == last->last_index);
-    /* If all blocks of the batch are damaged, its contents are unknown. */
+    /* If all blocks of the batch are corrupt, its contents are unknown. */
     for (uint32_t b = 0; b < last->blocks; b++) fixture_block(&fixture, last, b)[511] ^= 1;
     result = fixture_expect(&fixture, WAL_UNCERTAIN, fixture_before_last(&fixture));
     assert_false(result.extent_known);
@@ -231,7 +231,7 @@ static void a_spare_after_a_missing_last_segment_does_not_hide_it(void **state)
     assert_int_equal(found.result.outcome, WAL_UNCERTAIN);
     assert_false(found.result.extent_known);
     fixture_found_free(&found);
-    /* A segment that the metadata don't know yet, and one that they still name. The log continues without it. */
+    /* A segment that the metadata don't list yet, and one that they still list. The log continues without it. */
     fixture.segments[1].missing = false;
     found = fixture_scan(&fixture, no_base, 1);
     assert_int_equal(found.result.outcome, WAL_CLEAN);

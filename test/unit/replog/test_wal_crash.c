@@ -1,7 +1,7 @@
 /*
  * A member goes through many crashes, with batches, conflicts, snapshots, removed segments and installs in between.
  * Each crash keeps any part of the write in progress. Then the log is recovered, and the member continues by the rules
- * of wal_scan.h. In runs with damage, recovery must never treat an acknowledged entry as absent, however often a crash
+ * of wal_scan.h. In runs with corruption, recovery must never treat an acknowledged entry as absent, however often a crash
  * interrupts the repair.
  */
 #include <setjmp.h>
@@ -147,8 +147,8 @@ static void acknowledge(struct member *member)
     if (member->uncertain) {
         member->uncertain = false;
         fixture->uncertainty = (struct wal_segment_header){0};
-        /* The member didn't know how many entries it lacked. A leader has told it, and the next segment records
-           this. */
+        /* The member didn't know how many entries it lacked. It has now learned that from a leader, and the next
+           segment records this. */
         if (member->endless) begin_segment(member, NULL);
         member->endless = false;
     }
@@ -217,7 +217,8 @@ static void corruption_something(struct member *member)
         uint64_t from = random_below(random, segment->size);
         memmove(segment->data + at / WAL_BLOCK_BYTES * WAL_BLOCK_BYTES,
                 segment->data + from / WAL_BLOCK_BYTES * WAL_BLOCK_BYTES, WAL_BLOCK_BYTES);
-        /* Here too, a block that looks unwritten or cut would look like the result of a crash during the last write. */
+        /* Here too, a block that looks unwritten or partial would look like the result of a crash during the last
+           write. */
         uint32_t block = (uint32_t)(at / WAL_BLOCK_BYTES);
         uint8_t *changed = segment->data + (size_t)block * WAL_BLOCK_BYTES;
         struct wal_block_header header;
@@ -260,7 +261,7 @@ static void recover(struct member *member, uint64_t seed, int cycle, bool in_fli
         wrong = wrong || !reaches(result->known_last_term, result->known_last_index, fixture_term(truth, truth->count),
                                   truth->count);
     }
-    /* Crashes without damage never make a log uncertain. */
+    /* Crashes without corruption never make a log uncertain. */
     if (member->corruptions == 0) wrong = wrong || result->outcome == WAL_UNCERTAIN;
     if (wrong) {
         fail_msg("seed %d, cycle %d: %s, up to %d of %d, known %d, extent %d, base %d (%s)", (int)seed, cycle,
@@ -315,7 +316,7 @@ static void run(uint64_t seed, int cycles, bool corruption)
         for (uint32_t w = 0; w < writes; w++) {
             write_batch(&member);
             acknowledge(&member);
-            /* The member makes a snapshot, and removes the segments that it covers. */
+            /* The member creates a snapshot, and removes the segments that it covers. */
             if (!member.uncertain && random_chance(&fixture->random, 150) && fixture->commit > member.base.index) {
                 member.base = fixture_base_at(&fixture->log,
                                               random_between(&fixture->random, member.base.index, fixture->commit));
@@ -360,10 +361,10 @@ static void corruption_is_never_taken_for_absence(void **state)
 int main(int argc, char **argv)
 {
     if (argc == 3) {
-        /* `test_replog_log_crash SEED damage|crash` makes a single run. */
+        /* `test_replog_wal_crash SEED corruption|crash` makes a single run. */
         uint64_t seed = strtoull(argv[1], NULL, 10);
         fixture_reuses = seed % 2 == 0;
-        run(seed, 25, strcmp(argv[2], "damage") == 0);
+        run(seed, 25, strcmp(argv[2], "corruption") == 0);
         return 0;
     }
     const struct CMUnitTest tests[] = {

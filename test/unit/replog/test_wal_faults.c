@@ -1,6 +1,6 @@
 /*
- * The log manager, with a power loss or a failure at every operation. All acknowledged entries are there after the next
- * start, and a crash alone never makes the log uncertain.
+ * The WAL, with a power loss or a failure at every operation. All acknowledged entries are there after the next start,
+ * and a crash alone never makes the log uncertain.
  */
 #include "wal_fixture.h"
 
@@ -148,7 +148,7 @@ static void test_many_crashes(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 200; seed += quick_step(3)) {
-        /* The larger segments need several slices to fill. */
+        /* The larger segments need several steps to fill. */
         wal_fixture_init(&fixture, seed, seed % 10 == 0 ? 2500 * KIB : 64 * KIB);
         wal_fixture_recover_ok(&fixture, WAL_CLEAN);
         for (unsigned round = 0; round < 8; round++) {
@@ -162,7 +162,7 @@ static void test_many_crashes(void **state)
     }
 }
 
-/* The process is killed, but the machine continues. */
+/* The process is killed, but the host keeps running. */
 static void test_killed_processes(void **state)
 {
     (void)state;
@@ -195,7 +195,7 @@ static void fail_everywhere(enum error error)
                 assert_int_equal(start, error);
                 rejected_count++;
             } else if (failed && error == ERR_NO_SPACE && fixture.failed_count == 0) {
-                full_count += fixture.full_count >= 1; /* or files for later use were deleted, which made space */
+                full_count += fixture.full_count >= 1; /* or files kept for reuse were deleted, which freed space */
             } else if (failed) {
                 /* A failure is final, is reported once, and names the file. Waiting writes are never done. */
                 assert_int_equal(fixture.failed_count, 1);

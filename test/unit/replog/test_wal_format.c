@@ -234,8 +234,8 @@ static void a_flip_anywhere_in_a_batch_is_found(void **state)
                          WAL_BLOCK_CORRUPT);
         batch.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
     }
-    /* The same bytes at another place are refused: in another log or segment, at another offset, with another number,
-       or incomplete. */
+    /* The same bytes at another location are rejected: in another log or segment, at another offset, with another
+       number, or incomplete. */
     struct batch moved = batch;
     moved.location.log_id++;
     assert_int_equal(decode(&moved, &bad_offset), ERR_CORRUPT_FILE);

@@ -1,5 +1,5 @@
-/* Logs whose files were copied one after the other while the log was written: a member that votes alone can start from
-   them, and has everything that was acknowledged before (wal.h). */
+/* Logs whose files were copied one after the other while the log was being written. A sole voter can start from such a
+   copy, and has every entry that was acknowledged before the copy began (wal.h). */
 #include "wal_fixture.h"
 
 #include <setjmp.h>
@@ -15,7 +15,7 @@
 #define KIB 1024u
 #define FILES_MAX 64
 #define FIRST_BATCH WAL_SEGMENT_HEADER_BYTES
-#define BATCH WAL_BATCH_ALIGNMENT /* the bytes of a small one */
+#define BATCH WAL_BATCH_ALIGNMENT /* the size of a small batch */
 
 static struct wal_fixture fixture;
 static struct sim_disk copy;
@@ -68,7 +68,7 @@ static enum error start_copy(bool alone)
     return wal_fixture_recover(&fixture);
 }
 
-/* The copy has what it must have. Its log continues, also after a crash. */
+/* Checks that the copy has all required entries, and that its log can be continued, also after a crash. */
 static void check_copy(void)
 {
     assert_int_not_equal(fixture.result.outcome, WAL_UNCERTAIN);
@@ -96,7 +96,7 @@ static unsigned files_aside(void)
     return disk_fixture_count(&fixture.disk_fixture, LOG_DIRECTORY, ".incomplete-");
 }
 
-/* The next batch's place is read before the batch is written, and the places after it are read later. */
+/* The next batch's offset is copied before the batch is written, and the offsets after it are copied later. */
 static void test_a_batch_is_missing(void **state)
 {
     (void)state;
@@ -259,7 +259,7 @@ static void test_a_segment_is_removed_after_it_was_copied(void **state)
     }
 }
 
-/* `cp` fails, and somebody uses the copy anyway. It lacks acknowledged entries, so the member must not start. */
+/* `cp` fails, and an operator uses the copy anyway. It lacks acknowledged entries, so the member must not start. */
 static void test_a_segment_is_removed_before_it_was_copied(void **state)
 {
     (void)state;
@@ -287,7 +287,7 @@ static void test_a_segment_is_removed_before_it_was_copied(void **state)
     }
 }
 
-/* Nothing disappears while somebody may be copying the files. */
+/* No file is removed while a copy may be in progress. */
 static void test_files_stay(void **state)
 {
     (void)state;

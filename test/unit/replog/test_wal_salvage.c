@@ -1,4 +1,4 @@
-/* Reading a damaged log: returns everything that isn't damaged, invents nothing, and reports what is lost. */
+/* Reading a corrupt log: returns everything that isn't corrupt, invents nothing, and reports what is lost. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -78,7 +78,7 @@ static uint32_t count_in_block(const struct fixture *fixture, const struct fixtu
     return count;
 }
 
-/* Damages each block in turn. All entries outside of it are found. */
+/* Corrupts each block in turn. All entries outside of it are found. */
 static void test_a_corrupt_block_loses_only_its_own_entries(void **state)
 {
     (void)state;
@@ -107,7 +107,7 @@ static void test_a_corrupt_block_loses_only_its_own_entries(void **state)
     }
 }
 
-/* A bit of a value is damaged. The value is lost, but the put itself and all later entries are found. */
+/* A bit of a value is corrupt. The value is lost, but the put itself and all later entries are found. */
 static void test_remains(void **state)
 {
     (void)state;
@@ -127,7 +127,7 @@ static void test_remains(void **state)
     assert_memory_equal(item->entry->record, second->record, second->record_bytes - 1);
     assert_true(wal_salvage_entry(salvaged, 3)->whole);
     wal_salvage_free(salvaged);
-    /* If only the block's own fields are damaged, the chain proves that the entry is good. */
+    /* If only the block's own fields are corrupt, the chain proves that the entry is good. */
     block[WAL_BLOCK_CONTENT_OFFSET + WAL_BATCH_HEADER_BYTES + second->record_bytes - 1] ^= 1;
     block[4] ^= 1;
     salvaged = salvage(&fixture, 0);
@@ -136,7 +136,7 @@ static void test_remains(void **state)
     fixture_free(&fixture);
 }
 
-/* With any damage, including missing segments, no entries are invented. */
+/* With any corruption, including missing segments, no entries are invented. */
 static void test_nothing_is_made_up(void **state)
 {
     (void)state;

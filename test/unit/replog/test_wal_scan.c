@@ -1,6 +1,6 @@
 /*
  * Recovery of the log: complete logs, the results of crashes, snapshots, and repairs. log_fixture.h describes the logs.
- * test_wal_corruption.c tests damage, and test_wal_crash.c runs many crashes in a row.
+ * test_wal_corruption.c tests corruption, and test_wal_crash.c runs many crashes in a row.
  */
 #include "replog/log/wal_scan.h"
 
@@ -199,7 +199,7 @@ static void a_complete_first_batch_without_its_header_is_kept(void **state)
     struct wal_scan_result result = fixture_expect(&fixture, WAL_TORN, &fixture.log);
     assert_true(result.next_batch_number == fixture.next_number);
 
-    /* A second batch proves that the sync of the first one, and of the header, has returned. So the header was damaged
+    /* A second batch proves that the sync of the first one, and of the header, has returned. So the header was corrupt
        later. */
     fixture_write_batch(&fixture, fixture.log.count + 1, 1, 10);
     memset(fixture_header(&fixture, 2), 0, WAL_BLOCK_BYTES);
@@ -280,7 +280,7 @@ static void a_snapshot_may_lie_anywhere_in_the_log(void **state)
             assert_true(fixture_found_is(&found, &fixture.log));
             fixture_found_free(&found);
 
-            /* Segments that the snapshot covers may be missing or damaged. */
+            /* Segments that the snapshot covers may be missing or corrupt. */
             for (uint32_t s = 0; s < 2; s++) {
                 raft_index next_first = get_u64(fixture_header(&fixture, s + 1) + 40);
                 if (next_first > base + 1) break;
@@ -429,7 +429,7 @@ static void reset_after(struct fixture *fixture, struct fixture_base base)
 static void an_install_resets_the_log(void **state)
 {
     (void)state;
-    /* The log ends before the snapshot; at it; after it, with other entries; is damaged; or doesn't exist. */
+    /* The log ends before the snapshot; at it; after it, with other entries; is corrupt; or doesn't exist. */
     for (int kind = 0; kind < 5; kind++) {
         struct fixture fixture;
         fixture_init(&fixture, 31);
@@ -442,7 +442,7 @@ static void an_install_resets_the_log(void **state)
             fixture_block(&fixture, &fixture.batches[3], b)[50] ^= 4;
         }
 
-        /* Before the reset, the crash's result doesn't count as damage. */
+        /* Before the reset, the crash's result doesn't count as corruption. */
         struct fixture_found found = fixture_scan(&fixture, base, 0);
         assert_int_equal(found.result.outcome, kind == 4 ? WAL_CLEAN : kind == 3 ? WAL_UNCERTAIN : WAL_TORN);
         assert_true(found.result.last_index == base.index);
@@ -550,8 +550,8 @@ static void a_partial_repair_stays_uncertain(void **state)
                 }
             }
         }
-        /* The member has recovered, and begins a new segment, whose header says nothing of missing entries. The header
-           counts from that segment's first batch on. */
+        /* The member has recovered, and begins a new segment, whose header records no missing entries. The header takes
+           effect with that segment's first batch. */
         fixture_add_segment(&fixture, 64 * 1024);
         fixture_write_header(&fixture);
         fixture_expect(&fixture, endless ? WAL_UNCERTAIN : WAL_CLEAN, &whole);

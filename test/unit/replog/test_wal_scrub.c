@@ -47,7 +47,7 @@ static void make_segment(void)
     add_batch(4, 4000);
 }
 
-/* Verifies the segment in slices of `slice` bytes. */
+/* Verifies the segment in reads of `slice` bytes. */
 static enum error verify(size_t slice, bool headless, uint64_t *bad_offset)
 {
     struct wal_scrub verify;

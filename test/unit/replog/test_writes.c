@@ -1,4 +1,4 @@
-/* The path of a write: proposed here or forwarded, committed, applied here, and answered once. */
+/* The path of a write: proposed locally or forwarded, committed, applied locally, and given exactly one response. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -193,7 +193,7 @@ static void set_full(struct harness *harness, member_id id, bool full)
     harness_step(harness, id, &event);
 }
 
-/* A refusal after the timeout gives no second result. */
+/* A rejection after the timeout gives no second result. */
 static void test_rejection_after_timeout(void **state)
 {
     (void)state;
@@ -260,7 +260,7 @@ static void test_committed_by_the_next_leader(void **state)
     requests_end(harness);
 }
 
-/* The same, but the old leader returns while the request waits. The request is answered when its own member applies the
+/* The same, but the old leader returns while the request waits. The request completes when its own member applies the
    entry. */
 static void test_response_from_a_deposed_leader(void **state)
 {
@@ -340,7 +340,7 @@ static void test_too_many(void **state)
     requests_end(harness);
 }
 
-/* Makes 10 requests for the owner. Returns how many of them were refused. */
+/* Makes 10 requests for the owner. Returns how many of them were rejected. */
 static int count_rejected(struct harness *harness, member_id id, uint64_t (*ask)(struct harness *, member_id, uint32_t),
                           uint64_t owner)
 {
@@ -362,7 +362,7 @@ static uint64_t renew(struct harness *harness, member_id id, uint32_t key)
     return harness_renew(harness, id, key);
 }
 
-/* One owner's requests leave room for those of others, on the leader and on the other members. */
+/* One owner's requests leave capacity for those of others, on the leader and on the other members. */
 static void test_a_greedy_owner(void **state)
 {
     (void)state;
@@ -385,7 +385,7 @@ static void test_a_greedy_owner(void **state)
     requests_end(harness);
 }
 
-/* Expensive commands count for more. One of them is always possible. */
+/* Expensive commands have a higher admission weight. One of them is always admitted. */
 static void test_expensive_commands(void **state)
 {
     (void)state;
@@ -428,7 +428,7 @@ static void test_too_much_unapplied(void **state)
     assert_int_equal(harness_leader(harness), leader);
 
     /* A follower has the same limit for its own pending requests. If others have used up the leader's limit, the leader
-       refuses the follower's. */
+       rejects the follower's. */
     for (int i = 0; i < 3; i++) harness_put(harness, leader, 1);
     harness_flush(harness, leader);
     uint64_t numbers[4];
@@ -503,14 +503,14 @@ static void settle_without_disk(struct harness *harness, member_id stuck)
     }
 }
 
-/* A member whose log has stopped has old data. So the member refuses reads at once, and clients ask another one. */
+/* A member whose log is stalled has stale data. So it rejects reads at once, and clients try another member. */
 static void test_reads_of_a_stalled_member(void **state)
 {
     (void)state;
     struct harness_options options = {.count = 3, .seed = 1, .append_bytes_max = 500, .inflight_bytes_max = 1000};
     struct harness *harness = harness_new(&options);
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
-    for (int i = 0; i < 50; i++) { /* more than the leader sends without an acknowledgement */
+    for (int i = 0; i < 50; i++) { /* more than the leader sends without an acknowledgment */
         uint64_t put = harness_put(harness, leader, 1);
         settle_without_disk(harness, follower);
         requests_assert_done(harness, put, ERR_OK);
@@ -528,7 +528,7 @@ static void test_reads_of_a_stalled_member(void **state)
     requests_end(harness);
 }
 
-/* ---- the window of repeats and the slots ---- */
+/* ---- the deduplication window and the request slots ---- */
 
 /* One forwarded command is delayed while as many others as there are slots are completed. By then it is too old, and
    isn't applied. */
@@ -572,7 +572,7 @@ static void test_stuck_behind_a_window_of_others(void **state)
 
 /* ---- combinations ---- */
 
-/* The leader crashes during many writes of all members. Each remaining member answers each of its requests once, in
+/* The leader crashes during many writes of all members. Each remaining member responds to each of its requests once, in
    time. */
 static void test_leader_dies_in_the_middle(void **state)
 {
@@ -632,8 +632,8 @@ static void test_restart_begins_a_new_incarnation(void **state)
 }
 
 /* A member whose disk was wiped, and whose clock was slow, starts with an incarnation that it had long ago. Its
-   commands count as repeats until it sees a later incarnation of itself in applied entries. The member then continues
-   with a higher one, also after restarts. */
+   commands count as duplicates until it sees a later incarnation of itself in applied entries. The member then
+   continues with a higher one, also after restarts. */
 static void test_a_reused_incarnation_is_superseded(void **state)
 {
     (void)state;
@@ -663,7 +663,7 @@ static void test_a_reused_incarnation_is_superseded(void **state)
 }
 
 /* Two processes that continue from the same incarnation must not reach the same new one. Otherwise the second would
-   answer its clients with the results of the first. */
+   respond to its clients with the results of the first. */
 static void test_two_processes_supersede_an_incarnation_differently(void **state)
 {
     (void)state;

@@ -48,7 +48,7 @@ static const struct wal_callbacks handler = {
 
 static void open_manager(struct wal_fixture *fixture)
 {
-    /* A segment takes several slices to fill. */
+    /* Filling a segment takes several steps. */
     size_t fill_bytes = fixture->segment_bytes < 4096 * 1024 ? (size_t)fixture->segment_bytes / 4 : 1024 * 1024;
     struct wal_config config = {.directory = LOG_DIRECTORY,
                                 .fill_bytes = fill_bytes,

@@ -1,7 +1,7 @@
 /*
- * wal_fixture.h - for tests of the log manager: one manager on a rig, generated entries, and a model of the log.
+ * wal_fixture.h - for tests of `struct wal`: a WAL on a disk fixture, generated entries, and a model of the log.
  *
- * The model holds the log as last acknowledged, and the log as it will be after the write in progress.
+ * The model holds the log as last acknowledged, and the log as it will be after the write in flight.
  */
 #ifndef CORACLE_TEST_REPLOG_WAL_FIXTURE_H
 #define CORACLE_TEST_REPLOG_WAL_FIXTURE_H
@@ -55,7 +55,7 @@ struct wal_fixture {
 
 void wal_fixture_init(struct wal_fixture *fixture, uint64_t seed, uint64_t segment_bytes);
 void wal_fixture_free(struct wal_fixture *fixture);
-/* Frees the manager, simulates a power loss if `power_loss` is true, and creates a new manager. */
+/* Frees the WAL, simulates a power loss if `power_loss` is true, and creates a new WAL. */
 void wal_fixture_restart(struct wal_fixture *fixture, bool power_loss);
 /* Recovers the log into `found`, without comparing it with the model. */
 enum error wal_fixture_recover(struct wal_fixture *fixture);

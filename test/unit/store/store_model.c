@@ -24,8 +24,8 @@ void model_init(struct model *model, struct random *random, uint32_t key_count)
         static const uint8_t letters[] = {0x00, 'a', 'b', 0x7f, 0x80, 0xff};
         uint8_t *key = mem_alloc(KEY_BYTES_MAX);
         size_t size = 0;
-        /* Half of the keys share a beginning with another one. This gives long common prefixes, and keys that are
-           prefixes of others. */
+        /* Half of the keys share a prefix with another one. This gives long common prefixes, and keys that are prefixes
+           of others. */
         if (model->key_count > 0 && random_chance(random, 500)) {
             struct bytes other = model->keys[random_below(random, model->key_count)];
             size = random_between(random, 0, other.size);

@@ -8,7 +8,7 @@
 #include "store/store.h"
 
 #define MODEL_VALUE_BYTES_MAX 60u
-#define MODEL_LEASES 3u /* versions have lease 0, which is none, or another one below this */
+#define MODEL_LEASES 3u /* lease IDs are below this; 0 means no lease */
 
 struct model_version {
     uint32_t key; /* index into model.keys */

@@ -100,7 +100,7 @@ static void remove_record(struct index *index, struct store_record *record)
     index_remove(index, &path);
 }
 
-/* Fetching has no visible effect, so the test can only find reads of invalid memory. */
+/* Prefetching has no visible effect, so the test can only find reads of invalid memory. */
 static void fetch_keys(const struct index *index, struct store_record **records, uint32_t from)
 {
     struct bytes keys[INDEX_PREFETCH_MAX];

@@ -38,7 +38,7 @@ static struct usage_scan scan_of(const char *prefix, const char *separator, uint
     return scan;
 }
 
-/* Returns the number of slices. Each of them is small, and so is the scan's memory. */
+/* Returns the number of steps. Checks that each is small, as is the scan's memory. */
 static unsigned finish(struct usage_scan *scan, const struct store *store)
 {
     for (unsigned slices = 1;; slices++) {
@@ -107,7 +107,7 @@ static void many_prefixes_take_many_steps_and_little_memory(void **state)
         snprintf(key, sizeof key, "%05u/k", i);
         put(store, key, i == 7 ? 93 : i == 59999 ? 193 : i / 1000);
     }
-    delete_range(store, "3", "4"); /* whole leaves, which get their tombstones late */
+    delete_range(store, "3", "4"); /* entire leaves, whose tombstones are created lazily */
     struct usage_scan scan = scan_of("", "/", 3);
     assert_true(finish(&scan, store) > 5);
     assert_int_equal(scan.item_count, 60000);
@@ -131,7 +131,7 @@ static void one_key_with_many_versions_takes_many_steps(void **state)
     assert_true(finish(&scan, store) > 2);
     assert_largest(&scan, "hot 1 10 499990 50000;last 1 10 0 1;");
 
-    /* The key and its history vanish while the scan is among its versions. */
+    /* The key and its history are removed while the scan is visiting its versions. */
     scan = scan_of("", "/", 3);
     assert_false(usage_scan_step(&scan, store));
     delete_range(store, "hot", "i");

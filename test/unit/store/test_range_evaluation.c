@@ -45,7 +45,7 @@ static struct store *small_store(void)
     return store;
 }
 
-/* Returns the keys of the answer in order, followed by its other fields. */
+/* Returns the keys of the response in order, followed by its other fields. */
 static const char *run_query(const struct store *store, struct range_request request)
 {
     static char text[200];
@@ -133,7 +133,7 @@ static void revisions_that_can_be_read(void **state)
     store_free(store);
 }
 
-/* The count ignores the limit and the filters. `more` is set only if the limit cut something off. */
+/* The count ignores the limit and the filters. `more` is set only if the limit truncated the result. */
 static void the_limit_and_the_count(void **state)
 {
     (void)state;
@@ -237,7 +237,7 @@ static void an_open_transactions_changes_are_seen_now_and_not_before(void **stat
     store_free(store);
 }
 
-/* The range needs more than one slice of the walk, for every kind of query. */
+/* The range needs more than one step of the scan, for every kind of query. */
 static void ranges_longer_than_a_step(void **state)
 {
     (void)state;
@@ -271,7 +271,7 @@ static void ranges_longer_than_a_step(void **state)
     store_free(store);
 }
 
-/* A range that is too large to collect is refused before the walk, or soon after its start. */
+/* A range that is too large to collect is rejected before the scan, or soon after its start. */
 static void ranges_too_large_to_collect(void **state)
 {
     (void)state;
@@ -310,7 +310,7 @@ static void ranges_too_large_to_collect(void **state)
     store_free(store);
 }
 
-/* Long values that differ only at their end. The sort is aborted, or runs in steps of at most one slice and one
+/* Long values that differ only at their end. The sort is aborted, or exceeds the budget of a step by at most one
    comparison. */
 static void sorting_costs_what_is_compared(void **state)
 {
@@ -347,7 +347,7 @@ static void sorting_costs_what_is_compared(void **state)
     store_free(store);
 }
 
-/* A scan of one revision, with as many changes and compactions between its slices as possible. */
+/* A scan of one revision, with as many changes and compactions between its steps as possible. */
 static void a_scan_sees_one_revision(void **state)
 {
     (void)state;
@@ -447,7 +447,7 @@ static int naive_compare(const struct range_request *request, const struct model
     return request->order == RANGE_DESCENDING ? -order : order;
 }
 
-/* Moves each version back past the ones that sort after it. Equal ones stay in key order. */
+/* An insertion sort, which is stable: equal versions stay in key order. */
 static void naive_sort(const struct range_request *request, struct naive *naive)
 {
     for (uint32_t i = 1; i < naive->version_count; i++) {
@@ -496,7 +496,7 @@ static enum error naive_range(const struct model *model, const struct range_requ
     return ERR_OK;
 }
 
-/* Runs the same query as a scan in slices, and reads its result twice. */
+/* Runs the same query as an incremental scan, and reads its result twice. */
 static void check_scan(const struct model *model, const struct store *store, const struct range_request *request,
                        const struct naive *expected)
 {
@@ -550,7 +550,7 @@ static struct bytes *query_keys(const struct model *model, uint32_t *count)
     return keys;
 }
 
-/* Changes the request into one that the index can answer directly. */
+/* Changes the request into one that the index can serve directly. */
 static void make_single_key_query(const struct model *model, struct random *random, struct range_request *request)
 {
     *request = (struct range_request){.key = request->key,

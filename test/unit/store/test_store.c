@@ -325,7 +325,7 @@ static void a_cursor_visits_a_bounded_number_of_keys(void **state)
     const struct store_record *records[4];
     struct store_cursor cursor;
     store_cursor_open(&cursor, TEXT("000010"), TEXT("000052"), 3);
-    /* The cursor passes 40 tombstones, at 16 per slice, and then finds two live keys. */
+    /* The cursor passes 40 tombstones, at 16 per step, and then finds two live keys. */
     assert_int_equal(store_cursor_next(store, &cursor, records, 2), 0);
     assert_int_equal(store_cursor_next(store, &cursor, records, 2), 0);
     assert_false(cursor.done);
@@ -336,7 +336,7 @@ static void a_cursor_visits_a_bounded_number_of_keys(void **state)
     store_free(store);
 }
 
-/* A cursor at the current revision doesn't look at each deleted key. Its limit counts only live keys. */
+/* A cursor at the current revision doesn't visit each deleted key. Its limit counts only live keys. */
 static void a_current_cursor_skips_deleted_keys(void **state)
 {
     (void)state;
@@ -426,7 +426,7 @@ static void a_history_scan_resumes_after_changes_and_compaction(void **state)
     assert_int_equal(records[0]->mod_revision, 602);
     assert_int_equal(store_history_next(store, 301, &position, records, 0), 0);
 
-    /* The walk starts after the compacted revision, both directly after the compaction and after its memory was
+    /* The scan starts after the compacted revision, both directly after the compaction and after its memory was
        freed. */
     assert_int_equal(store_compact(store, 500), ERR_OK);
     for (int i = 0; i < 2; i++) {
@@ -524,7 +524,7 @@ static void history_bytes_are_right_at_each_compaction(void **state)
             assert_int_equal(store_compact(store, to + 1), ERR_OK);
             for (; done < to; done++) total -= costs[done];
             assert_int_equal(store_history_bytes(store), total);
-            /* The cut for each single revision is found from its size. */
+            /* Each revision is found as the compaction point for the matching history size. */
             uint64_t rest = total;
             for (int i = to; i < CHANGES; i += 100) {
                 assert_int_equal(store_compacted_bytes_at(store, i + 1) - store_compacted_bytes(store), total - rest);
@@ -562,8 +562,8 @@ static void a_rolling_history_stays_small(void **state)
     store_free(store);
 }
 
-/* Some versions are next to a landmark, some lie between two, and finally there are no landmarks. The same holds after
-   loading. */
+/* Some versions are next to a skip index entry, some are between two, and finally there are no such entries. The same
+   holds after loading. */
 static void old_versions_of_a_busy_key_are_found(void **state)
 {
     (void)state;
@@ -630,7 +630,7 @@ static void compaction_gives_memory_back(void **state)
     size_t steps = 1;
     while (store_compact_step(store, 100)) steps++;
     assert_int_equal(steps, 200); /* 20000 changes, 100 at a time */
-    /* The array of history blocks has grown, and there may randomly be more landmarks. The slots of the last revision
+    /* The array of history blocks has grown, and the skip index may randomly be larger. The slots of the last revision
        stay. */
     assert_in_range(store_memory_bytes(store), before / 2, before + 8192);
     store_begin(store);
@@ -871,7 +871,7 @@ static void many_keys_are_deleted_without_visiting_each(void **state)
     uint64_t begun = work_done();
     store_revision deleted_at = delete_between(store, 100, MANY - 100, MANY - 200);
     assert_true(work_done() - begun < MANY * WORK_KEY_VISIT / 4);
-    /* All totals are correct at once, without a look at each key. */
+    /* All totals are correct at once, without visiting each key. */
     assert_int_equal(store_key_count(store), 200);
     assert_int_equal(store_count(store, TEXT("k"), bytes_of(NULL, 0)), 200);
     assert_int_equal(store_live_bytes(store), 200 * strlen("k00000value"));
@@ -903,7 +903,7 @@ static void many_keys_are_deleted_without_visiting_each(void **state)
     }
     assert_int_equal(seen, MANY - 200);
     store_verify(store);
-    assert_in_range(store_memory_bytes(store), memory_bytes, memory_bytes + 100000); /* only landmarks were added */
+    assert_in_range(store_memory_bytes(store), memory_bytes, memory_bytes + 100000); /* only the skip index has grown */
     compact_all_in_large_steps(store);
     assert_int_equal(store_key_count(store), 201);
     assert_int_equal(store_history_bytes(store), 0);
@@ -931,7 +931,7 @@ static void operations_directly_after_a_bulk_deletion(void **state)
             assert_int_equal(store_memory_bytes(store) < 13000 * 250, true);
         }
         if (next == 3) {
-            /* The keys have left their lease at once. */
+            /* The keys are detached from their lease at once. */
             uint32_t left = 0;
             for (uint32_t i = 0; i < MANY; i++) left += i % 3 == 0 && (i < 1000 || i >= 9000);
             assert_int_equal(store_lease_find(store, 7)->key_count, left);

@@ -100,7 +100,7 @@ static void its_lease_counts(void **state)
     store_free(store);
 }
 
-/* A slice ends with the last key that it may read, or with the key that reaches the limit of bytes. */
+/* A step ends with the last key that it may read, or with the key that reaches the byte limit. */
 static void slices(void **state)
 {
     (void)state;
@@ -180,7 +180,7 @@ static void cover(const struct model *model, const struct store *const *stores, 
             assert_true(bytes_equal(buffer_bytes(&cursors[i]), buffer_bytes(&cursors[0])));
         }
     } while (cursors[0].size > 0);
-    /* With one key per slice, the digest visits each live key once. */
+    /* With one key per step, the digest visits each live key once. */
     for (uint32_t key = 0; key < model->key_count; key++) {
         if (model_get(model, key, model->revision) == NULL) continue;
         keys++;

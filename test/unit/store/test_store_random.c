@@ -1,5 +1,5 @@
 /*
- * Random operations compared with the model: changes, compaction in slices, pinned cursors and snapshots, all at the
+ * Random operations compared with the model: changes, incremental compaction, pinned cursors and snapshots, all at the
  * same time.
  */
 #include "store/store.h"
@@ -15,7 +15,7 @@
 
 #define CURSORS 3u
 
-/* A cursor over all keys that reads in slices. A pin keeps its revision readable. */
+/* A cursor over all keys that reads in steps. A pin keeps its revision readable. */
 struct scan {
     bool is_open;
     uint32_t pin;
@@ -23,7 +23,7 @@ struct scan {
     uint32_t next_key;
 };
 
-/* A snapshot that is written in slices, and the size of the model when it was pinned. */
+/* A snapshot that is written in steps, and the size of the model when it was pinned. */
 struct taking {
     bool is_open;
     struct store_snapshot_writer writer;
@@ -178,7 +178,7 @@ static void step(struct run *run)
     if (random_chance(&run->random, 100)) store_verify(run->store);
 }
 
-/* Ends everything that holds pins, and compacts the whole history. Only live versions may remain. */
+/* Finishes everything that holds pins, and compacts the entire history. Only live versions may remain. */
 static void wind_up(struct run *run)
 {
     model_check(&run->model, run->store, &run->random, true);

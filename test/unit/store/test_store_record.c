@@ -90,8 +90,8 @@ static void leads_to_the_version_before(void **state)
     store_record_unref(second);
 }
 
-/* If a record has more references than it can count, the record is never freed. Otherwise it could be freed while
-   somebody still uses it. */
+/* If a record's reference count saturates, the record is never freed. Otherwise it could be freed while still in
+   use. */
 static void the_reference_count_saturates(void **state)
 {
     (void)state;

@@ -168,7 +168,7 @@ static void a_snapshot_does_not_depend_on_chunk_or_step_sizes(void **state)
     store_free(store);
 }
 
-/* Each slice is loaded separately, including those that begin between a key's versions. The store is changed and
+/* Each chunk is loaded separately, including those that begin between a key's versions. The store is changed and
    compacted meanwhile. */
 static void a_long_chain_spans_several_chunks(void **state)
 {
@@ -240,7 +240,7 @@ static void giving_up_early_unpins(void **state)
     store_free(store);
 }
 
-/* ---- damage ---- */
+/* ---- corruption ---- */
 
 static void a_truncated_snapshot_is_rejected(void **state)
 {
@@ -383,14 +383,14 @@ static void only_what_a_store_can_hold_is_accepted(void **state)
         {"no first version, then another key", ERR_CORRUPT_FILE, 3, 0, {{"a", 2, 2, 2, 0}, {"b", 3, 3, 1, 0}}},
         {"begins with the same key", ERR_CORRUPT_FILE, 2, 0, {{NULL, 2, 2, 1, 0}}},
         {"an empty key", ERR_CORRUPT_FILE, 2, 0, {{"", 2, 2, 1, 0}}},
-        {"keys fall", ERR_CORRUPT_FILE, 3, 0, {{"b", 2, 2, 1, 0}, {"a", 3, 3, 1, 0}}},
+        {"keys in descending order", ERR_CORRUPT_FILE, 3, 0, {{"b", 2, 2, 1, 0}, {"a", 3, 3, 1, 0}}},
         {"the key again", ERR_CORRUPT_FILE, 3, 0, {{"a", 2, 2, 1, 0}, {"a", 3, 3, 1, 0}}},
-        {"versions rise", ERR_CORRUPT_FILE, 3, 0, {{"a", 2, 2, 1, 0}, {NULL, 2, 3, 2, 0}}},
+        {"versions in ascending order", ERR_CORRUPT_FILE, 3, 0, {{"a", 2, 2, 1, 0}, {NULL, 2, 3, 2, 0}}},
         {"the version again", ERR_CORRUPT_FILE, 2, 0, {{"a", 2, 2, 2, 0}, {NULL, 2, 2, 1, 0}}},
-        {"sub revisions rise", ERR_CORRUPT_FILE, 2, 0, {{"a", 2, 2, 2, 0}, {NULL, 2, 2, 1, 1}}},
+        {"sub revisions in ascending order", ERR_CORRUPT_FILE, 2, 0, {{"a", 2, 2, 2, 0}, {NULL, 2, 2, 1, 1}}},
         {"a version left out", ERR_CORRUPT_FILE, 3, 0, {{"a", 2, 3, 3, 0}, {NULL, 2, 2, 1, 0}}},
         {"another creation", ERR_CORRUPT_FILE, 3, 0, {{"a", 3, 3, 2, 0}, {NULL, 2, 2, 1, 0}}},
-        {"a put that goes on after a delete",
+        {"a put that continues the version count after a delete",
          ERR_CORRUPT_FILE,
          4,
          0,
@@ -467,7 +467,7 @@ static void lying_flags_and_lengths_are_rejected(void **state)
     assert_int_equal(try_load(buffer_bytes(&put_zero), 3, 0, NULL), ERR_CORRUPT_FILE);
     buffer_free(&put_zero);
 
-    /* The longest key is accepted, and one byte more is refused, even if all its bytes are there. */
+    /* The longest key is accepted, and one byte more is rejected, even if all its bytes are there. */
     for (uint32_t size = STORE_KEY_BYTES_MAX; size <= STORE_KEY_BYTES_MAX + 1; size++) {
         char *key = mem_alloc_zero(size + 1);
         memset(key, 'k', size);

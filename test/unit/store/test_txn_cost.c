@@ -1,5 +1,5 @@
-/* Limits on the keys that a transaction may look at, and on the size of its answer. Transactions above them are refused
-   before they are proposed, or by all members alike when they are applied. */
+/* Limits on the keys that a transaction may visit, and on the size of its response. Transactions above them are
+   rejected before they are proposed, or by all members alike when they are applied. */
 #include "store/txn_evaluation.h"
 
 #include <setjmp.h>
@@ -95,7 +95,7 @@ static void long_values_count_for_more(void **state)
     store_free(store);
 }
 
-/* Ranges that are sorted by long and similar values. Such ranges are refused before they are proposed, and never read
+/* Ranges that are sorted by long and similar values. Such ranges are rejected before they are proposed, and never read
    more than they may. */
 static void sorted_values_count_for_what_is_compared(void **state)
 {
@@ -140,7 +140,7 @@ static void response_size_is_limited(void **state)
     store_free(store);
 }
 
-/* Ranges find the keys that the same transaction puts. Such a key doesn't exist before, but the answer has its full
+/* Ranges find the keys that the same transaction puts. Such a key doesn't exist before, but the response has its full
    size. */
 static void put_keys_count_toward_the_response(void **state)
 {
@@ -176,8 +176,8 @@ static void put_keys_count_toward_the_response(void **state)
     store_free(store);
 }
 
-/* Other clients may have added keys between the check and the transaction's turn in the log. The transaction is applied
-   on all members, but its answer is dropped. */
+/* Other clients may have added keys between the check and the apply. The transaction is applied on all members, but its
+   response is dropped. */
 static void an_oversized_response_is_dropped(void **state)
 {
     (void)state;

@@ -57,7 +57,7 @@ static void show(struct buffer *out, const struct txn_response *response)
     buffer_append_format(out, "] ");
 }
 
-/* Applies the transaction to the store, and returns its answer as text. */
+/* Applies the transaction to the store, and returns its response as text. */
 static const char *apply(struct store *store, struct txn txn)
 {
     static char text[4000];
@@ -217,7 +217,7 @@ static void a_range_compare_needs_every_key(void **state)
     assert_string_equal(apply_if(store, compare), "no@4[ ]"); /* c, the last key, doesn't match */
     compare.number = 5;
     assert_string_equal(apply_if(store, compare), "yes@4[ ]");
-    /* Many more keys than one slice of the walk reads. */
+    /* Many more keys than one step of the scan reads. */
     store_begin(store);
     for (int i = 0; i < 1000; i++) {
         char key[16];
@@ -633,7 +633,7 @@ static bool is_outside(int64_t number, int64_t min, int64_t max)
     return (min != 0 && number < min) || (max != 0 && number > max);
 }
 
-/* Evaluates a range, and compares the result with the store's answer. */
+/* Evaluates a range, and compares the result with the store's response. */
 static void world_range(const struct world *world, const struct range_request *range, bool changed,
                         const struct txn_response *response)
 {
@@ -713,10 +713,10 @@ static void world_do(struct world *world, const struct txn *txn, size_t first, c
 struct run {
     struct random random;
     struct arena arena;           /* holds the world's bytes until the end */
-    struct store *store, *silent; /* `silent` collects no answers */
+    struct store *store, *silent; /* `silent` collects no responses */
     struct world world;
     unsigned done, read, errors[ERROR_COUNT];
-    struct txn_response kept; /* an earlier answer that must survive changes and compactions */
+    struct txn_response kept; /* an earlier response that must survive changes and compactions */
     struct arena kept_arena;
     struct buffer kept_text;
 };
@@ -761,7 +761,7 @@ static void drop_kept(struct run *run)
     buffer_clear(&run->kept_text);
 }
 
-/* Keeps some answers. A kept answer must stay the same, whatever happens to the store. */
+/* Keeps some responses. A kept response must stay the same, whatever happens to the store. */
 static void maybe_keep(struct run *run, const struct txn *txn)
 {
     if (!txn_is_read_only(txn) || !random_chance(&run->random, 300)) return;
@@ -805,7 +805,7 @@ static void random_txn(struct run *run, const struct txn_maker *maker)
     maybe_keep(run, &txn);
 }
 
-/* A single put or delete gives the same answer as in a transaction. */
+/* A single put or delete gives the same response as in a transaction. */
 static void random_single(struct run *run, const struct txn_maker *maker)
 {
     struct txn txn = {.compares = NULL};
@@ -896,7 +896,7 @@ static void random_transactions(void **state)
         assert_true(run.errors[ERR_LEASE_NOT_FOUND] > 5 && run.errors[ERR_KEY_MISSING] > 5);
         assert_true(run.errors[ERR_COMPACTED] > 5 && run.errors[ERR_FUTURE_REVISION] > 0);
         check_same(&run);
-        store_free(run.store); /* the kept answer must outlive the store */
+        store_free(run.store); /* the kept response must outlive the store */
         drop_kept(&run);
         store_free(run.silent);
         mem_free(run.world.versions);

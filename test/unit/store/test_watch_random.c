@@ -1,7 +1,7 @@
 /*
- * Random watchers over random histories, compared with a slow and simple method. For each watcher, the test knows its
- * position in the list of all versions. The next event must be the next version there that matches. Everything may
- * happen at any time: changes, compaction, new and removed watchers, pauses, interrupted turns, and a snapshot that
+ * Random watchers over random histories, compared with a slow and simple model. For each watcher, the test knows its
+ * position in the list of all versions. The next event must be the next version there that matches. Anything may happen
+ * at any time: changes, compaction, new and removed watchers, pauses, interrupted loop iterations, and a snapshot that
  * replaces the store.
  */
 #include "store/watch_cursor.h"
@@ -21,7 +21,7 @@
 #define WATCHERS_MAX 150u
 
 struct expectation {
-    struct watcher *watcher; /* NULL if this place is free */
+    struct watcher *watcher; /* NULL if this slot is free */
     uint64_t serial;
     struct bytes key; /* points into the model, or to static bytes */
     struct bytes range_end;
@@ -39,8 +39,8 @@ struct totals {
 
 /* Chosen at random for each run. */
 struct knobs {
-    uint32_t slot_count;  /* places for watchers */
-    unsigned interrupts;  /* interrupted turns, per mille of deliveries */
+    uint32_t slot_count;  /* slots for watchers */
+    unsigned interrupts;  /* interrupted iterations, per mille of deliveries */
     unsigned compactions; /* per mille of steps */
     unsigned iterations;
     unsigned replacements;
@@ -55,7 +55,7 @@ struct run {
     struct watch_owner owners[OWNERS];
     struct expectation watchers[WATCHERS_MAX];
     uint64_t serials;
-    uint32_t watcher_count; /* count of used places */
+    uint32_t watcher_count; /* count of used slots */
     struct totals totals;
     uint64_t trace; /* hash of everything that was delivered */
     uint64_t batch;
@@ -380,7 +380,7 @@ static struct store *copy_of(struct run *run)
 static void replace_store(struct run *run)
 {
     struct store *other = copy_of(run);
-    store_free(run->store); /* the hub must not read the old store again */
+    store_free(run->store); /* the registry must not read the old store again */
     run->store = other;
     for (uint64_t changes = random_below(&run->random, 20); changes > 0; changes--) {
         change(run);
@@ -393,7 +393,7 @@ static void replace_store(struct run *run)
     run->totals.replaced++;
 }
 
-/* Makes random changes during a turn, between two deliveries. */
+/* Makes random changes during a loop iteration, between two deliveries. */
 static void interfere(struct run *run, const struct watch_delivery *delivery)
 {
     uint64_t kind = random_below(&run->random, 100);
@@ -406,7 +406,7 @@ static void interfere(struct run *run, const struct watch_delivery *delivery)
     if (kind == 23) watch_verify(run->registry);
 }
 
-/* Runs a turn. Returns true if the turn wasn't interrupted. */
+/* Runs one loop iteration. Returns true if it wasn't interrupted. */
 static bool run_iteration(struct run *run, bool interferes)
 {
     watch_iteration_begin(run->registry);
@@ -451,7 +451,7 @@ static void step(struct run *run)
     }
 }
 
-/* Resumes all watchers. Each then gets its remaining events, or is cancelled. */
+/* Resumes all watchers. Each then gets its remaining events, or is canceled. */
 static void wind_up(struct run *run)
 {
     for (unsigned i = 0; i < OWNERS; i++) {
@@ -476,7 +476,7 @@ static void wind_up(struct run *run)
     watch_verify(run->registry);
 }
 
-/* Makes `prefill` changes before the watchers start, so that catching up takes many slices. */
+/* Makes `prefill` changes before the watchers start, so that catching up takes many steps. */
 static uint64_t run_seed(uint64_t seed, uint64_t hub_seed, uint32_t key_count, unsigned prefill, unsigned steps,
                          struct totals *totals)
 {
@@ -505,7 +505,7 @@ static uint64_t run_seed(uint64_t seed, uint64_t hub_seed, uint32_t key_count, u
     for (unsigned i = 0; i < steps; i++) step(run);
     wind_up(run);
     watch_registry_free(run->registry);
-    /* The hub has left no pins and no references. */
+    /* The registry has left no pins and no references. */
     if (run->model.compacted_revision < run->model.revision) {
         assert_int_equal(store_compact(run->store, run->model.revision), ERR_OK);
     }

@@ -95,7 +95,7 @@ static void append_event(struct buffer *out, const struct watch_event *event)
     buffer_append_format(out, "@%lld", (long long)record->mod_revision);
 }
 
-/* Takes the next delivery, and compares it. */
+/* Consumes the next delivery, and compares it. */
 static void expect(const struct watcher *watcher, const char *events)
 {
     struct watch_delivery delivery;
@@ -505,7 +505,7 @@ static void watchers_are_removed_during_an_iteration(void **state)
     watch_remove(registry, watchers[2]);
     watch_remove(registry, late);
     assert_int_equal(watch_watcher_count(registry), 0);
-    /* The hub itself cleans up the rest of the turn. */
+    /* The registry itself cleans up the rest of the iteration. */
 }
 
 /* ---- another store ---- */
@@ -630,7 +630,7 @@ static void lagging_watchers_share_a_budget(void **state)
             *(delivery.watcher == a ? &got_a : &got_b) += delivery.event_count;
             assert_true(delivery.event_count <= WATCH_CATCH_UP_RECORDS_MIN);
         }
-        /* Both watchers share the turn's budget, and neither waits for the other. */
+        /* Both watchers share the iteration's budget, and neither waits for the other. */
         if (iterations == 0) {
             assert_int_equal(got_a, got_b);
             assert_true(watch_has_work(registry));
@@ -640,7 +640,7 @@ static void lagging_watchers_share_a_budget(void **state)
     } while (watch_has_work(registry));
     assert_int_equal(got_a, RECORDS / 2);
     assert_int_equal(got_b, (RECORDS - 2998) / 2);
-    /* The second watcher's part of the history was read once for each of them, because they never met. */
+    /* The second watcher's part of the history was read twice, because the two cursors never met. */
     assert_in_range(iterations, (2 * RECORDS - 3000) / WATCH_ITERATION_RECORDS_MAX, 12);
     watch_remove(registry, a);
     watch_remove(registry, b);
@@ -713,7 +713,7 @@ static void change_many(void)
     store_end(store);
 }
 
-/* Runs as many turns as needed, and returns the next piece. */
+/* Runs as many loop iterations as needed, and returns the next piece. */
 static struct watch_delivery next_piece(void)
 {
     struct watch_delivery delivery;
@@ -730,7 +730,7 @@ static struct watch_delivery next_piece(void)
     return delivery;
 }
 
-/* Takes the rest of the delivery, from event `from` on. */
+/* Consumes the rest of the delivery, from event `from` on. */
 static void take_all(const struct watcher *watcher, uint32_t from)
 {
     bool is_last = false;

@@ -95,8 +95,6 @@ static bool is_id_field(const ProtobufCFieldDescriptor *field)
 
 /* ---- JSON ---- */
 
-static void json_fields(const ProtobufCMessage *message, bool hex_ids, bool first, struct buffer *out);
-
 static void json_value(const ProtobufCFieldDescriptor *field, const uint8_t *at, bool hex_ids, struct buffer *out)
 {
     if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
@@ -125,9 +123,10 @@ static void json_list(const ProtobufCFieldDescriptor *field, const uint8_t *at, 
     buffer_append_byte(out, ']');
 }
 
-static void json_fields(const ProtobufCMessage *message, bool hex_ids, bool first, struct buffer *out)
+static void json_fields(const ProtobufCMessage *message, bool hex_ids, struct buffer *out)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
+    bool first = true;
     for (unsigned i = 0; i < type->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &type->fields[i];
         const uint8_t *at;
@@ -147,7 +146,7 @@ static void json_fields(const ProtobufCMessage *message, bool hex_ids, bool firs
 static void json_header(const Etcdserverpb__ResponseHeader *header, struct buffer *out)
 {
     size_t before = out->size;
-    if (header != NULL) json_fields(&header->base, false, true, out);
+    if (header != NULL) json_fields(&header->base, false, out);
     if (out->size > before) buffer_append_byte(out, ',');
 }
 
@@ -213,7 +212,7 @@ void response_text_json(const ProtobufCMessage *response, bool hex_ids, struct b
 {
     bool wrapped = response->descriptor == &etcdserverpb__response_op__descriptor;
     buffer_append_string(out, wrapped ? "{\"Response\":{" : "{");
-    if (!json_of_library(response, out)) json_fields(response, hex_ids, true, out);
+    if (!json_of_library(response, out)) json_fields(response, hex_ids, out);
     buffer_append_string(out, wrapped ? "}}" : "}");
 }
 

@@ -393,14 +393,15 @@ char *settings_unquote(const char *text)
     return copy;
 }
 
+static const struct {
+    const char *suffix;
+    uint64_t factor;
+} size_units[] = {{"", 1}, {"KiB", KIB}, {"MiB", MIB}, {"GiB", GIB}};
+
 /* Parses digits and, for sizes, an optional unit. Returns false for anything else. Sets *overflow if the number doesn't
    fit into 64 bits. */
 static bool parse_setting_number(const char *text, bool with_unit, uint64_t *number, bool *overflow)
 {
-    static const struct {
-        const char *suffix;
-        uint64_t factor;
-    } units[] = {{"", 1}, {"KiB", KIB}, {"MiB", MIB}, {"GiB", GIB}};
     uint64_t value = 0;
     const char *at = text;
     *overflow = false;
@@ -411,9 +412,9 @@ static bool parse_setting_number(const char *text, bool with_unit, uint64_t *num
         }
     }
     if (at == text) return false;
-    for (size_t i = 0; i < (with_unit ? ARRAY_COUNT(units) : 1); i++) {
-        if (strcmp(at, units[i].suffix) != 0) continue;
-        if (__builtin_mul_overflow(value, units[i].factor, &value)) *overflow = true;
+    for (size_t i = 0; i < (with_unit ? ARRAY_COUNT(size_units) : 1); i++) {
+        if (strcmp(at, size_units[i].suffix) != 0) continue;
+        if (__builtin_mul_overflow(value, size_units[i].factor, &value)) *overflow = true;
         *number = value;
         return true;
     }
@@ -498,38 +499,21 @@ const char *settings_parse(enum setting_id id, const char *text, uint64_t *numbe
 {
     const struct setting *setting = &settings_table[id];
     bool overflow;
-    switch (setting->kind) {
-    case SETTING_IS_TEXT:
-    case SETTING_IS_PATH:
+    if (setting->kind == SETTING_IS_TEXT || setting->kind == SETTING_IS_PATH)
         return text[0] == '\0' ? "is empty" : NULL;
-    case SETTING_IS_SWITCH:
-        return parse_setting_switch(text, number);
-    case SETTING_IS_CHOICE:
-        return parse_setting_choice(setting->choices, text, number);
-    case SETTING_IS_PORT:
-    case SETTING_IS_MILLIS:
-    case SETTING_IS_NUMBER:
-    case SETTING_IS_PERCENT:
-    case SETTING_IS_BYTES:
-        if (!parse_setting_number(text, setting->kind == SETTING_IS_BYTES, number, &overflow))
-            return "is not an integer";
-        if (overflow || *number < setting->low || *number > setting->high) return "is out of range";
-        return NULL;
-    }
+    if (setting->kind == SETTING_IS_SWITCH) return parse_setting_switch(text, number);
+    if (setting->kind == SETTING_IS_CHOICE) return parse_setting_choice(setting->choices, text, number);
+
+    if (!parse_setting_number(text, setting->kind == SETTING_IS_BYTES, number, &overflow)) return "is not an integer";
+    if (overflow || *number < setting->low || *number > setting->high) return "is out of range";
     return NULL;
 }
 
 static void append_setting_size(struct buffer *out, uint64_t bytes)
 {
-    if (bytes >= GIB && bytes % GIB == 0) {
-        buffer_append_format(out, "%" PRIu64 "GiB", (bytes / GIB));
-    } else if (bytes >= MIB && bytes % MIB == 0) {
-        buffer_append_format(out, "%" PRIu64 "MiB", (bytes / MIB));
-    } else if (bytes >= KIB && bytes % KIB == 0) {
-        buffer_append_format(out, "%" PRIu64 "KiB", (bytes / KIB));
-    } else {
-        buffer_append_decimal(out, bytes);
-    }
+    size_t unit = ARRAY_COUNT(size_units) - 1;
+    while (unit > 0 && (bytes == 0 || bytes % size_units[unit].factor != 0)) unit--;
+    buffer_append_format(out, "%" PRIu64 "%s", bytes / size_units[unit].factor, size_units[unit].suffix);
 }
 
 void settings_remedy(enum setting_id id, struct buffer *out)

@@ -109,20 +109,20 @@ static const char *const jwt_option_names[OPTION_COUNT] = {"sign-method", "priv-
 
 /* Stores the value of a "name=value" option. Returns false, with a message in `text`, if the option is unknown or
    repeated. */
-static bool parse_jwt_option(char *option, const char *values[OPTION_COUNT], char text[static ERROR_TEXT_BYTES])
+static enum error parse_jwt_option(char *option, const char *values[OPTION_COUNT], char text[static ERROR_TEXT_BYTES])
 {
     char *equals = strchr(option, '=');
     if (equals != NULL) *equals = 0;
     for (size_t i = 0; equals != NULL && i < OPTION_COUNT; i++) {
         if (strcmp(option, jwt_option_names[i]) != 0 || values[i] != NULL) continue;
         values[i] = equals + 1;
-        return true;
+        return ERR_OK;
     }
-    snprintf(text, ERROR_TEXT_BYTES,
-             "auth_token: unknown or repeated option \"%.200s\"; the options are sign-method=, priv-key=, pub-key= "
-             "and ttl=",
-             option);
-    return false;
+    return error_format(
+        text, ERR_CONFIG,
+        "auth_token: unknown or repeated option \"%.200s\"; the options are sign-method=, priv-key=, pub-key= "
+        "and ttl=",
+        option);
 }
 
 static enum error open_jwt_signer(const char *const values[OPTION_COUNT], struct os_signer **out,
@@ -154,7 +154,7 @@ enum error credentials_open_jwt_signer(const char *setting, struct os_signer **o
     const char *values[OPTION_COUNT] = {NULL};
     enum error error = ERR_OK;
     while (error == ERR_OK && (option = strsep(&rest, ",")) != NULL) {
-        if (!parse_jwt_option(option, values, text)) error = ERR_CONFIG;
+        error = parse_jwt_option(option, values, text);
     }
     if (error == ERR_OK) error = open_jwt_signer(values, out, text);
     mem_free(copy);

@@ -403,7 +403,6 @@ static void build_change_file(struct archiver *archiver)
     /* The snapshot may have come from a restored cluster with the same id. */
     if (feed.state == FEED_OTHER_HISTORY) archiver->has_backup = false;
     archiver->write.lists_backup = add_backup_to_catalog(archiver, head, &catalog);
-    archiver->write.has_records = records.size > 0;
     archiver->write.built_ms = now_ms;
     archiver->write.built_uptime_ms = archiver->uptime_ms;
 

@@ -81,7 +81,7 @@ struct archiver {
         struct change_header head;
         struct buffer pack; /* empty if no write is in progress */
         uint64_t built_ms, built_uptime_ms;
-        bool has_records, lists_backup, expires;
+        bool lists_backup, expires;
     } write;
     uint64_t changed_ms, end_marker_ms;
 

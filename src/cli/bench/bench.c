@@ -35,6 +35,7 @@ struct process_usage {
 
 /* The nodes, the target first. */
 struct bench_nodes {
+    const struct remote_options *remote; /* for requests to the nodes */
     struct client_endpoint endpoints[CLIENT_ENDPOINTS_MAX];
     char names[CLIENT_ENDPOINTS_MAX][NODE_ID_BYTES_MAX + 1];
     uint32_t count;
@@ -113,7 +114,7 @@ static double bench_parse_metric(const struct node_response *response, const cha
     return at != NULL ? strtod(at + strlen(line_begin), NULL) : -1;
 }
 
-static void read_usage(const struct bench_options *options, const struct bench_nodes *nodes, struct process_usage *out)
+static void read_usage(const struct bench_nodes *nodes, struct process_usage *out)
 {
     struct buffer endpoints = {0};
     for (uint32_t i = 0; i < nodes->count; i++) {
@@ -121,7 +122,7 @@ static void read_usage(const struct bench_options *options, const struct bench_n
         client_endpoint_text(&nodes->endpoints[i], endpoint);
         buffer_append_format(&endpoints, "%s%s", i > 0 ? "," : "", endpoint);
     }
-    struct remote_options remote = options->remote;
+    struct remote_options remote = *nodes->remote;
     remote.endpoints = buffer_string(&endpoints);
     struct node_response responses[CLIENT_ENDPOINTS_MAX];
     uint32_t count = query_nodes(&remote, "/metrics", responses);
@@ -242,19 +243,13 @@ static void bench_print_json(const struct bench_options *options, enum bench_ope
 
 /* ---- running ---- */
 
-struct preparation {
-    const struct bench_options *options;
-    struct bench_nodes *nodes;
-};
-
 /* Called when all connections and watchers are ready. Attributes the memory growth so far to them, and resets the
    baseline for the measurement. */
 static void bench_on_prepared(void *user)
 {
-    const struct preparation *preparation = user;
-    struct bench_nodes *nodes = preparation->nodes;
+    struct bench_nodes *nodes = user;
     struct process_usage now[CLIENT_ENDPOINTS_MAX];
-    read_usage(preparation->options, nodes, now);
+    read_usage(nodes, now);
     for (uint32_t i = 0; i < nodes->count; i++) {
         nodes->watchers_bytes[i] = now[i].resident_bytes - nodes->before[i].resident_bytes;
         nodes->before[i] = now[i];
@@ -265,7 +260,6 @@ static int run_operation(const struct bench_options *options, enum bench_operati
                          struct bench_content *content)
 {
     static struct bench_load_result result;
-    struct preparation preparation = {options, nodes};
     struct bench_load_options load = {
         .operation = operation,
         .endpoints = nodes->endpoints,
@@ -282,7 +276,7 @@ static int run_operation(const struct bench_options *options, enum bench_operati
         .read_percent = (uint32_t)options->read_percent,
         .watchers = operation == BENCH_WATCH ? options->watchers : 0,
         .prepared = bench_on_prepared,
-        .user = &preparation,
+        .user = nodes,
         .seed = options->seed + (uint64_t)operation,
         .progress = !options->quiet && isatty(STDERR_FILENO),
         .content = content,
@@ -291,10 +285,10 @@ static int run_operation(const struct bench_options *options, enum bench_operati
     struct os_tls *tls;
     if (!remote_tls_new(&options->remote, options->grpc ? "h2" : "http/1.1", &tls)) return CLI_USAGE;
     if (tls != NULL) load.security = os_tls_security(tls);
-    read_usage(options, nodes, nodes->before);
+    read_usage(nodes, nodes->before);
     bool done = bench_load_run(&load, &result);
     os_tls_free(tls);
-    read_usage(options, nodes, nodes->after);
+    read_usage(nodes, nodes->after);
     if (options->remote.json) {
         bench_print_json(options, operation, nodes, &result);
     } else {
@@ -369,7 +363,7 @@ static int fetch_auth_token(const struct bench_options *options, struct buffer *
 static int bench_run_phases(struct bench_options *options, enum bench_operation operation)
 {
     struct buffer token = {0};
-    struct bench_nodes nodes = {0};
+    struct bench_nodes nodes = {.remote = &options->remote};
     struct bench_content content;
     uint32_t run = 0;
     bool leader = strcmp(options->target, "leader") == 0;

@@ -206,25 +206,17 @@ static bool bundle_append_journal(struct new_file *tar)
 
 /* ---- writing the bundle ---- */
 
+/* The flags; NULL if they aren't given. Without a log file, the bundle has the systemd journal. */
+static const char *bundle, *config_file, *log_file;
+
 static int write_report(void *user, struct new_file *tar)
 {
-    const struct bug_report *report = user;
-    bool good =
-        bundle_append_versions(tar) && bundle_append_nodes(tar, report->remote) &&
-        (report->config_file == NULL || bundle_append_settings(tar, report->config_file)) &&
-        (report->log_file != NULL ? bundle_append_log_file(tar, report->log_file) : bundle_append_journal(tar)) &&
-        tar_append_end(tar);
+    const struct remote_options *remote = user;
+    bool good = bundle_append_versions(tar) && bundle_append_nodes(tar, remote) &&
+                (config_file == NULL || bundle_append_settings(tar, config_file)) &&
+                (log_file != NULL ? bundle_append_log_file(tar, log_file) : bundle_append_journal(tar)) &&
+                tar_append_end(tar);
     return good ? CLI_OK : CLI_FAILED;
-}
-
-/* Writes the bundle, even if no node responds. Returns the exit code. */
-static int bug_report_write(const struct bug_report *report, const char *path)
-{
-    int exit_code = new_file_create(path, report->remote->json, write_report, (void *)report);
-    if (exit_code == CLI_OK && !new_file_is_stdout(path)) {
-        printf("wrote %s; `tar tf %s` lists its contents. Keys, values and secrets were omitted.\n", path, path);
-    }
-    return exit_code;
 }
 
 /* ==== the command ==== */
@@ -233,9 +225,6 @@ static int bug_report_write(const struct bug_report *report, const char *path)
 /* The first and last column of a diagnostic's text. */
 #define TEXT_INDENT 9
 #define TEXT_END 100
-
-static struct bug_report report;
-static const char *bundle;
 
 /* Prints the text indented and word-wrapped. */
 static void print_wrapped(const char *text)
@@ -339,18 +328,23 @@ static int diagnose(struct call_run *run)
 
 static int run_doctor(struct call_run *run)
 {
-    report.remote = &run->remote;
-    if (bundle == NULL && (report.config_file != NULL || report.log_file != NULL))
+    if (bundle == NULL && (config_file != NULL || log_file != NULL))
         return cli_fail(CLI_USAGE, "--config-file and --log require --bundle=FILE");
-    if (bundle != NULL) return bug_report_write(&report, bundle);
-    return call_connect(run, false) ? diagnose(run) : run->exit_code;
+    if (bundle == NULL) return call_connect(run, false) ? diagnose(run) : run->exit_code;
+
+    /* The bundle is written even if no node responds. */
+    int exit_code = new_file_create(bundle, run->remote.json, write_report, &run->remote);
+    if (exit_code == CLI_OK && !new_file_is_stdout(bundle)) {
+        printf("wrote %s; `tar tf %s` lists its contents. Keys, values and secrets were omitted.\n", bundle, bundle);
+    }
+    return exit_code;
 }
 
 static const struct option_row doctor_flags[] = {
     OPT_TEXT("bundle", &bundle, "FILE",
              "Write a tar file for a bug report instead. It contains no keys, values or secrets."),
-    OPT_TEXT("config-file", &report.config_file, "PATH", "With --bundle, include the settings from this config file."),
-    OPT_TEXT("log", &report.log_file, "PATH",
+    OPT_TEXT("config-file", &config_file, "PATH", "With --bundle, include the settings from this config file."),
+    OPT_TEXT("log", &log_file, "PATH",
              "With --bundle, include the end of this log file instead of the systemd journal."),
 };
 

@@ -8,13 +8,7 @@
 #ifndef CORACLE_CLI_CLUSTER_DOCTOR_H
 #define CORACLE_CLI_CLUSTER_DOCTOR_H
 
-#include "cli/remote.h"
-
-struct bug_report {
-    const struct remote_options *remote;
-    const char *config_file; /* of a local node; may be NULL */
-    const char *log_file;    /* NULL selects the systemd journal */
-};
+#include "base/bytes.h"
 
 /* Appends a log line with any key redacted. */
 void bug_report_append_log_line(const char *line, struct buffer *out);

@@ -772,12 +772,9 @@ int etcd_command(int argument_count, char **arguments)
     struct option_row rows[2 * ETCD_FLAG_COUNT + 2];
     size_t row_count = 2;
     etcd_given_begin(&given);
-    rows[0] = (struct option_row){.name = "explain-flags",
-                                  .kind = OPTION_SWITCH,
-                                  .value = &explain_flags,
-                                  .help = "Print how Coracle handles each of etcd's flags."};
-    rows[1] = (struct option_row){
-        .name = "version", .kind = OPTION_SWITCH, .value = &version, .help = "Print the supported etcd version."};
+    rows[0] = (struct option_row)OPT_SWITCH("explain-flags", &explain_flags,
+                                            "Print how Coracle handles each of etcd's flags.");
+    rows[1] = (struct option_row)OPT_SWITCH("version", &version, "Print the supported etcd version.");
     for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
         bool shown = etcd_flags[i].effect == READ_HERE;
         struct option_row row = {.name = etcd_flags[i].name,

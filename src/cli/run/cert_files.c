@@ -47,34 +47,29 @@ static int read_existing_certificate(const struct cert_files *files, const char 
                          "%s doesn't contain exactly one certificate, and wasn't changed; move it away first", path);
 }
 
-/* Returns true, with the reason in `text`, if the existing certificate can be neither kept nor renewed for this
-   request. */
-static bool existing_certificate_conflicts(const struct cert_files *files, const struct certificate_request *request,
-                                           const struct certificate *old, char text[static ERROR_TEXT_BYTES])
+/* Returns ERR_EXISTS, with the reason in `text`, if the existing certificate can't be kept or renewed for this request. */
+static enum error check_existing_certificate(const struct cert_files *files, const struct certificate_request *request,
+                                             const struct certificate *old, char text[static ERROR_TEXT_BYTES])
 {
     char date[CERTIFICATE_DATE_BYTES];
     if (strcmp(old->common_name, request->common_name) != 0 || old->uses != request->uses) {
-        snprintf(text, ERROR_TEXT_BYTES, "belongs to a %s, \"%.64s\"; choose another name, or move that file away",
-                 old->uses == CERTIFICATE_CLIENT ? "client" : "server", old->common_name);
-        return true;
+        return error_format(text, ERR_EXISTS, "belongs to a %s, \"%.64s\"; choose another name, or move that file away",
+                            old->uses == CERTIFICATE_CLIENT ? "client" : "server", old->common_name);
     }
-    if (files->renew) return false;
+    if (files->renew) return ERR_OK;
     if (!certificate_is_signed_by(old, files->ca.certificate)) {
-        snprintf(text, ERROR_TEXT_BYTES, "was signed by a different CA, %.300s; use --renew to replace it",
-                 old->issuer);
-        return true;
+        return error_format(text, ERR_EXISTS, "was signed by a different CA, %.300s; use --renew to replace it",
+                            old->issuer);
     }
     if (old->end_s <= files->now_s) {
         certificate_format_date(old->end_s, date);
-        snprintf(text, ERROR_TEXT_BYTES, "expired on %s; use --renew to replace it", date);
-        return true;
+        return error_format(text, ERR_EXISTS, "expired on %s; use --renew to replace it", date);
     }
     for (size_t i = 0; i < request->host_count; i++) {
         if (certificate_covers_host(old, request->hosts[i])) continue;
-        snprintf(text, ERROR_TEXT_BYTES, "doesn't cover %.300s; use --renew to add it", request->hosts[i]);
-        return true;
+        return error_format(text, ERR_EXISTS, "doesn't cover %.300s; use --renew to add it", request->hosts[i]);
     }
-    return false;
+    return ERR_OK;
 }
 
 /* Reads the key, if any, that an interrupted command left without a certificate. */
@@ -136,7 +131,7 @@ static int ensure_certificate(struct cert_files *files, struct certificate_reque
     *out = (struct cert_result){.path = cert_files_path(files->directory, request->common_name, ".crt")};
     char *key_path = cert_files_path(files->directory, request->common_name, ".key");
     int exit_code = read_existing_certificate(files, out->path, &old);
-    if (exit_code == CLI_OK && old != NULL && existing_certificate_conflicts(files, request, old, text)) {
+    if (exit_code == CLI_OK && old != NULL && check_existing_certificate(files, request, old, text) != ERR_OK) {
         exit_code = cli_fail_with(files->json, ERR_EXISTS, "%s %s", out->path, text);
     } else if (exit_code == CLI_OK && old != NULL && !files->renew) {
         out->certificate = old; /* and out->outcome is CERT_KEPT */

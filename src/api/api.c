@@ -73,10 +73,7 @@ void api_drop_awaited_request(struct awaited_request *awaited_request)
 
 member_id api_new_member_id(struct api *api)
 {
-    uint64_t cluster_id;
-    member_id self;
-    raft_term term;
-    replog_identity(api->replog, &cluster_id, &self, &term);
+    member_id self = replog_settings(api->replog)->raft.self;
     uint64_t seed = random_mix(self ^ random_mix(replog_incarnation(api->replog)));
     return random_mix(seed ^ random_mix(++api->host->member_ids)) | 1;
 }

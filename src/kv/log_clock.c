@@ -117,8 +117,7 @@ static void log_clock_estimate_offset(struct kv *kv, struct clock_reading readin
        sample is the best estimate. */
     time_ns sample = reading.second * TIME_NS_PER_S + TIME_NS_PER_S / 2 - kv->time->now;
     if (reading.change != CLOCK_CONTINUES) clock->has_log_offset = false;
-    struct raft_status status = replog_consensus(kv->replog);
-    if (quiet >= QUIET_MIN && kv->time->applied_term == status.term) {
+    if (quiet >= QUIET_MIN && kv->time->applied_term == replog_consensus(kv->replog).term) {
         time_ns aged = clock->log_offset - quiet / DRIFT_DIVISOR;
         clock->log_offset = clock->has_log_offset && aged > sample ? aged : sample;
         clock->has_log_offset = true;

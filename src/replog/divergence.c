@@ -186,6 +186,5 @@ void divergence_forget_all(struct replog *replog)
 
 void divergence_on_diverged(struct replog *replog, const struct peer_message *message, struct replog_effects *effects)
 {
-    struct raft_status status = raft_status(replog->raft);
-    if (message->from == status.leader) divergence_stop_serving(replog, message->index, effects);
+    if (message->from == raft_status(replog->raft).leader) divergence_stop_serving(replog, message->index, effects);
 }

@@ -90,8 +90,7 @@ static void fail_leadership_checks(struct replog *replog, struct replog_effects 
 void reads_flush(struct replog *replog, struct replog_effects *effects)
 {
     if (replog->round_active || replog->queued.count == 0) return;
-    struct raft_status status = raft_status(replog->raft);
-    if (status.leader == 0) {
+    if (raft_status(replog->raft).leader == 0) {
         fail_leadership_checks(replog, effects);
         return;
     }
@@ -173,8 +172,7 @@ void reads_expire(struct replog *replog)
 {
     if (replog->readers_deadline > replog->current.now) return;
     replog->readers_deadline = TIME_NS_NEVER;
-    struct raft_status status = raft_status(replog->raft);
-    reader_list_expire(replog, &replog->queued, status.leader == 0 ? ERR_NO_LEADER : ERR_TIMEOUT);
+    reader_list_expire(replog, &replog->queued, raft_status(replog->raft).leader == 0 ? ERR_NO_LEADER : ERR_TIMEOUT);
     reader_list_expire(replog, &replog->in_round, ERR_TIMEOUT);
     /* No read waits for this barrier any longer. If its reply was lost, it must not block the next barrier. */
     if (replog->in_round.count == 0) replog->round_active = false;

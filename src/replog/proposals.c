@@ -169,9 +169,7 @@ bool proposals_blocked_by_disk(const struct replog *replog)
 
 static bool leads_with_full_disk(const struct replog *replog)
 {
-    if (!replog->current.disk_full) return false;
-    struct raft_status status = raft_status(replog->raft);
-    return status.role == RAFT_LEADER;
+    return replog->current.disk_full && raft_status(replog->raft).role == RAFT_LEADER;
 }
 
 static void proposal_forward(struct replog *replog, struct pending_proposal *write, member_id leader,

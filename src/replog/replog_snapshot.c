@@ -16,8 +16,7 @@ void snapshot_check_due(struct replog *replog, struct replog_effects *effects)
     bool is_making = replog->snapshot_active || replog->log_bytes_at_begin > 0; /* being written, or being saved */
     replog->snapshot_waits = wanted && !is_making && !replog->loading;
     if (!replog->snapshot_waits) return;
-    struct raft_status status = raft_status(replog->raft);
-    effects->snapshot_due = replog->current.applied <= status.durable_index;
+    effects->snapshot_due = replog->current.applied <= raft_status(replog->raft).durable_index;
 }
 
 static void snapshot_waiter_respond(struct replog *replog, uint64_t request)

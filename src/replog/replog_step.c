@@ -71,8 +71,7 @@ void replog_recover_entry(struct replog *replog, struct entry *entry)
 
 void replog_recover_commit(struct replog *replog, raft_index commit, uint64_t file_bytes)
 {
-    struct raft_status status = raft_status(replog->raft);
-    if (status.last_index > replog->snapshot_index) replog->log_bytes_since_snapshot += file_bytes;
+    if (raft_status(replog->raft).last_index > replog->snapshot_index) replog->log_bytes_since_snapshot += file_bytes;
     raft_recover_commit(replog->raft, commit);
     struct replog_effects effects = {0};
     apply_committed(replog, &effects);
@@ -158,8 +157,7 @@ static void replog_flush(struct replog *replog, struct replog_effects *effects)
     divergence_annotate_messages(replog, effects);
     leadership_annotate_messages(replog, effects);
     witness_annotate_messages(replog, effects);
-    struct raft_status status = raft_status(replog->raft);
-    replog->announced = status.commit;
+    replog->announced = raft_status(replog->raft).commit;
 }
 
 static void replog_on_snapshot_saved(struct replog *replog, raft_index index)

@@ -66,10 +66,7 @@ static void sign_with_cluster_secret(const struct authenticator *authenticator, 
                                      uint8_t out[SIGNATURE_BYTES])
 {
     const struct users *users = kv_users(authenticator->api->kv);
-    uint64_t cluster;
-    member_id self;
-    raft_term term;
-    replog_identity(authenticator->api->replog, &cluster, &self, &term);
+    uint64_t cluster = replog_settings(authenticator->api->replog)->cluster_id;
 
     struct bytes parts[] = {bytes_of(&cluster, sizeof cluster), bytes_of_string(what), text};
     uint8_t mac[SHA256_BYTES];

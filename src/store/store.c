@@ -330,8 +330,7 @@ size_t store_cursor_next(const struct store *store, struct store_cursor *cursor,
             return count;
         }
         if (count == max || keys_left == 0 || work_done() - begun > WORK_STEP_MAX) {
-            struct bytes key = store_record_key(record);
-            buffer_set(&cursor->next, key);
+            buffer_set(&cursor->next, store_record_key(record));
             return count;
         }
         keys_left--;

@@ -194,9 +194,7 @@ void store_snapshot_next(struct store *store, struct store_snapshot_writer *writ
         writer->done = true;
     } else if (last) {
         /* Resume at the smallest key after this one. This works even if the key is removed before the next step. */
-        buffer_clear(&writer->next_key);
-        struct bytes key = store_record_key(last);
-        buffer_append(&writer->next_key, key.data, key.size);
+        buffer_set(&writer->next_key, store_record_key(last));
         buffer_append_byte(&writer->next_key, 0);
     }
 }

@@ -166,11 +166,6 @@ void buffer_consume(struct buffer *buffer, size_t size)
     memmove(buffer->data, buffer->data + size, buffer->size);
 }
 
-void buffer_append_u8(struct buffer *buffer, uint8_t value)
-{
-    buffer_append_byte(buffer, value);
-}
-
 void buffer_append_u16(struct buffer *buffer, uint16_t value)
 {
     buffer_append(buffer, &value, sizeof value);

@@ -142,7 +142,6 @@ uint64_t reader_u64(struct reader *reader);
 /* Returns a view of the next `size` bytes, or an empty one on failure. */
 struct bytes reader_bytes(struct reader *reader, size_t size);
 
-void buffer_append_u8(struct buffer *buffer, uint8_t value);
 void buffer_append_u16(struct buffer *buffer, uint16_t value);
 void buffer_append_u32(struct buffer *buffer, uint32_t value);
 void buffer_append_u64(struct buffer *buffer, uint64_t value);

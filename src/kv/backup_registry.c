@@ -164,8 +164,8 @@ static const size_t text_offsets[] = {AT(target), AT(problem), AT(standby_proble
 
 static void backup_encode_record(const struct archive_record *record, struct buffer *out)
 {
-    buffer_append_u8(out, (uint8_t)record->state);
-    buffer_append_u8(out, record->drill_failed);
+    buffer_append_byte(out, (uint8_t)record->state);
+    buffer_append_byte(out, record->drill_failed);
     buffer_append_u32(out, record->version);
     for (size_t i = 0; i < ARRAY_COUNT(number_offsets); i++) {
         uint64_t number;
@@ -174,7 +174,7 @@ static void backup_encode_record(const struct archive_record *record, struct buf
     }
     for (size_t i = 0; i < ARRAY_COUNT(text_offsets); i++) {
         const char *text = (const char *)record + text_offsets[i];
-        buffer_append_u8(out, (uint8_t)strlen(text));
+        buffer_append_byte(out, (uint8_t)strlen(text));
         buffer_append_string(out, text);
     }
 }
@@ -205,7 +205,7 @@ void backup_registry_encode(const struct backup_registry *registry, struct buffe
     }
     buffer_append_u64(out, registry->backup_s);
     buffer_append_u32(out, registry->last_version);
-    buffer_append_u8(out, registry->has_overflowed);
+    buffer_append_byte(out, registry->has_overflowed);
     for (uint32_t i = 0; i < registry->count; i++) backup_encode_record(&registry->records[i], out);
 }
 

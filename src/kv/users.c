@@ -3,11 +3,6 @@
 #include "base/mem.h"
 #include "store/store_request.h"
 
-static void users_set_text(struct buffer *text, struct bytes bytes)
-{
-    buffer_set(text, bytes);
-}
-
 /* ---- names ---- */
 
 /* Returns the name's index in the sorted list, or its insertion point. */
@@ -98,7 +93,7 @@ static void users_insert_user(struct users *users, struct user *user)
 static struct buffer *users_copy_name(struct bytes name)
 {
     struct buffer *copy = mem_alloc_zero(sizeof *copy);
-    users_set_text(copy, name);
+    buffer_set(copy, name);
     return copy;
 }
 
@@ -295,8 +290,8 @@ static enum error users_add_user(struct users *users, const struct users_change 
     struct user *user = mem_alloc_zero(sizeof *user);
     user->id = users->revision + 1;
     user->no_password = change->no_password;
-    users_set_text(&user->name, change->name);
-    users_set_text(&user->password, change->secret);
+    buffer_set(&user->name, change->name);
+    buffer_set(&user->password, change->secret);
     users_insert_user(users, user);
     return ERR_OK;
 }
@@ -315,7 +310,7 @@ static enum error users_change_password(struct users *users, struct user *user, 
     users_remove_id(users, user);
     user->id = users->revision + 1;
     users->by_id[users->users.count - 1] = user;
-    if (!user->no_password) users_set_text(&user->password, hash);
+    if (!user->no_password) buffer_set(&user->password, hash);
     return ERR_OK;
 }
 
@@ -342,7 +337,7 @@ static enum error users_add_role(struct users *users, struct bytes name)
     if (name.size == 0) return ERR_NO_ROLE_NAME;
     if (users_find_role(users, name) != NULL) return ERR_ROLE_EXISTS;
     struct role *role = mem_alloc_zero(sizeof *role);
-    users_set_text(&role->name, name);
+    buffer_set(&role->name, name);
     users_insert_name(&users->roles, &role->name);
     return ERR_OK;
 }
@@ -416,7 +411,7 @@ enum error users_change(struct users *users, const struct users_change *change)
     case USERS_DISABLE:
         return users_disable(users);
     case USERS_SECRET:
-        if (users->secret.size == 0) users_set_text(&users->secret, change->secret);
+        if (users->secret.size == 0) buffer_set(&users->secret, change->secret);
         return ERR_OK;
     case USER_ADD:
         error = users_add_user(users, change);
@@ -455,8 +450,8 @@ static struct bytes users_read_text(struct reader *reader)
 
 void users_change_encode(const struct users_change *change, struct buffer *out)
 {
-    buffer_append_u8(out, change->no_password ? NO_PASSWORD : 0);
-    buffer_append_u8(out, (uint8_t)change->permission.type);
+    buffer_append_byte(out, change->no_password ? NO_PASSWORD : 0);
+    buffer_append_byte(out, (uint8_t)change->permission.type);
     users_append_text(out, change->role);
     users_append_text(out, change->secret);
     users_append_text(out, change->permission.key);
@@ -479,14 +474,14 @@ enum error users_change_decode(struct bytes payload, struct users_change *out)
 
 void users_encode(const struct users *users, struct buffer *out)
 {
-    buffer_append_u8(out, users->enabled);
+    buffer_append_byte(out, users->enabled);
     buffer_append_u64(out, users->revision);
     buffer_append_u32(out, users->users.count);
     for (uint32_t i = 0; i < users->users.count; i++) {
         const struct user *user = CONTAINER_OF(users->users.items[i], struct user, name);
         users_append_text(out, buffer_bytes(&user->name));
         buffer_append_u64(out, user->id);
-        buffer_append_u8(out, user->no_password ? NO_PASSWORD : 0);
+        buffer_append_byte(out, user->no_password ? NO_PASSWORD : 0);
         users_append_text(out, buffer_bytes(&user->password));
         buffer_append_u32(out, user->roles.count);
         for (uint32_t j = 0; j < user->roles.count; j++) users_append_text(out, buffer_bytes(user->roles.items[j]));
@@ -497,7 +492,7 @@ void users_encode(const struct users *users, struct buffer *out)
         users_append_text(out, buffer_bytes(&role->name));
         buffer_append_u32(out, role->count);
         for (uint32_t j = 0; j < role->count; j++) {
-            buffer_append_u8(out, (uint8_t)role->permissions[j].type);
+            buffer_append_byte(out, (uint8_t)role->permissions[j].type);
             users_append_text(out, role->permissions[j].key);
             users_append_text(out, role->permissions[j].range_end);
         }
@@ -514,11 +509,11 @@ static bool users_name_is_next(const struct users_names *names, struct bytes nam
 static bool users_decode_user(struct reader *reader, struct users *users)
 {
     struct user *user = mem_alloc_zero(sizeof *user);
-    users_set_text(&user->name, users_read_text(reader));
+    buffer_set(&user->name, users_read_text(reader));
     user->id = reader_u64(reader);
     uint8_t flags = reader_u8(reader);
     user->no_password = flags & NO_PASSWORD;
-    users_set_text(&user->password, users_read_text(reader));
+    buffer_set(&user->password, users_read_text(reader));
     bool valid = true;
     for (uint32_t left = reader_u32(reader); valid && left > 0; left--) {
         struct bytes role = users_read_text(reader);
@@ -539,7 +534,7 @@ static bool users_decode_user(struct reader *reader, struct users *users)
 static bool users_decode_role(struct reader *reader, struct users *users)
 {
     struct role *role = mem_alloc_zero(sizeof *role);
-    users_set_text(&role->name, users_read_text(reader));
+    buffer_set(&role->name, users_read_text(reader));
     bool valid = true;
     for (uint32_t left = reader_u32(reader); valid && left > 0; left--) {
         struct permission permission = {.type = (enum permission_type)reader_u8(reader)};

@@ -75,7 +75,7 @@ static bool load_base_backup_chunk(void *user, const struct snapshot_header *hea
     case KV_CHUNK_USERS:
     case KV_CHUNK_CONTENT_SCRUB:
         state->lacks_users |= chunk->type == KV_CHUNK_USERS && chunk->payload.size == 0;
-        buffer_append_u8(&state->others, chunk->type);
+        buffer_append_byte(&state->others, chunk->type);
         buffer_append_u32(&state->others, (uint32_t)chunk->payload.size);
         buffer_append(&state->others, chunk->payload.data, chunk->payload.size);
         return true;

@@ -226,10 +226,10 @@ raft_index configuration_quorum_index(const struct configuration *members, const
 
 static void encode_member_urls(const struct member_urls *urls, struct buffer *out)
 {
-    buffer_append_u8(out, (uint8_t)urls->count);
+    buffer_append_byte(out, (uint8_t)urls->count);
     for (uint32_t i = 0; i < urls->count; i++) {
         const struct member_url *url = &urls->items[i];
-        buffer_append_u8(out, url->https);
+        buffer_append_byte(out, url->https);
         buffer_append_u16(out, (uint16_t)strlen(url->host));
         buffer_append_string(out, url->host);
         buffer_append_u16(out, url->port);
@@ -248,13 +248,13 @@ void configuration_append(const struct configuration *members, struct buffer *ou
     bool any_key = false;
     buffer_append_u64(out, members->index);
     buffer_append_u32(out, members->release);
-    buffer_append_u8(out, (uint8_t)members->count);
+    buffer_append_byte(out, (uint8_t)members->count);
     for (uint32_t i = 0; i < members->count; i++) {
         const struct configured_member *member = &members->items[i];
         buffer_append_u64(out, member->id);
-        buffer_append_u8(out, (uint8_t)(member->role | (member->witness ? IS_WITNESS : 0)));
+        buffer_append_byte(out, (uint8_t)(member->role | (member->witness ? IS_WITNESS : 0)));
         buffer_append_u64(out, member->replaces);
-        buffer_append_u8(out, (uint8_t)strlen(member->node_id));
+        buffer_append_byte(out, (uint8_t)strlen(member->node_id));
         buffer_append_string(out, member->node_id);
         encode_member_urls(&member->peer_urls, out);
         encode_member_urls(&member->client_urls, out);
@@ -262,14 +262,14 @@ void configuration_append(const struct configuration *members, struct buffer *ou
     }
     bool has_policy = members->policy != ADMISSION_UNDECIDED;
     uint32_t flags = (any_key ? KEYS_FOLLOW : 0) | (has_policy ? POLICY_FOLLOWS : 0);
-    buffer_append_u8(out, (uint8_t)(members->removed_count | flags));
+    buffer_append_byte(out, (uint8_t)(members->removed_count | flags));
     for (uint32_t i = 0; i < members->removed_count; i++) buffer_append_u64(out, members->removed[i]);
     for (uint32_t i = 0; i < members->count && any_key; i++) {
         buffer_append(out, members->items[i].key.bytes, KEY_BYTES);
         buffer_append_u64(out, members->items[i].join_token_expiry_s);
     }
     if (!has_policy) return;
-    buffer_append_u8(out, (uint8_t)members->policy);
+    buffer_append_byte(out, (uint8_t)members->policy);
     buffer_append(out, members->secret_key.bytes, KEY_BYTES);
     for (uint32_t i = 0; i < members->removed_count; i++)
         buffer_append(out, members->removed_keys[i].bytes, KEY_ID_BYTES);

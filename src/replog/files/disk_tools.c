@@ -9,38 +9,20 @@
 /* The maximum number of quarantined copies of one file. Beyond that, an operator must clean up. */
 #define QUARANTINED_FILES_MAX 1000u
 
-/* Returns the buffer's content as a string that the caller owns, and resets the buffer. */
-static char *detach_string(struct buffer *buffer)
-{
-    buffer_append_byte(buffer, 0);
-    char *string = (char *)buffer->data;
-    *buffer = (struct buffer){0};
-    return string;
-}
-
 char *path_join(const char *directory, const char *name)
 {
     size_t size = strlen(directory);
     while (size > 1 && directory[size - 1] == '/') size--;
-    struct buffer path = {0};
-    buffer_append(&path, directory, size);
-    if (size > 0 && directory[size - 1] != '/') buffer_append_byte(&path, '/');
-    buffer_append_string(&path, name);
-    return detach_string(&path);
+    bool needs_slash = size > 0 && directory[size - 1] != '/';
+    return mem_format("%.*s%s%s", (int)size, directory, needs_slash ? "/" : "", name);
 }
 
 char *path_directory(const char *path)
 {
     const char *slash = strrchr(path, '/');
-    struct buffer directory = {0};
-    if (slash == NULL) {
-        buffer_append_string(&directory, ".");
-    } else if (slash == path) {
-        buffer_append_string(&directory, "/");
-    } else {
-        buffer_append(&directory, path, (size_t)(slash - path));
-    }
-    return detach_string(&directory);
+    if (slash == NULL) return mem_copy_string(".");
+    if (slash == path) return mem_copy_string("/");
+    return mem_format("%.*s", (int)(slash - path), path);
 }
 
 void disk_text_copy(char out[static ERROR_TEXT_BYTES], const char *text)
@@ -155,9 +137,7 @@ static enum error find_quarantine_name(struct disk *disk, const char *path, cons
 {
     *out = NULL;
     for (unsigned number = 1; number <= QUARANTINED_FILES_MAX; number++) {
-        struct buffer name = {0};
-        buffer_append_format(&name, "%s.%s-%u", path, what, number);
-        char *candidate = detach_string(&name);
+        char *candidate = mem_format("%s.%s-%u", path, what, number);
         enum error error = disk_probe(disk, candidate);
         if (error == ERR_NO_FILE) {
             *out = candidate;

@@ -49,7 +49,7 @@ static void append_incarnations(const struct raft_state *state, struct buffer *o
 {
     buffer_append_u64(out, state->cluster_token);
     buffer_append_u64(out, state->file_identity);
-    buffer_append_u8(out, (uint8_t)state->other_count);
+    buffer_append_byte(out, (uint8_t)state->other_count);
     for (uint32_t i = 0; i < state->other_count; i++) {
         const struct peer_incarnation *known = &state->others[i];
         buffer_append_u64(out, known->member);

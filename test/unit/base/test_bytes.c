@@ -169,7 +169,7 @@ static void reader_returns_what_was_appended(void **state)
 {
     (void)state;
     struct buffer buffer = {0};
-    buffer_append_u8(&buffer, 0xfe);
+    buffer_append_byte(&buffer, 0xfe);
     buffer_append_u16(&buffer, 0xfedc);
     buffer_append_u32(&buffer, 0xfedcba98);
     buffer_append_u64(&buffer, 0xfedcba9876543210u);

@@ -116,7 +116,7 @@ static struct buffer read_file(const char *path)
 
 static void append_item(struct buffer *out, uint8_t flags, const char *key, const char *value)
 {
-    buffer_append_u8(out, flags);
+    buffer_append_byte(out, flags);
     if ((flags & 1) == 0) buffer_append_u32(out, (uint32_t)strlen(key));
     if ((flags & 2) == 0) {
         buffer_append_u32(out, (uint32_t)strlen(value));

@@ -332,7 +332,7 @@ struct item {
 static void append_item(struct buffer *out, const struct item *item)
 {
     bool is_tombstone = item->version == 0;
-    buffer_append_u8(out, (uint8_t)((item->key ? 0 : 1) | (is_tombstone ? 2 : 0)));
+    buffer_append_byte(out, (uint8_t)((item->key ? 0 : 1) | (is_tombstone ? 2 : 0)));
     if (item->key) buffer_append_u32(out, (uint32_t)strlen(item->key));
     if (!is_tombstone) {
         buffer_append_u32(out, 1);

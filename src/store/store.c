@@ -592,8 +592,7 @@ static uint32_t digest_read_batch(const struct store *store, struct index_path *
         index_path_next(path);
     }
     for (uint32_t i = 0; i < count; i++) {
-        uint64_t bytes = STORE_RECORD_COST_BYTES + store_payload_bytes(records[i]);
-        if (bytes > DIGEST_PREFETCH_BYTES_MAX) bytes = DIGEST_PREFETCH_BYTES_MAX;
+        uint64_t bytes = min_u64(STORE_RECORD_COST_BYTES + store_payload_bytes(records[i]), DIGEST_PREFETCH_BYTES_MAX);
         for (uint64_t at = CACHE_LINE_BYTES; at < bytes; at += CACHE_LINE_BYTES) {
             __builtin_prefetch((const uint8_t *)records[i] + at);
         }

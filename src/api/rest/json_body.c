@@ -138,8 +138,8 @@ enum error rest_field_fill(const struct rest_fields *fields, enum rest_field pla
 
 enum error rest_check_value(const struct api *api, size_t size, struct buffer *why)
 {
-    uint64_t max = ENTRY_PAYLOAD_BYTES_MAX - COMMAND_HEADER_BYTES - STORE_KEY_BYTES_MAX;
-    if (api->host->value_bytes_max < max) max = api->host->value_bytes_max;
+    uint64_t max =
+        min_u64(api->host->value_bytes_max, ENTRY_PAYLOAD_BYTES_MAX - COMMAND_HEADER_BYTES - STORE_KEY_BYTES_MAX);
     if (size <= max) return ERR_OK;
     return rest_reject(why, ERR_TOO_LARGE, "the value has %zu bytes; the limit is %" PRIu64 " (max-request-bytes)",
                        size, max);

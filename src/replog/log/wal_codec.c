@@ -36,8 +36,7 @@ static void content_write(struct content_writer *writer, const uint8_t *data, si
             writer->content += WAL_BLOCK_BYTES;
             writer->filled = 0;
         }
-        size_t part = WAL_BLOCK_CONTENT_BYTES - writer->filled;
-        if (part > size) part = size;
+        size_t part = min_u64(WAL_BLOCK_CONTENT_BYTES - writer->filled, size);
         memcpy(writer->content + writer->filled, data, part);
         writer->filled += part;
         data += part;

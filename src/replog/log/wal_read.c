@@ -162,8 +162,7 @@ static void wal_read_done(struct disk_job *job)
                                      batch->error == ERR_CORRUPT_FILE ? "the block is corrupt" : read->outcome.text);
             break;
         }
-        raft_index last = batch_last(wal, position);
-        if (last > read->last_index) last = read->last_index;
+        raft_index last = min_u64(batch_last(wal, position), read->last_index);
         for (uint32_t j = 0; j < batch->entry_count && index <= last; j++) {
             struct entry *entry = batch->entries[j];
             if (entry_index(entry) != index) continue;

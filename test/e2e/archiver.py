@@ -27,11 +27,11 @@ def call(node, path, body):
     try:
         connection.request("POST", f"/v3/{path}", json.dumps(body))
         response = connection.getresponse()
-        answer = json.load(response)
+        result = json.load(response)
     finally:
         connection.close()
-    assert response.status == 200, answer
-    return answer
+    assert response.status == 200, result
+    return result
 
 
 def put(node, key, value="value", **more):
@@ -86,11 +86,11 @@ def append_idle_files(target, count):
     """Continues a stopped, unencrypted archive with files that have no changes, as if a long time had passed."""
     file = unpack(max(target.glob("changes-*")).read_bytes())[0]
     (number,), (copy_count,) = struct.unpack_from("<Q", file, 8), struct.unpack_from("<I", file, 168)
-    head = bytearray(file[: 172 + 184 * copy_count])
-    head[40:48] = head[56:64]  # the file begins at the revision at which it ends
+    header = bytearray(file[: 172 + 184 * copy_count])
+    header[40:48] = header[56:64]  # the file begins at the revision at which it ends
     for number in range(number + 1, number + 1 + count):
-        head[8:16], head[136:168] = struct.pack("<Q", number), file[-32:]
-        file = bytes(head) + hashlib.sha256(head).digest()
+        header[8:16], header[136:168] = struct.pack("<Q", number), file[-32:]
+        file = bytes(header) + hashlib.sha256(header).digest()
         content = struct.pack("<I", len(file)) + file
         frame = struct.pack("<IBI", 0xFD2FB528, 0xA0, len(content)) + (len(content) << 3 | 1).to_bytes(3, "little") + content
         pack = b"CARZ" + struct.pack("<I", 2) + frame
@@ -172,7 +172,7 @@ class TestCase(e2e.TestCase):
         e2e.wait_until(is_ready, "the restored node is ready")
         return node
 
-    def refused(self, target, *flags):
+    def failed_restore(self, target, *flags):
         """Returns what a restore says that must fail."""
         directory = self.directory() / "data"
         done = e2e.coracle("restore", target, *flags, "--id=one", f"--data-dir={directory}")

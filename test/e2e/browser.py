@@ -42,8 +42,8 @@ class Browser:
         data = None if body is None else json.dumps(body).encode()
         request = urllib.request.Request(self.url + path, data, {"Content-Type": "application/json"}, method=method)
         try:
-            with urllib.request.urlopen(request, timeout=e2e.WAIT_S) as answer:
-                return json.load(answer)["value"]
+            with urllib.request.urlopen(request, timeout=e2e.WAIT_S) as response:
+                return json.load(response)["value"]
         except urllib.error.HTTPError as error:
             raise AssertionError(json.load(error)["value"]["message"]) from None
 

@@ -44,7 +44,7 @@ KEEP = os.environ.get("CORACLE_TEST_KEEP", "") not in ("", "0")
 COVERAGE = bool(os.environ.get("CORACLE_TEST_COVERAGE"))  # only a process that exits normally writes its counters
 
 # Sanitizers keep shadow memory and freed memory, so the memory of such a node says nothing.
-SANITIZED = any(mark in pathlib.Path(BINARY).read_bytes() for mark in (b"__asan_init", b"__tsan_init"))
+SANITIZED = any(marker in pathlib.Path(BINARY).read_bytes() for marker in (b"__asan_init", b"__tsan_init"))
 
 WAIT_S = int(os.environ.get("CORACLE_TEST_WAIT_S", "90"))
 LOG_TAIL_LINES = 25
@@ -235,8 +235,8 @@ _processes = []
 
 
 def _clean_up():
-    for thing in reversed(list(_everything)):
-        thing.close()
+    for fixture in reversed(list(_everything)):
+        fixture.close()
     for process in _processes:
         if process.poll() is None:
             process.kill()
@@ -333,8 +333,8 @@ class Node:
 
     def assert_clean(self):
         """Fails if a sanitizer reported something. Most sanitizers only log it, and a killed node has no exit code of its own."""
-        marks = ("Sanitizer:", "runtime error:")
-        found = [line for line in self.log().splitlines() if any(mark in line for mark in marks)]
+        markers = ("Sanitizer:", "runtime error:")
+        found = [line for line in self.log().splitlines() if any(marker in line for marker in markers)]
         assert not found, f"{self.name}: {found[:5]}\n{self.log()[-20000:]}"
 
     def wipe(self):
@@ -620,15 +620,15 @@ def _open_tap(name):
     return file
 
 
-def _carry_late(one, other, delay_s):
+def _forward_delayed(one, other, delay_s):
     """Carries frames between two such devices, each after a delay. Ends with the parent process."""
-    parent, under_way = os.getppid(), collections.deque()
+    parent, in_flight = os.getppid(), collections.deque()
     while os.getppid() == parent:
-        wait_s = max(0, under_way[0][0] - time.monotonic()) if under_way else 1
+        wait_s = max(0, in_flight[0][0] - time.monotonic()) if in_flight else 1
         for source in select.select([one, other], [], [], wait_s)[0]:
-            under_way.append((time.monotonic() + delay_s, other if source == one else one, os.read(source, 65536)))
-        while under_way and under_way[0][0] <= time.monotonic():
-            _, target, frame = under_way.popleft()
+            in_flight.append((time.monotonic() + delay_s, other if source == one else one, os.read(source, 65536)))
+        while in_flight and in_flight[0][0] <= time.monotonic():
+            _, target, frame = in_flight.popleft()
             with contextlib.suppress(OSError):  # the cable is unplugged
                 os.write(target, frame)
 
@@ -650,8 +650,8 @@ class Network:
         pid = os.getpid()
         self.names = [f"cor{pid}n{i}" for i in range(size)]
         self.bridges = {"p": f"cor{pid}pb", "c": f"cor{pid}cb"}
-        self.cut_links, self.cut_ways = set(), set()
-        self.carriers = []
+        self.cut_links, self.cut_directions = set(), set()
+        self.forwarders = []
         self.lock = threading.Lock()
         self.closed = False
         self._remove_left_overs()
@@ -659,7 +659,7 @@ class Network:
         used = run_ip("-o", "-4", "addr").stdout
         self.octet = next(n for n in random.sample(range(1, 255), 254) if f"198.19.{n}." not in used)
         try:
-            self._make()
+            self._create()
         except subprocess.CalledProcessError as error:
             self.close()
             raise AssertionError(f"{error.cmd}: {error.stderr}") from error
@@ -676,7 +676,7 @@ class Network:
                     run_ip("link", "del", f"cor{pid}{kind}b", check=False)
                 run_ip("netns", "del", name, check=False)
 
-    def _make(self):
+    def _create(self):
         for kind, bridge in self.bridges.items():
             run_ip("link", "add", bridge, "type", "bridge")
             run_ip("link", "set", bridge, "up")
@@ -713,9 +713,9 @@ class Network:
         run_ip("link", "set", inner, "netns", name, "name", "ethp")
         run_ip("-n", name, "addr", "add", f"{self.peer_address(i)}/24", "dev", "ethp")
         run_ip("-n", name, "link", "set", "ethp", "up")
-        carrier = multiprocessing.get_context("fork").Process(target=_carry_late, args=(*ends, round_trip_s / 2), daemon=True)
-        carrier.start()
-        self.carriers.append(carrier)
+        forwarder = multiprocessing.get_context("fork").Process(target=_forward_delayed, args=(*ends, round_trip_s / 2), daemon=True)
+        forwarder.start()
+        self.forwarders.append(forwarder)
         for end in ends:
             os.close(end)
 
@@ -726,26 +726,26 @@ class Network:
 
     def cut(self, i, j):
         """Blocks everything from node i to node j, but not the other direction."""
-        self.cut_ways.add((i, j))
-        nobody = "02:00:00:00:00:99"
-        run_ip("-n", self.names[i], "neigh", "replace", self.peer_address(j), "lladdr", nobody, "dev", "ethp")
+        self.cut_directions.add((i, j))
+        unused_mac = "02:00:00:00:00:99"
+        run_ip("-n", self.names[i], "neigh", "replace", self.peer_address(j), "lladdr", unused_mac, "dev", "ethp")
 
     def heal(self):
         for i in self.cut_links:
             run_ip("link", "set", self._port("p", i), "up")
-        for i, j in self.cut_ways:
+        for i, j in self.cut_directions:
             run_ip("-n", self.names[i], "neigh", "del", self.peer_address(j), "dev", "ethp", check=False)
         self.cut_links.clear()
-        self.cut_ways.clear()
+        self.cut_directions.clear()
 
     def close(self):
         if self.closed:
             return
         self.closed = True
         _everything.remove(self)
-        for carrier in self.carriers:
-            carrier.kill()
-            carrier.join()
+        for forwarder in self.forwarders:
+            forwarder.kill()
+            forwarder.join()
         for i, name in enumerate(self.names):
             # The cables of a removed namespace disappear some time later, and keep their names until then.
             for kind in self.bridges:
@@ -792,8 +792,8 @@ class TestCase(unittest.TestCase):
             self.assertEqual(done.returncode, 0, done.stderr)
         return directory
 
-    def context(self, authority, directory=None, name="root"):
-        context = ssl.create_default_context(cafile=authority)
+    def context(self, ca, directory=None, name="root"):
+        context = ssl.create_default_context(cafile=ca)
         if directory is not None:
             context.load_cert_chain(directory / f"{name}.crt", directory / f"{name}.key")
         return context

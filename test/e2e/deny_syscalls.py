@@ -23,15 +23,15 @@ NUMBERS = {
 }
 PR_SET_NO_NEW_PRIVS, PR_SET_SECCOMP, SECCOMP_MODE_FILTER = 38, 22, 2
 LOAD_NUMBER, IF_EQUAL, RETURN = 0x20, 0x15, 0x06  # instructions of BPF
-ALLOW, REFUSE = 0x7FFF0000, 0x00050000
+ALLOW, DENY = 0x7FFF0000, 0x00050000
 
 
-def instructions(refusals):
+def instructions(denials):
     yield LOAD_NUMBER, 0, 0, 0
-    for refusal in refusals:
-        call, _, reason = refusal.partition("=")
+    for denial in denials:
+        call, _, reason = denial.partition("=")
         yield IF_EQUAL, 0, 1, NUMBERS[call]
-        yield RETURN, 0, 0, REFUSE | getattr(errno, reason)
+        yield RETURN, 0, 0, DENY | getattr(errno, reason)
     yield RETURN, 0, 0, ALLOW
 
 

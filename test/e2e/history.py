@@ -37,7 +37,7 @@ def _describe(problem, operations):
     return "\n".join([problem, *(f"  {line}" for line in lines)])
 
 
-def _strangers(key, operations):
+def _unwritten_reads(key, operations):
     """Yields problems with values that were read, but never written."""
     written = {operation.value for operation in operations if operation.kind == PUT}
     for operation in operations:
@@ -69,16 +69,16 @@ def _explains(operations):
                 return end
         return math.inf
 
-    def take_reads(done, reads_done, value):
+    def consume_reads(done, reads_done, value):
         """Reads of the current value are placed as early as possible, which never rules out a solution."""
         while True:
             limit = first_end(done, reads_done)
-            took = False
+            consumed = False
             for i in by_value[value]:
                 if not reads_done >> i & 1 and reads[i].begin <= limit:
                     reads_done |= 1 << i
-                    took = True
-            if not took:
+                    consumed = True
+            if not consumed:
                 return reads_done, limit
 
     all_reads = (1 << len(reads)) - 1
@@ -86,7 +86,7 @@ def _explains(operations):
     stack = [(0, 0, 0, ABSENT)]  # number of acknowledged writes, unknown writes and reads that are placed, then the value
     while stack:
         done, used, reads_done, value = stack.pop()
-        reads_done, limit = take_reads(done, reads_done, value)
+        reads_done, limit = consume_reads(done, reads_done, value)
         if done == len(writes) and reads_done == all_reads:
             return True
         state = (done, used, reads_done, value)
@@ -130,7 +130,7 @@ def problems(operations):
     for operation in operations:
         by_key[operation.key].append(operation)
     for key, mine in by_key.items():
-        found += list(_strangers(key, mine))
+        found += list(_unwritten_reads(key, mine))
         if not _explains(mine):
             found.append(_describe(f"{key}: no order explains what its clients saw:", mine))
     return found

@@ -20,14 +20,14 @@ def _certificates():
 
 def context(server=False, protocols=(PROTOCOL,), certificate=True):
     """Returns a context that verifies nobody, with a certificate that no node trusts."""
-    made = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if server else ssl.PROTOCOL_TLS_CLIENT)
-    made.check_hostname = False
-    made.verify_mode = ssl.CERT_NONE
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if server else ssl.PROTOCOL_TLS_CLIENT)
+    tls.check_hostname = False
+    tls.verify_mode = ssl.CERT_NONE
     if protocols:
-        made.set_alpn_protocols(protocols)
+        tls.set_alpn_protocols(protocols)
     if certificate:
-        made.load_cert_chain(f"{_certificates().name}/anybody.crt", f"{_certificates().name}/anybody.key")
-    return made
+        tls.load_cert_chain(f"{_certificates().name}/anybody.crt", f"{_certificates().name}/anybody.key")
+    return tls
 
 
 def connect(node, tls=None):

@@ -15,7 +15,7 @@ from test_members import FAST, Machines, peer_address, wait_for_members
 
 ROOT = "root:a long password"
 REJECTED = "the cluster rejects this node"
-STRANGE_ID = 0x1234567
+UNKNOWN_ID = 0x1234567
 # A node that starts waits this long for the reports of members that a test has paused, and rejected peers may stay this long.
 PATIENT = {**FAST, "rpc-timeout": 5000}
 
@@ -132,7 +132,7 @@ class AttackTest(AdmissionCase):
         self.enable_authentication(first)
         removed = peer.handshake("reject", peer.field(1, error_number("ERR_REMOVED")) + peer.fixed(2, victim_id) + peer.field(4, 2**40))
         as_member = peer.hello(ids_of(first)[1], first.name, first.rpc_port, cluster_id)
-        as_joiner = peer.hello(STRANGE_ID, "mallory", 1)
+        as_joiner = peer.hello(UNKNOWN_ID, "mallory", 1)
         attacks = [[removed], [as_member, removed], [as_joiner, removed]]
 
         victim.start()
@@ -147,7 +147,7 @@ class AttackTest(AdmissionCase):
             victim.assert_alive()
         wait_for_members(nodes)
 
-    def test_a_proof_is_of_no_use_on_another_connection_or_in_the_other_direction(self):
+    def test_a_proof_cannot_be_replayed_on_another_connection_or_in_the_other_direction(self):
         first, second, absent = self.begin(secrets.token_hex(32))
         cluster_id, absent_id = ids_of(absent)
         claim = peer.hello(absent_id, absent.name, absent.rpc_port, cluster_id)
@@ -199,12 +199,12 @@ class AttackTest(AdmissionCase):
         _, other, absent = self.begin()
         cluster_id, other_id = ids_of(other)
         listener = self.take_address(absent)
-        for claim in (peer.hello(other_id, other.name, other.rpc_port, cluster_id), peer.hello(STRANGE_ID, "mallory", 1)):
+        for claim in (peer.hello(other_id, other.name, other.rpc_port, cluster_id), peer.hello(UNKNOWN_ID, "mallory", 1)):
             with self.attacker.accept(listener) as link:
                 link.send(link.authenticate(self.attacker.key), claim)
                 self.assert_rejected(link)
 
-    def test_a_member_that_missed_the_change_of_policy_is_no_way_in(self):
+    def test_a_member_that_missed_the_change_of_policy_admits_no_attacker(self):
         first, absent, stale = self.begin()
         cluster_id, absent_id = ids_of(absent)
         stale.stop()
@@ -220,7 +220,7 @@ class AttackTest(AdmissionCase):
             rounds_with_leader += "policy=credentials" in stale.log()
         e2e.wait_until_writable(stale)
 
-    def test_a_member_that_missed_the_change_of_policy_and_starts_alone_is_no_way_in(self):
+    def test_a_member_that_missed_the_change_of_policy_and_starts_alone_admits_no_attacker(self):
         first, absent, stale = self.begin()
         cluster_id, absent_id = ids_of(absent)
         stale.stop()
@@ -263,7 +263,7 @@ class AttackTest(AdmissionCase):
         *informed, stale = nodes = self.begin(old, settings=PATIENT)
         (cluster_id, stale_id), old_key = ids_of(stale), peer.Key.of_secret(old)
         claims = [peer.hello(ids_of(node)[1], node.name, node.rpc_port, cluster_id) for node in informed]
-        claims.append(peer.hello(STRANGE_ID, "mallory", 1))
+        claims.append(peer.hello(UNKNOWN_ID, "mallory", 1))
         stale.stop()
         new = f"--cluster-secret-file={self.secret_file(secrets.token_hex(32))}"
         for node in informed:
@@ -311,7 +311,7 @@ class AttackTest(AdmissionCase):
         e2e.wait_until_writable(new)
         self.assertEqual(len(new.cluster()["members"]), 4)
 
-    def test_a_key_that_gets_the_log_is_pinned_even_if_it_does_not_ask(self):
+    def test_a_key_that_gets_the_log_is_pinned_even_if_it_does_not_request_that(self):
         nodes = self.begin(secrets.token_hex(32))
         new, cluster_id = self.machines.nodes[3], ids_of(nodes[0])[0]
         added = self.command(nodes[0], "etcdctl", "member", "add", "node-4", f"--peer-urls=http://{peer_address(new)}")
@@ -332,7 +332,7 @@ class AttackTest(AdmissionCase):
             e2e.wait_until(lambda: key_id in node.request("GET", "/v1/cluster/members").body.decode(), "it is pinned")
         self.assertFalse(any(gets_entries(peer.Key()) for _ in range(4)))
 
-    def test_rejected_peers_that_never_hang_up_are_limited(self):
+    def test_rejected_peers_that_never_disconnect_are_limited(self):
         (node,) = self.begin(secrets.token_hex(32), size=1, settings=PATIENT)
         before = len(os.listdir(f"/proc/{node.process.pid}/fd"))
         for _ in range(400):
@@ -348,7 +348,7 @@ class AttackTest(AdmissionCase):
             with self.attacker.dial(node) as link:
                 link.send(link.authenticate(self.attacker.key, peer.Key.of_secret(secret)))
                 link.receive_until("hello")
-                link.send(peer.hello(STRANGE_ID, name, 1))
+                link.send(peer.hello(UNKNOWN_ID, name, 1))
                 self.assertEqual(link.receive_until(), ["authenticate", "hello"])
         wait_for_members(nodes)
 
@@ -404,7 +404,7 @@ class PolicyTest(AdmissionCase):
             link.send(link.authenticate(self.attacker.key, peer.Key.of_secret(secret)))
             return "hello" in link.receive_until("hello")
 
-    def test_asking_is_not_enough(self):
+    def test_a_join_request_without_credentials_is_rejected(self):
         nodes = self.begin()
         self.assert_join_fails(self.machines.nodes[3], nodes[0])
         wait_for_members(nodes)
@@ -500,7 +500,7 @@ class PolicyTest(AdmissionCase):
             node.start()
         e2e.wait_until_writable(nodes[0])
 
-    def test_a_member_that_was_removed_while_it_was_away_is_told(self):
+    def test_a_member_that_was_removed_while_it_was_down_learns_of_it(self):
         first, _, away = self.begin()
         away.stop()
         self.command(first, "member", "remove", away.name)

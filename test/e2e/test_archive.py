@@ -33,12 +33,12 @@ class ArchiveTest(archiver.TestCase):
     def files(self, kind):
         return sorted(self.target.glob(f"{kind}-*"))
 
-    def restore_says(self, *flags):
+    def restore_stderr(self, *flags):
         done = e2e.coracle("restore", self.target, *flags, "--id=one", f"--data-dir={self.directory()}/data")
         self.assertEqual(done.returncode, 0, done)
         return done.stderr
 
-    def test_a_mistake_is_read_taken_back_and_restored(self):
+    def test_a_mistake_is_read_undone_and_restored(self):
         self.start()
         put(self.node, "app/old", "from the full copy")
         writer = self.archiver().wait_for_base_backups(1)
@@ -48,7 +48,7 @@ class ArchiveTest(archiver.TestCase):
         call(self.node, "kv/txn", {"success": puts})
         revision = put(self.node, "app/old", "changed")
         writer.wait_until_safe()
-        before, moment = contents(self.node), next_second()
+        before, timestamp = contents(self.node), next_second()
         self.command("del", "app/", "--prefix")
         self.command("compact", put(self.node, "other"))
         writer.wait_until_safe()
@@ -58,22 +58,22 @@ class ArchiveTest(archiver.TestCase):
 
         self.assertEqual(contents(self.restored(self.target)), contents(self.node))
         self.assertEqual(contents(self.restored(self.target, f"--revision={revision}", "--keep-revisions")), before)
-        then = self.restored(self.target, f"--at={moment}")
+        then = self.restored(self.target, f"--at={timestamp}")
         self.assertEqual(contents(then), before)
         self.assertEqual(call(then, "lease/timetolive", {"ID": lease})["grantedTTL"], "777")
-        self.assertIn("ends before that point", self.refused(self.target, f"--revision={revision + 3}"))
-        self.assertIn("no intact full copy from before", self.refused(self.target, "--at=-1h"))
+        self.assertIn("ends before that point", self.failed_restore(self.target, f"--revision={revision + 3}"))
+        self.assertIn("no intact full copy from before", self.failed_restore(self.target, "--at=-1h"))
 
         self.assertIn("add --archive=TARGET", e2e.coracle("get", "app/old", "--at=-1h", f"--endpoints={self.endpoints}").stderr)
         archive = f"--archive={self.target}"
-        self.assertEqual(self.command("get", "app/old", f"--at={moment}", archive), "changed\n")
+        self.assertEqual(self.command("get", "app/old", f"--at={timestamp}", archive), "changed\n")
         self.assertEqual(self.command("get", "app/old", f"--rev={revision - 1}", archive), "from the full copy\n")
-        self.assertEqual(self.command("get", "app/", "--separator=/", f"--at={moment}", archive), "app/leased\napp/many/\napp/old\n")
+        self.assertEqual(self.command("get", "app/", "--separator=/", f"--at={timestamp}", archive), "app/leased\napp/many/\napp/old\n")
         self.assertEqual(e2e.coracle("get", "app/old", archive).returncode, 3)
         changes = [json.loads(line) for line in self.command("history", "app/old", "--json", archive).splitlines()]
         self.assertEqual([(c["revision"], c["op"]) for c in changes], [(revision + 1, "delete"), (revision, "change")])
-        self.assertEqual(len(self.command("history", "app/", "--prefix", f"--at={moment}", "--limit=0", archive).splitlines()), 1 + 102)
-        self.assertIn("Done: 102 put back", self.command("undo", "app/", f"--to={moment}", "--include-leased", "--yes", archive))
+        self.assertEqual(len(self.command("history", "app/", "--prefix", f"--at={timestamp}", "--limit=0", archive).splitlines()), 1 + 102)
+        self.assertIn("Done: 102 put back", self.command("undo", "app/", f"--to={timestamp}", "--include-leased", "--yes", archive))
         values = [[(kv["key"], kv.get("value"), kv.get("lease")) for kv in kvs] for kvs in (contents(self.node)[:-1], before)]
         self.assertEqual(*values)
 
@@ -85,12 +85,12 @@ class ArchiveTest(archiver.TestCase):
         node = self.nodes.wait_for_leader()
         put(node, "before")
         writer.wait_until_safe()
-        before, moment = contents(node), next_second()
+        before, timestamp = contents(node), next_second()
         new = self.cluster(3)
         for i, member in enumerate(new.nodes):
             put(node, f"after/{i}")
             writer.wait_until_safe()
-            self.succeeds("restore", self.target, f"--at={moment}", *member.command()[2:])
+            self.succeeds("restore", self.target, f"--at={timestamp}", *member.command()[2:])
         new.start().wait_for_leader()
         for member in new.nodes:
             self.assertEqual(contents(member), before)
@@ -107,19 +107,19 @@ class ArchiveTest(archiver.TestCase):
         writer.stop()
         self.assertEqual(len(self.check(self.target)["spans"]), 1)
 
-    def test_changes_that_were_caught_up_on_have_no_time(self):
+    def test_changes_that_were_archived_late_have_no_timestamp(self):
         self.start()
         self.archiver().wait_for_base_backups(1).wait_until_safe().end()
         revision = put(self.node, "unseen")
         time.sleep(10)
-        moment = next_second()
+        timestamp = next_second()
         self.archiver().wait_until_safe().stop()
-        self.assertRegex(self.refused(self.target, f"--at={moment}"), rf"(?s)no archiver saw the cluster from .* revision {revision - 1}\n")
+        self.assertRegex(self.failed_restore(self.target, f"--at={timestamp}"), rf"(?s)no archiver saw the cluster from .* revision {revision - 1}\n")
         self.assertEqual(contents(self.restored(self.target, f"--revision={revision}")), contents(self.node))
         self.assertIn("made_after", self.command("history", "unseen", "--json", f"--archive={self.target}"))
         self.assertEqual(len(self.files("copy")), 1)
         (untimed,) = self.check(self.target)["untimed"]
-        self.assertTrue(untimed["from"] < moment <= untimed["to"], untimed)
+        self.assertTrue(untimed["from"] < timestamp <= untimed["to"], untimed)
 
     def test_a_compaction_leaves_a_gap(self):
         self.start()
@@ -132,10 +132,10 @@ class ArchiveTest(archiver.TestCase):
         first, second = self.check(self.target)["spans"]
         self.assertEqual((first["last_revision"], second["first_revision"]), (seen, lost + 1))
         self.assertIn("compacted", second["gap_before"])
-        self.assertRegex(self.refused(self.target, f"--revision={lost}"), rf"(?s)has a gap.* revision {seen}\n")
+        self.assertRegex(self.failed_restore(self.target, f"--revision={lost}"), rf"(?s)has a gap.* revision {seen}\n")
         self.assertEqual(contents(self.restored(self.target)), contents(self.node))
 
-    def test_a_cluster_with_the_same_id_and_another_past(self):
+    def test_a_cluster_with_the_same_id_and_another_history(self):
         self.start()
         self.node.stop()
         shutil.copytree(self.node.data_dir, self.node.directory / "old")
@@ -155,28 +155,28 @@ class ArchiveTest(archiver.TestCase):
         self.archiver("--new-timeline=2").wait_for_base_backups(1).stop()
         self.assertIn("was restored", self.check(self.target)["spans"][1]["gap_before"])
         self.assertEqual(contents(self.restored(self.target)), contents(self.node))
-        self.assertIn("state of timeline 1", self.restore_says(f"--revision={revision}"))
+        self.assertIn("state of timeline 1", self.restore_stderr(f"--revision={revision}"))
 
-    def test_a_change_of_users_causes_a_full_copy(self):
+    def test_a_change_of_users_causes_a_base_backup(self):
         self.start()
         writer = self.archiver().wait_for_base_backups(1)
-        moment = next_second()
+        timestamp = next_second()
         self.command("role", "add", "reader")
         writer.wait_for_base_backups(2).stop()
         # The question that found the change has also told the node about the archive.
-        said = e2e.coracle("doctor", f"--endpoints={self.endpoints}").stdout
-        self.assertIn("The archive has", said)
-        self.assertNotIn("Nobody has made a backup", said)
+        output = e2e.coracle("doctor", f"--endpoints={self.endpoints}").stdout
+        self.assertIn("The archive has", output)
+        self.assertNotIn("Nobody has made a backup", output)
         self.assertEqual(call(self.restored(self.target), "auth/role/list", {})["roles"], ["reader"])
-        self.assertNotIn("roles", call(self.restored(self.target, f"--at={moment}"), "auth/role/list", {}))
+        self.assertNotIn("roles", call(self.restored(self.target, f"--at={timestamp}"), "auth/role/list", {}))
 
     def test_with_authentication(self):
         self.start()
         self.succeeds("user", "add", "root:secret", f"--endpoints={self.endpoints}")
         self.command("user", "grant-role", "root", "root")
         self.command("auth", "enable")
-        stranger = self.archiver()
-        stranger.wait_until(lambda: stranger.metric("errors_total") > 0, "an archiver without a user fails").stop()
+        anonymous = self.archiver()
+        anonymous.wait_until(lambda: anonymous.metric("errors_total") > 0, "an archiver without a user fails").stop()
         self.assertEqual(self.files("changes"), [])
         self.assertNotIn("archive", e2e.coracle("doctor", f"--endpoints={self.endpoints}", "--user=root:secret").stdout)
         writer = self.archiver("--user=root:secret").wait_for_base_backups(1)
@@ -186,7 +186,7 @@ class ArchiveTest(archiver.TestCase):
         self.assertEqual(e2e.coracle(*get).returncode, 1)
         self.assertEqual(self.succeeds(*get, "--user=root:secret"), "value\n")
 
-    def test_changes_wait_in_the_cluster_while_the_target_is_away(self):
+    def test_changes_wait_in_the_cluster_while_the_target_is_unavailable(self):
         self.start()
         writer = self.archiver().wait_for_base_backups(1)
         away = self.target.rename(self.target.with_name("away"))
@@ -225,42 +225,42 @@ class ArchiveTest(archiver.TestCase):
         self.assertEqual(self.check(self.target)["damage"], [])
         self.assertEqual(contents(self.restored(self.target)), contents(self.node))
 
-    def test_damage_is_named_with_the_newest_whole_moment(self):
+    def test_corruption_is_reported_with_the_newest_restorable_revision(self):
         self.start()
         writer = self.archiver().wait_for_base_backups(1)
-        whole = put(self.node, "whole")
+        intact = put(self.node, "whole")
         writer.wait_until_safe()
         put(self.node, "in the damaged file")
         writer.wait_until_safe()
         last = put(self.node, "last")
         writer.wait_until_safe().stop()
         middle = next(file for file in self.files("changes") if b"in the damaged file" in archiver.unpack(file.read_bytes())[0])
-        damages = {
+        corruptions = {
             "cut": lambda file, content: file.write_bytes(content[:-1]),
             "changed": lambda file, content: file.write_bytes(content[:99] + bytes([content[99] ^ 1]) + content[100:]),
             "replaced": lambda file, content: file.write_bytes(self.files("changes")[0].read_bytes()),
             "removed": lambda file, content: file.unlink(),
             "endless": lambda file, content: (file.unlink(), file.symlink_to("/dev/zero")),
         }
-        for file, offered in ((middle, whole), (self.files("changes")[-1], last), (self.files("copy")[0], None)):
-            for name, damage in damages.items():
-                with self.subTest(file=file.name, damage=name):
+        for file, offered in ((middle, intact), (self.files("changes")[-1], last), (self.files("copy")[0], None)):
+            for name, corrupt in corruptions.items():
+                with self.subTest(file=file.name, corrupt=name):
                     content = file.read_bytes()
-                    damage(file, content)
-                    found, said = self.check(self.target, 1), self.refused(self.target)
+                    corrupt(file, content)
+                    found, output = self.check(self.target, 1), self.failed_restore(self.target)
                     file.unlink(missing_ok=True)
                     file.write_bytes(content)
                     self.assertEqual([file.name in line for line in found["damage"]], [True])
                     self.assertEqual([span["last_revision"] for span in found["spans"]], [offered] if offered else [])
-                    self.assertIn(file.name, said)
-                    self.assertIn(f"which is revision {offered}\n" if offered else "no intact full copy", said)
+                    self.assertIn(file.name, output)
+                    self.assertIn(f"which is revision {offered}\n" if offered else "no intact full copy", output)
         middle.unlink()
-        self.assertEqual(contents(self.restored(self.target, f"--revision={whole}")), contents(self.node, whole))
+        self.assertEqual(contents(self.restored(self.target, f"--revision={intact}")), contents(self.node, intact))
         self.files("changes")[-1].unlink()
         self.archiver().wait_for_base_backups(1).stop()
         self.assertEqual(contents(self.restored(self.target)), contents(self.node))
 
-    def test_an_older_copy_stands_in_for_a_damaged_one(self):
+    def test_an_older_base_backup_replaces_a_corrupt_one(self):
         self.start()
         writer = self.archiver("--copy-every=1s").wait_for_base_backups(1)
         put(self.node, "key")
@@ -269,7 +269,7 @@ class ArchiveTest(archiver.TestCase):
             file.unlink()
         self.assertEqual(contents(self.restored(self.target)), contents(self.node))
 
-    def test_files_that_expire_during_a_check_are_no_damage(self):
+    def test_files_that_expire_during_a_check_are_not_reported_as_corrupt(self):
         self.start()
         for i in range(4):
             put(self.node, f"slow to read {i}", "x" * 1000000)
@@ -298,7 +298,7 @@ class ArchiveTest(archiver.TestCase):
         found = json.loads(check.communicate(timeout=e2e.WAIT_S)[0])
         self.assertEqual((found["damage"], check.returncode), ([], 0))
 
-    def test_a_lost_full_copy_is_made_again(self):
+    def test_a_lost_base_backup_is_recreated(self):
         self.start()
         self.archiver().wait_for_base_backups(1).stop()
         self.files("copy")[0].unlink()
@@ -324,16 +324,16 @@ class ArchiveTest(archiver.TestCase):
     def test_a_restore_names_the_users_and_leases_that_it_lacks(self):
         self.start()
         self.archiver().wait_for_base_backups(1).stop()
-        self.assertEqual(self.restore_says(), "")
+        self.assertEqual(self.restore_stderr(), "")
         lease = call(self.node, "lease/grant", {"TTL": 777})["ID"]
         revision = put(self.node, "leased", lease=lease)
         call(self.node, "lease/revoke", {"ID": lease})
         self.command("role", "add", "reader")
         self.archiver().wait_for_base_backups(1).wait_until_safe().stop()
-        self.assertEqual(self.restore_says(), "")
-        self.assertIn("lacks the TTL of 1 lease", self.restore_says(f"--revision={revision}"))
+        self.assertEqual(self.restore_stderr(), "")
+        self.assertIn("lacks the TTL of 1 lease", self.restore_stderr(f"--revision={revision}"))
         self.files("copy")[-1].unlink()
-        self.assertIn("users or roles were changed", self.restore_says())
+        self.assertIn("users or roles were changed", self.restore_stderr())
 
     def test_wrong_flags(self):
         for flag in ("--keep=7", "--keep=0d", "--keep=7d,", "--keep=4w,7d", "--keep=6m", "--copy-every=1d,2d", "--interval=2h"):

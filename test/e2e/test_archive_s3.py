@@ -31,7 +31,7 @@ KILL_SECONDS = 15 if e2e.QUICK else 60 * float(os.environ.get("CORACLE_TEST_MINU
 PROMISE_S = 2
 BATCH = 100  # puts with the same prefix
 
-Put = collections.namedtuple("Put", "key value revision sent answered")
+Put = collections.namedtuple("Put", "key value revision sent acknowledged")
 
 
 class Writer(threading.Thread):
@@ -41,11 +41,11 @@ class Writer(threading.Thread):
         super().__init__(daemon=True)
         self.cluster, self.puts, self.stops = cluster, [], threading.Event()
 
-    def ask(self, *request):
+    def send(self, *request):
         try:
             with random.choice(self.cluster.nodes).client(1.0) as client:
-                answer = client.request(*request)
-            return answer.json()["revision"] if answer.status == 200 else None
+                response = client.request(*request)
+            return response.json()["revision"] if response.status == 200 else None
         except e2e.Unavailable:
             return None
 
@@ -53,12 +53,12 @@ class Writer(threading.Thread):
         for number in itertools.count():
             if self.stops.wait(0.04):
                 return
-            batch, place = divmod(len(self.puts), BATCH)
+            batch, index = divmod(len(self.puts), BATCH)
             key, value, sent = f"{batch}/{number}", random.randbytes(random.choice((4, 400))).hex(), time.time()
-            if revision := self.ask("POST", "/v1/data", {"k": key, "v": value}):
+            if revision := self.send("POST", "/v1/data", {"k": key, "v": value}):
                 self.puts.append(Put(key, value, revision, sent, time.time()))
-            if place % 25 == 0:
-                self.ask("DELETE", f"/v1/data?prefix={batch - 2}/")
+            if index % 25 == 0:
+                self.send("DELETE", f"/v1/data?prefix={batch - 2}/")
 
     def stop(self):
         self.stops.set()
@@ -66,20 +66,20 @@ class Writer(threading.Thread):
 
     def first_after(self, revision):
         """Returns the oldest acknowledged put that this revision lacks, or None."""
-        place = bisect.bisect(self.puts, revision, key=lambda put: put.revision)
-        return self.puts[place] if place < len(self.puts) else None
+        index = bisect.bisect(self.puts, revision, key=lambda put: put.revision)
+        return self.puts[index] if index < len(self.puts) else None
 
 
 class ArchiveTest(e2e.TestCase):
     def setUp(self):
         super().setUp()
-        self.place = self.directory()
+        self.work_dir = self.directory()
         self.server = s3_servers.Server(self)
         self.front = s3_servers.FailingServer(self, self.server)
-        self.key = self.place / "key"
+        self.key = self.work_dir / "key"
         self.key.write_text(random.randbytes(32).hex() + "\n")
         self.ports = e2e.free_ports(2)  # of restored nodes
-        self.log = self.place / "archiver.log"
+        self.log = self.work_dir / "archiver.log"
 
     def start_cluster(self, size):
         self.source = self.cluster(size).start()
@@ -103,8 +103,8 @@ class ArchiveTest(e2e.TestCase):
 
     def restore(self, *flags, target=TARGET, through=None):
         """Returns the restored revision, or 0, and the errors."""
-        shutil.rmtree(self.place / "restored", ignore_errors=True)
-        node = ("--id=restored", f"--data-dir={self.place}/restored/data", "--keep-revisions", f"--key-file={self.key}")
+        shutil.rmtree(self.work_dir / "restored", ignore_errors=True)
+        node = ("--id=restored", f"--data-dir={self.work_dir}/restored/data", "--keep-revisions", f"--key-file={self.key}")
         done = e2e.coracle("restore", target, *node, *flags, environment=(through or self.server).environment)
         self.assertIn(done.returncode, (0, 1), done.stderr)
         return 0 if done.returncode else int(re.search(r"changes up to revision (\d+)", done.stdout)[1]), done.stderr
@@ -123,14 +123,14 @@ class ArchiveTest(e2e.TestCase):
         def listed():
             node.assert_alive()
             try:
-                answer = node.request("GET", f"/v1/data?limit=10000&revision={revision}")
+                response = node.request("GET", f"/v1/data?limit=10000&revision={revision}")
             except e2e.Unavailable:
                 return None
-            return answer.status < 500 and answer
+            return response.status < 500 and response
 
-        answer = e2e.wait_until(listed, f"the keys of {node.name}")
-        self.assertEqual(answer.status, 200, answer)
-        return answer.json()["data"]
+        response = e2e.wait_until(listed, f"the keys of {node.name}")
+        self.assertEqual(response.status, 200, response)
+        return response.json()["data"]
 
     def assert_restores(self, revision, through=None):
         """A node that is restored to this revision has what the cluster had then. Returns the values by their keys."""
@@ -138,7 +138,7 @@ class ArchiveTest(e2e.TestCase):
         self.assertEqual(found, revision, errors)
         api, rpc = self.ports
         flags = [f"--api-port={api}", f"--rpc-port={rpc}"]
-        node = e2e.Node("restored", self.place / "restored", ("127.0.0.1", api), ("127.0.0.1", rpc), flags)
+        node = e2e.Node("restored", self.work_dir / "restored", ("127.0.0.1", api), ("127.0.0.1", rpc), flags)
         node.start()
         try:
             keys = self.keys_of(node, revision)
@@ -150,7 +150,7 @@ class ArchiveTest(e2e.TestCase):
     def check(self, *flags):
         return e2e.coracle("archive", "check", TARGET, *flags, environment=self.server.environment)
 
-    def assert_whole(self):
+    def assert_intact(self):
         """The archive has no damage and no gap."""
         done = self.check("--json", f"--key-file={self.key}")
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
@@ -191,13 +191,13 @@ class ArchiveTest(e2e.TestCase):
         self.wait_until_safe(revision)
         self.assertIn("meanwhile", self.assert_restores(revision))
         self.kill_archiver()
-        self.assert_whole()
+        self.assert_intact()
 
         for file in (self.server.bucket / "prod").glob("c*"):
             self.assertNotIn(b"nobody may read", file.read_bytes())
         self.assertIn("name the archive's key with --key-file", self.check().stderr)
-        (self.place / "other").write_text("77" * 32)
-        self.assertIn("encrypted with another key", self.check(f"--key-file={self.place}/other").stderr)
+        (self.work_dir / "other").write_text("77" * 32)
+        self.assertIn("encrypted with another key", self.check(f"--key-file={self.work_dir}/other").stderr)
         (copy,) = (self.server.bucket / "prod").glob("copy-*")
         os.truncate(copy, copy.stat().st_size - 1)
         self.assertRegex(self.check(f"--key-file={self.key}").stdout, f"{copy.name}.*was cut")
@@ -216,12 +216,12 @@ class ArchiveTest(e2e.TestCase):
         if not revision:
             self.assertIn("no archiver saw the cluster", errors)
             return False
-        place = bisect.bisect(writer.puts, revision, key=lambda put: put.revision)
-        if place > 0:  # the archiver may have been killed before it had the first put
-            self.assertLess(writer.puts[place - 1].sent, second, "a change from after the moment")
-        lacked = writer.first_after(revision)
-        is_exact = lacked is None or lacked.answered >= second - PROMISE_S
-        self.assertTrue(is_exact or "later changes may be missing" in errors, f"{second} lacks {lacked} without a warning")
+        index = bisect.bisect(writer.puts, revision, key=lambda put: put.revision)
+        if index > 0:  # the archiver may have been killed before it had the first put
+            self.assertLess(writer.puts[index - 1].sent, second, "a change from after the moment")
+        missing = writer.first_after(revision)
+        is_exact = missing is None or missing.acknowledged >= second - PROMISE_S
+        self.assertTrue(is_exact or "later changes may be missing" in errors, f"{second} lacks {missing} without a warning")
         return is_exact
 
     def kill(self, writer, victims):
@@ -230,15 +230,15 @@ class ArchiveTest(e2e.TestCase):
         killed = time.time()
         for victim in victims:
             {"archiver": self.kill_archiver, "leader": leader.kill, "server": self.server.kill}[victim]()
-        lacked = None
+        missing = None
         if victims != ["leader"]:  # the archive stands still, and its objects are files
             revision, errors = self.restore(target=self.server.bucket / "prod")
             self.assertTrue(revision, errors)
-            lacked = writer.first_after(revision)
+            missing = writer.first_after(revision)
         for victim in victims:
             time.sleep(random.uniform(0, 1))
             {"archiver": lambda: self.start_archiver(*self.flags), "leader": leader.start, "server": self.server.start}[victim]()
-        return max(0, killed - lacked.answered) if lacked else 0
+        return max(0, killed - missing.acknowledged) if missing else 0
 
     def test_kills(self):
         """Each acknowledged put is restored by revision, and each second by time. The promise of two seconds needs a machine
@@ -253,20 +253,20 @@ class ArchiveTest(e2e.TestCase):
         self.addCleanup(writer.stop)
         e2e.wait_until(lambda: writer.puts, "a put")
 
-        everybody = ["archiver", "leader", "server"]
-        kills, losses, missed, away = collections.Counter(), [], [], set()
+        all_victims = ["archiver", "leader", "server"]
+        kills, losses, missed, downtime = collections.Counter(), [], [], set()
         checked_count, first_second = 0, math.ceil(time.time()) + 1
         second, end = first_second, time.monotonic() + KILL_SECONDS
-        for victim in itertools.cycle(everybody):
-            if len(kills) == len(everybody) and time.monotonic() > end:
+        for victim in itertools.cycle(all_victims):
+            if len(kills) == len(all_victims) and time.monotonic() > end:
                 break
             time.sleep(random.uniform(0, 3))
             began = time.time()
-            victims = [victim, *(other for other in everybody if other != victim and random.random() < 0.2)]
+            victims = [victim, *(other for other in all_victims if other != victim and random.random() < 0.2)]
             losses.append(self.kill(writer, victims))
             if random.random() < 0.3:  # once more, while they recover
                 time.sleep(random.uniform(0, 0.5))
-                victims.append(random.choice(everybody))
+                victims.append(random.choice(all_victims))
                 self.kill(writer, victims[-1:])
             kills.update(victims)
 
@@ -275,15 +275,15 @@ class ArchiveTest(e2e.TestCase):
             puts = writer.puts[checked_count:]
             self.wait_until_safe(puts[-1].revision)
             if "archiver" in victims:  # it has a second to start
-                away.update(range(math.ceil(began), math.ceil(restarted) + 1))
+                downtime.update(range(math.ceil(began), math.ceil(restarted) + 1))
             self.check_puts(puts)
             checked_count += len(puts)
             while second <= puts[-1].sent:
-                if not self.check_second(writer, second) and second not in away:
+                if not self.check_second(writer, second) and second not in downtime:
                     missed.append(f"{second - began:.1f} s after the kill of {victims}")
                 second += 1
         self.kill_archiver()
-        self.assert_whole()
+        self.assert_intact()
 
         late = [round(loss, 2) for loss in losses if loss > PROMISE_S]
         print(f"\nkills: {dict(kills)}; {checked_count} puts restored by revision; a kill lost {max(losses):.2f} s at most")

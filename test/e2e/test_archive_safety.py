@@ -44,9 +44,9 @@ class SafetyTest(archiver.TestCase):
         self.assertIn("a target of its own", self.archiver(node=other).wait_for_failure())
         self.assertEqual(e2e.coracle("doctor", f"--endpoints={other.endpoint()}").returncode, 1)
 
-        told = self.archiver("--new-timeline=2", node=other)
-        told.wait_until(lambda: put(self.node, "busy") and told.process.poll() is not None, "it exits")
-        self.assertIn("is being written", told.wait_for_failure())
+        forced = self.archiver("--new-timeline=2", node=other)
+        forced.wait_until(lambda: put(self.node, "busy") and forced.process.poll() is not None, "it exits")
+        self.assertIn("is being written", forced.wait_for_failure())
         self.save(first, "later")
         self.assert_restores_the_cluster()
 
@@ -95,7 +95,7 @@ class SafetyTest(archiver.TestCase):
             with self.subTest(file=file.name):
                 mixed = shutil.copytree(self.target, self.directory() / "mixed")
                 shutil.copy(file, mixed)
-                self.assertIn("another archive", self.refused(mixed, flag))
+                self.assertIn("another archive", self.failed_restore(mixed, flag))
         done = e2e.coracle("undo", "whose", f"--rev={revision}", "--yes", f"--archive={self.target}", flag, f"--endpoints={other.endpoint()}")
         self.assertIn("has the keys of cluster", done.stderr)
 
@@ -132,11 +132,11 @@ class SafetyTest(archiver.TestCase):
     def test_a_corrupt_file_is_found_by_reading_back(self):
         writer = self.archiver().wait_for_base_backups(1)
         self.save(writer, "first")
-        rotten = max(self.target.glob("changes-*"))
+        corrupted = max(self.target.glob("changes-*"))
         self.save(writer, "second")
-        rotten.write_bytes(bytes(rotten.stat().st_size))
+        corrupted.write_bytes(bytes(corrupted.stat().st_size))
         writer.wait_for_base_backups(2).wait_until_safe().stop()
-        self.assertIn(rotten.name, writer.log())
+        self.assertIn(corrupted.name, writer.log())
         self.assert_restores_the_cluster()
 
     def test_nothing_is_safe_while_a_restore_cant_open_the_archive(self):
@@ -144,7 +144,7 @@ class SafetyTest(archiver.TestCase):
         self.save(writer, "key")
         blocker = self.target / "merged-000000900000-000000900001"
         blocker.write_bytes(b"CORAENC1" + bytes(100))
-        self.assertIn(blocker.name, self.refused(self.target))
+        self.assertIn(blocker.name, self.failed_restore(self.target))
         writer.wait_until(lambda: put(self.node, "busy") and writer.metric("safe_revision") == 0, "nothing is safe")
         blocker.unlink()
         self.save(writer, "again")
@@ -230,7 +230,7 @@ class SafetyTest(archiver.TestCase):
         key.write_text("5a" * 32)
         self.save(writer, "again")
 
-    def test_an_error_that_retrying_cant_fix_ends_the_archiver(self):
+    def test_an_error_that_retrying_cant_fix_stops_the_archiver(self):
         blocked = self.directory()
         (blocked / "changes-000000000002").mkdir()
         stuck = self.archiver(node=self.new_node(), target=blocked)

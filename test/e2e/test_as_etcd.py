@@ -31,11 +31,11 @@ class NameServer:
         while True:
             try:
                 question, client = self.socket.recvfrom(512)
-                self.socket.sendto(self.answer(question), client)
+                self.socket.sendto(self.resolve(question), client)
             except OSError:  # the socket was closed
                 return
 
-    def answer(self, question):
+    def resolve(self, question):
         end = question.index(0, 12)
         name = question[12:end]
         (kind,) = struct.unpack(">H", question[end + 1 : end + 3])
@@ -44,9 +44,9 @@ class NameServer:
             records = [struct.pack(">HHH", 0, 0, port) + self.encode(f"m{i}.test") + b"\0" for i, port in enumerate(self.ports)]
         elif kind == 1:
             records = [bytes([127, 0, 0, 1])]
-        answers = [b"\xc0\x0c" + struct.pack(">HHIH", kind, 1, 60, len(data)) + data for data in records]
-        head = question[:2] + struct.pack(">HHHHH", 0x8580, 1, len(answers), 0, 0)
-        return head + question[12 : end + 5] + b"".join(answers)
+        responses = [b"\xc0\x0c" + struct.pack(">HHIH", kind, 1, 60, len(data)) + data for data in records]
+        head = question[:2] + struct.pack(">HHHHH", 0x8580, 1, len(responses), 0, 0)
+        return head + question[12 : end + 5] + b"".join(responses)
 
     @staticmethod
     def encode(name):
@@ -56,34 +56,34 @@ class NameServer:
 class AsEtcd(e2e.TestCase):
     def setUp(self):
         super().setUp()
-        self.place = self.directory()
-        self.program = self.place / "etcd"
+        self.work_dir = self.directory()
+        self.program = self.work_dir / "etcd"
         self.program.symlink_to(pathlib.Path(e2e.BINARY).resolve())
 
     def run_etcd(self, *flags, environment=None):
         environment = {**e2e.clean_environment(), **(environment or {})}
         return subprocess.run(
-            [self.program, *flags], env=environment, capture_output=True, text=True, timeout=e2e.WAIT_S, cwd=self.place
+            [self.program, *flags], env=environment, capture_output=True, text=True, timeout=e2e.WAIT_S, cwd=self.work_dir
         )
 
     def start(self, name, *flags, environment=None, prefix=()):
-        return self.start_program(name, f"--name={name}", *flags, environment=environment, prefix=prefix)
+        return self.start_process(name, f"--name={name}", *flags, environment=environment, prefix=prefix)
 
-    def start_program(self, name, *arguments, environment=None, prefix=()):
-        with open(self.place / f"{name}.log", "wb") as log:
+    def start_process(self, name, *arguments, environment=None, prefix=()):
+        with open(self.work_dir / f"{name}.log", "wb") as log:
             environment = {**e2e.clean_environment(), **(environment or {})}
             process = subprocess.Popen(
-                [*prefix, self.program, *arguments], env=environment, stdout=log, stderr=log, cwd=self.place
+                [*prefix, self.program, *arguments], env=environment, stdout=log, stderr=log, cwd=self.work_dir
             )
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
         return process
 
     def wait_until_ready(self, name):
-        log = self.place / f"{name}.log"
+        log = self.work_dir / f"{name}.log"
         e2e.wait_until(lambda: "ready to serve client requests" in log.read_text(), f"{name} to be ready")
 
-    def ask(self, port, path, body):
+    def post(self, port, path, body):
         request = urllib.request.Request(f"http://127.0.0.1:{port}{path}", json.dumps(body).encode())
         return json.load(urllib.request.urlopen(request, timeout=e2e.WAIT_S))
 
@@ -151,19 +151,19 @@ class AsEtcd(e2e.TestCase):
             processes.append(self.start(f"m{i}", *flags, environment=environment))
         for i in range(3):
             self.wait_until_ready(f"m{i}")
-        self.ask(more, "/v3/kv/put", {"key": "YQ==", "value": "MQ=="})
-        self.assertEqual(self.ask(clients[2], "/v3/kv/range", {"key": "YQ=="})["kvs"][0]["value"], "MQ==")
+        self.post(more, "/v3/kv/put", {"key": "YQ==", "value": "MQ=="})
+        self.assertEqual(self.post(clients[2], "/v3/kv/range", {"key": "YQ=="})["kvs"][0]["value"], "MQ==")
 
-        def clients_find():
-            listed = self.ask(clients[1], "/v3/cluster/member/list", {})["members"]
+        def client_urls():
+            listed = self.post(clients[1], "/v3/cluster/member/list", {})["members"]
             return {member["name"]: member.get("clientURLs") for member in listed}
 
         with e2e.Client("127.0.0.1", clients[0]) as client:  # a new cluster has the newest format
             self.assertEqual(client.request("GET", "/v1/cluster").json()["cluster_release"], THIS_RELEASE)
 
         # Each member publishes its own client URLs when it is connected.
-        e2e.wait_until(lambda: clients_find() == {f"m{i}": [urls[i]] for i in range(3)}, "all to have said so")
-        self.assertTrue((self.place / "data-0" / "member" / "state").exists())
+        e2e.wait_until(lambda: client_urls() == {f"m{i}": [urls[i]] for i in range(3)}, "all to have said so")
+        self.assertTrue((self.work_dir / "data-0" / "member" / "state").exists())
         # The flags for a new cluster may be dropped later. The members still know each other's addresses.
         for i in [0, 1, 2] * 2:
             processes[i].terminate()
@@ -171,7 +171,7 @@ class AsEtcd(e2e.TestCase):
             listen = [f"--listen-peer-urls=http://127.0.0.1:{peers[i]}", f"--listen-client-urls={urls[i]}"]
             processes[i] = self.start(f"m{i}", *listen, f"--data-dir=data-{i}")
             self.wait_until_ready(f"m{i}")
-        listed = self.ask(clients[1], "/v3/cluster/member/list", {})["members"]
+        listed = self.post(clients[1], "/v3/cluster/member/list", {})["members"]
         found = {member["name"]: member["peerURLs"] for member in listed}
         self.assertEqual(found, {f"m{i}": [f"http://127.0.0.1:{peers[i]}"] for i in range(3)})
         # After a power cut, one of them stays down. Clients must still find out that it is missing.
@@ -183,7 +183,7 @@ class AsEtcd(e2e.TestCase):
             self.start(f"m{i}", *listen, f"--data-dir=data-{i}")
         for i in (1, 2):
             self.wait_until_ready(f"m{i}")
-        self.assertEqual(clients_find(), {f"m{i}": [urls[i]] for i in range(3)})
+        self.assertEqual(client_urls(), {f"m{i}": [urls[i]] for i in range(3)})
         health = e2e.coracle("etcdctl", "endpoint", "health", "--cluster", "--command-timeout=1s", f"--endpoints={urls[1]}")
         self.assertEqual(health.returncode, 1, health)
         self.assertIn(f"{urls[0]} is unhealthy", health.stderr)
@@ -205,14 +205,14 @@ class AsEtcd(e2e.TestCase):
                 self.wait_until_ready(f"m{i}")
             return process
 
-        def ask(i, what, body):
+        def post(i, what, body):
             url = f"https://127.0.0.1:{clients[i]}/v3/cluster/member/{what}"
             request = urllib.request.Request(url, json.dumps(body).encode())
             return json.load(urllib.request.urlopen(request, timeout=e2e.WAIT_S, context=context))
 
         def add(i):
             try:
-                return ask(0, "add", {"peerURLs": [peers[i]]})
+                return post(0, "add", {"peerURLs": [peers[i]]})
             except urllib.error.HTTPError as error:  # the last member has only just joined
                 self.assertEqual(error.code, 503)
                 return None
@@ -230,11 +230,11 @@ class AsEtcd(e2e.TestCase):
             process.wait()
         # The third member stays down, so it can't correct what the others say about it.
         for i in range(2):
-            (self.place / f"m{i}.log").unlink()
+            (self.work_dir / f"m{i}.log").unlink()
             start(i, wait=False)
         for i in range(2):
             self.wait_until_ready(f"m{i}")
-            listed = ask(i, "list", {})["members"]
+            listed = post(i, "list", {})["members"]
             self.assertEqual({member["name"]: member["peerURLs"] for member in listed}, {f"m{j}": [peers[j]] for j in range(3)})
 
     def test_members_move(self):
@@ -249,16 +249,16 @@ class AsEtcd(e2e.TestCase):
             return self.start(f"m{i}", f"--data-dir=data-{i}", *flags)
 
         def peer_urls():
-            listed = self.ask(clients[2], "/v3/cluster/member/list", {})["members"]
+            listed = self.post(clients[2], "/v3/cluster/member/list", {})["members"]
             return {member["name"]: member["peerURLs"] for member in listed}
 
         processes = [start(i, old[i]) for i in range(3)]
         for i in range(3):
             self.wait_until_ready(f"m{i}")
-        ids = {member["name"]: member["ID"] for member in self.ask(clients[0], "/v3/cluster/member/list", {})["members"]}
+        ids = {member["name"]: member["ID"] for member in self.post(clients[0], "/v3/cluster/member/list", {})["members"]}
         for i in (1, 2):
             url = f"http://127.0.0.1:{new[i]}"
-            self.ask(clients[0], "/v3/cluster/member/update", {"ID": ids[f"m{i}"], "peerURLs": [url]})
+            self.post(clients[0], "/v3/cluster/member/update", {"ID": ids[f"m{i}"], "peerURLs": [url]})
             processes[i].terminate()
             processes[i].wait(e2e.WAIT_S)
             processes[i] = start(i, new[i])
@@ -278,8 +278,8 @@ class AsEtcd(e2e.TestCase):
         if not e2e.mounts_work():
             self.skipTest("needs a resolv.conf of its own, and port 53")
         server = NameServer("_etcd-server-db", peers)
-        (self.place / "resolv.conf").write_text(f"nameserver {server.ADDRESS}\n")
-        own = f'mount --bind {self.place}/resolv.conf /etc/resolv.conf && exec "$@"'
+        (self.work_dir / "resolv.conf").write_text(f"nameserver {server.ADDRESS}\n")
+        own = f'mount --bind {self.work_dir}/resolv.conf /etc/resolv.conf && exec "$@"'
         prefix = ["unshare", "--mount", "sh", "-c", own, "sh"]
 
         def start(i, *flags):
@@ -297,7 +297,7 @@ class AsEtcd(e2e.TestCase):
         processes = [start(i, "--discovery-srv-name=db") for i in range(3)]
         for i in range(3):
             self.wait_until_ready(f"m{i}")
-        listed = self.ask(clients[0], "/v3/cluster/member/list", {})["members"]
+        listed = self.post(clients[0], "/v3/cluster/member/list", {})["members"]
         found = {member["name"]: member["peerURLs"] for member in listed}
         self.assertEqual(found, {f"m{i}": [f"http://m{i}.test:{peers[i]}"] for i in range(3)})
         # A member that has data doesn't look for records: there are none for this name.
@@ -309,12 +309,12 @@ class AsEtcd(e2e.TestCase):
             [*prefix, self.program, "--name=x", "--discovery-srv=test", "--discovery-srv-name=db", "--data-dir=new"],
             capture_output=True,
             text=True,
-            cwd=self.place,
+            cwd=self.work_dir,
         )
         self.assertIn('--name: "x" is not in --discovery-srv', wrong.stderr)
         server.socket.close()
 
-    def test_a_newcomer_is_ready_when_it_has_the_data(self):
+    def test_a_joining_node_is_ready_when_it_has_the_data(self):
         """A new member reports that it is ready only after it has caught up, because programs wait for this message. So it can be
         promoted then."""
         clients, peers = e2e.free_ports(2), e2e.free_ports(2)
@@ -327,41 +327,41 @@ class AsEtcd(e2e.TestCase):
         self.wait_until_ready("a")
         value = base64.b64encode(b"x" * 500_000).decode()
         for _ in range(40):
-            self.ask(clients[0], "/v3/kv/put", {"key": "YQ==", "value": value})
-        added = self.ask(clients[0], "/v3/cluster/member/add", {"peerURLs": [f"http://127.0.0.1:{peers[1]}"], "isLearner": True})
+            self.post(clients[0], "/v3/kv/put", {"key": "YQ==", "value": value})
+        added = self.post(clients[0], "/v3/cluster/member/add", {"peerURLs": [f"http://127.0.0.1:{peers[1]}"], "isLearner": True})
         members = f"--initial-cluster=a=http://127.0.0.1:{peers[0]},b=http://127.0.0.1:{peers[1]}"
         self.start("b", *flags(1), members, "--initial-cluster-state=existing")
         self.wait_until_ready("b")
-        found = self.ask(clients[1], "/v3/kv/range", {"key": "YQ==", "serializable": True})
+        found = self.post(clients[1], "/v3/kv/range", {"key": "YQ==", "serializable": True})
         self.assertEqual(found["kvs"][0]["version"], "40")
-        self.ask(clients[0], "/v3/cluster/member/promote", {"ID": added["member"]["ID"]})
+        self.post(clients[0], "/v3/cluster/member/promote", {"ID": added["member"]["ID"]})
 
-    def test_ports_of_chance(self):
+    def test_ephemeral_ports(self):
         """With port 0, the node listens on a free port, and publishes that one."""
         urls = [f"--{flag}=http://127.0.0.1:0" for flag in ("listen-peer-urls", "initial-advertise-peer-urls")]
         self.start("a", *urls, "--listen-client-urls=http://127.0.0.1:0", "--advertise-client-urls=http://127.0.0.1:0")
         self.wait_until_ready("a")
-        lines = [json.loads(line) for line in (self.place / "a.log").read_text().splitlines()]
+        lines = [json.loads(line) for line in (self.work_dir / "a.log").read_text().splitlines()]
         (address,) = [line["address"] for line in lines if line["msg"].startswith("serving client traffic")]
-        (member,) = self.ask(address.split(":")[1], "/v3/cluster/member/list", {})["members"]
+        (member,) = self.post(address.split(":")[1], "/v3/cluster/member/list", {})["members"]
         self.assertEqual(member["clientURLs"], [f"http://{address}"])
 
     def test_unix_sockets(self):
         """Clients on the same machine need no port. If a killed node left a socket behind, the next one must replace it."""
         client, peer = e2e.free_ports(2)
-        urls = f"--listen-client-urls=unix://etcd.sock:1,unix://{self.place}/other.sock,http://127.0.0.1:{client}"
+        urls = f"--listen-client-urls=unix://etcd.sock:1,unix://{self.work_dir}/other.sock,http://127.0.0.1:{client}"
         for _ in range(2):
             process = self.start("a", urls, f"--listen-peer-urls=http://127.0.0.1:{peer}")
             self.wait_until_ready("a")
             for path in ("etcd.sock:1", "other.sock"):
                 with socket.socket(socket.AF_UNIX) as connection:
-                    connection.connect(str(self.place / path))
+                    connection.connect(str(self.work_dir / path))
                     connection.sendall(b"GET /health HTTP/1.0\r\n\r\n")
                     self.assertIn(b'"health":"true"', connection.makefile("rb").read())
             for command in (["put", "k", "v"], ["etcdctl", "get", "k"], ["status"]):
-                done = e2e.coracle(*command, f"--endpoints=unix://{self.place}/other.sock")
+                done = e2e.coracle(*command, f"--endpoints=unix://{self.work_dir}/other.sock")
                 self.assertEqual((done.returncode, done.stderr), (0, ""), command)
-            (member,) = self.ask(client, "/v3/cluster/member/list", {})["members"]
+            (member,) = self.post(client, "/v3/cluster/member/list", {})["members"]
             self.assertEqual(member["clientURLs"], [f"http://127.0.0.1:{client}"])
             process.kill()
             process.wait()
@@ -378,76 +378,76 @@ class AsEtcd(e2e.TestCase):
         processes = [start(name, client) for name, client in zip(names, clients)]
         for name in names:
             self.wait_until_ready(name)
-        members = self.ask(clients[0], "/v3/cluster/member/list", {})["members"]
+        members = self.post(clients[0], "/v3/cluster/member/list", {})["members"]
         self.assertEqual({member["peerURLs"][0] for member in members}, {f"unix://{name}.sock" for name in names})
         processes[2].kill()
         processes[2].wait()
-        self.ask(clients[0], "/v3/kv/put", {"key": "YQ==", "value": "MQ=="})
+        self.post(clients[0], "/v3/kv/put", {"key": "YQ==", "value": "MQ=="})
         start("c", clients[2])
         self.wait_until_ready("c")
-        self.assertEqual(self.ask(clients[2], "/v3/kv/range", {"key": "YQ=="})["count"], "1")
+        self.assertEqual(self.post(clients[2], "/v3/kv/range", {"key": "YQ=="})["count"], "1")
 
-    def test_alone_and_again(self):
+    def test_a_single_node_restarts(self):
         client, peer = e2e.free_ports(2)
         flags = [
             f"--listen-client-urls=http://127.0.0.1:{client}",
             f"--listen-peer-urls=http://127.0.0.1:{peer}",
             f"--initial-advertise-peer-urls=http://127.0.0.1:{peer}",
         ]
-        refused = self.run_etcd("--name=one", *flags, "--initial-cluster-state=existing")
-        self.assertEqual(refused.returncode, 2)
-        self.assertIn("--initial-cluster-state: needs a node that has data", refused.stderr)
+        rejected = self.run_etcd("--name=one", *flags, "--initial-cluster-state=existing")
+        self.assertEqual(rejected.returncode, 2)
+        self.assertIn("--initial-cluster-state: needs a node that has data", rejected.stderr)
         empty = {"ETCD_INITIAL_CLUSTER": "", "ETCD_LISTEN_METRICS_URLS": "", "RUNNING_IN_K8S_ENV": "true"}
         process = self.start("one", *flags, environment=empty)
         self.wait_until_ready("one")
-        self.ask(client, "/v3/kv/put", {"key": "YQ==", "value": "MQ=="})
+        self.post(client, "/v3/kv/put", {"key": "YQ==", "value": "MQ=="})
         process.terminate()
         self.assertEqual(process.wait(e2e.WAIT_S), 0)
         self.start("one", *flags, "--initial-cluster-state=existing")
         self.wait_until_ready("one")
-        self.assertEqual(self.ask(client, "/v3/kv/range", {"key": "YQ=="})["count"], "1")
+        self.assertEqual(self.post(client, "/v3/kv/range", {"key": "YQ=="})["count"], "1")
 
-    def test_one_place_for_data(self):
+    def test_all_commands_share_the_data_layout(self):
         """`coracle etcd` finds the data of `coracle serve` and `coracle restore`, and the other way round. The data of an etcd
         isn't touched."""
         client, peer = e2e.free_ports(2)
         flags = [f"--listen-client-urls=http://127.0.0.1:{client}", f"--listen-peer-urls=http://127.0.0.1:{peer}"]
         process = self.start("a", *flags, "--data-dir=first")
         self.wait_until_ready("a")
-        self.ask(client, "/v3/kv/put", {"key": "YQ==", "value": "MQ=="})
-        e2e.coracle("backup", "saved", f"--endpoints=127.0.0.1:{client}", cwd=self.place)
+        self.post(client, "/v3/kv/put", {"key": "YQ==", "value": "MQ=="})
+        e2e.coracle("backup", "saved", f"--endpoints=127.0.0.1:{client}", cwd=self.work_dir)
         process.terminate()
         process.wait(e2e.WAIT_S)
-        shown = e2e.coracle("serve", "--id=a", "--data-dir=first", "--print-config", cwd=self.place).stdout
+        shown = e2e.coracle("serve", "--id=a", "--data-dir=first", "--print-config", cwd=self.work_dir).stdout
         self.assertIn("first/member/state", shown)
-        restored = e2e.coracle("restore", "saved", "--id=a", "--data-dir=second", cwd=self.place)
+        restored = e2e.coracle("restore", "saved", "--id=a", "--data-dir=second", cwd=self.work_dir)
         self.assertEqual(restored.returncode, 0, restored.stderr)
         self.assertIn("restored a: 1 key at revision", restored.stdout)
         self.start("a", *flags, "--data-dir=second")
         self.wait_until_ready("a")
-        self.assertEqual(self.ask(client, "/v3/kv/range", {"key": "YQ=="})["count"], "1")
-        (self.place / "third/member/snap").mkdir(parents=True)
-        (self.place / "third/member/snap/db").touch()
-        refused = self.run_etcd(*flags, "--data-dir=third")
-        self.assertEqual(refused.returncode, 2)
-        self.assertIn("data_dir: holds the data of an etcd", refused.stderr)
-        self.assertIn("move that directory away, and make new data from it with `coracle restore`", refused.stderr)
+        self.assertEqual(self.post(client, "/v3/kv/range", {"key": "YQ=="})["count"], "1")
+        (self.work_dir / "third/member/snap").mkdir(parents=True)
+        (self.work_dir / "third/member/snap/db").touch()
+        rejected = self.run_etcd(*flags, "--data-dir=third")
+        self.assertEqual(rejected.returncode, 2)
+        self.assertIn("data_dir: holds the data of an etcd", rejected.stderr)
+        self.assertIn("move that directory away, and make new data from it with `coracle restore`", rejected.stderr)
 
 
     def test_defragmenting_needs_a_directory(self):
         """Scripts run this command before they start a member, so it must report a wrong path."""
-        for arguments, code in ([], 2), ([f"--data-dir={self.place}/missing"], 1), ([f"--data-dir={self.place}"], 0):
+        for arguments, code in ([], 2), ([f"--data-dir={self.work_dir}/missing"], 1), ([f"--data-dir={self.work_dir}"], 0):
             self.assertEqual(e2e.coracle("etcdutl", "defrag", *arguments).returncode, code, arguments)
 
     def test_no_node_starts_where_a_restore_failed(self):
         """The node would found an empty cluster."""
-        (self.place / "last.db").write_bytes(b"no backup at all")
-        arguments = ["--id=one", f"--data-dir={self.place / 'data'}", f"--api-port={e2e.free_ports(1)[0]}"]
+        (self.work_dir / "last.db").write_bytes(b"no backup at all")
+        arguments = ["--id=one", f"--data-dir={self.work_dir / 'data'}", f"--api-port={e2e.free_ports(1)[0]}"]
         for _ in range(2):  # the restore can be repeated
-            self.assertEqual(e2e.coracle("restore", self.place / "last.db", *arguments).returncode, 1)
-        refused = e2e.coracle("serve", *arguments)
-        self.assertEqual(refused.returncode, 2, refused)
-        self.assertIn("repeat it, or remove", refused.stderr)
+            self.assertEqual(e2e.coracle("restore", self.work_dir / "last.db", *arguments).returncode, 1)
+        rejected = e2e.coracle("serve", *arguments)
+        self.assertEqual(rejected.returncode, 2, rejected)
+        self.assertIn("repeat it, or remove", rejected.stderr)
 
     def test_restored_members_know_each_other(self):
         """Restored members must form one cluster even without --initial-cluster."""
@@ -455,24 +455,24 @@ class AsEtcd(e2e.TestCase):
         flags = [f"--listen-client-urls=http://127.0.0.1:{client}", f"--listen-peer-urls=http://127.0.0.1:{peer}"]
         process = self.start("old", *flags, "--data-dir=old")
         self.wait_until_ready("old")
-        e2e.coracle("backup", "saved", f"--endpoints=127.0.0.1:{client}", cwd=self.place)
+        e2e.coracle("backup", "saved", f"--endpoints=127.0.0.1:{client}", cwd=self.work_dir)
         process.terminate()
         process.wait(e2e.WAIT_S)
         clients, peers = e2e.free_ports(3), e2e.free_ports(3)
         members = [
             {"node_id": f"m{i}", "rpc_url": f"127.0.0.1:{peers[i]}", "api_url": f"127.0.0.1:{clients[i]}"} for i in range(3)
         ]
-        (self.place / "cluster.json").write_text(json.dumps(members))
+        (self.work_dir / "cluster.json").write_text(json.dumps(members))
         for i in range(3):
-            place = [f"--id=m{i}", f"--data-dir=new-{i}", "--cluster-config-path=cluster.json"]
-            restored = e2e.coracle("restore", "saved", *place, cwd=self.place)
+            work_dir = [f"--id=m{i}", f"--data-dir=new-{i}", "--cluster-config-path=cluster.json"]
+            restored = e2e.coracle("restore", "saved", *work_dir, cwd=self.work_dir)
             self.assertEqual(restored.returncode, 0, restored.stderr)
         for i in range(3):
             listen = [f"--listen-client-urls=http://127.0.0.1:{clients[i]}", f"--listen-peer-urls=http://127.0.0.1:{peers[i]}"]
             self.start(f"m{i}", *listen, f"--data-dir=new-{i}")
         for i in range(3):
             self.wait_until_ready(f"m{i}")
-        leaders = {self.ask(port, "/v3/maintenance/status", {})["leader"] for port in clients}
+        leaders = {self.post(port, "/v3/maintenance/status", {})["leader"] for port in clients}
         self.assertEqual(len(leaders), 1)
 
     def test_names_are_labels(self):
@@ -483,14 +483,14 @@ class AsEtcd(e2e.TestCase):
         flags += [f"--listen-peer-urls={url}", f"--initial-advertise-peer-urls={url}", f"--initial-cluster=cp-1={url}"]
         process = self.start("cp-1", *flags, "--data-dir=old")
         self.wait_until_ready("cp-1")
-        self.ask(client, "/v3/kv/put", {"key": "YQ==", "value": "MQ=="})
-        saved = e2e.coracle("etcdctl", "snapshot", "save", "saved.db", f"--endpoints=127.0.0.1:{client}", cwd=self.place)
+        self.post(client, "/v3/kv/put", {"key": "YQ==", "value": "MQ=="})
+        saved = e2e.coracle("etcdctl", "snapshot", "save", "saved.db", f"--endpoints=127.0.0.1:{client}", cwd=self.work_dir)
         self.assertEqual(saved.returncode, 0, saved)
-        restored = e2e.coracle("etcdutl", "snapshot", "restore", "saved.db", "--data-dir=new", cwd=self.place)
+        restored = e2e.coracle("etcdutl", "snapshot", "restore", "saved.db", "--data-dir=new", cwd=self.work_dir)
         self.assertEqual(restored.returncode, 0, restored)
 
         def member():
-            (found,) = self.ask(client, "/v3/cluster/member/list", {})["members"]
+            (found,) = self.post(client, "/v3/cluster/member/list", {})["members"]
             return found["name"], found["peerURLs"]
 
         for name in "cp-1", "renamed":
@@ -498,7 +498,7 @@ class AsEtcd(e2e.TestCase):
             process.wait(e2e.WAIT_S)
             process = self.start(name, *flags, "--data-dir=new")
             self.wait_until_ready(name)
-            self.assertEqual(self.ask(client, "/v3/kv/range", {"key": "YQ=="})["count"], "1")
+            self.assertEqual(self.post(client, "/v3/kv/range", {"key": "YQ=="})["count"], "1")
             e2e.wait_until(lambda name=name: member() == (name, [url]), "the member has its name and address")
 
     def test_commands_of_earlier_releases(self):
@@ -519,12 +519,12 @@ class AsEtcd(e2e.TestCase):
         environment = {"ETCD_EXPERIMENTAL_MAX_LEARNERS": "3", "ETCD_EXPERIMENTAL_WARNING_APPLY_DURATION": "1s"}
         self.start("a", *flags, environment=environment)
         self.wait_until_ready("a")
-        log = (self.place / "a.log").read_text()
+        log = (self.work_dir / "a.log").read_text()
         self.assertIn("has no effect here: warning-apply-duration, experimental-initial-corrupt-check, ", log)
         self.assertIn("--max-learners: there can be at most 2", log)
         self.assertNotIn("no flag has that name", log)
         with socket.socket(socket.AF_UNIX) as plain:
-            plain.connect(str(self.place / "127.0.0.1:0"))
+            plain.connect(str(self.work_dir / "127.0.0.1:0"))
             with ssl._create_unverified_context().wrap_socket(plain) as client:
                 client.sendall(b"GET /version HTTP/1.1\r\nHost: a\r\n\r\n")
                 self.assertIn(b" 200 ", client.recv(1000))
@@ -548,7 +548,7 @@ class AsEtcd(e2e.TestCase):
             self.assertEqual(status(port, "evil.test", "/livez"), 421)
         self.assertEqual(e2e.coracle("put", "a", "1", f"--endpoints=127.0.0.1:{client}").returncode, 0, "gRPC isn't checked")
 
-    def test_quotes_and_line_ends(self):
+    def test_quotes_and_line_endings(self):
         """A container engine keeps the quotes in a file of variables, and a file from Windows has other line ends."""
         client, peer = e2e.free_ports(2)
         settings = {
@@ -563,11 +563,11 @@ class AsEtcd(e2e.TestCase):
             "STRICT_RECONFIG_CHECK": "true",
         }
         for around in "%s\r", '"%s"', "'%s'\r":
-            process = self.start_program("one", environment={f"ETCD_{name}": around % value for name, value in settings.items()})
+            process = self.start_process("one", environment={f"ETCD_{name}": around % value for name, value in settings.items()})
             self.wait_until_ready("one")
             process.terminate()
             process.wait(e2e.WAIT_S)
-            found = sorted(path.name for path in self.place.iterdir())
+            found = sorted(path.name for path in self.work_dir.iterdir())
             self.assertEqual(found, ["data", "etcd", "one.log"], around)
 
     def test_machines_are_set_up_one_after_the_other(self):
@@ -575,30 +575,30 @@ class AsEtcd(e2e.TestCase):
         clients, peers = e2e.free_ports(2), e2e.free_ports(2)
         members = ",".join(f"m{i}=http://127.0.0.1:{port}" for i, port in enumerate(peers))
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
-            manager.bind(str(self.place / "notify"))
+            manager.bind(str(self.work_dir / "notify"))
             manager.settimeout(e2e.WAIT_S)
             for i, state in enumerate((b"waits for the other members", b"serves clients")):
                 url = f"http://127.0.0.1:{peers[i]}"
                 flags = [f"--listen-client-urls=http://127.0.0.1:{clients[i]}", f"--initial-cluster={members}", f"--listen-peer-urls={url}"]
                 flags += [f"--initial-advertise-peer-urls={url}", f"--data-dir=data-{i}", "--election-timeout=300", "--heartbeat-interval=50"]
-                self.start(f"m{i}", *flags, environment={"NOTIFY_SOCKET": str(self.place / "notify")})
+                self.start(f"m{i}", *flags, environment={"NOTIFY_SOCKET": str(self.work_dir / "notify")})
                 self.assertEqual(manager.recv(100), b"READY=1\nSTATUS=" + state)
 
     def test_service_manager(self):
         client, peer = e2e.free_ports(2)
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
-            manager.bind(str(self.place / "notify"))
+            manager.bind(str(self.work_dir / "notify"))
             manager.settimeout(e2e.WAIT_S)
             flags = [f"--listen-client-urls=http://127.0.0.1:{client}", f"--listen-peer-urls=http://127.0.0.1:{peer}"]
-            self.start("a", *flags, environment={"NOTIFY_SOCKET": str(self.place / "notify"), "ETCD_NAMES": "x"})
+            self.start("a", *flags, environment={"NOTIFY_SOCKET": str(self.work_dir / "notify"), "ETCD_NAMES": "x"})
             self.assertEqual(manager.recv(100), b"READY=1\nSTATUS=serves clients")
-        self.assertIn("ETCD_NAMES has no effect", (self.place / "a.log").read_text())
+        self.assertIn("ETCD_NAMES has no effect", (self.work_dir / "a.log").read_text())
 
     def test_config_file(self):
         """If there is a configuration file, flags are ignored, as in etcd."""
         client, more, checks, peer = e2e.free_ports(4)
         text = f"""name: k3s-1
-data-dir: {self.place}/data
+data-dir: {self.work_dir}/data
 listen-client-urls: http://127.0.0.1:{client},http://127.0.0.1:{more}
 advertise-client-urls: http://127.0.0.1:{client}
 listen-metrics-urls: http://127.0.0.1:{checks}
@@ -612,34 +612,34 @@ election-timeout: 5000
 logger: zap
 log-outputs:
 - stderr
-- {self.place}/unused
+- {self.work_dir}/unused
 experimental-initial-corrupt-check: true
 watch-progress-notify-interval: 5000000000
 """
-        file = self.place / "config"
+        file = self.work_dir / "config"
         file.write_text(text)
         environment = {"ETCD_CONFIG_FILE": str(file), "ETCD_DATA_DIR": "elsewhere"}
         self.start("other", environment=environment)
         self.wait_until_ready("other")
-        self.ask(more, "/v3/kv/put", {"key": "YQ==", "value": "MQ=="})
-        (member,) = self.ask(client, "/v3/cluster/member/list", {})["members"]
+        self.post(more, "/v3/kv/put", {"key": "YQ==", "value": "MQ=="})
+        (member,) = self.post(client, "/v3/cluster/member/list", {})["members"]
         self.assertEqual(member["name"], "k3s-1")
         urllib.request.urlopen(f"http://127.0.0.1:{checks}/readyz", timeout=e2e.WAIT_S)
-        self.assertFalse((self.place / "elsewhere").exists())
-        self.assertFalse((self.place / "unused").exists())
-        self.assertIn("--name has no effect: with --config-file, only that file counts", (self.place / "other.log").read_text())
+        self.assertFalse((self.work_dir / "elsewhere").exists())
+        self.assertFalse((self.work_dir / "unused").exists())
+        self.assertIn("--name has no effect: with --config-file, only that file counts", (self.work_dir / "other.log").read_text())
         file.write_text(text.replace("5000\n", "no\n", 1).replace("k3s-1\n", "'a b'\n", 1).replace("false}", "maybe}"))
-        refused = self.run_etcd(f"--config-file={file}")
-        self.assertEqual(refused.returncode, 2)
-        self.assertIn(f"(no, from {file}:12: election-timeout)", refused.stderr)
-        self.assertIn(f'("a b", from {file}:1: name)', refused.stderr)
-        self.assertIn(f"{file}:10: client-transport-security.client-cert-auth: is neither true nor false", refused.stderr)
+        rejected = self.run_etcd(f"--config-file={file}")
+        self.assertEqual(rejected.returncode, 2)
+        self.assertIn(f"(no, from {file}:12: election-timeout)", rejected.stderr)
+        self.assertIn(f'("a b", from {file}:1: name)', rejected.stderr)
+        self.assertIn(f"{file}:10: client-transport-security.client-cert-auth: is neither true nor false", rejected.stderr)
 
     def test_log(self):
         """Writes the log to a file in etcd's format."""
         client, peer = e2e.free_ports(2)
         urls = [f"--listen-client-urls=http://127.0.0.1:{client}", f"--listen-peer-urls=http://127.0.0.1:{peer}"]
-        log = self.place / "log"
+        log = self.work_dir / "log"
         for flags, is_line in (
             ([], lambda line: {"level", "ts", "caller", "msg"} <= set(json.loads(line))),
             (["--log-format=console"], lambda line: len(line.split("\t")) in (4, 5)),
@@ -650,10 +650,10 @@ watch-progress-notify-interval: 5000000000
             process.wait()
             for line in log.read_text().splitlines():
                 self.assertTrue(is_line(line), line)
-            self.assertEqual((self.place / "a.log").read_text(), "")
+            self.assertEqual((self.work_dir / "a.log").read_text(), "")
             log.unlink()
 
-    def test_log_says_what_was_given(self):
+    def test_the_log_lists_the_given_settings(self):
         """The log names settings by their flags, wherever the values come from. If a flag is deprecated, the log says so in
         etcd's words."""
         client, peer, checks = e2e.free_ports(3)
@@ -667,22 +667,22 @@ watch-progress-notify-interval: 5000000000
         ]
         self.start("a", *flags, environment={"ETCD_SNAPSHOT_CATCHUP_ENTRIES": "1000"})
         self.wait_until_ready("a")
-        lines = [json.loads(line) for line in (self.place / "a.log").read_text().splitlines()]
+        lines = [json.loads(line) for line in (self.work_dir / "a.log").read_text().splitlines()]
         self.assertEqual(lines[0]["msg"], "starting")
         (given,) = [line for line in lines if line["msg"] == "given settings"]
         self.assertEqual((given["snapshot-catchup-entries"], given["max-snapshots"], given["name"]), (1000, 10, "a"))
         odd = [line["what"] for line in lines if line["msg"] == "odd configuration"]
         self.assertIn("--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8", odd)
         e2e.coracle("put", "a", "1", f"--endpoints=127.0.0.1:{client}")
-        slow = [json.loads(line) for line in (self.place / "a.log").read_text().splitlines() if '"request stats"' in line]
+        slow = [json.loads(line) for line in (self.work_dir / "a.log").read_text().splitlines() if '"request stats"' in line]
         self.assertEqual([line["method"] for line in slow], ["/etcdserverpb.KV/Put"])
-        anybody = ssl.create_default_context()
-        anybody.check_hostname, anybody.verify_mode = False, ssl.CERT_NONE
-        health = urllib.request.urlopen(f"https://127.0.0.1:{checks}/health", timeout=e2e.WAIT_S, context=anybody)
+        insecure = ssl.create_default_context()
+        insecure.check_hostname, insecure.verify_mode = False, ssl.CERT_NONE
+        health = urllib.request.urlopen(f"https://127.0.0.1:{checks}/health", timeout=e2e.WAIT_S, context=insecure)
         self.assertEqual(json.load(health)["health"], "true")
 
     def test_bad_flags(self):
-        for flags, complaint in (
+        for flags, message in (
             (["--config-file=x"], '--config-file: can\'t be read ("x")'),
             (["--discovery-token=x"], "--discovery-token: is not supported"),
             (["gateway", "start"], "there is no gateway; name all nodes in the clients' endpoints"),
@@ -711,7 +711,7 @@ watch-progress-notify-interval: 5000000000
         ):
             done = self.run_etcd(*flags)
             self.assertEqual(done.returncode, 2, flags)
-            self.assertIn(complaint, done.stderr)
+            self.assertIn(message, done.stderr)
             self.assertNotIn("(null)", done.stderr)
         self.assertEqual(self.run_etcd("--auto-tls=false", "-version").returncode, 0)
 

@@ -72,7 +72,7 @@ class Audited(test_cli.CommandLine):
     def gateway(self, path, message, headers=None):
         return self.node.request("POST", f"/v3/{path}", json.dumps(message).encode(), headers)
 
-    def be(self, user, password=None):
+    def run_as(self, user, password=None):
         path = self.directory() / "password"
         path.write_text(password or f"hidden {user}")
         self.environment.update(CORACLE_USER=user, CORACLE_PASSWORD_FILE=str(path))
@@ -88,7 +88,7 @@ class Audited(test_cli.CommandLine):
         self.run_ok("role", "grant-permission", "app", "readwrite", "app/", "--prefix")
         self.run_ok("user", "grant-role", "alice", "app")
         self.run_ok("auth", "enable")
-        self.be("root")
+        self.run_as("root")
 
 
 class ChangesTest(Audited):
@@ -130,7 +130,7 @@ class ChangesTest(Audited):
             self.assertNotIn(b"hidden", node.audit.read_bytes())
             self.assertEqual(stat.S_IMODE(node.audit.stat().st_mode), 0o600)
 
-    def test_a_change_is_logged_if_its_client_has_gone_or_was_told_of_a_timeout(self):
+    def test_a_change_is_logged_if_its_client_has_gone_or_got_a_timeout(self):
         self.begin(3, **{"election-timeout": 3000, "api-timeout": 300})
         leader, followers = self.nodes.wait_for_leader(), self.nodes.followers()
         for follower in followers:
@@ -234,8 +234,8 @@ class ChangesTest(Audited):
         self.line(revision=self.put("a", node), certificate="bob")
 
 
-class RefusalsTest(Audited):
-    def test_refusals_on_each_interface(self):
+class RejectionsTest(Audited):
+    def test_rejections_on_each_interface(self):
         self.begin(1)
         self.enable()
         alice = basic("alice:hidden alice")
@@ -252,10 +252,10 @@ class RefusalsTest(Audited):
         self.gateway("maintenance/snapshot", {}, alice)
         self.node.request("GET", "/metrics?folders", headers=alice)
         self.node.request("GET", "/metrics?folders", headers=basic("root:hidden guess"))
-        self.be("alice")
+        self.run_as("alice")
         for command in ("get grpc-read", "put grpc-write hidden", "watch grpc-watch"):
             self.run_failing(1, "", *command.split())
-        self.be("alice", "hidden guess")
+        self.run_as("alice", "hidden guess")
         self.run_failing(1, "", "get", "a")
         self.node.request("GET", "/v1/data/app/allowed", headers=alice)
         self.stop_all()
@@ -310,12 +310,12 @@ class RefusalsTest(Audited):
         self.line(action="read", prefix="p", outcome="ok")
         self.assertNotRegex(self.node.audit.read_text(), "hidden|metrics")
 
-    def test_a_flood_of_refusals_is_counted_and_hides_nothing_else(self):
+    def test_a_flood_of_rejections_is_counted_and_hides_nothing_else(self):
         self.begin(1)
         self.enable()
-        with self.node.client() as stranger:
+        with self.node.client() as anonymous:
             for _ in range(3000):
-                self.assertEqual(stranger.request("GET", "/v1/data/" + "f" * 900).status, 401)
+                self.assertEqual(anonymous.request("GET", "/v1/data/" + "f" * 900).status, 401)
         revision = self.put("app/a", headers=basic("alice:hidden alice"))
         self.node.request("GET", "/v1/data/denied", headers=basic("alice:hidden alice"))
         left_out = self.node.metrics()["coracle_audit_refusals_left_out_total"]
@@ -426,7 +426,7 @@ class GapsTest(Audited):
         self.assertEqual(self.node.metrics()["coracle_audit_gaps_total"], count)
         self.assertIn(f"The audit log of node-1 has {count} gap", e2e.coracle("doctor", environment=self.environment).stdout)
 
-    def test_the_file_is_taken_away(self):
+    def test_the_file_is_deleted_truncated_or_moved(self):
         self.begin(1)
         self.line(revision=self.put("before"))
         self.node.audit.unlink()
@@ -555,7 +555,7 @@ class WhoTest(Audited):
         changes = map(json.loads, self.history("--json", *flags).stdout.splitlines())
         return {change["k"]: change.get("who", {}).get("user") for change in changes}
 
-    def test_history_asks_all_members_and_reads_files(self):
+    def test_history_queries_all_members_and_reads_files(self):
         self.begin(3)
         self.enable()
         writers = {"app/1": "alice", "app/2": "root", "app/3": "alice"}
@@ -569,12 +569,12 @@ class WhoTest(Audited):
         self.assertRegex(done.stdout, r"WHO +KEY\n.* alice@127.0.0.1 +app/3\n.* root@127.0.0.1 +app/2\n")
         self.assertNotIn("audit", done.stderr)
 
-        self.be("alice")
+        self.run_as("alice")
         self.assertEqual(self.node.request("GET", "/v1/audit", headers=basic("alice:hidden alice")).status, 403)
         self.assertEqual(self.users(), dict.fromkeys(writers))
         self.assertIn("Only root may ask", self.history().stderr)
 
-        self.be("root")
+        self.run_as("root")
         self.nodes.nodes[2].stop()
         e2e.wait_until(lambda: e2e.coracle("put", "b", "", environment=self.environment).returncode == 0, "a leader")
         self.assertEqual(self.users(), {**writers, "app/3": None})

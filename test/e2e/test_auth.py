@@ -32,7 +32,7 @@ class UsersTest(test_cli.CommandLine):
         for role in roles:
             self.run_ok("user", "grant-role", name, role)
 
-    def be(self, user):
+    def run_as(self, user):
         """Makes all further commands run as this user."""
         self.environment["CORACLE_USER"] = user
         self.environment["CORACLE_PASSWORD_FILE"] = str(self.password_file(user))
@@ -50,12 +50,12 @@ class UsersTest(test_cli.CommandLine):
         self.nodes.nodes[0].stop()
         self.nodes.nodes[0].start()
 
-    def test_from_nothing_to_authentication_and_back(self):
+    def test_authentication_is_enabled_and_disabled(self):
         self.assertEqual(self.run_ok("auth", "status").splitlines()[0], "authentication is off")
         self.run_failing(3, "`coracle user add root`", "auth", "enable")
         self.enable()
         self.run_failing(1, "add --user=NAME, or set CORACLE_USER", "get", "greeting")
-        self.be("root")
+        self.run_as("root")
         self.assertEqual(self.run_ok("auth", "status").splitlines()[0], "authentication is on")
         self.assertEqual(self.run_ok("user", "get", "root"), "root\n")
         self.run_failing(1, "`coracle auth disable`", "user", "delete", "root")
@@ -82,7 +82,7 @@ class UsersTest(test_cli.CommandLine):
         self.assertEqual(self.run_ok("get", "greeting"), "hello\n")
         self.assertEqual(self.run_ok("user", "list") + self.run_ok("role", "list"), "")
 
-    def test_users_and_roles_come_and_go(self):
+    def test_users_and_roles_are_added_and_deleted(self):
         self.add_user("alice")
         self.run_ok("user", "add", "machine", "--no-password")
         self.run_failing(1, 'there is a user "alice" already', "user", "add", "alice", "--no-password")
@@ -115,7 +115,7 @@ write      keys from "x" on
     def test_a_user_may_do_what_its_roles_permit(self):
         self.run_ok("put", "config/colour", "blue")
         self.enable()
-        self.be("alice")
+        self.run_as("alice")
         self.assertEqual(self.run_ok("get", "config/", "--prefix"), "config/colour\nblue\n")
         self.run_ok("put", "greeting", "hello")
         for denied, command in (
@@ -137,13 +137,13 @@ write      keys from "x" on
     def test_a_user_for_backups(self):
         self.run_ok("put", "greeting", "hello")
         self.enable()
-        self.be("root")
+        self.run_as("root")
         self.run_ok("role", "add", "read-all")
         self.run_ok("role", "grant-permission", "read-all", "read", "", "--prefix")
         self.add_user("backup", "read-all")
         saved = {name: self.directory() / f"{name}.snap" for name in ("root", "backup", "etcd")}
         self.assertNotIn("without users", self.run_ok("backup", saved["root"]))
-        self.be("backup")
+        self.run_as("backup")
         self.assertIn("without users", self.run_ok("backup", saved["backup"]))
         self.run_ok("backup", saved["etcd"], "--format=etcd")
         node = self.nodes.nodes[0]
@@ -173,9 +173,9 @@ write      keys from "x" on
             self.assertEqual(self.run_ok("get", "greeting"), "hello\n")
             self.assertEqual(self.run_ok("auth", "status").splitlines()[0], "authentication is off")
 
-    def test_a_token_that_ended_is_replaced(self):
+    def test_an_invalidated_auth_token_is_replaced(self):
         self.enable()
-        self.be("root")
+        self.run_as("root")
         # A new password makes all tokens invalid, also that of the command that holds the lock.
         change = ["user", "passwd", "root", f"--new-user-password-file={self.password_file('root')}"]
         self.assertEqual(self.run_ok("lock", "l", e2e.BINARY, *change), "changed\n")
@@ -193,9 +193,9 @@ write      keys from "x" on
         for command in ("status", "member list"):
             self.run_failing(1, "add --user=NAME, or set CORACLE_USER", *command.split())
             self.run_failing(1, 'the password of "eve" is wrong', *command.split(), f"--password-file={self.password_file('eve')}", "--user=eve")
-        self.be("alice")
+        self.run_as("alice")
         self.run_failing(1, "only users with the role root may", "upgrade", "finish")
-        self.be("root")
+        self.run_as("root")
         self.assertIn("leader", self.run_ok("status"))
         self.assertIn("leader", self.run_ok("member", "list"))
         for flags in ([], ["--grpc"], ["--grpc", "--op=watch", "--watchers=4"]):
@@ -214,11 +214,11 @@ write      keys from "x" on
         # A node may be asked before it has applied the entry that enables authentication. Then it still says who leads.
         self.assertRegex(self.run_ok("cluster", "up", "--detach", directory), r"^(one of them|node-1) leads\n")
         self.run_failing(1, "give --user", "cluster", "status", directory)
-        self.be("root")
+        self.run_as("root")
         # The password is hashed first, which takes long on a busy machine.
         self.assertIn("leader", self.run_ok("cluster", "status", directory, "--timeout=10000"))
 
-    def test_passwords_from_everywhere(self):
+    def test_all_password_sources(self):
         self.enable()
         good, bad = self.password_file("alice"), self.password_file("wrong")
         get = ["get", "config/", "--prefix"]
@@ -238,17 +238,17 @@ write      keys from "x" on
             self.run_ok(*get)
             del self.environment[f"{family}_USER"], self.environment[f"{family}_PASSWORD"]
 
-    def test_an_empty_password_is_refused(self):
+    def test_an_empty_password_is_rejected(self):
         """It usually comes from a variable that isn't set, and anybody could log in with it."""
         self.add_user("alice")
-        said = "the new password is empty"
-        self.run_failing(2, said, "user", "add", "carol", "--new-user-password=")
-        self.run_failing(2, said, "user", "add", "carol:")
-        self.run_failing(2, said, "user", "passwd", "alice", "--new-user-password", "")
+        output = "the new password is empty"
+        self.run_failing(2, output, "user", "add", "carol", "--new-user-password=")
+        self.run_failing(2, output, "user", "add", "carol:")
+        self.run_failing(2, output, "user", "passwd", "alice", "--new-user-password", "")
         self.assertEqual(self.run_ok("user", "list"), "alice\n")
         self.run_ok("user", "add", "carol", "--no-password")
 
-    def test_guessing_delays_nobody_else(self):
+    def test_password_guessing_does_not_delay_other_users(self):
         """Hundreds of connections guess a user's password. Meanwhile another user must be able to log in before most of them have
         an answer, over both interfaces."""
         self.add_user("bob")
@@ -261,16 +261,16 @@ write      keys from "x" on
             one = socket.create_connection((host, port), e2e.WAIT_S)
             guesses.append(one)
             one.sendall(f"GET /v1/data/greeting HTTP/1.1\r\nHost: localhost\r\nAuthorization: Basic {credentials}\r\n\r\n".encode())
-        self.be("alice")
+        self.run_as("alice")
         self.assertEqual(self.run_ok("put", "greeting", "hello"), "ok\n")
-        answered = select.select(guesses, [], [], 0)[0]
-        self.assertLess(len(answered), len(guesses) / 2)
+        responded = select.select(guesses, [], [], 0)[0]
+        self.assertLess(len(responded), len(guesses) / 2)
         with e2e.Client(host, port, user="alice:alice secret") as client:
             self.assertEqual(client.put("greeting", "again").status, 200)
-        answered = select.select(guesses, [], [], 0)[0]
-        self.assertLess(len(answered), len(guesses) / 2)
+        responded = select.select(guesses, [], [], 0)[0]
+        self.assertLess(len(responded), len(guesses) / 2)
 
-    def at_terminal(self, arguments, answers):
+    def at_terminal(self, arguments, inputs):
         """Runs a command in a terminal of its own, and types an answer at each prompt. Returns its exit code and everything that
         was shown."""
         process, terminal = pty.fork()
@@ -283,10 +283,10 @@ write      keys from "x" on
             return os.read(terminal, 4096)
 
         try:
-            for prompt, answer in answers:
+            for prompt, response in inputs:
                 while not shown.endswith(prompt):
                     shown += more()
-                os.write(terminal, answer)
+                os.write(terminal, response)
             while True:
                 shown += more()
         except OSError:  # the other end is closed
@@ -294,7 +294,7 @@ write      keys from "x" on
         finally:
             os.close(terminal)
 
-    def test_passwords_are_asked_for(self):
+    def test_password_prompts(self):
         new, again = b"New password of bob: ", b"Repeat the password: "
         code, shown = self.at_terminal(["user", "add", "bob"], [(new, b"open sesame\n"), (again, b"open sesam\n")])
         self.assertEqual(code, 2)

@@ -10,9 +10,9 @@ from backup_reports import DRILL_FAILED, DRILL_PASSED, SAFE, UNRESTORABLE, auth_
 
 
 def warnings(node):
-    findings = node.request("GET", "/v1/findings").json().get("findings", [])
-    about_backups = [finding for finding in findings if "archive" in finding["what"] or "backup" in finding["what"]]
-    return [finding["what"].split()[-1] for finding in about_backups if finding["level"] == "warning"]
+    diagnostics = node.request("GET", "/v1/findings").json().get("findings", [])
+    about_backups = [diagnostic for diagnostic in diagnostics if "archive" in diagnostic["what"] or "backup" in diagnostic["what"]]
+    return [diagnostic["what"].split()[-1] for diagnostic in about_backups if diagnostic["level"] == "warning"]
 
 
 class BackupAlarmsTest(e2e.TestCase):

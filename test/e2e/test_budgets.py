@@ -40,7 +40,7 @@ class Streams:
         self.next = 1
         self.received = b""
 
-    def ask(self, path, body=None, kind="application/json", count=1):
+    def send(self, path, body=None, kind="application/json", count=1):
         """Sends the same request several times. Without a body, the requests never end."""
         fields = {":method": "POST", ":scheme": "http", ":path": path, ":authority": "localhost", "content-type": kind}
         if self.token is not None:
@@ -57,7 +57,7 @@ class Streams:
         except OSError:
             pass  # the node has closed the connection to make room for others
 
-    def answers(self, count):
+    def read_responses(self, count):
         """Returns the bodies of the next answers."""
         bodies = []
         while len(bodies) < count:
@@ -114,8 +114,8 @@ class BudgetsTest(e2e.TestCase):
                 lease = self.call("lease/grant", {"TTL": 60}, user)["ID"]
                 self.call("lease/revoke", {"ID": lease}, user)
                 watch = Streams(self.node, self.tokens[user])
-                watch.ask("/v3/watch", json.dumps({"create_request": {"key": encode(f"{user}/k")}}).encode())
-                self.assertNotIn(b"canceled", watch.answers(1)[0])
+                watch.send("/v3/watch", json.dumps({"create_request": {"key": encode(f"{user}/k")}}).encode())
+                self.assertNotIn(b"canceled", watch.read_responses(1)[0])
                 watch.socket.close()
 
     def connect(self, data=b"", buffer_bytes=None):
@@ -137,13 +137,13 @@ class BudgetsTest(e2e.TestCase):
         """Strangers hold silent connections and endless streams. alice has as many with valid credentials."""
         for i in range(2 * CONNECTIONS):
             self.connect()
-            stranger = Streams(self.node)
-            self.kept.append(stranger.socket)
-            stranger.ask("/etcdserverpb.Watch/Watch", kind="application/grpc")
-            stranger.ask("/grpc.health.v1.Health/Watch", b"\0\0\0\0\0", kind="application/grpc")
+            anonymous = Streams(self.node)
+            self.kept.append(anonymous.socket)
+            anonymous.send("/etcdserverpb.Watch/Watch", kind="application/grpc")
+            anonymous.send("/grpc.health.v1.Health/Watch", b"\0\0\0\0\0", kind="application/grpc")
             greedy = Streams(self.node, self.tokens["alice"])
             self.kept.append(greedy.socket)
-            greedy.ask("/v3/watch", json.dumps({"create_request": {"key": encode("alice/k")}}).encode())
+            greedy.send("/v3/watch", json.dumps({"create_request": {"key": encode("alice/k")}}).encode())
         return "root", "bob"
 
     def memory(self):
@@ -162,19 +162,19 @@ class BudgetsTest(e2e.TestCase):
         filler = Streams(self.node, self.tokens["alice"])
         for first in range(0, 20000, 100):
             puts = [{"request_put": {"key": encode(f"alice/{i:05}")}} for i in range(first, first + 100)]
-            filler.ask("/v3/kv/txn", json.dumps({"success": puts}).encode())
-            filler.answers(1)
+            filler.send("/v3/kv/txn", json.dumps({"success": puts}).encode())
+            filler.read_responses(1)
         keys = {"key": encode("alice/"), "range_end": encode("alice0"), "target": "VERSION", "result": "GREATER"}
         put = {"request_put": {"key": encode("alice/k")}}
         txn = json.dumps({"compare": [{**keys, "version": "0"}] * 8, "success": [put]}).encode()
-        refused = 0
+        rejected = 0
         for _ in range(10):
             greedy = Streams(self.node, self.tokens["alice"])
             self.kept.append(greedy.socket)
-            greedy.ask("/v3/kv/txn", txn, count=100)
-            refused += sum(b"too many requests" in answer for answer in greedy.answers(100))
+            greedy.send("/v3/kv/txn", txn, count=100)
+            rejected += sum(b"too many requests" in response for response in greedy.read_responses(100))
             self.call("kv/put", {"key": encode("bob/k"), "value": encode("v")}, "bob")
-        self.assertGreater(refused, 0)
+        self.assertGreater(rejected, 0)
         return "root", "bob"
 
     def watches(self):
@@ -183,10 +183,10 @@ class BudgetsTest(e2e.TestCase):
         while True:
             greedy = Streams(self.node, self.tokens["alice"])
             self.kept.append(greedy.socket)
-            greedy.ask("/v3/watch", create * 200, count=50)
+            greedy.send("/v3/watch", create * 200, count=50)
             received = b""
             while received.count(b'"created"') < 10000:
-                received += greedy.answers(1)[0]
+                received += greedy.read_responses(1)[0]
             if b"too many requests" in received:
                 return "root", "bob"
 
@@ -194,10 +194,10 @@ class BudgetsTest(e2e.TestCase):
         """alice is granted leases until she gets no more."""
         greedy = Streams(self.node, self.tokens["alice"])
         self.kept.append(greedy.socket)
-        refused = False
-        while not refused:
-            greedy.ask("/v3/lease/grant", b'{"TTL": "9000000000"}', count=100)
-            refused = any(b"share of the cluster's leases" in answer for answer in greedy.answers(100))
+        rejected = False
+        while not rejected:
+            greedy.send("/v3/lease/grant", b'{"TTL": "9000000000"}', count=100)
+            rejected = any(b"share of the cluster's leases" in response for response in greedy.read_responses(100))
         return "root", "bob"
 
     def quota(self):
@@ -214,9 +214,9 @@ class BudgetsTest(e2e.TestCase):
         """Strangers guess alice's password, over as many connections as there are."""
         guess = json.dumps({"name": "alice", "password": "guess"}).encode()
         for _ in range(CONNECTIONS // 4):
-            stranger = Streams(self.node)
-            self.kept.append(stranger.socket)
-            stranger.ask("/v3/auth/authenticate", guess, count=50)
+            anonymous = Streams(self.node)
+            self.kept.append(anonymous.socket)
+            anonymous.send("/v3/auth/authenticate", guess, count=50)
         self.tokens["bob"] = self.login("bob")
         return "root", "bob"
 

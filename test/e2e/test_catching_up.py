@@ -8,7 +8,7 @@ import struct
 
 import cluster as e2e
 import header_blocks
-import test_permissions as rights
+import test_permissions as permissions
 from test_members import FAST, Machines
 from test_second_site import command, open_stream
 
@@ -29,7 +29,7 @@ def encoded(text):
     return base64.b64encode(text.encode()).decode()
 
 
-def ask(node, user, method, path, body=None, headers=None):
+def send(node, user, method, path, body=None, headers=None):
     with e2e.Client(node.api_host, node.api_port, user=user) as client:
         return client.request(method, path, body, headers)
 
@@ -38,7 +38,7 @@ def call(node, path):
     """Sends an empty message over gRPC. Returns the first message of the response, or None, and the trailers."""
     fields = {":method": "POST", ":scheme": "http", ":authority": "localhost", ":path": path, "content-type": "application/grpc"}
     block = "".join(f"\0{len(name):c}{name}{len(value):c}{value}" for name, value in fields.items()).encode("ascii")
-    request = rights.frame(4, 0, 0, b"") + rights.frame(1, 4, 1, block) + rights.frame(0, 1, 1, bytes(5))
+    request = permissions.frame(4, 0, 0, b"") + permissions.frame(1, 4, 1, block) + permissions.frame(0, 1, 1, bytes(5))
     with socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S) as connection, connection.makefile("rb") as frames:
         connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + request)
         while True:
@@ -52,7 +52,7 @@ def call(node, path):
 
 def is_live(node):
     try:
-        return ask(node, None, "GET", "/livez").status == 200
+        return send(node, None, "GET", "/livez").status == 200
     except e2e.Unavailable:
         return False
 
@@ -62,7 +62,7 @@ class CatchingUpTest(e2e.TestCase):
         """Repeats a change, which must be idempotent or end in an error that says 'already', through elections."""
 
         def done():
-            response = ask(node, user, method, path, body)
+            response = send(node, user, method, path, body)
             return response.status == 200 or any(text in response.body for text in (b"already", b"user name is empty"))
 
         e2e.wait_until(done, f"{method} {path}")
@@ -95,13 +95,13 @@ class CatchingUpTest(e2e.TestCase):
         ready_lines = stale.log().count("ready to serve")
         self.start_alone(stale, others)
 
-        methods = {path: gateway for path, gateway in rights.server_methods().items() if path.rpartition(".")[2] not in OPEN_METHODS}
-        requests = [(method, path + KEY * path.endswith("/")) for path, verbs in rights.server_routes() if path not in OPEN_ROUTES
+        methods = {path: gateway for path, gateway in permissions.server_methods().items() if path.rpartition(".")[2] not in OPEN_METHODS}
+        requests = [(method, path + KEY * path.endswith("/")) for path, verbs in permissions.server_routes() if path not in OPEN_ROUTES
                     for method in verbs]
         requests += [("GET", LOCAL_READ)]
         requests += [("POST", gateway) for gateway in methods.values() if gateway]
         with concurrent.futures.ThreadPoolExecutor(len(requests) + len(methods)) as pool:
-            responses = pool.map(lambda request: ask(stale, None, *request), requests)
+            responses = pool.map(lambda request: send(stale, None, *request), requests)
             calls = pool.map(lambda path: call(stale, path), methods)
             for request, response in zip(requests, responses):
                 self.assertEqual(response.status, 503, (request, response))
@@ -109,15 +109,15 @@ class CatchingUpTest(e2e.TestCase):
                 self.assertIsNone(message, path)
                 # etcd's Go client doesn't resume a watch that ends with "no leader".
                 self.assertIn(b"timed out" if path.endswith(("/Watch", "KeepAlive")) else b"no leader", trailers, path)
-        self.assertIn("caught up", self.assert_json_error(ask(stale, None, "GET", LOCAL_READ), 503, "no_leader"))
+        self.assertIn("caught up", self.assert_json_error(send(stale, None, "GET", LOCAL_READ), 503, "no_leader"))
 
         for path in ("/livez", "/health?serializable=true", "/v1/cluster", "/v1/findings", "/metrics", "/metrics?folders=true", "/version"):
-            response = ask(stale, None, "GET", path)
+            response = send(stale, None, "GET", path)
             self.assertEqual(response.status, 200, path)
             self.assertNotRegex(response.body, b"classified|coracle_folder_", path)
-        for path in rights.server_methods().keys() - methods.keys():
+        for path in permissions.server_methods().keys() - methods.keys():
             self.assertIsNotNone(call(stale, path)[0], path)
-        self.assertEqual(ask(stale, None, "GET", "/readyz/serializable_read").status, 503)
+        self.assertEqual(send(stale, None, "GET", "/readyz/serializable_read").status, 503)
         self.assertTrue(stale.cluster()["catching_up"])
         self.assertIn("no leader", command(stale, "status").stdout)
         self.assertIn("The quorum is lost", command(stale, "doctor").stdout)
@@ -126,9 +126,9 @@ class CatchingUpTest(e2e.TestCase):
         others[0].start()
         others[1].start()
         e2e.wait_until(lambda: stale.log().count("ready to serve") > ready_lines, "the member has caught up")
-        self.assertEqual(ask(stale, None, "GET", LOCAL_READ).status, 401)
+        self.assertEqual(send(stale, None, "GET", LOCAL_READ).status, 401)
 
-    def test_requests_wait_and_are_judged_by_the_true_rules(self):
+    def test_requests_wait_and_are_authorized_with_current_permissions(self):
         stale, *others = self.begin(PATIENT)
         stale.stop()
         self.enable(others[0])
@@ -137,7 +137,7 @@ class CatchingUpTest(e2e.TestCase):
         requests = [(None, "GET", LOCAL_READ), (None, "PUT", "/v1/data/a", b"1"), (ROOT, "GET", LOCAL_READ),
                     (ROOT, "PUT", "/v1/data/b", b"2")]
         with concurrent.futures.ThreadPoolExecutor(len(requests) + 1) as pool:
-            responses = pool.map(lambda request: ask(stale, *request), requests)
+            responses = pool.map(lambda request: send(stale, *request), requests)
             members = pool.submit(call, stale, "/etcdserverpb.Cluster/MemberList")
             e2e.wait_until(lambda: stale.metrics()["coracle_client_connections"] > len(requests) + 1, "the requests have arrived")
             others[0].start()
@@ -149,39 +149,39 @@ class CatchingUpTest(e2e.TestCase):
         stale, *others = self.begin(IMPATIENT)
         self.enable(stale)
         login = {"name": "root", "password": "secret"}
-        token = e2e.wait_until(lambda: ask(stale, None, "POST", "/v3/auth/authenticate", login).json().get("token"), "a token")
+        token = e2e.wait_until(lambda: send(stale, None, "POST", "/v3/auth/authenticate", login).json().get("token"), "a token")
         bearer = {"Authorization": f"Bearer {token}"}
-        self.assertEqual(ask(stale, None, "GET", LOCAL_READ, headers=bearer).status, 200)
+        self.assertEqual(send(stale, None, "GET", LOCAL_READ, headers=bearer).status, 200)
         stale.stop()
-        ask_for_change = ("POST", "/v3/auth/user/changepw", {"name": "root", "password": "another"})
-        e2e.wait_until(lambda: ask(others[0], ROOT, *ask_for_change).status in (200, 401), "the password is changed")
+        change_request = ("POST", "/v3/auth/user/changepw", {"name": "root", "password": "another"})
+        e2e.wait_until(lambda: send(others[0], ROOT, *change_request).status in (200, 401), "the password is changed")
         self.start_alone(stale, others)
 
         self.assertIn("no leader", command(stale, "status", f"--user={ROOT}").stdout)
         self.assertIn("The quorum is lost", command(stale, "doctor", f"--user={ROOT}").stdout)
-        self.assertEqual(ask(stale, None, "GET", "/v1/cluster").status, 401)
-        self.assertEqual(ask(stale, "root:guessed", "GET", "/v1/cluster").status, 503)
-        self.assertEqual(ask(stale, ROOT, "GET", LOCAL_READ).status, 503)
-        self.assertEqual(ask(stale, None, "GET", LOCAL_READ, headers=bearer).status, 503)
-        self.assertEqual(ask(stale, None, "POST", "/v3/auth/authenticate", login).status, 503)
+        self.assertEqual(send(stale, None, "GET", "/v1/cluster").status, 401)
+        self.assertEqual(send(stale, "root:guessed", "GET", "/v1/cluster").status, 503)
+        self.assertEqual(send(stale, ROOT, "GET", LOCAL_READ).status, 503)
+        self.assertEqual(send(stale, None, "GET", LOCAL_READ, headers=bearer).status, 503)
+        self.assertEqual(send(stale, None, "POST", "/v3/auth/authenticate", login).status, 503)
 
         others[0].start()
         others[1].start()
-        e2e.wait_until(lambda: ask(stale, "root:another", "GET", LOCAL_READ).status == 200, "the new password counts")
-        self.assertEqual(ask(stale, None, "GET", LOCAL_READ, headers=bearer).status, 401)
-        e2e.wait_until(lambda: ask(stale, ROOT, "GET", "/v1/cluster").status == 401, "the old password is wrong")
+        e2e.wait_until(lambda: send(stale, "root:another", "GET", LOCAL_READ).status == 200, "the new password counts")
+        self.assertEqual(send(stale, None, "GET", LOCAL_READ, headers=bearer).status, 401)
+        e2e.wait_until(lambda: send(stale, ROOT, "GET", "/v1/cluster").status == 401, "the old password is wrong")
 
-    def test_a_running_member_that_is_cut_off_keeps_its_last_rules(self):
+    def test_a_running_member_that_is_partitioned_keeps_its_last_permissions(self):
         survivor, *others = self.begin(IMPATIENT)
         self.enable(survivor)
-        e2e.wait_until(lambda: ask(survivor, ROOT, "GET", LOCAL_READ).status == 200, "root has logged in")
+        e2e.wait_until(lambda: send(survivor, ROOT, "GET", LOCAL_READ).status == 200, "root has logged in")
         for other in others:
             other.kill()
         e2e.wait_until(lambda: survivor.metrics()["etcd_server_has_leader"] == 0, "the member has lost its leader")
-        self.assertEqual(ask(survivor, ROOT, "GET", LOCAL_READ).json()["v"], VALUE)
-        self.assertEqual(ask(survivor, None, "GET", LOCAL_READ).status, 401)
+        self.assertEqual(send(survivor, ROOT, "GET", LOCAL_READ).json()["v"], VALUE)
+        self.assertEqual(send(survivor, None, "GET", LOCAL_READ).status, 401)
 
-    def test_a_node_that_replays_the_log_never_believes_that_authentication_is_off(self):
+    def test_a_node_that_replays_the_log_never_assumes_that_authentication_is_off(self):
         secret = self.directory() / "secret"
         secret.write_text("0123456789abcdef" * 4)
         machines = Machines(self, 5, {**PATIENT, "cluster-secret-file": secret})
@@ -199,10 +199,10 @@ class CatchingUpTest(e2e.TestCase):
                             (voter, lambda: machines.join(voter, "five", nodes))):
             start()
             e2e.wait_until(lambda: is_live(node), f"{node.name} is live", interval=0.001)
-            self.assertEqual(ask(node, None, "GET", LOCAL_READ).status, 401, node.name)
-            e2e.wait_until(lambda: ask(node, None, "GET", "/readyz").status == 200, f"{node.name} is ready")
+            self.assertEqual(send(node, None, "GET", LOCAL_READ).status, 401, node.name)
+            e2e.wait_until(lambda: send(node, None, "GET", "/readyz").status == 200, f"{node.name} is ready")
 
-    def test_a_watch_is_judged_again_when_a_snapshot_changes_the_rules(self):
+    def test_a_watch_is_reauthorized_when_a_snapshot_changes_permissions(self):
         late, *others = self.begin({**PATIENT, "snapshot-log-bytes": "64KiB", "log-tail-bytes": "64KiB", "log-cache-bytes": "64KiB"})
         watch = open_stream(late, "POST", "/v3/watch", json.dumps({"create_request": {"key": encoded(KEY)}}))
         self.addCleanup(watch.close)
@@ -219,17 +219,17 @@ class CatchingUpTest(e2e.TestCase):
         self.enable(others[0])
         self.change(others[0], ROOT, "PUT", f"/v1/data/{KEY}", b"newer")
 
-        def log_is_cut():
-            ask(others[0], ROOT, "PUT", "/v1/data/filler", bytes(500_000))
+        def log_is_truncated():
+            send(others[0], ROOT, "PUT", "/v1/data/filler", bytes(500_000))
             return all(status and status["first_index"] > last_index + 10 for status in (other.cluster() for other in others))
 
-        e2e.wait_until(log_is_cut, "the entries that the member lacks are gone")
+        e2e.wait_until(log_is_truncated, "the entries that the member lacks are gone")
         late.resume()
         result = json.loads(watch.readline())["result"]
         self.assertTrue(result["canceled"], result)
         self.assertNotIn("events", result)
-        self.assertEqual(ask(late, None, "GET", LOCAL_READ).status, 401)
-        self.assertGreater(ask(late, ROOT, "GET", "/v1/cluster").json()["first_index"], last_index + 10)
+        self.assertEqual(send(late, None, "GET", LOCAL_READ).status, 401)
+        self.assertGreater(send(late, ROOT, "GET", "/v1/cluster").json()["first_index"], last_index + 10)
 
 
 if __name__ == "__main__":

@@ -22,13 +22,13 @@ def openssl(*arguments):
 class Certificates(e2e.TestCase):
     def setUp(self):
         super().setUp()
-        self.place = self.directory()
-        self.certs = self.place / "certs"
+        self.work_dir = self.directory()
+        self.certs = self.work_dir / "certs"
 
-    def run_cert(self, *arguments, code=0, said=""):
-        result = e2e.coracle("cert", *arguments, cwd=self.place)
+    def run_cert(self, *arguments, code=0, expected=""):
+        result = e2e.coracle("cert", *arguments, cwd=self.work_dir)
         self.assertEqual(result.returncode, code, result)
-        self.assertIn(said, result.stdout + result.stderr)
+        self.assertIn(expected, result.stdout + result.stderr)
         if code == 0:
             self.assertEqual(result.stderr, "")
         return result.stdout
@@ -41,8 +41,8 @@ class Certificates(e2e.TestCase):
     def contents(self):
         return {path.name: path.read_text() for path in self.certs.iterdir()}
 
-    def verify(self, name, *flags, authority=None):
-        return openssl("verify", "-x509_strict", "-CAfile", authority or self.certs / "ca.crt", *flags, self.certs / f"{name}.crt")
+    def verify(self, name, *flags, ca=None):
+        return openssl("verify", "-x509_strict", "-CAfile", ca or self.certs / "ca.crt", *flags, self.certs / f"{name}.crt")
 
 
 class MakeTest(Certificates):
@@ -66,28 +66,28 @@ class MakeTest(Certificates):
             with self.subTest(name, flags=flags), self.assertRaises(AssertionError):
                 self.verify(name, *flags)
 
-    def test_nodes_and_clients_meet_over_tls(self):
+    def test_nodes_and_clients_connect_over_tls(self):
         """The certificates must work with other TLS implementations, such as Python's."""
         self.run_cert("init", "node-1")
         self.run_cert("init", "--cert-dir=others")
 
-        def meet(authority, client):
+        def connect(ca, client):
             """Returns the common name that the server sees."""
             server = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=self.certs / "ca.crt")
             server.verify_mode = ssl.CERT_REQUIRED
             server.load_cert_chain(self.certs / "node-1.crt", self.certs / "node-1.key")
-            context = ssl.create_default_context(cafile=authority)
+            context = ssl.create_default_context(cafile=ca)
             context.load_cert_chain(f"{client}.crt", f"{client}.key")
             ours, theirs = socket.socketpair()
-            answers = []
+            results = []
 
             def serve():
                 try:
                     with server.wrap_socket(theirs, server_side=True) as connection:
-                        answers.append(dict(pair for (pair,) in connection.getpeercert()["subject"]).get("commonName"))
+                        results.append(dict(pair for (pair,) in connection.getpeercert()["subject"]).get("commonName"))
                         connection.sendall(b"!")
                 except (ssl.SSLError, OSError) as error:
-                    answers.append(error)
+                    results.append(error)
 
             thread = threading.Thread(target=serve)
             thread.start()
@@ -97,13 +97,13 @@ class MakeTest(Certificates):
             finally:
                 ours.close()
                 thread.join()
-            return answers[0]
+            return results[0]
 
-        self.assertEqual(meet(self.certs / "ca.crt", self.certs / "root"), "root")
+        self.assertEqual(connect(self.certs / "ca.crt", self.certs / "root"), "root")
         with self.assertRaisesRegex(ssl.SSLError, "certificate verify failed"):
-            meet(self.place / "others/ca.crt", self.certs / "root")
+            connect(self.work_dir / "others/ca.crt", self.certs / "root")
         with self.assertRaisesRegex(ssl.SSLError, "unknown ca"):
-            meet(self.certs / "ca.crt", self.place / "others/root")
+            connect(self.certs / "ca.crt", self.work_dir / "others/root")
 
     def test_each_step_can_be_repeated(self):
         self.assertEqual(self.outcomes("init", "node-1=10.0.0.1"), {"ca.crt": "made", "node-1.crt": "made", "root.crt": "made"})
@@ -112,11 +112,11 @@ class MakeTest(Certificates):
         self.assertEqual(self.outcomes("node", "node-1"), {"node-1.crt": "kept"})
         self.assertEqual(self.contents(), before)
         self.assertEqual(self.outcomes("init", "node-1", "node-2")["node-2.crt"], "made")
-        self.run_cert("node", "node-1", "--host=10.0.0.9", code=1, said="certs/node-1.crt doesn't cover 10.0.0.9; --renew adds it")
-        self.run_cert("client", "node-1", code=1, said='certs/node-1.crt belongs to a server, "node-1"')
+        self.run_cert("node", "node-1", "--host=10.0.0.9", code=1, expected="certs/node-1.crt doesn't cover 10.0.0.9; --renew adds it")
+        self.run_cert("client", "node-1", code=1, expected='certs/node-1.crt belongs to a server, "node-1"')
         self.assertEqual({**self.contents(), **before}, self.contents())
 
-    def test_what_an_interruption_left_is_completed(self):
+    def test_an_interrupted_init_is_completed(self):
         self.run_cert("init", "node-1")
         for name in ("ca", "node-1", "root"):
             (self.certs / f"{name}.crt").unlink()
@@ -140,7 +140,7 @@ class MakeTest(Certificates):
         changed = {name for name in before if after.get(name) != before[name]}
         self.assertEqual(changed, {"node-1.crt", "node-1.key", "node-2.crt", "root.crt"})
         (self.certs / "node-1.key").write_text(before["node-1.key"])
-        self.run_cert("show", self.certs / "node-1.crt", said="10.0.0.1")
+        self.run_cert("show", self.certs / "node-1.crt", expected="10.0.0.1")
         self.verify("node-1", "-verify_ip", "10.0.0.1")
         self.run_cert("node", "node-1", "--host=10.0.0.9", "--renew")
         for address in "10.0.0.1", "10.0.0.9":
@@ -148,10 +148,10 @@ class MakeTest(Certificates):
 
         # An authority is renewed before it would expire earlier than its certificates. The old and the new certificates must be
         # valid under both authorities.
-        old = self.place / "old.crt"
+        old = self.work_dir / "old.crt"
         old.write_text(after["ca.crt"])
         self.assertEqual(self.outcomes("init", "--renew", "--days=4000")["ca.crt"], "renewed")
-        self.verify("node-1", authority=old)
+        self.verify("node-1", ca=old)
         self.verify("alice")
 
     def test_members_of_a_cluster_file(self):
@@ -159,33 +159,33 @@ class MakeTest(Certificates):
             {"node_id": "a", "rpc_url": "10.0.0.1:6666", "api_url": "a.example.org:7777"},
             {"node_id": "b", "rpc_url": ["[2001:db8::1]:6666", "10.0.0.2:6666"], "api_url": "10.0.0.2:7777"},
         ]
-        (self.place / "cluster.json").write_text(json.dumps(members))
+        (self.work_dir / "cluster.json").write_text(json.dumps(members))
         self.run_cert("init", "--cluster-config-path=cluster.json")
         self.verify("a", "-verify_ip", "10.0.0.1", "-verify_hostname", "a.example.org")
         self.verify("b", "-verify_ip", "2001:db8::1")
         self.verify("b", "-verify_ip", "10.0.0.2")
 
-    def test_an_authority_from_elsewhere_signs(self):
+    def test_an_external_ca_signs(self):
         self.certs.mkdir()
         key, certificate = self.certs / "ca.key", self.certs / "ca.crt"
         openssl("req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "60", "-subj", "/O=Harbour/CN=CA", "-addext", "keyUsage=keyCertSign", "-keyout", key, "-out", certificate)
         self.run_cert("node", "node-1", "--host=10.0.0.1")
         self.verify("node-1", "-verify_ip", "10.0.0.1")
         # This authority expires within a year, and only the program that created it can renew it.
-        self.run_cert("init", "--renew", code=1, said="was made by another program")
+        self.run_cert("init", "--renew", code=1, expected="was made by another program")
         (self.certs / "ca.key").unlink()
-        self.run_cert("node", "node-2", code=1, said="there is no certs/ca.key, and nothing can be signed without it")
+        self.run_cert("node", "node-2", code=1, expected="there is no certs/ca.key, and nothing can be signed without it")
 
     def test_init_makes_nothing_if_one_node_is_wrong(self):
         members = [{"node_id": "root", "rpc_url": "10.0.0.1:6666", "api_url": "10.0.0.1:7777"}]
-        (self.place / "cluster.json").write_text(json.dumps(members))
+        (self.work_dir / "cluster.json").write_text(json.dumps(members))
         for wrong in "a/b", "a=10.0.0.1:7777", "--cluster-config-path=cluster.json":
             self.run_cert("init", "node-1", wrong, code=2)
             self.assertFalse(self.certs.exists(), wrong)
 
-    def test_requests_that_wont_do(self):
-        self.run_cert("node", "node-1", code=1, said="`coracle cert init --cert-dir=certs` makes an authority")
-        for arguments, said in (
+    def test_invalid_requests(self):
+        self.run_cert("node", "node-1", code=1, expected="`coracle cert init --cert-dir=certs` makes an authority")
+        for arguments, expected in (
             (("init", "root"), "the administrator's rights"),
             (("init", "ca"), "the authority's name"),
             (("client", "a/b"), "can't name a certificate"),
@@ -200,7 +200,7 @@ class MakeTest(Certificates):
         ):
             with self.subTest(arguments):
                 self.run_cert("init")
-                self.run_cert(*arguments, code=2, said=said)
+                self.run_cert(*arguments, code=2, expected=expected)
         self.assertEqual({path.stem for path in self.certs.iterdir()}, {"ca", "root"})
 
 
@@ -210,18 +210,18 @@ class ShowTest(Certificates):
 
     def make(self, name, *flags):
         """Creates a self-signed certificate, as other programs do."""
-        key, certificate = self.place / f"{name}.key", self.place / f"{name}.crt"
+        key, certificate = self.work_dir / f"{name}.key", self.work_dir / f"{name}.crt"
         openssl("req", "-x509", "-nodes", "-subj", f"/CN={name}", "-keyout", key, "-out", certificate, *flags)
         return certificate
 
-    def make_past(self):
+    def make_expired(self):
         """Creates a certificate that was valid in 2020."""
-        config, key, request, certificate = (self.place / f"past.{end}" for end in ("cnf", "key", "csr", "crt"))
+        config, key, request, certificate = (self.work_dir / f"past.{end}" for end in ("cnf", "key", "csr", "crt"))
         config.write_text(
-            f"[ca]\ndefault_ca = past\n[past]\ndatabase = {self.place}/index\nnew_certs_dir = {self.place}\n"
+            f"[ca]\ndefault_ca = past\n[past]\ndatabase = {self.work_dir}/index\nnew_certs_dir = {self.work_dir}\n"
             "default_md = sha256\nrand_serial = yes\npolicy = names\n[names]\ncommonName = supplied\n"
         )
-        (self.place / "index").touch()
+        (self.work_dir / "index").touch()
         openssl("req", "-new", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=past", "-keyout", key, "-out", request)
         openssl(
             *("ca", "-batch", "-selfsign", "-notext", "-config", config, "-keyfile", key, "-in", request, "-out", certificate),
@@ -229,42 +229,42 @@ class ShowTest(Certificates):
         )
         return certificate
 
-    def test_what_a_file_is_good_for(self):
+    def test_the_uses_of_a_certificate(self):
         self.run_cert("init", "node-1=10.0.0.1")
-        node, root, authority, key = self.show(*(f"certs/{name}" for name in ("node-1.crt", "root.crt", "ca.crt", "ca.key")))
+        node, root, ca, key = self.show(*(f"certs/{name}" for name in ("node-1.crt", "root.crt", "ca.crt", "ca.key")))
         (certificate,) = node["certificates"]
         self.assertEqual((certificate["common_name"], certificate["uses"]), ("node-1", ["server", "client"]))
         self.assertEqual(certificate["hosts"], ["node-1", "localhost", "127.0.0.1", "::1", "10.0.0.1"])
         self.assertIn(certificate["days_left"], (364, 365))
-        self.assertEqual(certificate["issuer"], authority["certificates"][0]["subject"])
+        self.assertEqual(certificate["issuer"], ca["certificates"][0]["subject"])
         self.assertEqual(root["certificates"][0]["uses"], ["client"])
-        self.assertEqual(authority["certificates"][0]["uses"], ["authority"])
+        self.assertEqual(ca["certificates"][0]["uses"], ["authority"])
         self.assertEqual((key["key"], key["certificates"]), (True, []))
         text = self.run_cert("show", "certs/node-1.crt")
         self.assertIn("good for   node (server and client)\n  covers     node-1, localhost, 127.0.0.1, ::1, 10.0.0.1\n", text)
 
-    def test_an_end_that_is_near_or_past(self):
+    def test_expiring_and_expired_certificates(self):
         self.run_cert("init", "--days=20")
         (warning,) = self.show("certs/root.crt", code=1)[0]["warnings"]
         self.assertRegex(warning, "^CN=root ends in (19|20) days, on .*; renew it$")
         self.run_cert("show", "certs/root.crt", "--warn-days=10")
-        self.run_cert("show", self.make_past(), "--warn-days=0", code=1, said="CN=past ended on 2021-01-01 00:00 UTC; renew it now")
+        self.run_cert("show", self.make_expired(), "--warn-days=0", code=1, expected="CN=past ended on 2021-01-01 00:00 UTC; renew it now")
 
-    def test_files_that_wont_do_are_explained(self):
+    def test_unusable_files_are_explained(self):
         self.run_cert("init")
         weak = self.make("weak", "-newkey", "rsa:1024")
-        self.run_cert("show", weak, "--warn-days=0", code=1, said="too weak")
+        self.run_cert("show", weak, "--warn-days=0", code=1, expected="too weak")
         nameless = self.make("nameless", "-newkey", "rsa:2048", "-addext", "extendedKeyUsage=serverAuth", "-addext", "basicConstraints=critical,CA:FALSE")
-        self.run_cert("show", nameless, "--warn-days=0", code=1, said="covers no host, so every client refuses it")
-        (self.place / "weak.key").write_text((self.place / "nameless.key").read_text())
-        self.run_cert("show", weak, code=1, said=f"it doesn't belong to {self.place}/weak.key")
-        self.run_cert("show", self.place / "weak.key", code=1, said=f"it doesn't belong to {weak}")
+        self.run_cert("show", nameless, "--warn-days=0", code=1, expected="covers no host, so every client refuses it")
+        (self.work_dir / "weak.key").write_text((self.work_dir / "nameless.key").read_text())
+        self.run_cert("show", weak, code=1, expected=f"it doesn't belong to {self.work_dir}/weak.key")
+        self.run_cert("show", self.work_dir / "weak.key", code=1, expected=f"it doesn't belong to {weak}")
         (self.certs / "root.key").chmod(0o644)
         result = e2e.coracle("cert", "show", self.certs / "root.key")
         self.assertEqual(result.returncode, 0, result)  # volumes with secrets often have these permissions
         self.assertIn("every user of this machine can read the key", result.stderr)
 
-        self.run_cert("show", "certs/none.crt", "certs/root.crt", code=1, said="CN=root")
+        self.run_cert("show", "certs/none.crt", "certs/root.crt", code=1, expected="CN=root")
         first, second = self.show("certs/none.crt", "certs/root.crt", code=1)
         self.assertEqual(first["warnings"], ["certs/none.crt can't be read: No such file or directory"])
         self.assertEqual(second["warnings"], [])
@@ -272,16 +272,16 @@ class ShowTest(Certificates):
 
 class LocalClusterTest(Certificates):
     def test_a_secure_cluster_in_two_commands(self):
-        certs = self.place / "local/certs"
+        certs = self.work_dir / "local/certs"
         client, peer = e2e.free_ports(2)
         flags = ("--cluster-dir=local", f"--api-port-start={client}", f"--rpc-port-start={peer}")
 
         def cluster(command, *arguments):
-            result = e2e.coracle("cluster", command, *arguments, cwd=self.place)
+            result = e2e.coracle("cluster", command, *arguments, cwd=self.work_dir)
             self.assertEqual((result.returncode, result.stderr), (0, ""), result)
             return result.stdout
 
-        self.addCleanup(e2e.coracle, "cluster", "down", "--cluster-dir=local", cwd=self.place)
+        self.addCleanup(e2e.coracle, "cluster", "down", "--cluster-dir=local", cwd=self.work_dir)
         cluster("init", "--secure", "--cluster-size=1", *flags)
         output = cluster("up", "--detach", "--cluster-dir=local")
         self.assertIn("ok", cluster("status", "--cluster-dir=local"))
@@ -304,7 +304,7 @@ class LocalClusterTest(Certificates):
         self.assertEqual(result.returncode, 4, result)
 
         # A client has a certificate of the same authority, but must not be accepted at the nodes' port.
-        def greet(name):
+        def handshake(name):
             context = ssl.create_default_context(cafile=certs / "ca.crt")
             context.load_cert_chain(certs / f"{name}.crt", certs / f"{name}.key")
             with socket.create_connection(("127.0.0.1", peer)) as plain:
@@ -312,15 +312,15 @@ class LocalClusterTest(Certificates):
                     connection.settimeout(0.5)
                     return connection.recv(1)
 
-        log = self.place / "local/node-1/server.log"
+        log = self.work_dir / "local/node-1/server.log"
 
-        def says_why():
+        def logs_reason():
             """The reason isn't logged at once if another handshake has just failed."""
             with self.assertRaises((ssl.SSLError, ConnectionError)):
-                greet("root")
+                handshake("root")
             return "the certificate of CN=root is for no host" in log.read_text()
 
-        e2e.wait_until(says_why, "the node says why")
+        e2e.wait_until(logs_reason, "the node says why")
 
 
 if __name__ == "__main__":

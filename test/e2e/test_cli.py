@@ -28,10 +28,10 @@ class CommandLine(e2e.TestCase):
         self.assertEqual((result.returncode, result.stderr), (0, ""), result)
         return result.stdout
 
-    def run_failing(self, code, said, *arguments, **named):
+    def run_failing(self, code, expected, *arguments, **named):
         result = e2e.coracle(*arguments, environment=self.environment, **named)
         self.assertEqual(result.returncode, code, result)
-        self.assertIn(said, result.stdout + result.stderr)
+        self.assertIn(expected, result.stdout + result.stderr)
 
     def launch(self, *arguments):
         """Starts a command that keeps running. Its output goes to a file, so that nobody has to read it."""
@@ -48,7 +48,7 @@ class CommandLine(e2e.TestCase):
         process.output = output.read_text
         return process
 
-    def has_ended(self, pid):
+    def has_exited(self, pid):
         try:
             return "State:\tZ" in pathlib.Path(f"/proc/{pid}/status").read_text()
         except OSError:
@@ -156,9 +156,9 @@ class KeysTest(CommandLine):
         self.assertEqual(self.run_ok("get", "a/", "--prefix", "--keys-only", "--order=descend"), "a/2\na/1\n")
         self.assertEqual(self.run_ok("get", "a/2", "c", "--print-value-only", "--limit=1"), "zwei\n")
         self.assertEqual(self.run_ok("get", "a/2", "--range=c", "--count-only"), "3\n")
-        answer = json.loads(self.run_ok("get", "a/2", "-w", "json"))
-        self.assertEqual(answer["kvs"][0]["value"], "endlaQ==")
-        self.assertEqual(self.run_ok("get", "a/2", f"--rev={int(answer['kvs'][0]['mod_revision']) - 1}"), "two\n")
+        response = json.loads(self.run_ok("get", "a/2", "-w", "json"))
+        self.assertEqual(response["kvs"][0]["value"], "endlaQ==")
+        self.assertEqual(self.run_ok("get", "a/2", f"--rev={int(response['kvs'][0]['mod_revision']) - 1}"), "two\n")
         lines = self.run_ok("get", "", "--prefix", "--json", "--consistency=s").splitlines()
         self.assertIn({"k": "b", "v": "other"}, [json.loads(line) for line in lines])
         self.assertEqual(self.run_ok("put", "b", "new", "--prev-kv"), "ok\nb\nother\n")
@@ -191,8 +191,8 @@ class KeysTest(CommandLine):
         self.assertEqual(rows[:3], [{"k": "r/0"}, {"k": "r/b/", "folder": True}, {"k": "r/c"}])
         self.run_failing(2, "--separator", "get", "r/", "--separator=/", "--count-only")
         # REST must return the same.
-        answer = self.nodes.nodes[0].request("GET", "/v1/data?prefix=r/&separator=/").json()
-        self.assertEqual([row["k"] for row in answer["data"]], level)
+        response = self.nodes.nodes[0].request("GET", "/v1/data?prefix=r/&separator=/").json()
+        self.assertEqual([row["k"] for row in response["data"]], level)
 
     def test_keys_that_expire(self):
         self.begin(1)
@@ -207,7 +207,7 @@ class KeysTest(CommandLine):
         self.run_ok("put", "session", "bob", "--ttl=1")
         e2e.wait_until(lambda: e2e.coracle("get", "session", environment=self.environment).returncode == 3, "it is gone")
 
-    def test_a_key_whose_put_has_no_answer_keeps_its_lease(self):
+    def test_a_key_whose_put_has_no_response_keeps_its_lease(self):
         self.begin(1)
         (node,) = self.nodes.nodes
 
@@ -217,8 +217,8 @@ class KeysTest(CommandLine):
             client.sendall(b"\0\0\4\3\0" + struct.pack(">II", 3, 2))  # RST_STREAM, since the lease was stream 1
             return False
 
-        between = e2e.Interceptor(node, "KV/Put", reset_after_the_put)
-        self.run_failing(1, "internal", "put", "session", "alice", "--ttl=600", f"--endpoints={between.endpoint}")
+        interceptor = e2e.Interceptor(node, "KV/Put", reset_after_the_put)
+        self.run_failing(1, "internal", "put", "session", "alice", "--ttl=600", f"--endpoints={interceptor.endpoint}")
         self.assertEqual(self.run_ok("get", "session"), "alice\n")
 
     def test_a_mistake_deletes_nothing(self):
@@ -254,8 +254,8 @@ class KeysTest(CommandLine):
         self.assertEqual(self.run_ok("txn", file), "FAILURE\n\nowner\nme\n")
         counts = "\nget owner --count-only\nget x --count-only\nget x\n"
         self.assertEqual(self.run_ok("txn", stdin=counts), "SUCCESS\n\n1\n\n0\n\n")
-        answer = self.run_ok("txn", "--json", stdin='{"success": [{"request_delete_range": {"key": "b3duZXI="}}]}')
-        self.assertEqual(json.loads(answer)["responses"][0]["response_delete_range"]["deleted"], "1")
+        response = self.run_ok("txn", "--json", stdin='{"success": [{"request_delete_range": {"key": "b3duZXI="}}]}')
+        self.assertEqual(json.loads(response)["responses"][0]["response_delete_range"]["deleted"], "1")
         self.run_failing(2, "line 2", "txn", stdin="\nputt a b\n")
         self.run_failing(1, "duplicate key", "txn", stdin="\nput a b\nput a c\n")
 
@@ -283,11 +283,11 @@ class KeysTest(CommandLine):
         """Tests what happens at an exceeded quota, and the remedy in docs/OPERATIONS.md."""
         self.begin(1, **{"quota-bytes": "1MiB"})
         (node,) = self.nodes.nodes
-        answers = (node.request("PUT", f"/v1/data/old/{i}", b"x" * 100000) for i in range(20))
-        refused = next(answer for answer in answers if answer.status != 200)
-        self.assertEqual((refused.status, refused.json()["error"]["code"]), (507, "quota_exceeded"))
+        responses = (node.request("PUT", f"/v1/data/old/{i}", b"x" * 100000) for i in range(20))
+        rejected = next(response for response in responses if response.status != 200)
+        self.assertEqual((rejected.status, rejected.json()["error"]["code"]), (507, "quota_exceeded"))
         remedy = "delete keys, or raise --quota-bytes on all nodes; then run `coracle alarm disarm`"
-        self.assertIn(remedy, refused.json()["error"]["message"])
+        self.assertIn(remedy, rejected.json()["error"]["message"])
         self.assertEqual(node.request("GET", "/health").json()["reason"], "ALARM NOSPACE")
         self.assertEqual(node.metrics()["coracle_disk_full"], 0)
         self.assertIn("over quota", self.run_ok("status").splitlines()[0])
@@ -298,7 +298,7 @@ class KeysTest(CommandLine):
         self.assertEqual(self.run_ok("put", "a", "b"), "ok\n")
         self.assertIn(": ok", self.run_ok("status").splitlines()[0])
 
-    def test_any_node_tells_who_is_behind(self):
+    def test_any_node_reports_replication_lag(self):
         self.begin(3)
         for node in self.nodes.nodes:
 
@@ -308,20 +308,20 @@ class KeysTest(CommandLine):
 
             e2e.wait_until(all_are_known, "the leader answers in time")
 
-    def test_another_node_is_to_lead(self):
+    def test_leadership_transfer(self):
         self.begin(3)
         for _ in range(3):
-            heir = self.nodes.followers()[0]
-            self.assertEqual(self.run_ok("move-leader", heir.name), f"{heir.name} leads\n")
-            self.assertEqual(heir.cluster()["leader"], heir.name)
-        identity = next(member["member_id"] for member in heir.cluster()["members"] if not member["is_leader"])
+            transferee = self.nodes.followers()[0]
+            self.assertEqual(self.run_ok("move-leader", transferee.name), f"{transferee.name} leads\n")
+            self.assertEqual(transferee.cluster()["leader"], transferee.name)
+        identity = next(member["member_id"] for member in transferee.cluster()["members"] if not member["is_leader"])
         self.assertEqual(self.run_ok("move-leader", identity), f"{identity} leads\n")
         self.run_failing(3, "the members are node-1, node-2, node-3", "move-leader", "node-4")
         follower = self.nodes.followers()[0]
         self.environment = {"CORACLE_ENDPOINTS": follower.endpoint()}
         self.run_failing(4, "only the leader", "move-leader", follower.name, "--timeout=500")
 
-    def test_leases_are_known_by_what_json_says_too(self):
+    def test_decimal_lease_ids_from_json_are_accepted(self):
         self.begin(1)
         for _ in range(5):
             lease = json.loads(self.run_ok("lease", "grant", "60", "--json"))["ID"]
@@ -342,17 +342,17 @@ class KeysTest(CommandLine):
         self.run_ok("del", "gone")
         keys = int(self.run_ok("get", "", "--prefix", "--count-only"))
         self.assertEqual(len({line.split()[1] for line in self.run_ok("hashkv").splitlines()}), 1)
-        place = self.directory()
-        saved = json.loads(self.run_ok("backup", place / "a.snap", "--json"))
+        work_dir = self.directory()
+        saved = json.loads(self.run_ok("backup", work_dir / "a.snap", "--json"))
         self.assertEqual(saved["keys"], keys)
-        self.assertEqual(json.loads(self.run_ok("backup", place / "a.snap", "--check", "--json")), saved)
+        self.assertEqual(json.loads(self.run_ok("backup", work_dir / "a.snap", "--check", "--json")), saved)
         for _ in range(3):
             last = json.loads(self.run_ok("put", "kept", "after the snapshot", "--json"))["revision"]
 
         alone = self.cluster(1, self.SETTINGS)
         node = alone.nodes[0]
         flags = [f"--id={node.name}", f"--data-dir={node.data_dir}", *node.flags]
-        self.assertIn(f"{keys} keys", self.run_ok("restore", place / "a.snap", *flags))
+        self.assertIn(f"{keys} keys", self.run_ok("restore", work_dir / "a.snap", *flags))
         alone.start()
         alone.wait_until_writable()
         self.environment = {"CORACLE_ENDPOINTS": alone.endpoints()}
@@ -364,7 +364,7 @@ class KeysTest(CommandLine):
         self.assertGreater(json.loads(self.run_ok("put", "kept", "new", "--json"))["revision"], last)
 
         # Its snapshots must be valid: its own one, and one of a cluster that was restored twice.
-        again = json.loads(self.run_ok("backup", place / "b.snap", "--json"))
+        again = json.loads(self.run_ok("backup", work_dir / "b.snap", "--json"))
         self.assertEqual((again["keys"], again["revision"]), (keys, node.cluster()["revision"]))
         self.assertEqual(node.stop(), 0)
         node.start()
@@ -372,10 +372,10 @@ class KeysTest(CommandLine):
         self.assertEqual(self.run_ok("get", "kept"), "new\n")
         self.assertEqual(node.stop(), 0)
         node.wipe()
-        restored = self.run_ok("restore", place / "b.snap", *flags)
+        restored = self.run_ok("restore", work_dir / "b.snap", *flags)
         node.wipe()
         # With another token, it is another cluster, which doesn't accept nodes of the first attempt.
-        self.assertNotEqual(self.run_ok("restore", place / "b.snap", "--initial-cluster-token=2", *flags), restored)
+        self.assertNotEqual(self.run_ok("restore", work_dir / "b.snap", "--initial-cluster-token=2", *flags), restored)
         node.start()
         alone.wait_until_writable()
         self.assertEqual(self.run_ok("get", "kept"), "new\n")
@@ -383,46 +383,46 @@ class KeysTest(CommandLine):
     def test_backups_of_files(self):
         """The files of a stopped node have everything, in both formats. Those of a running node have a snapshot."""
         self.begin(1)
-        node, place = self.nodes.nodes[0], self.directory()
+        node, work_dir = self.nodes.nodes[0], self.directory()
         data = f"--data-dir={node.data_dir}"
-        self.run_failing(1, "no snapshot yet", "backup", place / "saved", data)
+        self.run_failing(1, "no snapshot yet", "backup", work_dir / "saved", data)
         node.request("POST", "/v1/snapshot")
         self.run_ok("put", "late", "v")
         keys = int(self.run_ok("get", "", "--prefix", "--count-only"))
-        self.assertIn(f"keys {keys - 1} ", self.run_ok("backup", place / "saved", data))
-        saved = self.run_ok("backup", place / "saved", "--format=etcd")
+        self.assertIn(f"keys {keys - 1} ", self.run_ok("backup", work_dir / "saved", data))
+        saved = self.run_ok("backup", work_dir / "saved", "--format=etcd")
         self.assertEqual(node.stop(), 0)
-        self.run_ok("backup", place / "saved", data)
+        self.run_ok("backup", work_dir / "saved", data)
         for _ in range(2):
-            found = json.loads(self.run_ok("backup", place / "saved", "--check", "--json"))
+            found = json.loads(self.run_ok("backup", work_dir / "saved", "--check", "--json"))
             self.assertIn(f"keys {found['keys']}   revision {found['revision']} ", saved)
-            self.run_ok("backup", place / "saved", data, "--format=etcd")
+            self.run_ok("backup", work_dir / "saved", data, "--format=etcd")
 
     def test_backups_to_stdout(self):
         self.begin(1)
-        place = self.directory()
+        work_dir = self.directory()
         node = self.nodes.nodes[0]
         node.request("POST", "/v1/snapshot")
         for command in (("backup", "-"), ("backup", "-", f"--data-dir={node.data_dir}", "--json")):
-            with open(place / "piped.snap", "wb") as file:
+            with open(work_dir / "piped.snap", "wb") as file:
                 environment = {**e2e.clean_environment(), **self.environment}
-                subprocess.run([e2e.BINARY, *command], env=environment, stdout=file, cwd=place, timeout=e2e.WAIT_S, check=True)
-            self.assertIn("good", self.run_ok("backup", place / "piped.snap", "--check"))
-            self.assertEqual([path.name for path in place.iterdir()], ["piped.snap"])
+                subprocess.run([e2e.BINARY, *command], env=environment, stdout=file, cwd=work_dir, timeout=e2e.WAIT_S, check=True)
+            self.assertIn("good", self.run_ok("backup", work_dir / "piped.snap", "--check"))
+            self.assertEqual([path.name for path in work_dir.iterdir()], ["piped.snap"])
 
-    def test_nothing_waits_for_ever(self):
+    def test_every_command_times_out(self):
         self.begin(3)
         lease = self.run_ok("lease", "grant", 600).strip()
-        place = self.directory() / "a.snap"
+        work_dir = self.directory() / "a.snap"
 
         def assert_all_fail(*flags):
-            self.run_failing(4, "nothing was saved", "backup", place, "--timeout=500", *flags)
+            self.run_failing(4, "nothing was saved", "backup", work_dir, "--timeout=500", *flags)
             self.run_failing(4, "", "lease", "keepalive", lease, "--once", "--timeout=500", *flags)
             self.run_failing(4, "", "lease", "keepalive", lease, "--timeout=500", *flags)
             self.run_failing(4, "", "watch", "k", "--timeout=500", *flags)
             self.run_failing(4, "", "elect", "e", "--listen", "--timeout=500", *flags)
             self.run_failing(4, "no lease was granted", "lock", "l", "--wait=1", "--timeout=3600000", *flags, "true")
-            self.assertFalse(place.exists())
+            self.assertFalse(work_dir.exists())
 
         one, *others = self.nodes.nodes
         for node in others:
@@ -487,7 +487,7 @@ class EtcdctlTest(CommandLine):
         done = subprocess.run([self.tool, *words], env=environment, input=stdin, capture_output=True, text=True, timeout=e2e.WAIT_S)
         return done.stdout, done.returncode
 
-    def test_scripts_go_on(self):
+    def test_existing_scripts_work(self):
         self.assertEqual(self.ctl("put", "a", "1"), ("OK\n", 0))
         self.assertEqual(self.ctl("put", "ab", stdin="two"), ("OK\n", 0))
         self.assertEqual(self.ctl("get", "--prefix", "a", "--rev=0", "--limit=1", "--hex"), ("\\x61\n\\x31\n", 0))
@@ -608,24 +608,24 @@ class CoordinationTest(CommandLine):
         holder = self.launch("lock", "l", "--ttl=3", "--timeout=1000", "--", "sh", "-c", script)
         return holder, [int(word) for word in e2e.wait_until(holder.output, "it holds the lock").split()]
 
-    def have_ended(self, programs):
-        return all(map(self.has_ended, programs))
+    def have_exited(self, programs):
+        return all(map(self.has_exited, programs))
 
-    def test_a_lost_lock_ends_all_of_the_program(self):
+    def test_a_lost_lock_terminates_the_process_group(self):
         self.begin(3)
         for lose in (lambda: self.run_ok("del", "l", "--prefix"), lambda: [node.pause() for node in self.nodes.nodes]):
             holder, programs = self.hold()
             lose()
             self.assertEqual(holder.wait(e2e.WAIT_S), 128 + signal.SIGTERM)
-            self.assertTrue(self.have_ended(programs))
+            self.assertTrue(self.have_exited(programs))
 
-    def test_no_program_outlives_the_one_that_keeps_its_lock(self):
+    def test_no_child_outlives_the_lock_holder(self):
         self.begin(1)
         for number in (signal.SIGKILL, signal.SIGSTOP):
             holder, programs = self.hold()
             holder.send_signal(number)
             self.run_ok("lock", "l", "true")
-            self.assertTrue(self.have_ended(programs))
+            self.assertTrue(self.have_exited(programs))
 
     def is_pending(self, process, number):
         pending = re.search(r"^ShdPnd:\s*(\w+)$", pathlib.Path(f"/proc/{process}/status").read_text(), re.MULTILINE)

@@ -39,16 +39,16 @@ class CompareTest(e2e.TestCase):
         self.assertEqual(done.returncode, exit_code, done)
         return done.stdout
 
-    def test_a_lease_that_ends_is_no_difference_and_a_write_is_one(self):
+    def test_a_revoked_lease_is_no_difference_and_a_write_is_one(self):
         self.assertRegex(self.compare(0), r"^equal: 3 keys, 5 changes since the last compaction, 1 lease, users.* at revision 6\n$")
         self.run_old("lease", "revoke", self.lease)
-        said = self.compare(0)
-        self.assertRegex(said, r"^equal: 3 keys, 5 changes .* at revision 6\n")
-        self.assertIn("leases in one cluster only: 1; keys deleted with them: 1; these don't count", said)
+        output = self.compare(0)
+        self.assertRegex(output, r"^equal: 3 keys, 5 changes .* at revision 6\n")
+        self.assertIn("leases in one cluster only: 1; keys deleted with them: 1; these don't count", output)
         self.run_old("put", "late", "value")
         self.run_old("del", "key1")
-        said = self.compare(1)
-        self.assertIn('key "late": changed in the first only\nkey "key1": changed in the first only\n2 differences', said)
+        output = self.compare(1)
+        self.assertIn('key "late": changed in the first only\nkey "key1": changed in the first only\n2 differences', output)
 
     def test_a_compaction_that_leaves_nothing_in_common(self):
         self.run_old("put", "late", "value")
@@ -60,8 +60,8 @@ class CompareTest(e2e.TestCase):
             body = {"revision": self.new.cluster()["revision"]}
             return self.new.request("POST", "/v3/kv/compaction", body).status == 200
 
-        between = e2e.Interceptor(self.new, "Watch/Watch", compact)
-        done = e2e.coracle("compare", between.endpoint, f"--endpoints={self.old.endpoint()}")
+        interceptor = e2e.Interceptor(self.new, "Watch/Watch", compact)
+        done = e2e.coracle("compare", interceptor.endpoint, f"--endpoints={self.old.endpoint()}")
         self.assertEqual((done.returncode, done.stdout), (1, ""))
         self.assertIn("its history was compacted during the comparison; compare again", done.stderr)
 

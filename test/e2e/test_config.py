@@ -36,21 +36,21 @@ class ProblemsTest(e2e.TestCase):
     written to the disk."""
 
     def setUp(self):
-        self.place = self.directory()
+        self.work_dir = self.directory()
 
     def problems(self, *flags, environment=None, exit_code=2):
-        before = sorted(self.place.rglob("*"))
-        result = e2e.coracle("serve", *flags, environment=environment, cwd=self.place)
+        before = sorted(self.work_dir.rglob("*"))
+        result = e2e.coracle("serve", *flags, environment=environment, cwd=self.work_dir)
         self.assertEqual(result.returncode, exit_code, result)
         self.assertEqual(result.stdout, "", result)
-        self.assertEqual(sorted(self.place.rglob("*")), before, "nothing is made")
+        self.assertEqual(sorted(self.work_dir.rglob("*")), before, "nothing is made")
         lines = result.stderr.splitlines()
         for line in lines:
             self.assertRegex(line, r"^coracle: [-a-z0-9_]+: .+; .+$")
         return [line.split(": ", 2)[1] for line in lines], result.stderr
 
     def cluster_file(self, content):
-        path = self.place / "cluster.json"
+        path = self.work_dir / "cluster.json"
         path.write_text(content if isinstance(content, str) else json.dumps(content))
         return f"--cluster-config-path={path}"
 
@@ -95,7 +95,7 @@ class ProblemsTest(e2e.TestCase):
         self.assertEqual(fields, ["heartbeat_interval_in_millis", "api_fwd_timeout_in_millis"])
 
     def test_paths_that_can_not_be_used(self):
-        (self.place / "file").write_text("")
+        (self.work_dir / "file").write_text("")
         flags = ["--log-entry-path=file", "--raft-state-path=file/state", "--snapshot-path=/dev/null/x", "--log-metadata-path=/dev/zero"]
         fields, _ = self.problems("--id=a", *flags)
         paths = ["write_ahead_log_entry_path", "write_ahead_log_metadata_path", "raft_state_path", "snapshot_path"]
@@ -105,9 +105,9 @@ class ProblemsTest(e2e.TestCase):
 
     @unittest.skipIf(os.geteuid() == 0 and shutil.which("setpriv") is None, "root may write everywhere")
     def test_paths_without_permission(self):
-        locked = self.place / "locked"
+        locked = self.work_dir / "locked"
         locked.mkdir(mode=0o500)
-        self.place.chmod(0o755)
+        self.work_dir.chmod(0o755)
         prefix = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups") if os.geteuid() == 0 else ()
         result = e2e.coracle("serve", "--id=a", f"--data-dir={locked}/d", prefix=prefix, cwd="/")
         if result.returncode in (126, 127) or "exec" in result.stderr.split(":")[0]:
@@ -165,7 +165,7 @@ class ProblemsTest(e2e.TestCase):
             self.assertIn(member, text)
 
     def test_config_files(self):
-        path = self.place / "config.json"
+        path = self.work_dir / "config.json"
         path.write_text(json.dumps({"node_id": 5, "api_port": "7777", "colour": "red", "election_timeout_in_millis": 1.5}))
         fields, _ = self.problems(f"--config-file={path}")
         self.assertEqual(set(fields), {"node_id", "api_port", "colour", "election_timeout_in_millis"})
@@ -182,12 +182,12 @@ class ProblemsTest(e2e.TestCase):
         self.assertEqual(set(fields), {"api_port", "heartbeat_interval_in_millis"})
         self.assertIn("CORACLE_API_PORT", text)
 
-    def test_slips_get_a_hint(self):
+    def test_typos_get_a_hint(self):
         _, text = self.problems("--id=a", "--aip-port=7001")
         self.assertIn("--api-port", text)
 
     def test_check_finds_what_would_keep_a_node_from_starting(self):
-        for flags, complaint in (
+        for flags, message in (
             (["--cipher-suites=XX"], "cipher_suites: there is no cipher suite XX"),
             (["--cipher-suites=XX", "--auto-tls"], "cipher_suites: there is no cipher suite XX"),
             (["--listen-host=no.such.host.invalid"], "listen_host: can't be listened on: "),
@@ -196,9 +196,9 @@ class ProblemsTest(e2e.TestCase):
         ):
             fields, text = self.problems("--id=a", "--check", *flags)
             self.assertEqual(len(fields), 1, text)
-            self.assertIn(complaint, text)
+            self.assertIn(message, text)
         for host in ("localhost", "0.0.0.0", "127.0.0.1"):
-            result = e2e.coracle("--id=a", "--check", f"--listen-host={host}", cwd=self.place)
+            result = e2e.coracle("--id=a", "--check", f"--listen-host={host}", cwd=self.work_dir)
             self.assertEqual((result.returncode, result.stdout), (0, "ok\n"), result)
 
     def test_commands(self):
@@ -215,15 +215,15 @@ class ProblemsTest(e2e.TestCase):
 
 class SettingsTest(e2e.TestCase):
     def setUp(self):
-        self.place = self.directory()
+        self.work_dir = self.directory()
 
     def settings(self, *flags, environment=None):
-        result = e2e.coracle("serve", *flags, "--print-config", environment=environment, cwd=self.place)
+        result = e2e.coracle("serve", *flags, "--print-config", environment=environment, cwd=self.work_dir)
         self.assertEqual(result.returncode, 0, result)
         return json.loads(result.stdout)
 
     def test_precedence(self):
-        path = self.place / "config.json"
+        path = self.work_dir / "config.json"
         path.write_text(json.dumps({"node_id": "from-file", "api_port": 1001, "rpc_port": 1002, "heartbeat_interval_in_millis": 51}))
         got = self.settings(f"--config-file={path}", environment={"CORACLE_RPC_PORT": "2002", "CORACLE_HEARTBEAT": "52"})
         self.assertEqual(got["node_id"], {"value": "from-file", "from": "config.json"} | {"from": got["node_id"]["from"]})
@@ -235,7 +235,7 @@ class SettingsTest(e2e.TestCase):
         self.assertEqual(got["election_timeout_in_millis"], {"value": 1000, "from": "default"})
 
     def test_the_container_variables(self):
-        members = self.place / "members.json"
+        members = self.work_dir / "members.json"
         members.write_text(json.dumps([{"node_id": "envy", "rpc_url": "localhost:1001", "api_url": "localhost:1002"}]))
         got = self.settings(environment={"NODE_ID": "envy", "CLUSTER_CONFIG_PATH": str(members)})
         self.assertEqual(got["node_id"], {"value": "envy", "from": "NODE_ID"})
@@ -248,7 +248,7 @@ class SettingsTest(e2e.TestCase):
         got = self.settings("--id=a", "--data-dir=d")
         names = ("write_ahead_log_entry_path", "write_ahead_log_metadata_path", "raft_state_path", "snapshot_path")
         self.assertEqual([got[name]["value"] for name in names], [f"d/member/{name}" for name in ("log", "log/metadata", "state", "snapshot")])
-        (self.place / "volume").mkdir()
+        (self.work_dir / "volume").mkdir()
         got = self.settings("--id=a", "--raft-state-path=volume", "--log-metadata-path=other/")
         self.assertEqual(got["raft_state_path"]["value"], "volume/state")
         self.assertEqual(got["write_ahead_log_metadata_path"]["value"], "other/metadata")
@@ -258,35 +258,35 @@ class SettingsTest(e2e.TestCase):
         self.assertEqual(got["data_dir"], {"value": "/var/lib/a", "from": "STATE_DIRECTORY"})
         self.assertEqual(got["raft_state_path"]["value"], "/var/lib/a/member/state")
         self.assertEqual(self.settings("--id=a", "--data-dir=d", environment=service)["data_dir"]["value"], "d")
-        (self.place / "a.coracle").mkdir()
+        (self.work_dir / "a.coracle").mkdir()
         self.assertEqual(self.settings("--id=a", environment=service)["data_dir"]["value"], "a.coracle", "it may have data")
 
     def test_check(self):
-        result = e2e.coracle("serve", "--id=a", "--check", cwd=self.place)
+        result = e2e.coracle("serve", "--id=a", "--check", cwd=self.work_dir)
         self.assertEqual((result.returncode, result.stdout), (0, "ok\n"), result)
-        self.assertEqual(list(self.place.iterdir()), [])
-        self.assertEqual(e2e.coracle("--id=a", "--check", "--api-port=x", cwd=self.place).returncode, 2)
-        result = e2e.coracle("--id=a", "--check", "--auth-token=jwt,sign-method=XX", cwd=self.place)
+        self.assertEqual(list(self.work_dir.iterdir()), [])
+        self.assertEqual(e2e.coracle("--id=a", "--check", "--api-port=x", cwd=self.work_dir).returncode, 2)
+        result = e2e.coracle("--id=a", "--check", "--auth-token=jwt,sign-method=XX", cwd=self.work_dir)
         self.assertEqual(result.returncode, 2)
         self.assertIn('"XX" is no sign-method', result.stderr)
 
 
 class LaunchLineTest(e2e.TestCase):
-    def test_the_launch_line_as_it_stands(self):
+    def test_the_launch_line_works_unchanged(self):
         if not e2e.namespaces_work():
             self.skipTest("its ports may be in use, and there are no network namespaces")
         network = self.network(1)
-        place = self.directory()
-        (place / "cluster").mkdir()
+        work_dir = self.directory()
+        (work_dir / "cluster").mkdir()
         members = [
             {"node_id": f"node-{i + 1}", "rpc_url": f"localhost:{6666 + i}", "api_url": f"localhost:{7777 + i}"} for i in range(3)
         ]
-        (place / "cluster/config.json").write_text(json.dumps(members))
+        (work_dir / "cluster/config.json").write_text(json.dumps(members))
         processes = []
         for i in range(3):
-            line = LAUNCH_LINE.replace("D/", f"{place}/{i + 1}/").replace("--id=node-1", f"--id=node-{i + 1}")
-            line = line.replace("7777", str(7777 + i)).replace("6666", str(6666 + i)).replace(f"{place}/{i + 1}/cluster", f"{place}/cluster")
-            log = open(place / f"{i + 1}.log", "wb")
+            line = LAUNCH_LINE.replace("D/", f"{work_dir}/{i + 1}/").replace("--id=node-1", f"--id=node-{i + 1}")
+            line = line.replace("7777", str(7777 + i)).replace("6666", str(6666 + i)).replace(f"{work_dir}/{i + 1}/cluster", f"{work_dir}/cluster")
+            log = open(work_dir / f"{i + 1}.log", "wb")
             self.addCleanup(log.close)
             process = subprocess.Popen(
                 [*network.prefix(0), e2e.BINARY, *line.split()], stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=e2e.clean_environment()
@@ -302,14 +302,14 @@ class LaunchLineTest(e2e.TestCase):
         self.assertEqual(command("get", "k").stdout, "v\n")
         for i in range(3):
             for path in ("log/metadata.json", "state/state.json", "snapshot"):
-                self.assertTrue((place / str(i + 1) / path).exists(), path)
+                self.assertTrue((work_dir / str(i + 1) / path).exists(), path)
         for process in processes:
             process.terminate()
         self.assertEqual([process.wait(e2e.WAIT_S) for process in processes], [0, 0, 0])
 
 
 class OneAtATimeTest(e2e.TestCase):
-    def test_a_second_instance_on_the_same_data_is_refused(self):
+    def test_a_second_instance_on_the_same_data_is_rejected(self):
         cluster = self.cluster(1).start()
         cluster.wait_until_writable()
         node = cluster.nodes[0]
@@ -335,7 +335,7 @@ class OneAtATimeTest(e2e.TestCase):
             self.assertIn(str(port), result.stderr)
         cluster.wait_until_writable()
 
-    def test_another_nodes_data_are_refused(self):
+    def test_another_nodes_data_are_rejected(self):
         """A node may be renamed, but not to the name of another member: then somebody has mixed up the directories."""
         cluster = self.cluster(2).start()
         cluster.wait_until_writable()
@@ -377,7 +377,7 @@ def find(path, data):
     return offset
 
 
-class DamageTest(e2e.TestCase):
+class CorruptionTest(e2e.TestCase):
     SETTINGS = {"election-timeout": 500, "heartbeat": 100, "snapshot-log-bytes": "1MiB", "log-tail-bytes": 0}
 
     def filled(self, size, writes=300):
@@ -385,25 +385,25 @@ class DamageTest(e2e.TestCase):
         of log, or less if the disk is slow."""
         cluster = self.cluster(size, self.SETTINGS).start()
         cluster.wait_until_writable()
-        held = {}
+        expected = {}
         with cluster.wait_for_leader().client() as client:
 
             def put(i):
-                held[f"key-{i % 100}"] = f"value-{i}-" + "x" * 600
-                self.assertEqual(client.put(f"key-{i % 100}", held[f"key-{i % 100}"]).status, 200)
+                expected[f"key-{i % 100}"] = f"value-{i}-" + "x" * 600
+                self.assertEqual(client.put(f"key-{i % 100}", expected[f"key-{i % 100}"]).status, 200)
 
             def have_snapshots():
-                put(len(held))
+                put(len(expected))
                 return all(node.cluster()["snapshot_index"] > 0 for node in cluster.nodes)
 
             for i in range(writes):
                 put(i)
             e2e.wait_until(have_snapshots, "snapshots")
             for i in range(20):
-                held[f"last-{i}"] = f"after the snapshot {i}"
-                self.assertEqual(client.put(f"last-{i}", held[f"last-{i}"]).status, 200)
+                expected[f"last-{i}"] = f"after the snapshot {i}"
+                self.assertEqual(client.put(f"last-{i}", expected[f"last-{i}"]).status, 200)
         cluster.wait_until_equal()
-        return cluster, held
+        return cluster, expected
 
     def segment_with(self, node, data):
         for path in sorted((node.data / "log").glob("*.seg"), reverse=True):
@@ -411,14 +411,14 @@ class DamageTest(e2e.TestCase):
                 return path
         raise AssertionError(f"{data} is in no segment of {node.name}")
 
-    def assert_holds(self, cluster, held, nodes=None):
+    def assert_has_data(self, cluster, expected, nodes=None):
         for node in nodes or cluster.nodes:
             with node.client() as client:
-                for key, value in held.items():
-                    answer = client.get(key)
-                    self.assertEqual((answer.status, answer.json().get("v")), (200, value), (node.name, key))
+                for key, value in expected.items():
+                    response = client.get(key)
+                    self.assertEqual((response.status, response.json().get("v")), (200, value), (node.name, key))
 
-    def assert_refuses(self, node, path, offset=None):
+    def assert_rejects(self, node, path, offset=None):
         """The node must end with exit code 1, and name the file and the position in it."""
         node.start()
         self.assertEqual(node.wait(), 1)
@@ -432,21 +432,21 @@ class DamageTest(e2e.TestCase):
 
     # ---- a single node: no other node has the data ----
 
-    def test_alone_with_a_damaged_log(self):
-        cluster, held = self.filled(1)
+    def test_a_single_node_with_a_corrupt_log(self):
+        cluster, expected = self.filled(1)
         node = cluster.nodes[0]
         self.assertEqual(node.stop(), 0)
         path = self.segment_with(node, b"after the snapshot 5")
         offset = find(path, b"after the snapshot 5")
         flip(path, offset)
-        self.assert_refuses(node, path, offset)
+        self.assert_rejects(node, path, offset)
         flip(path, offset)  # with the damage undone, the node must start with all data, because the refusal changed nothing
         node.start()
         cluster.wait_until_writable()
-        self.assert_holds(cluster, held)
+        self.assert_has_data(cluster, expected)
 
-    def test_alone_with_a_lost_segment(self):
-        cluster, held = self.filled(1)
+    def test_a_single_node_with_a_lost_segment(self):
+        cluster, expected = self.filled(1)
         node = cluster.nodes[0]
         self.assertEqual(node.stop(), 0)
         path = self.segment_with(node, b"after the snapshot 5")
@@ -458,10 +458,10 @@ class DamageTest(e2e.TestCase):
         aside.rename(path)
         node.start()
         cluster.wait_until_writable()
-        self.assert_holds(cluster, held)
+        self.assert_has_data(cluster, expected)
 
-    def test_alone_with_a_damaged_state(self):
-        cluster, held = self.filled(1)
+    def test_a_single_node_with_a_corrupt_state(self):
+        cluster, expected = self.filled(1)
         node = cluster.nodes[0]
         path = node.data / "state"
         for offset in (0, 30, SLOT_BYTES, SLOT_BYTES + 4):
@@ -475,15 +475,15 @@ class DamageTest(e2e.TestCase):
         # the damaged file.
         flip(path, 20)
         flip(path, SLOT_BYTES + 20)
-        damaged = path.read_bytes()
+        corrupted = path.read_bytes()
         node.start()
         cluster.wait_until_writable()
         self.assertRegex(node.log(), r"the raft state is lost.*state.*offset")
-        self.assertEqual((node.data / "state.damaged-1").read_bytes(), damaged)
-        self.assert_holds(cluster, held)
+        self.assertEqual((node.data / "state.damaged-1").read_bytes(), corrupted)
+        self.assert_has_data(cluster, expected)
 
-    def test_alone_with_a_missing_state(self):
-        cluster, held = self.filled(1)
+    def test_a_single_node_with_a_missing_state(self):
+        cluster, expected = self.filled(1)
         node = cluster.nodes[0]
         self.assertEqual(node.stop(), 0)
         (node.data / "state").rename(node.data / "aside")
@@ -499,37 +499,37 @@ class DamageTest(e2e.TestCase):
         (node.data / "aside-metadata").rename(node.data / "log/metadata")
         node.start()
         cluster.wait_until_writable()
-        self.assert_holds(cluster, held)
+        self.assert_has_data(cluster, expected)
 
-    def test_alone_with_a_damaged_snapshot(self):
-        cluster, held = self.filled(1)
+    def test_a_single_node_with_a_corrupt_snapshot(self):
+        cluster, expected = self.filled(1)
         node = cluster.nodes[0]
         self.assertEqual(node.stop(), 0)
         (path,) = (node.data / "snapshot").glob("*.snap")
         size = path.stat().st_size
-        whole = path.read_bytes()
+        intact = path.read_bytes()
         for offset in (3, size // 3, size - 3, None):
             if offset is None:
                 os.truncate(path, size - 1)
             else:
                 flip(path, offset)
-            damaged = path.read_bytes()
-            self.assert_refuses(node, path)
+            corrupted = path.read_bytes()
+            self.assert_rejects(node, path)
             # The damaged file was set aside unchanged. Without it, the node must still not treat itself as empty.
             self.assertFalse(path.exists())
             aside = sorted(path.parent.glob(f"{path.name}.*"))
-            self.assertEqual(aside[-1].read_bytes(), damaged)
+            self.assertEqual(aside[-1].read_bytes(), corrupted)
             node.start()
             self.assertEqual(node.wait(), 1)
-            path.write_bytes(whole)
+            path.write_bytes(intact)
         node.start()
         cluster.wait_until_writable()
-        self.assert_holds(cluster, held)
+        self.assert_has_data(cluster, expected)
 
     # ---- with peers: they have what is missing ----
 
-    def test_with_peers_a_damaged_log_is_filled_up(self):
-        cluster, held = self.filled(3)
+    def test_with_peers_a_corrupt_log_is_repaired(self):
+        cluster, expected = self.filled(3)
         for node in cluster.nodes:
             self.assertEqual(node.stop(), 0)
             path = self.segment_with(node, b"after the snapshot 5")
@@ -537,10 +537,10 @@ class DamageTest(e2e.TestCase):
             node.start()
             cluster.wait_until_writable()
             self.assertRegex(node.log(), rf"{re.escape(path.name)}.*offset")
-            self.assert_recovers(cluster, held, node)
+            self.assert_recovers(cluster, expected, node)
 
-    def test_with_peers_a_damaged_snapshot_is_replaced(self):
-        cluster, held = self.filled(3)
+    def test_with_peers_a_corrupt_snapshot_is_replaced(self):
+        cluster, expected = self.filled(3)
         node = cluster.followers()[0]
         self.assertEqual(node.stop(), 0)
         (path,) = (node.data / "snapshot").glob("*.snap")
@@ -548,11 +548,11 @@ class DamageTest(e2e.TestCase):
         node.start()
         cluster.wait_until_writable()
         self.assertRegex(node.log(), rf"{re.escape(path.name)}.*offset")
-        self.assert_recovers(cluster, held, node)
+        self.assert_recovers(cluster, expected, node)
 
-    def test_with_peers_a_damaged_state_costs_term_and_vote_only(self):
+    def test_with_peers_a_corrupt_state_costs_term_and_vote_only(self):
         """Without its term and vote, the node could vote twice. So it must catch up first, but keeps its log."""
-        cluster, held = self.filled(3)
+        cluster, expected = self.filled(3)
         node = cluster.followers()[0]
         self.assertEqual(node.stop(), 0)
         path = node.data / "state"
@@ -562,22 +562,22 @@ class DamageTest(e2e.TestCase):
         node.start()
         cluster.wait_until_writable()
         self.assertRegex(node.log(), r"the raft state is lost.*state.*offset")
-        self.assert_recovers(cluster, held, node)
+        self.assert_recovers(cluster, expected, node)
         self.assertIn("log is complete again", node.log())
         self.assertEqual(sum("installed a leader's snapshot" in one.log() for one in cluster.nodes), installed)
 
-    def assert_recovers(self, cluster, held, node):
+    def assert_recovers(self, cluster, expected, node):
         """The node must have all data again, and must count again: a cluster of this node and one other must work."""
         e2e.wait_until(lambda: (status := node.cluster()) and not status["recovering"], f"{node.name} is certain again")
         cluster.wait_until_equal()
-        self.assert_holds(cluster, held, [node])
+        self.assert_has_data(cluster, expected, [node])
         third = next(one for one in cluster.nodes if one is not node)
         third.kill()
         cluster.wait_until_writable()
         third.start()
         cluster.wait_until_writable()
         cluster.wait_until_equal()
-        self.assert_holds(cluster, held)
+        self.assert_has_data(cluster, expected)
 
 
 class WrongPeersTest(e2e.TestCase):
@@ -636,12 +636,12 @@ class WrongPeersTest(e2e.TestCase):
             link.send(link.authenticate(self.attacker.key, self.secret), *frames)
             return link.receive_until()
 
-    def refusals(self):
+    def rejections(self):
         return [line for line in self.target.log().splitlines() if "rejected a peer" in line]
 
     def assert_logged_once(self, code):
-        self.assertEqual(len(self.refusals()), 1, self.refusals())
-        self.assertIn(code, self.refusals()[0])
+        self.assertEqual(len(self.rejections()), 1, self.rejections())
+        self.assertIn(code, self.rejections()[0])
 
     def hello(self, **changes):
         """Returns the follower's Hello with these changes."""
@@ -658,7 +658,7 @@ class WrongPeersTest(e2e.TestCase):
         with self.attacker.dial(self.target) as link:
             return link.authenticate(self.attacker.key, self.secret)
 
-    def test_a_stranger_names_other_members(self):
+    def test_a_forged_member_list_is_rejected(self):
         """The list of members is newer than the node's own, and names somebody else instead of the first member."""
         with self.attacker.dial(self.target) as link:
             link.send(link.authenticate(self.attacker.key, self.secret), self.bootstrap_hello(cluster_token=0))
@@ -679,7 +679,7 @@ class WrongPeersTest(e2e.TestCase):
         for _ in range(100):
             self.send(rng.randbytes(rng.randrange(1, 5000)))
         self.send(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n")
-        self.assertLessEqual(len(self.refusals()), 3, self.refusals())
+        self.assertLessEqual(len(self.rejections()), 3, self.rejections())
 
     def test_another_clusters_member(self):
         for _ in range(20):
@@ -744,7 +744,7 @@ class WrongPeersTest(e2e.TestCase):
         for stream in silent:
             self.assert_closed(stream)
 
-    def test_slow_strangers_do_not_hold_the_door(self):
+    def test_slow_unauthenticated_peers_are_disconnected(self):
         """A returning member must be accepted even if many connections send very slowly."""
         frame = self.first_frame()
         streams = [self.connect() for _ in range(40)]
@@ -800,7 +800,7 @@ class WrongPeersTest(e2e.TestCase):
         for double in doubles:
             double.end()
 
-    def test_a_member_of_another_cluster_in_a_members_place(self):
+    def test_a_member_of_another_cluster_at_a_members_address(self):
         """Starts a member with the same name and the data of another cluster, in this cluster's network."""
         foreign = self.cluster(3, self.settings).start()
         foreign.wait_until_writable()
@@ -812,12 +812,12 @@ class WrongPeersTest(e2e.TestCase):
         follower.kill()
         intruder.flags = follower.flags
         intruder.start()
-        e2e.wait_until(lambda: any("wrong_cluster" in line for line in self.refusals()), "it is refused")
+        e2e.wait_until(lambda: any("wrong_cluster" in line for line in self.rejections()), "it is refused")
         self.members.wait_until_writable(self.target)
         time.sleep(2)  # the foreign member keeps trying
-        self.assertEqual(sum("wrong_cluster" in line for line in self.refusals()), 1, self.refusals())
-        refused = [line for line in intruder.log().splitlines() if "rejected a peer" in line]
-        self.assertLessEqual(len(refused), 2, "once for each member")
+        self.assertEqual(sum("wrong_cluster" in line for line in self.rejections()), 1, self.rejections())
+        rejected = [line for line in intruder.log().splitlines() if "rejected a peer" in line]
+        self.assertLessEqual(len(rejected), 2, "once for each member")
         intruder.process.send_signal(signal.SIGTERM)
         self.assertEqual(intruder.wait(), 0)
         follower.start()

@@ -43,16 +43,16 @@ class Console(e2e.TestCase):
         return node.request("GET", f"/v1/data/{key}").json()["v"]
 
     def call(self, node, method, request):
-        answer = node.request("POST", f"/v3/{method}", json.dumps(request).encode())
-        self.assertEqual(answer.status, 200, answer.body)
-        return answer.json()
+        response = node.request("POST", f"/v3/{method}", json.dumps(request).encode())
+        self.assertEqual(response.status, 200, response.body)
+        return response.json()
 
     def tearDown(self):
         self.assertEqual(self.browser.errors(), [])
 
 
 class Cluster(Console):
-    def test_the_first_sentence(self):
+    def test_the_health_summary(self):
         """A well cluster, one without a member, one without a quorum, and one that is well again."""
         cluster = self.begin()
         a, b, c = cluster.nodes
@@ -88,7 +88,7 @@ class Cluster(Console):
         e2e.wait_until(lambda: not e2e.is_free(node.api_host, node.api_port), "the node")
         return node
 
-    def test_a_certificate_that_ends(self):
+    def test_an_expiring_certificate(self):
         with tempfile.TemporaryDirectory() as directory:
             node = self.begin_with_tls(pathlib.Path(directory))
             self.open(node, scheme="https")
@@ -237,7 +237,7 @@ class Keys(Console):
         self.assertLess(self.browser.run("return performance.memory.usedJSHeapSize"), before + (20 << 20))
 
 
-class Past(Console):
+class History(Console):
     def setUp(self):
         super().setUp()
         self.node = self.begin(1).nodes[0]

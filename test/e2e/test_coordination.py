@@ -17,8 +17,8 @@ def lock(node, lease):
     """Returns the key of the lock's holder. The answer may take long, so it is chunked, which e2e's own client doesn't
     support."""
     body = json.dumps({"name": encoded("door"), "lease": lease}).encode()
-    with urllib.request.urlopen(f"http://{node.endpoint()}/v3/lock/lock", body, e2e.WAIT_S) as answer:
-        return base64.b64decode(json.load(answer)["key"]).decode()
+    with urllib.request.urlopen(f"http://{node.endpoint()}/v3/lock/lock", body, e2e.WAIT_S) as response:
+        return base64.b64decode(json.load(response)["key"]).decode()
 
 
 class CoordinationTest(e2e.TestCase):
@@ -33,8 +33,8 @@ class CoordinationTest(e2e.TestCase):
         return [item["k"] for item in page["data"]]
 
     def test_a_key_expires_on_every_node(self):
-        answer = self.nodes[0].request("PUT", "/v1/data/brief?ttl=2", b"1").json()
-        self.assertGreaterEqual(answer["ttl"], 2)
+        response = self.nodes[0].request("PUT", "/v1/data/brief?ttl=2", b"1").json()
+        self.assertGreaterEqual(response["ttl"], 2)
         self.assertEqual(self.nodes[1].request("PUT", "/v1/data/long?ttl=1000", b"1").status, 200)
         for node in self.nodes:
             e2e.wait_until(lambda node=node: node.request("GET", "/v1/data/brief").status == 404, "it expires")
@@ -42,14 +42,14 @@ class CoordinationTest(e2e.TestCase):
 
     def test_counting_by_compare_and_set(self):
         self.assertEqual(self.nodes[0].request("PUT", "/v1/data/count", b"0", {"If-None-Match": "*"}).status, 200)
-        refused = 0
+        rejected = 0
         for i in range(30):
             one, other = self.nodes[i % 3], self.nodes[(i + 1) % 3]
             got = one.request("GET", "/v1/data/count")
             condition, value = {"If-Match": got.headers["etag"]}, str(int(got.json()["v"]) + 1).encode()
             self.assertEqual(other.request("PUT", "/v1/data/count", value, condition).status, 200)
-            refused += one.request("PUT", "/v1/data/count", value, condition).status == 412
-        self.assertEqual((self.nodes[0].request("GET", "/v1/data/count").json()["v"], refused), ("30", 30))
+            rejected += one.request("PUT", "/v1/data/count", value, condition).status == 412
+        self.assertEqual((self.nodes[0].request("GET", "/v1/data/count").json()["v"], rejected), ("30", 30))
 
     def test_a_lease_with_very_many_keys(self):
         """Revoking the lease removes the keys in parts. The request must return after the last part, and all members must reach
@@ -69,7 +69,7 @@ class CoordinationTest(e2e.TestCase):
             self.members.wait_until_equal()
         self.assertFalse(any(node.cluster()["diverged"] for node in self.nodes))
 
-    def test_who_hangs_up_gives_its_place_up(self):
+    def test_a_disconnected_waiter_leaves_the_queue(self):
         for lease in (1, 2, 3):
             self.assertEqual(self.nodes[0].request("POST", "/v3/lease/grant", {"ID": lease, "TTL": 1000}).status, 200)
         self.assertEqual(lock(self.nodes[0], 1), "door/1")

@@ -80,7 +80,7 @@ class KubernetesTest(e2e.TestCase):
         self.assertEqual(self.labels["raft-cluster/size"], str(self.spec["replicas"]))
         self.assertEqual(self.labels["raft-cluster/svcName"], self.spec["serviceName"])
 
-    def test_the_downward_api_lays_what_the_program_reads(self):
+    def test_the_downward_api_provides_what_the_program_reads(self):
         directory = self.flags["--cluster-config-path"]
         (mount,) = [mount for mount in self.container["volumeMounts"] if mount["mountPath"] == directory]
         (volume,) = [volume for volume in self.pod["volumes"] if volume["name"] == mount["name"]]
@@ -97,16 +97,16 @@ class KubernetesTest(e2e.TestCase):
 
     def test_the_program_accepts_every_pod(self):
         with tempfile.TemporaryDirectory() as directory:
-            place = pathlib.Path(directory)
-            (place / "labels").write_text("\n".join(f'{key}="{value}"' for key, value in self.labels.items()))
-            (place / "k8s-ns").write_text("default")
+            work_dir = pathlib.Path(directory)
+            (work_dir / "labels").write_text("\n".join(f'{key}="{value}"' for key, value in self.labels.items()))
+            (work_dir / "k8s-ns").write_text("default")
             here = {"--cluster-config-path": directory, "--data-dir": f"{directory}/data"}
-            here["--cluster-secret-file"] = e2e.write_secret(place / "secret")
+            here["--cluster-secret-file"] = e2e.write_secret(work_dir / "secret")
             arguments = [f"{flag}={here.get(flag, value)}" for flag, value in self.flags.items()]
             name = self.set["metadata"]["name"]
             scaled_up = self.spec["replicas"] + 1
             for pod, code in [(f"{name}-{i}", 0) for i in range(scaled_up)] + [("other-0", 2), (f"{name}-x", 2)]:
-                result = e2e.coracle("serve", f"--id={pod}", *arguments, "--check", cwd=place)
+                result = e2e.coracle("serve", f"--id={pod}", *arguments, "--check", cwd=work_dir)
                 self.assertEqual(result.returncode, code, (pod, result))
 
     def test_ports(self):
@@ -154,17 +154,17 @@ class KubernetesTest(e2e.TestCase):
 
 
 class ServiceTest(e2e.TestCase):
-    def test_the_file_of_settings_counts(self):
+    def test_the_config_file_takes_effect(self):
         """The unit must not give flags for settings, since flags replace what the operator writes into the file."""
         unit = dict(re.findall(r"^(\w+)=(.*)$", (DEPLOY / "systemd/coracle.service").read_text(), re.MULTILINE))
         program, *words = unit["ExecStart"].split()
         self.assertEqual((program, words), ("coracle", ["serve", f"--config-file={unit['ConditionPathExists']}"]))
-        place = self.directory()
-        file = place / "coracle.json"
+        work_dir = self.directory()
+        file = work_dir / "coracle.json"
         environment = {"STATE_DIRECTORY": f"/var/lib/{unit['StateDirectory']}"}
         for settings, directory in ({}, "/var/lib/coracle"), ({"data_dir": "/data"}, "/data"):
             file.write_text(json.dumps({"node_id": "one", **settings}))
-            shown = e2e.coracle("serve", f"--config-file={file}", "--print-config", environment=environment, cwd=place)
+            shown = e2e.coracle("serve", f"--config-file={file}", "--print-config", environment=environment, cwd=work_dir)
             self.assertEqual(json.loads(shown.stdout)["data_dir"]["value"], directory)
 
     def test_all_services_are_hardened_like_the_node(self):
@@ -175,17 +175,17 @@ class ServiceTest(e2e.TestCase):
 
     def test_restored_data_are_those_of_the_service(self):
         """`coracle restore` isn't run by systemd, so only the settings can tell it where the service has its data."""
-        place = self.directory()
-        file = place / "coracle.json"
+        work_dir = self.directory()
+        file = work_dir / "coracle.json"
         (settings,) = re.findall(r"^cat >coracle.json <<END\n(.*?)\nEND", (e2e.REPOSITORY / "docs/OPERATIONS.md").read_text(), re.M | re.S)
         settings = json.loads(settings)
         self.assertEqual(settings.pop("data_dir"), "/var/lib/coracle")
         del settings["cluster_config_path"]
         file.write_text(json.dumps(settings))
-        refused = e2e.coracle("restore", place / "any.snap", f"--config-file={file}", cwd=place)
-        self.assertEqual((refused.returncode, list(place.iterdir())), (2, [file]), refused.stderr)
-        self.assertIn("data_dir: must be given", refused.stderr)
-        self.assertIn("/var/lib/coracle", refused.stderr)
+        rejected = e2e.coracle("restore", work_dir / "any.snap", f"--config-file={file}", cwd=work_dir)
+        self.assertEqual((rejected.returncode, list(work_dir.iterdir())), (2, [file]), rejected.stderr)
+        self.assertIn("data_dir: must be given", rejected.stderr)
+        self.assertIn("/var/lib/coracle", rejected.stderr)
 
 
 class ImageTest(e2e.TestCase):
@@ -205,7 +205,7 @@ class ImageTest(e2e.TestCase):
         for package in needed.split():
             self.assertRegex(build, rf"\s{re.escape(package)}\s")
 
-    def test_it_runs_as_nobody_special(self):
+    def test_it_runs_as_non_root(self):
         last = self.lines.split("\nFROM ")[-1]
         (user,) = re.findall(r"^USER (\d+):(\d+)$", last, re.MULTILINE)
         self.assertNotIn("0", user)
@@ -255,12 +255,12 @@ class ComposeTest(e2e.TestCase):
         service = document["services"]["secret"]
         (directory,) = constant("deploy/Dockerfile", r"WORKDIR (/var\S*)")
         self.assertEqual(service["volumes"], [f"secret:{directory}"])
-        place, contents = self.directory(), set()
+        work_dir, contents = self.directory(), set()
         for _ in range(2):
-            subprocess.run([*service["entrypoint"], *service["command"]], cwd=place, check=True)
-            contents.add((place / "secret").read_text())
-        self.assertEqual((len(contents), (place / "secret").stat().st_mode & 0o777), (1, 0o600))
-        result = e2e.coracle("serve", "--id=a", "--cluster-secret-file=secret", "--check", cwd=place)
+            subprocess.run([*service["entrypoint"], *service["command"]], cwd=work_dir, check=True)
+            contents.add((work_dir / "secret").read_text())
+        self.assertEqual((len(contents), (work_dir / "secret").stat().st_mode & 0o777), (1, 0o600))
+        result = e2e.coracle("serve", "--id=a", "--cluster-secret-file=secret", "--check", cwd=work_dir)
         self.assertEqual(result.returncode, 0, result)
 
     def test_the_program_accepts_the_cluster_file(self):
@@ -281,7 +281,7 @@ class TestsTest(e2e.TestCase):
         listed = {(folder, name) for folder, names in lists for name in re.findall(r"'(\w+)'", names)}
         self.assertEqual(listed, {(str(file.parent.relative_to(e2e.REPOSITORY / "test")), file.stem.removeprefix("test_")) for file in self.FILES})
 
-    def test_who_runs_go_says_so(self):
+    def test_tests_that_run_go_declare_it(self):
         texts = {file: file.read_text() for file in self.FILES if file.name != "test_deploy.py"}
         runs = {file for file, text in texts.items() if re.search(r'"go",|go_test\(|import s3_servers|from s3_servers', text)}
         says = {file for file, text in texts.items() if re.search(r"^# needs: .*\bgo\b", text, re.MULTILINE)}

@@ -10,18 +10,18 @@ import test_cli
 
 
 class DoctorTest(test_cli.CommandLine):
-    def test_what_it_finds(self):
+    def test_diagnostics(self):
         self.begin(3)
-        well = self.run_ok("doctor")
-        self.assertEqual(well.splitlines()[0], "All 3 members serve.")
-        self.assertIn("$ coracle backup", well)
+        healthy = self.run_ok("doctor")
+        self.assertEqual(healthy.splitlines()[0], "All 3 members serve.")
+        self.assertIn("$ coracle backup", healthy)
         leader = self.nodes.wait_for_leader()
         leader.kill()
         self.nodes.wait_for_leader()
         e2e.wait_until(lambda: e2e.coracle("doctor", environment=self.environment).returncode == 1, "a finding")
         self.run_failing(1, f"warning  {leader.name} can't be reached", "doctor")
-        answer = json.loads(e2e.coracle("doctor", "--json", environment=self.environment).stdout)
-        self.assertEqual((answer["level"], answer["findings"][0]["level"]), ("warning", "warning"))
+        response = json.loads(e2e.coracle("doctor", "--json", environment=self.environment).stdout)
+        self.assertEqual((response["level"], response["findings"][0]["level"]), ("warning", "warning"))
 
         alone = self.nodes.running()[0]
         for node in self.nodes.running()[1:]:
@@ -44,8 +44,8 @@ class DoctorTest(test_cli.CommandLine):
             (node,) = cluster.nodes
             node.flags = [*node.flags, *flags]
             cluster.start().wait_until_writable()
-            findings = json.loads(e2e.coracle("doctor", "--json", f"--endpoints={node.endpoint()}").stdout)["findings"]
-            self.assertEqual([finding["level"] for finding in findings if "by their address" in finding["what"]], levels)
+            diagnostics = json.loads(e2e.coracle("doctor", "--json", f"--endpoints={node.endpoint()}").stdout)["findings"]
+            self.assertEqual([diagnostic["level"] for diagnostic in diagnostics if "by their address" in diagnostic["what"]], levels)
 
     def test_a_node_with_another_secret(self):
         cluster = self.cluster(2, {"cluster-secret-file": e2e.write_secret(self.directory() / "secret")}).start()

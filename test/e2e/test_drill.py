@@ -95,9 +95,9 @@ class ComparisonTest(DrillCase):
                 put(self.node, key)
             put(self.node, "g equal")
 
-        old_disk = self.directory() / "old"
+        stale_disk = self.directory() / "old"
         self.node.stop()
-        shutil.copytree(self.node.data, old_disk)
+        shutil.copytree(self.node.data, stale_disk)
         self.node.start()
         e2e.wait_until_writable(self.node)
         write(True)
@@ -106,7 +106,7 @@ class ComparisonTest(DrillCase):
 
         self.node.stop()
         shutil.rmtree(self.node.data)
-        shutil.copytree(old_disk, self.node.data)
+        shutil.copytree(stale_disk, self.node.data)
         self.node.start()
         e2e.wait_until_writable(self.node)
         self.result("failed", "future_revision")
@@ -208,7 +208,7 @@ class ComparisonTest(DrillCase):
 
 
 class SafetyTest(DrillCase):
-    def archive_much(self):
+    def archive_large_data(self):
         value = encoded("secret" * 2000)
         for batch in range(20):
             puts = [{"request_put": {"key": encoded(f"{batch}/{i}"), "value": value}} for i in range(50)]
@@ -241,8 +241,8 @@ class SafetyTest(DrillCase):
 
         return e2e.wait_until(attempt, "the worker is caught restoring")
 
-    def test_it_gives_way_to_a_node_and_no_kill_leaves_data_behind(self):
-        self.archive_much()
+    def test_it_yields_to_a_node_and_no_kill_leaves_data_behind(self):
+        self.archive_large_data()
         drill, worker = self.paused_while_restoring()
         self.assertEqual(pathlib.Path(f"/proc/{worker}/oom_score_adj").read_text(), "1000\n")
         self.assertGreaterEqual(os.getpriority(os.PRIO_PROCESS, worker), 10)
@@ -271,14 +271,14 @@ class SafetyTest(DrillCase):
         self.result("passed")  # which removes the abandoned directory
 
     def test_it_shows_progress_on_a_terminal(self):
-        self.archive_much()
+        self.archive_large_data()
         run = SlowRun(*self.arguments(), until="\x1b[K")
         self.assertTrue(run.bars(), run.shown)
         self.assertRegex(run.screen(), r"\Arestore drill passed")
 
     @unittest.skipIf(e2e.SANITIZED, "sanitizers don't start under a memory limit")
     def test_it_does_not_start_without_the_memory(self):
-        self.archive_much()
+        self.archive_large_data()
         result = self.result("passed")
         self.assertLess(result["memory_peak_bytes"], result["memory_estimate_bytes"])
         result = self.result("incomplete", "no_space", prefix=["prlimit", f"--data={result['memory_estimate_bytes'] - 1}"])

@@ -64,7 +64,7 @@ class Counter(unittest.TestCase):
         ports = e2e.free_ports(3)
         members = [f"{name}=127.0.0.1:{port}" for name, port in zip("abc", ports)]
         environment = {**os.environ, "LD_LIBRARY_PATH": str(self.libraries)}
-        chance = random.Random(1)
+        rng = random.Random(1)
         running = {}
 
         def start(name):
@@ -73,22 +73,22 @@ class Counter(unittest.TestCase):
             running[name] = subprocess.Popen(command, stdout=log, env=environment)
             log.close()
 
-        def has_told(name):
+        def has_finished(name):
             return (data / f"{name}.out").read_text() == f"all have counted: {3 * LIMIT}\n"
 
         try:
             for name in "abc":
                 start(name)
             for _ in range(KILLS):
-                time.sleep(chance.uniform(0.05, 0.5))
-                victims = chance.sample("abc", chance.choice([1, 1, 2, 3]))
+                time.sleep(rng.uniform(0.05, 0.5))
+                victims = rng.sample("abc", rng.choice([1, 1, 2, 3]))
                 for name in victims:
                     running[name].send_signal(signal.SIGKILL)
                     running[name].wait()
                 for name in victims:
                     start(name)
             end = time.monotonic() + WAIT_S
-            while not all(map(has_told, "abc")):
+            while not all(map(has_finished, "abc")):
                 self.assertLess(time.monotonic(), end, [(data / f"{name}.out").read_text() for name in "abc"])
                 self.assertEqual([process.poll() for process in running.values()], [None] * 3)
                 time.sleep(0.05)
@@ -135,11 +135,11 @@ class Counter(unittest.TestCase):
         command = [program, str(e2e.free_ports(1)[0]), self.directory / "limits-data"]
         done = subprocess.run(command, capture_output=True, text=True, env=environment, timeout=WAIT_S)
         self.assertEqual(done.returncode, 0, done.stderr)
-        said = done.stdout.splitlines()
-        self.assertEqual(said[0], "open: give the functions apply, save and load")
-        self.assertIn("open: member 1: its name may only have letters", said[1])
+        lines = done.stdout.splitlines()
+        self.assertEqual(lines[0], "open: give the functions apply, save and load")
+        self.assertIn("open: member 1: its name may only have letters", lines[1])
         self.assertCountEqual(
-            said[2:],
+            lines[2:],
             [
                 "one byte more: the command is too large",
                 "applied 0",
@@ -149,28 +149,28 @@ class Counter(unittest.TestCase):
             ],
         )
 
-    def test_what_is_wrong_is_said(self):
+    def test_errors_are_explained(self):
         program = self.compile("counter", *self.flags("--libs"))
         environment = {**os.environ, "LD_LIBRARY_PATH": str(self.libraries)}
 
-        def complaint(*arguments):
+        def error_output(*arguments):
             done = subprocess.run([program, *arguments], capture_output=True, text=True, env=environment, timeout=WAIT_S)
             self.assertEqual(done.returncode, 1)
             return done.stderr
 
         data = self.directory / "wrong"
-        self.assertIn('"x" isn\'t the name of one of the members', complaint("x", data, "1", "a=127.0.0.1:1"))
-        self.assertIn("give a directory", complaint("a", "", "1", "a=127.0.0.1:1"))
-        self.assertIn("two members have the name", complaint("a", data, "1", "a=127.0.0.1:1", "a=127.0.0.1:2"))
-        self.assertIn("neither a host name nor an IP address", complaint("a", data, "1", "a=no host:1"))
+        self.assertIn('"x" isn\'t the name of one of the members', error_output("x", data, "1", "a=127.0.0.1:1"))
+        self.assertIn("give a directory", error_output("a", "", "1", "a=127.0.0.1:1"))
+        self.assertIn("two members have the name", error_output("a", data, "1", "a=127.0.0.1:1", "a=127.0.0.1:2"))
+        self.assertIn("neither a host name nor an IP address", error_output("a", data, "1", "a=no host:1"))
         file = self.directory / "file"
         file.write_text("")
-        self.assertIn(str(file), complaint("a", file, "1", "a=127.0.0.1:1"))
+        self.assertIn(str(file), error_output("a", file, "1", "a=127.0.0.1:1"))
         with socket.socket() as taken:
             taken.bind(("127.0.0.1", 0))
             taken.listen()
             port = taken.getsockname()[1]
-            self.assertIn(str(port), complaint("a", data, "1", f"a=127.0.0.1:{port}"))
+            self.assertIn(str(port), error_output("a", data, "1", f"a=127.0.0.1:{port}"))
 
 
 if __name__ == "__main__":

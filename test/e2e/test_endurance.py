@@ -46,8 +46,8 @@ SETTINGS = {
     "scrub-interval": 60000,
 }
 
-CROWD = ["--grpc", "--connections=200", "--target=all", "--keys=10000", "--value-size=200", "--keep", "--verify", "--timeout=30000"]
-CROWD_KINDS = ("put", "txn", "lease", "watch", "mixed")
+BURST = ["--grpc", "--connections=200", "--target=all", "--keys=10000", "--value-size=200", "--keep", "--verify", "--timeout=30000"]
+BURST_KINDS = ("put", "txn", "lease", "watch", "mixed")
 SLOW_READERS = 4
 LAST_CHUNK = b"\r\n0\r\n\r\n"
 LEASES = 50
@@ -61,7 +61,7 @@ RESTORE_EVERY = 1 if e2e.QUICK else 5
 # below it. Memory: the end of the log, the history of one cycle, and what malloc keeps. Disk: one snapshot more or less, and a
 # segment that is being filled. Threads: those for passwords and names start when they are first needed. A quick run ends before
 # each kind of crowd has come once, so its heap still grows.
-ROOM = {"memory": 16 if e2e.QUICK else 4, "data": 1, "files": 4, "threads": 6, "disk": 8}
+HEADROOM = {"memory": 16 if e2e.QUICK else 4, "data": 1, "files": 4, "threads": 6, "disk": 8}
 
 
 def bytes_in(directory):
@@ -75,7 +75,7 @@ def bytes_in(directory):
     return total
 
 
-def figures(node):
+def resource_usage(node):
     process = f"/proc/{node.process.pid}"
     metrics = node.metrics()
     return {
@@ -104,14 +104,14 @@ class Watcher(threading.Thread):
             event = json.loads(line)
             self.seen.append((event["revision"], event["k"]))
 
-    def judge(self, writes):
+    def check(self, writes):
         """The watcher must have seen all these writes, each once and in order."""
 
-        def told():
+        def has_seen_last_write():
             assert self.process.poll() is None, f"`coracle watch` ended with exit code {self.process.returncode}"
             return self.seen and self.seen[-1][0] >= max(writes)[0]
 
-        e2e.wait_until(told, "the watcher hears of the last write")
+        e2e.wait_until(has_seen_last_write, "the watcher hears of the last write")
         seen, self.seen = self.seen, []
         revisions = [revision for revision, _ in seen]
         assert revisions == sorted(revisions), "changes came out of order"
@@ -153,7 +153,7 @@ class SlowReader(threading.Thread):
             end = (end + more)[-len(LAST_CHUNK) :]
 
 
-class CalmReplacer(Replacer):
+class FaultlessReplacer(Replacer):
     """Replaces members without any other faults."""
 
     def disturb(self):
@@ -183,31 +183,31 @@ class EnduranceTest(CommandLine):
         self.copy.user = ROOT_USER
         self.addCleanup(self.copy.end)
 
-    def insist(self, *command, done=None):
+    def retry(self, *command, done=None):
         """Repeats a command until a node answers in time. If an attempt without an answer took effect, the next one fails with
         `done`."""
 
-        def answered():
+        def responded():
             result = e2e.coracle(*command)
             assert result.returncode in (0, 4) or (done is not None and done in result.stderr), result
             return result if result.returncode != 4 else None
 
-        return e2e.wait_until(answered, f"coracle {command}").stdout
+        return e2e.wait_until(responded, f"coracle {command}").stdout
 
     # ---- what happens ----
 
     def begin_with_an_upgrade(self):
         for node in self.machines.nodes[3:]:
             node.binary = e2e.BINARY_NEXT
-        founders = self.machines.bootstrap(3)
-        self.replacer = CalmReplacer(self.machines, founders, self.rng)
-        self.lasting = founders[0]
+        initial_members = self.machines.bootstrap(3)
+        self.replacer = FaultlessReplacer(self.machines, initial_members, self.rng)
+        self.long_lived = initial_members[0]
         with Clients(self.machines, self.seed) as clients:
-            for node in founders:
+            for node in initial_members:
                 clients.wait_for_more(100)
                 self.restart(node, e2e.BINARY_NEXT)
             clients.wait_for_more(100)
-        clients.check_history(founders)
+        clients.check_history(initial_members)
 
     def restart(self, node, program):
         self.assertEqual(node.stop(), 0)
@@ -219,10 +219,10 @@ class EnduranceTest(CommandLine):
         return ",".join(node.endpoint() for node in self.replacer.there)
 
     def revision(self):
-        return e2e.wait_until(self.lasting.cluster, "the member answers")["revision"]
+        return e2e.wait_until(self.long_lived.cluster, "the member answers")["revision"]
 
     def others(self):
-        return [node for node in self.replacer.there if node is not self.lasting]
+        return [node for node in self.replacer.there if node is not self.long_lived]
 
     def finish_upgrade(self):
         """From now on, every client must log in."""
@@ -252,26 +252,26 @@ class EnduranceTest(CommandLine):
             e2e.wait_until_writable(other)
             self.replace_one()
             clients.wait_for_more(100)
-            self.come_in_crowds(number)
-        self.take_leases(number)
+            self.run_client_burst(number)
+        self.put_leased_keys(number)
         clients.check_history(self.replacer.there)
         operations = (operation for worker in clients.workers for operation in worker.operations)
         return prefix, {(one.revision, one.key) for one in operations if one.revision > 0 and one.existed is not False}
 
     def replace_one(self):
         replacer = self.replacer
-        ways = [replacer.by_command]  # if there are users, an operator has to add new members
+        methods = [replacer.by_command]  # if there are users, an operator has to add new members
         if not self.finished:
-            ways += [replacer.by_name, replacer.in_place, replacer.by_adding_first, replacer.by_removing_first]
-        replacer.replace(self.rng.choice(self.others()), self.rng.choice(ways))
+            methods += [replacer.by_name, replacer.in_place, replacer.by_adding_first, replacer.by_removing_first]
+        replacer.replace(self.rng.choice(self.others()), self.rng.choice(methods))
 
-    def come_in_crowds(self, number):
+    def run_client_burst(self, number):
         """Runs hundreds of clients at once, for some seconds. The clients overwrite the same keys each time, and check all of
         them."""
-        kind = CROWD_KINDS[number % len(CROWD_KINDS)]
-        self.run_ok("bench", "--quiet", f"--op={kind}", "--count=1000", "--rate=300", *CROWD, f"--endpoints={self.endpoints()}")
+        kind = BURST_KINDS[number % len(BURST_KINDS)]
+        self.run_ok("bench", "--quiet", f"--op={kind}", "--count=1000", "--rate=300", *BURST, f"--endpoints={self.endpoints()}")
 
-    def take_leases(self, number):
+    def put_leased_keys(self, number):
         for i in range(LEASES):
             node = self.rng.choice(self.replacer.there)
             e2e.wait_until(lambda: node.request("PUT", f"/v1/data/leased-{i}?ttl={LEASE_SECONDS}", b"%d" % number).status == 200, "a key with a lease")
@@ -279,26 +279,26 @@ class EnduranceTest(CommandLine):
     # ---- what has to be as it was ----
 
     def contents(self, prefix, node):
-        return self.insist("get", prefix, "--prefix", f"--endpoints={node.endpoint()}")
+        return self.retry("get", prefix, "--prefix", f"--endpoints={node.endpoint()}")
 
     def check_contents(self, prefix, writes):
         """No write may be lost, now or later, and all members must have the same data."""
         self.assertGreater(min(writes)[0], self.last_revision, "revisions went back")
         self.last_revision = max(writes)[0]
-        self.watcher.judge(writes)
-        e2e.wait_until(lambda: self.contents("leased-", self.lasting) == "", "the leases end")
+        self.watcher.check(writes)
+        e2e.wait_until(lambda: self.contents("leased-", self.long_lived) == "", "the leases end")
         for kept, contents in self.kept:
             self.assertEqual(self.contents(kept, self.rng.choice(self.replacer.there)), contents, f"what {kept} left")
-        self.kept.append((prefix, self.contents(prefix, self.lasting)))
+        self.kept.append((prefix, self.contents(prefix, self.long_lived)))
         if len(self.kept) > CYCLES_KEPT:
-            self.insist("del", self.kept.popleft()[0], "--prefix")
-        self.insist("hashkv", f"--endpoints={self.endpoints()}")
+            self.retry("del", self.kept.popleft()[0], "--prefix")
+        self.retry("hashkv", f"--endpoints={self.endpoints()}")
 
     def check_backup(self, number):
         source = self.rng.choice(self.replacer.there)
         backup = self.copy.directory / "backup"
         restorable = number % 2 == 0
-        self.insist("backup", backup, *([] if restorable else ["--format=etcd"]), f"--endpoints={source.endpoint()}")
+        self.retry("backup", backup, *([] if restorable else ["--format=etcd"]), f"--endpoints={source.endpoint()}")
         if restorable:
             self.run_ok("backup", backup, "--check")
         if number % RESTORE_EVERY == 0:
@@ -308,50 +308,50 @@ class EnduranceTest(CommandLine):
             if restorable:
                 self.assertEqual(self.contents("", self.copy), self.contents("", source))
             else:
-                self.insist("compare", self.copy.endpoint(), f"--endpoints={source.endpoint()}")
+                self.retry("compare", self.copy.endpoint(), f"--endpoints={source.endpoint()}")
             self.assertEqual(self.copy.stop(), 0)
             self.copy.wipe()
         backup.unlink()
 
     # ---- what levels off ----
 
-    def note_figures(self, number, began, table):
-        lasting = figures(self.lasting)
-        others = [figures(node) for node in self.others()]
-        row = {"lasting": lasting, "others": {name: statistics.mean(one[name] for one in others) for name in ROOM}}
+    def record_usage(self, number, began, table):
+        long_lived = resource_usage(self.long_lived)
+        others = [resource_usage(node) for node in self.others()]
+        row = {"lasting": long_lived, "others": {name: statistics.mean(one[name] for one in others) for name in HEADROOM}}
         passed = time.monotonic() - began
         if self.finished:
             self.rows.append(row)
-        numbers = (" " + "".join(f"{one[name]:9.1f}" for name in ROOM) for one in row.values())
-        self.tell(table, f"{number:6}{passed / 60:7.0f}{max(0, SECONDS - passed) / 60:7.0f}" + "".join(numbers))
+        numbers = (" " + "".join(f"{one[name]:9.1f}" for name in HEADROOM) for one in row.values())
+        self.print_row(table, f"{number:6}{passed / 60:7.0f}{max(0, SECONDS - passed) / 60:7.0f}" + "".join(numbers))
 
-    def tell(self, table, line):
+    def print_row(self, table, line):
         print(line, flush=True)
         print(line, file=table, flush=True)
 
-    def judge_figures(self):
+    def check_usage(self):
         half = len(self.rows) // 2
         self.assertGreater(half, 0, "too few cycles")
         grown = []
         for who in self.rows[0]:
-            for name, room in ROOM.items():
+            for name, headroom in HEADROOM.items():
                 first, second = (statistics.median(row[who][name] for row in rows) for rows in (self.rows[:half], self.rows[half:]))
                 print(f"{who}: {name} {first:.1f}, then {second:.1f}")
-                if second > first * 1.1 + room and not (name == "memory" and e2e.SANITIZED):
+                if second > first * 1.1 + headroom and not (name == "memory" and e2e.SANITIZED):
                     grown.append(f"{who}: {name} grew from {first:.1f} to {second:.1f}")
         self.assertEqual(grown, [])
 
-    def test_all_levels_off(self):
+    def test_resource_usage_levels_off(self):
         self.begin_with_an_upgrade()
-        self.run_ok("bench", "--quiet", "--op=fill", *CROWD, f"--endpoints={self.endpoints()}")
+        self.run_ok("bench", "--quiet", "--op=fill", *BURST, f"--endpoints={self.endpoints()}")
         self.watcher = Watcher("cycle-", self.revision() + 1)
         self.addCleanup(self.watcher.end)
-        readers = [SlowReader(self.lasting) for _ in range(SLOW_READERS)]
+        readers = [SlowReader(self.long_lived) for _ in range(SLOW_READERS)]
         began = time.monotonic()
         number = compacted = 0
         with open(TABLE, "w") as table:
-            self.tell(table, f"{'member that lasts':>67}{'the others':>46}")
-            self.tell(table, " cycle minute   left" + 2 * (" " + "".join(f"{name:>9}" for name in ROOM)))
+            self.print_row(table, f"{'member that lasts':>67}{'the others':>46}")
+            self.print_row(table, " cycle minute   left" + 2 * (" " + "".join(f"{name:>9}" for name in HEADROOM)))
             while time.monotonic() < began + SECONDS or len(self.rows) < 2:
                 if not self.finished and time.monotonic() > began + UPGRADE_SHARE * SECONDS:
                     self.finish_upgrade()
@@ -360,20 +360,20 @@ class EnduranceTest(CommandLine):
                 self.check_contents(*self.cycle(number))
                 self.check_backup(number)
                 if compacted > 0:
-                    self.insist("compact", compacted, "--physical", done="compacted")
+                    self.retry("compact", compacted, "--physical", done="compacted")
                 compacted = revision
-                self.note_figures(number, began, table)
+                self.record_usage(number, began, table)
         for reader in readers:
             reader.stopping = True
         for reader in readers:
             reader.join(e2e.WAIT_S)
         print(f"{number} cycles, {dict(self.replacer.done)}, slow readers had {sum(reader.streams for reader in readers)} streams")
         wait_for_members(self.replacer.there)
-        self.judge_figures()
-        counted = figures(self.lasting)["disk"]
-        self.assertEqual(self.lasting.stop(), 0)
-        spare = 2 * ROOM["disk"]  # segments that aren't used yet
-        self.assertLess(bytes_in(self.lasting.data_dir) / MIB, counted + spare, "files that nobody needs are left")
+        self.check_usage()
+        counted = resource_usage(self.long_lived)["disk"]
+        self.assertEqual(self.long_lived.stop(), 0)
+        spare = 2 * HEADROOM["disk"]  # segments that aren't used yet
+        self.assertLess(bytes_in(self.long_lived.data_dir) / MIB, counted + spare, "files that nobody needs are left")
 
 
 if __name__ == "__main__":

@@ -142,7 +142,7 @@ class ForcedStartTest(e2e.TestCase):
         self.assert_value(survivor, "first")
 
     def test_a_forgotten_force_start_loses_no_write(self):
-        forced, knowing, behind = nodes = self.begin()
+        forced, up_to_date, behind = nodes = self.begin()
         forced.stop()
         copy = self.directory() / "copy"
         shutil.copytree(forced.data, copy)
@@ -153,20 +153,20 @@ class ForcedStartTest(e2e.TestCase):
             shutil.rmtree(forced.data)
             shutil.copytree(copy, forced.data)
 
-        for number, damage in enumerate(((forced.data / "state").unlink, forced.wipe, roll_back)):
+        for number, lose_data in enumerate(((forced.data / "state").unlink, forced.wipe, roll_back)):
             e2e.wait_until(lambda: all(is_ready(node) for node in nodes), "all have caught up and met")
             # `forced` and `behind` would be a quorum that lacks the write.
             behind.kill()
-            self.put(knowing, f"write {number}")
-            knowing.kill()
+            self.put(up_to_date, f"write {number}")
+            up_to_date.kill()
             forced.kill()
-            damage()
+            lose_data()
             behind.start()
             self.start_until(forced, IGNORED)
             e2e.wait_until(behind.cluster, "it responds")
             self.assertEqual(behind.request("PUT", "/v1/data/key", b"lost").status, 503)
-            knowing.start()
-            self.assert_value(knowing, f"write {number}")
+            up_to_date.start()
+            self.assert_value(up_to_date, f"write {number}")
 
     def test_force_start_works_again_on_an_empty_disk(self):
         forced, survivor, lost = nodes = self.begin()

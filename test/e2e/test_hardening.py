@@ -14,11 +14,11 @@ def output_of(*command):
 
 @unittest.skipIf(e2e.SANITIZED, "sanitizers take the place of these protections")
 class HardeningTest(unittest.TestCase):
-    def test_its_places_in_memory_are_random(self):
+    def test_it_is_position_independent(self):
         self.assertRegex(output_of("readelf", "-hW"), r"Type: +DYN")
         self.assertRegex(output_of("readelf", "-dW"), r"FLAGS_1.*\bPIE\b")
 
-    def test_its_tables_of_functions_are_read_only(self):
+    def test_it_has_full_relro(self):
         """Full RELRO: all library functions are looked up at the start, and then the table becomes read-only."""
         self.assertIn("GNU_RELRO", output_of("readelf", "-lW"))
         self.assertRegex(output_of("readelf", "-dW"), r"FLAGS_1.*\bNOW\b")
@@ -28,13 +28,13 @@ class HardeningTest(unittest.TestCase):
         self.assertRegex(segments, r"GNU_STACK .* RW  ")
         self.assertNotRegex(segments, r" RWE ")
 
-    def test_copies_and_stacks_are_checked(self):
+    def test_it_has_stack_protector_and_fortify_source(self):
         imported = set(re.findall(r" U (\w+)", output_of("nm", "-D")))
         self.assertIn("__stack_chk_fail", imported)
         self.assertLessEqual({"__memcpy_chk", "__vsnprintf_chk"}, imported)
 
     @unittest.skipUnless(platform.machine() == "x86_64", "other processors have other instructions")
-    def test_branches_land_where_they_may_and_large_frames_touch_each_page(self):
+    def test_it_has_control_flow_and_stack_clash_protection(self):
         self.assertRegex(output_of("readelf", "-nW"), r"x86 feature: .*SHSTK")
         code = output_of("objdump", "-d", "--no-show-raw-insn")
         self.assertGreater(len(re.findall(r"\bendbr64\b", code)), 100)

@@ -26,7 +26,7 @@ def next_second():
     return second
 
 
-class Past(e2e.TestCase):
+class HistoryCase(e2e.TestCase):
     def begin(self, size=1, **settings):
         self.all = self.cluster(size, settings).start()
         self.node = self.all.wait_for_leader()
@@ -53,7 +53,7 @@ class Past(e2e.TestCase):
                 self.assertEqual(client.request("POST", "/v1/txn", {"then": puts}).status, 200)
 
 
-class HistoryTest(Past):
+class HistoryTest(HistoryCase):
     def test_times_stay_through_a_new_leader_snapshots_and_restarts(self):
         self.begin(3)
         first = next_second()
@@ -77,8 +77,8 @@ class HistoryTest(Past):
         self.all.start().wait_until_writable()
         for node in self.all.nodes:
             self.assertEqual(node.request("GET", "/v1/history?key=colour").json()["changes"], changes)
-            answers = [node.request("GET", f"/v1/data/colour?at={rfc_3339(at)}") for at in (first, second, third)]
-            self.assertEqual([answer.json().get("v") for answer in answers], [None, "blue", "green"])
+            responses = [node.request("GET", f"/v1/data/colour?at={rfc_3339(at)}") for at in (first, second, third)]
+            self.assertEqual([reply.json().get("v") for reply in responses], [None, "blue", "green"])
             listed = node.request("GET", f"/v1/data?prefix=col&at={rfc_3339(second)}").json()
             self.assertEqual([item["v"] for item in listed["data"]], ["blue"])
         local = datetime.datetime.fromtimestamp(third, datetime.timezone(datetime.timedelta(hours=9))).strftime("%H:%M:%S")
@@ -201,7 +201,7 @@ class HistoryTest(Past):
         keys = [line.split("  ")[-1] for line in self.out("history", "a", "--prefix").splitlines()[1:]]
         self.assertEqual(keys, ["Yf8= (base64)", '"a\\nb"', "YQBi (base64)"])
 
-    def test_history_needs_the_right_to_read(self):
+    def test_history_needs_read_permission(self):
         self.begin()
         self.out("put", "app/a", "1")
         self.out("put", "secret", "1")
@@ -220,8 +220,8 @@ class HistoryTest(Past):
         self.assertEqual(self.contents("app/"), {"app/a": "1"})
 
 
-class UndoTest(Past):
-    def ask(self, *words):
+class UndoTest(HistoryCase):
+    def start_undo(self, *words):
         """Starts `coracle undo` on a terminal, and waits for its question. Returns the function that answers."""
         keyboard, terminal = pty.openpty()
         self.addCleanup(os.close, keyboard)
@@ -230,11 +230,11 @@ class UndoTest(Past):
         os.close(terminal)
         self.assertEqual(process.stderr.read(15), "Do this? [y/N] ")
 
-        def answer(text):
+        def reply(text):
             os.write(keyboard, text)
             return process.communicate(timeout=e2e.WAIT_S)[0], process.returncode
 
-        return answer
+        return reply
 
     def test_the_plan_names_what_is_lost_and_can_be_undone(self):
         self.begin()
@@ -253,7 +253,7 @@ class UndoTest(Past):
         self.assertIn(f"app/session  (its lease {ended} has ended)", plan)
         self.assertIn("2 to put back, 1 to overwrite, 1 to delete, 1 unchanged", plan)
         self.assertIn("--yes", self.run_command("undo", "app/", to, code=2).stderr)
-        self.assertEqual(self.ask("app/", to)(b"\n")[1], 1)
+        self.assertEqual(self.start_undo("app/", to)(b"\n")[1], 1)
         self.assertEqual(self.contents("app"), present)
 
         back = self.out("undo", "app/", to, "--yes", "--include-leased").splitlines()[-1]
@@ -300,11 +300,11 @@ class UndoTest(Past):
         self.out("put", "app/000200", "leased", f"--lease={lease}")
         before = self.contents("app/")
         self.out("del", "app/", "--prefix")
-        answer = self.ask("app/", "--include-leased", f"--rev={self.changes('app/000200')[1]['revision']}")
+        reply = self.start_undo("app/", "--include-leased", f"--rev={self.changes('app/000200')[1]['revision']}")
         self.out("put", "app/000100", "newer")
         self.out("put", "app/000101", "101")  # the same as the plan wants
         self.out("lease", "revoke", lease)
-        out, code = answer(b"y\n")
+        out, code = reply(b"y\n")
         self.assertEqual(code, 1)
         self.assertRegex(out, r"leave +app/000100 .*changed.*\nleave +app/000200 .*ended.\nDone: 298 put back, .* 2 left as they are")
         del before["app/000200"]

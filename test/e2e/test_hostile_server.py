@@ -169,7 +169,7 @@ REST_COMMANDS = ["status", "doctor", "recover", "member list", "usage", "history
 
 class HostileServerTest(e2e.TestCase):
     def setUp(self):
-        self.place = self.directory()
+        self.work_dir = self.directory()
         self.names = itertools.count()
         self.node = self.start_node()
         for key in ("app/a", "app/b/c", "app/d"):
@@ -187,7 +187,7 @@ class HostileServerTest(e2e.TestCase):
         with contextlib.closing(Proxy(self.node, **lies)) as proxy:
             environment = {**e2e.clean_environment(), "CORACLE_ENDPOINTS": proxy.endpoint, "ETCDCTL_ENDPOINTS": proxy.endpoint}
             output = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
-            with subprocess.Popen([e2e.BINARY_CHECKED, *words], env=environment, cwd=self.place, **output) as process:
+            with subprocess.Popen([e2e.BINARY_CHECKED, *words], env=environment, cwd=self.work_dir, **output) as process:
                 try:
                     text = process.communicate(timeout=FOLLOW_S if follows else e2e.WAIT_S)[0]
                 except subprocess.TimeoutExpired:
@@ -201,8 +201,8 @@ class HostileServerTest(e2e.TestCase):
     def assert_harmless(self, text):
         self.assertNotRegex(text, "[\x00-\x09\x0b-\x1f\x7f-\x9f]")
         for command in re.findall(r"(?m)^ *\$ (.*)$", text) + re.findall(r"(?m)(?:--gone=|^ETCD_).*$", text):
-            subprocess.run(["sh", "-c", f"coracle() {{ :; }}\n{command}"], cwd=self.place, capture_output=True)
-            self.assertFalse((self.place / "RAN").exists(), command)
+            subprocess.run(["sh", "-c", f"coracle() {{ :; }}\n{command}"], cwd=self.work_dir, capture_output=True)
+            self.assertFalse((self.work_dir / "RAN").exists(), command)
 
     def test_no_grpc_response_crashes_a_command(self):
         other = self.start_node().endpoint()
@@ -219,7 +219,7 @@ class HostileServerTest(e2e.TestCase):
             with self.subTest(lie=name, command=command):
                 self.assert_harmless(self.run_through(command, rest=lie)[1])
 
-    def test_an_invalid_event_ends_the_command(self):
+    def test_an_invalid_event_aborts_the_command(self):
         other = self.start_node().endpoint()
         for command in ("watch app/ --prefix --rev=2", "compare {node}", "etcdctl make-mirror {other} --prefix=app/ --rev=2"):
             for lie, problem in (

@@ -30,25 +30,25 @@ class Pods:
             test.addCleanup(shutil.rmtree, hosts.parent)
             hosts.write_text(HOSTS)
             self.hosts.append(hosts)
-            place = self.directory / f"{ID}-{i}"
+            work_dir = self.directory / f"{ID}-{i}"
             node = e2e.Node(
                 f"{ID}-{i}",
-                place,
+                work_dir,
                 (self.network.client_address(i), 7777),
                 (self.network.peer_address(i), 6666),
                 prefix=self.network.prefix(i),
-                flags=["--election-timeout=700", "--heartbeat=100", f"--cluster-config-path={place}/podinfo", "--join-mode=k8s"],
+                flags=["--election-timeout=700", "--heartbeat=100", f"--cluster-config-path={work_dir}/podinfo", "--join-mode=k8s"],
             )
             self.nodes.append(node)
             test.addCleanup(node.assert_clean)
             test.addCleanup(node.end)
             test.addCleanup(test._show_logs, node_logs(node))
-            self.lay(i, size)
+            self.write_pod_info(i, size)
 
-    def lay(self, i, size):
+    def write_pod_info(self, i, size):
         """Writes the files like kubelet: a link is switched at once, so that readers see either all old files or all new ones."""
-        place = self.directory / f"{ID}-{i}" / "podinfo"
-        version = place / f"..{time.time_ns()}"
+        work_dir = self.directory / f"{ID}-{i}" / "podinfo"
+        version = work_dir / f"..{time.time_ns()}"
         version.mkdir(parents=True)
         labels = {
             "app": "coracle",
@@ -60,12 +60,12 @@ class Pods:
         }
         (version / "labels").write_text("\n".join(f'{key}="{value}"' for key, value in labels.items()))
         (version / "k8s-ns").write_text(NAMESPACE)
-        link = place / "..new"
+        link = work_dir / "..new"
         link.symlink_to(version.name)
-        link.rename(place / "..data")
+        link.rename(work_dir / "..data")
         for name in ("labels", "k8s-ns"):
-            if not (place / name).exists():
-                (place / name).symlink_to(f"..data/{name}")
+            if not (work_dir / name).exists():
+                (work_dir / name).symlink_to(f"..data/{name}")
 
     def publish(self, *pods):
         """Publishes the addresses of these pods, ready or not."""
@@ -175,7 +175,7 @@ class K8sTest(e2e.TestCase):
         # Scales up by one, as `kubectl scale` does, and then by another one, whose manifest has the new size. Nobody gives a
         # command.
         for i, size in ((3, 3), (4, 5)):
-            pods.lay(i, size)
+            pods.write_pod_info(i, size)
             pods.publish(*range(i + 1))
             pods.nodes[i].start()
             ids = self.wait_for_members(pods, i + 1)
@@ -223,7 +223,7 @@ class K8sTest(e2e.TestCase):
                 if i >= size:
                     continue  # the StatefulSet wouldn't start this pod, and the node would refuse to start, because it isn't in its own configuration
                 self.assertEqual(node.stop(), 0)
-                pods.lay(i, size)
+                pods.write_pod_info(i, size)
                 before = len(node.log())
                 node.start()
                 pods.wait_until_writable()
@@ -249,7 +249,7 @@ class K8sTest(e2e.TestCase):
         pods.wait_until_writable()
 
     def test_bad_directories(self):
-        place = self.directory()
+        work_dir = self.directory()
         bad = {
             "missing": (None, None),
             "no labels": (None, "ns"),
@@ -264,16 +264,16 @@ class K8sTest(e2e.TestCase):
             "another pod": ('raft-cluster/id="other"\nraft-cluster/size="3"\nraft-cluster/svcName="s"', "ns"),
         }
         for name, (labels, namespace) in bad.items():
-            directory = place / re.sub(" ", "-", name)
+            directory = work_dir / re.sub(" ", "-", name)
             directory.mkdir()
             if labels is not None:
                 (directory / "labels").write_text(labels)
             if namespace is not None:
                 (directory / "k8s-ns").write_text(namespace)
-            result = e2e.coracle("serve", "--id=c-1", "--join-mode=k8s", f"--cluster-config-path={directory}", "--check", cwd=place)
+            result = e2e.coracle("serve", "--id=c-1", "--join-mode=k8s", f"--cluster-config-path={directory}", "--check", cwd=work_dir)
             self.assertEqual(result.returncode, 2, (name, result))
             self.assertRegex(result.stderr, r"^coracle: (cluster_config_path|node_id): ", name)
-        result = e2e.coracle("serve", "--id=c-1", "--join-mode=k8s", "--check", cwd=place)
+        result = e2e.coracle("serve", "--id=c-1", "--join-mode=k8s", "--check", cwd=work_dir)
         self.assertEqual(result.returncode, 2, result)
         self.assertIn("cluster_config_path", result.stderr)
 

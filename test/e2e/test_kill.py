@@ -118,7 +118,7 @@ class Nemesis:
             if node.paused:
                 node.resume()
 
-    def calm(self):
+    def clear_faults(self):
         """Ends all faults. Now the cluster must serve through every node."""
         self.heal()
         self.resume()
@@ -164,7 +164,7 @@ class Nemesis:
             self.start_all()
         self.linger()
         if number % 10 == 9:
-            self.calm()
+            self.clear_faults()
         if number % 20 == 19:
             self.wipe_one()
 
@@ -186,7 +186,7 @@ class KillTest(e2e.TestCase):
         try:
             for number in range(ROUNDS):
                 nemesis.round(number)
-            nemesis.calm()
+            nemesis.clear_faults()
             before = nemesis.succeeded()
             e2e.wait_until(lambda: nemesis.succeeded() >= before + 200, "clients are served again")
         finally:
@@ -230,7 +230,7 @@ class KillTest(e2e.TestCase):
 class CheckerTest(unittest.TestCase):
     """Tests that the checker used above can tell right from wrong."""
 
-    def judge(self, *operations):
+    def check(self, *operations):
         return history.problems([Operation(*operation) for operation in operations])
 
     def test_accepts_what_one_order_explains(self):
@@ -249,7 +249,7 @@ class CheckerTest(unittest.TestCase):
             [(DELETE, "k", None, 0, 1, 0, False), (PUT, "k", "a", 2, 3, 1)],
         ]
         for operations in good:
-            self.assertEqual(self.judge(*operations), [], operations)
+            self.assertEqual(self.check(*operations), [], operations)
 
     def test_rejects_what_none_explains(self):
         inf = math.inf
@@ -274,7 +274,7 @@ class CheckerTest(unittest.TestCase):
             "revisions back in time": [(PUT, "k", "a", 0, 1, 2), (PUT, "j", "b", 2, 3, 1)],
         }
         for name, operations in bad.items():
-            self.assertNotEqual(self.judge(*operations), [], name)
+            self.assertNotEqual(self.check(*operations), [], name)
 
     def test_agrees_with_brute_force(self):
         """Compares small random histories with the plain definition, which tries every order."""

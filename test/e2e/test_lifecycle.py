@@ -33,11 +33,11 @@ class Writer(threading.Thread):
                 number = 0
                 while not self.stopping:
                     number += 1
-                    answer = client.put(f"written-{number}", str(number))
-                    if answer.status == 200:
+                    response = client.put(f"written-{number}", str(number))
+                    if response.status == 200:
                         self.acknowledged.append(number)
                     else:
-                        self.failures.append(answer.json()["error"]["code"])
+                        self.failures.append(response.json()["error"]["code"])
                         time.sleep(0.01)
         except BaseException as error:
             self.error = error
@@ -52,17 +52,17 @@ class Writer(threading.Thread):
 class WaitingTest(e2e.TestCase):
     """A request that comes while there is no leader must wait, and then get an answer."""
 
-    def first_answers(self, cluster):
+    def first_statuses(self, cluster):
         """Returns each node's answers to the first requests after its port has opened."""
         statuses = []
 
-        def ask(node):
+        def send_requests(node):
             e2e.wait_until(lambda: self.listens(node), "it listens")
             statuses.append(node.request("PUT", f"/v1/data/{node.name}", b"1").status)
             statuses.append(node.request("GET", f"/v1/data/{node.name}").status)
             statuses.append(node.request("POST", "/v3/lease/grant", {"TTL": 60}).status)
 
-        threads = [threading.Thread(target=ask, args=(node,)) for node in cluster.nodes]
+        threads = [threading.Thread(target=send_requests, args=(node,)) for node in cluster.nodes]
         for thread in threads:
             thread.start()
         for thread in threads:
@@ -76,12 +76,12 @@ class WaitingTest(e2e.TestCase):
         except e2e.Unavailable:
             return False
 
-    def test_from_the_first_moment_on(self):
+    def test_requests_succeed_as_soon_as_the_port_opens(self):
         cluster = self.cluster(3)
         for _ in range(2):
             for node in cluster.nodes:
                 node.start()
-            self.assertEqual(self.first_answers(cluster), [200] * 9)
+            self.assertEqual(self.first_statuses(cluster), [200] * 9)
             for node in cluster.nodes:
                 node.kill()
 
@@ -105,7 +105,7 @@ class StoppingTest(e2e.TestCase):
     # The timeout is long, so that hundreds of writes would fail if a leader stopped without notice.
     SETTINGS = {"election-timeout": 4000, "heartbeat": 200, "rpc-timeout": 8000, "api-timeout": 3000, "api-fwd-timeout": 3000}
 
-    def test_a_leader_hands_over_and_exits_with_0(self):
+    def test_a_leader_transfers_leadership_and_exits_with_0(self):
         cluster = self.cluster(3, self.SETTINGS).start()
         cluster.wait_for_leader()
         cluster.wait_until_writable()
@@ -137,7 +137,7 @@ class StoppingTest(e2e.TestCase):
         alone = cluster.nodes[0]
         alone.start()
         e2e.wait_until(lambda: alone.data.joinpath("state").exists(), "it has begun")
-        e2e.wait_until(lambda: self.answers(alone, "/livez"), "it lives")
+        e2e.wait_until(lambda: self.responds(alone, "/livez"), "it lives")
         self.assert_json_error(alone.request("GET", "/v1/data/a"), 503, "not_ready")
         ready = alone.request("GET", "/readyz")
         self.assertEqual(ready.status, 503)
@@ -155,7 +155,7 @@ class StoppingTest(e2e.TestCase):
             node.start()
             cluster.wait_until_writable()
 
-    def answers(self, node, path):
+    def responds(self, node, path):
         try:
             return node.request("GET", path).status == 200
         except e2e.Unavailable:
@@ -171,7 +171,7 @@ class StoppingTest(e2e.TestCase):
             cluster.start()
             cluster.wait_until_writable()
 
-    def test_whoever_asks_twice_does_not_want_to_wait(self):
+    def test_a_second_signal_stops_at_once(self):
         cluster = self.cluster(3, {"election-timeout": 500, "heartbeat": 100}).start()
         leader = cluster.wait_for_leader()
         for node in cluster.nodes:
@@ -194,7 +194,7 @@ class StoppingTest(e2e.TestCase):
             self.assertEqual(node.stop() if action == signal.SIG_IGN else node.wait(), 0)
             self.assertEqual(set(re.findall("stopping signal=([0-9]+)", node.log())), reasons)
 
-    def test_requests_under_way_are_answered(self):
+    def test_requests_in_flight_get_responses(self):
         cluster = self.cluster(1).start()
         cluster.wait_until_writable()
         node = cluster.nodes[0]
@@ -241,7 +241,7 @@ class LogTest(e2e.TestCase):
             self.assertIsInstance(record, dict)
             self.assertIn(record["level"].lower(), ("debug", "info", "warn", "error"))
 
-    def test_a_peer_that_is_away_is_named(self):
+    def test_an_unreachable_peer_is_named(self):
         cluster = self.cluster(3, {"election-timeout": 500, "heartbeat": 100, "max-conn-retry-attempts": 2}).start()
         leader = cluster.wait_for_leader()
         gone = cluster.followers()[0]
@@ -258,22 +258,22 @@ class RestartTest(e2e.TestCase):
     SETTINGS = {"election-timeout": 500, "heartbeat": 100}
 
     def fill(self, cluster, count=300):
-        held = {f"key-{i}": f"value {i}" for i in range(count)}
+        expected = {f"key-{i}": f"value {i}" for i in range(count)}
         with cluster.nodes[0].client() as client:
-            for key, value in held.items():
+            for key, value in expected.items():
                 self.assertEqual(client.put(key, value).status, 200)
             for i in range(0, count, 10):
                 self.assertEqual(client.delete(f"key-{i}").json()["deleted"], True)
-                held[f"key-{i}"] = None
-        return held
+                expected[f"key-{i}"] = None
+        return expected
 
-    def assert_holds(self, nodes, held):
+    def assert_has_data(self, nodes, expected):
         for node in nodes:
             with node.client() as client:
-                for key, value in held.items():
-                    answer = client.get(key)
-                    found = answer.json()["v"] if answer.status == 200 else None
-                    self.assertIn(answer.status, (200, 404))
+                for key, value in expected.items():
+                    response = client.get(key)
+                    found = response.json()["v"] if response.status == 200 else None
+                    self.assertIn(response.status, (200, 404))
                     self.assertEqual(found, value, (node.name, key))
 
     def wait_until_durable(self, cluster):
@@ -288,20 +288,20 @@ class RestartTest(e2e.TestCase):
     def test_all_keep_their_data(self):
         cluster = self.cluster(3, self.SETTINGS).start()
         cluster.wait_until_writable()
-        held = self.fill(cluster)
+        expected = self.fill(cluster)
         before = cluster.wait_until_equal()[0]
         for kill in (True, False, True):
             for node in cluster.nodes:
                 node.kill() if kill else self.assertEqual(node.stop(), 0)
             cluster.start()
             cluster.wait_until_writable()
-            self.assert_holds(cluster.nodes, held)
+            self.assert_has_data(cluster.nodes, expected)
             after = cluster.wait_until_equal()[0]
             self.assertEqual(after["cluster_id"], before["cluster_id"])
             self.assertGreater(after["revision"], before["revision"])
             before = after
 
-    def test_one_after_the_other_is_upgraded(self):
+    def test_a_rolling_restart(self):
         """Tests a rolling restart under load. No write may be lost."""
         cluster = self.cluster(3, self.SETTINGS).start()
         cluster.wait_until_writable()
@@ -318,21 +318,21 @@ class RestartTest(e2e.TestCase):
                     self.assertEqual(client.get(f"written-{number}").status, 200)
         cluster.wait_until_equal()
 
-    def test_one_alone(self):
+    def test_a_single_node(self):
         cluster = self.cluster(1)
         cluster.config_file.unlink()  # there is no cluster configuration any more
         node = cluster.nodes[0]
         node.flags = [f"--api-port={node.api_port}", f"--rpc-port={node.rpc_port}"]
         node.start()
         cluster.wait_until_writable()
-        held = self.fill(cluster)
+        expected = self.fill(cluster)
         status = node.cluster()
         self.assertEqual([member["node_id"] for member in status["members"]], ["node-1"])
         for kill in (True, False):
             node.kill() if kill else self.assertEqual(node.stop(), 0)
             node.start()
             cluster.wait_until_writable()
-            self.assert_holds([node], held)
+            self.assert_has_data([node], expected)
         self.assertEqual(node.cluster()["cluster_id"], status["cluster_id"])
 
         # Members on other machines couldn't reach it.
@@ -344,10 +344,10 @@ class RestartTest(e2e.TestCase):
         cluster.wait_until_writable()
         e2e.wait_until(lambda: "this node listens on this machine only" in node.log(), "the warning")
 
-    def test_a_wiped_disk_catches_up_and_counts_again(self):
+    def test_a_wiped_disk_catches_up_and_votes_again(self):
         cluster = self.cluster(3, self.SETTINGS).start()
         cluster.wait_until_writable()
-        held = self.fill(cluster)
+        expected = self.fill(cluster)
         for node in cluster.nodes:  # each node in turn, whichever leads
             node.kill()
             node.wipe()
@@ -359,18 +359,18 @@ class RestartTest(e2e.TestCase):
             other = next(one for one in cluster.nodes if one is not node)
             other.kill()
             cluster.wait_until_writable()
-            self.assert_holds(cluster.running(), held)
+            self.assert_has_data(cluster.running(), expected)
             other.start()
             cluster.wait_until_writable()
         cluster.wait_until_equal()
-        self.assert_holds(cluster.nodes, held)
+        self.assert_has_data(cluster.nodes, expected)
 
-    def test_a_wiped_disk_and_nobody_to_ask(self):
+    def test_a_wiped_majority_waits_for_the_operator(self):
         """Two of three nodes lose their disks. The third one can't know what they had acknowledged, so nothing is served until an
         operator decides. Then the data of the third node is kept."""
         cluster = self.cluster(3, self.SETTINGS).start()
         cluster.wait_until_writable()
-        held = self.fill(cluster)
+        expected = self.fill(cluster)
         cluster.wait_until_equal()
         self.wait_until_durable(cluster)
         for node in cluster.nodes:
@@ -391,7 +391,7 @@ class RestartTest(e2e.TestCase):
         forced.flags = [*forced.flags, "--force-start"]
         forced.start()
         cluster.wait_until_writable()
-        self.assert_holds(cluster.nodes, held)
+        self.assert_has_data(cluster.nodes, expected)
         e2e.wait_until(lambda: not any(node.cluster()["recovering"] for node in cluster.nodes), "all are certain")
         cluster.wait_until_equal()
 
@@ -430,7 +430,7 @@ class FullDiskTest(e2e.TestCase):
 class MembershipTest(e2e.TestCase):
     """The file defines the members only at the first start. Later, other members in it are reported, but have no effect."""
 
-    def test_an_absent_member_is_missed_by_all(self):
+    def test_an_absent_member_is_reported_by_all(self):
         cluster = self.cluster(settings={"rpc-timeout": 300}).start()
         cluster.wait_until_writable()
         for away in cluster.nodes:
@@ -486,7 +486,7 @@ class MembershipTest(e2e.TestCase):
         cluster.nodes[1].start()
         cluster.wait_until_equal()
 
-    def test_new_addresses_are_taken(self):
+    def test_new_addresses_are_adopted(self):
         cluster = self.cluster(3, {"election-timeout": 500, "heartbeat": 100}).start()
         cluster.wait_until_writable()
         members = json.loads(cluster.config_file.read_text())
@@ -581,9 +581,9 @@ class CommandsTest(e2e.TestCase):
         cluster = self.cluster(1).start()
         cluster.wait_until_writable()
         node = cluster.nodes[0]
-        silent, hangs_up, stranger = (socket.create_server(("127.0.0.1", 0)) for _ in range(3))
+        silent, hangs_up, smtp = (socket.create_server(("127.0.0.1", 0)) for _ in range(3))
 
-        def serve(server, answer):
+        def serve(server, response):
             while True:
                 try:
                     connection, _ = server.accept()
@@ -591,55 +591,55 @@ class CommandsTest(e2e.TestCase):
                     return
                 with connection:
                     connection.recv(4096)
-                    connection.sendall(answer)
+                    connection.sendall(response)
 
-        for server, answer in ((hangs_up, b""), (stranger, b"220 mail.example ESMTP\r\n")):
-            threading.Thread(target=serve, args=(server, answer), daemon=True).start()
-        for server in (silent, hangs_up, stranger):
+        for server, response in ((hangs_up, b""), (smtp, b"220 mail.example ESMTP\r\n")):
+            threading.Thread(target=serve, args=(server, response), daemon=True).start()
+        for server in (silent, hangs_up, smtp):
             self.addCleanup(server.close)
         address = lambda server: f"127.0.0.1:{server.getsockname()[1]}"
-        ways = {
+        cases = {
             f"127.0.0.1:{e2e.free_ports(1)[0]}": "refuses connections",
             "no-such-host.invalid:7777": "the name has no address",
             f"127.0.0.1:{node.rpc_port}": "for the other members",
             address(silent): "doesn't answer",
             address(hangs_up): "without an answer",
-            address(stranger): "another program",
+            address(smtp): "another program",
         }
-        for endpoint, said in ways.items():
+        for endpoint, expected in cases.items():
             for command in (("get", "k"), ("status",)):
                 with self.subTest(endpoint=endpoint, command=command):
                     result = self.run_failing(4, *command, f"--endpoints={endpoint}", "--timeout=1000")
                     self.assertIn(f"{endpoint}: ", result.stderr)
-                    self.assertIn(said, result.stderr)
+                    self.assertIn(expected, result.stderr)
         # With all of them together, the message must name each. One good endpoint must be enough.
-        all_bad = ",".join(ways)
+        all_bad = ",".join(cases)
         result = self.run_failing(4, "get", "k", f"--endpoints={all_bad}", "--timeout=6000")
-        for endpoint, said in ways.items():
+        for endpoint, expected in cases.items():
             self.assertIn(f"{endpoint}: ", result.stderr)
-            self.assertIn(said, result.stderr)
+            self.assertIn(expected, result.stderr)
         self.run_ok("put", "k", "v", f"--endpoints={all_bad},{node.endpoint()}", "--timeout=30000")
 
     def local_cluster(self, *more):
-        place = self.directory()
+        work_dir = self.directory()
         api, rpc = e2e.free_ports(6)[::3]  # three consecutive ports each
-        flags = [f"--cluster-dir={place}/c", "--cluster-size=3", f"--api-port-start={api}", f"--rpc-port-start={rpc}", "--node-prefix=n"]
+        flags = [f"--cluster-dir={work_dir}/c", "--cluster-size=3", f"--api-port-start={api}", f"--rpc-port-start={rpc}", "--node-prefix=n"]
         self.assertIn("n-3", self.run_ok("cluster", "init", *flags, *more))
-        directory = f"--cluster-dir={place}/c"
+        directory = f"--cluster-dir={work_dir}/c"
         self.addCleanup(e2e.coracle, "cluster", "down", directory)
-        return place / "c", directory, f"127.0.0.1:{api},127.0.0.1:{api + 1},127.0.0.1:{api + 2}"
+        return work_dir / "c", directory, f"127.0.0.1:{api},127.0.0.1:{api + 1},127.0.0.1:{api + 2}"
 
     def test_cluster_commands(self):
-        place, directory, endpoints = self.local_cluster()
+        work_dir, directory, endpoints = self.local_cluster()
         again = self.run_failing(1, "cluster", "init", directory)
         self.assertIn("already", again.stderr)
         self.assertIn("already", self.run_failing(1, "cluster", "init", directory, "--dry-run").stderr)
         # A dry run must print exactly what the real one writes.
-        lines = self.run_ok("cluster", "init", f"--cluster-dir={place}-dry", "--cluster-size=2", "--dry-run").splitlines()
-        self.assertFalse(pathlib.Path(f"{place}-dry").exists())
-        self.run_ok("cluster", "init", f"--cluster-dir={place}-dry", "--cluster-size=2")
+        lines = self.run_ok("cluster", "init", f"--cluster-dir={work_dir}-dry", "--cluster-size=2", "--dry-run").splitlines()
+        self.assertFalse(pathlib.Path(f"{work_dir}-dry").exists())
+        self.run_ok("cluster", "init", f"--cluster-dir={work_dir}-dry", "--cluster-size=2")
         for name in ("cluster.json", "node-1/config.json", "node-2/config.json"):
-            written = pathlib.Path(f"{place}-dry", name)
+            written = pathlib.Path(f"{work_dir}-dry", name)
             at = lines.index(str(written)) + 1
             text = written.read_text().splitlines()
             self.assertEqual(lines[at : at + len(text)], text)
@@ -665,7 +665,7 @@ class CommandsTest(e2e.TestCase):
         self.assertIn("leads", self.run_ok("cluster", "up", directory, "--detach"))
         self.assertEqual(self.run_ok("get", "k", f"--endpoints={endpoints}", "--timeout=30000"), "v\n")
         self.assertEqual(self.run_ok("cluster", "down", directory), "stopped 3\n")
-        self.run_failing(1, "cluster", "up", f"--cluster-dir={place}/nowhere")
+        self.run_failing(1, "cluster", "up", f"--cluster-dir={work_dir}/nowhere")
 
     def test_a_killed_node_comes_back(self):
         _, directory, endpoints = self.local_cluster()
@@ -686,8 +686,8 @@ class CommandsTest(e2e.TestCase):
         self.assertEqual(self.run_ok("cluster", "start", directory), "started n-1\nstarted n-2\n")
         self.run_ok("cluster", "status", directory)
 
-    def test_a_node_is_cut_off_and_joined_again(self):
-        place, directory, endpoints = self.local_cluster()
+    def test_a_node_is_partitioned_and_reconnected(self):
+        work_dir, directory, endpoints = self.local_cluster()
         rows = lambda: {row["node_id"]: row for row in json.loads(self.run_ok("cluster", "status", directory, "--json"))}
         self.run_ok("cluster", "up", directory, "--detach")
         self.run_ok("put", "k", "before", f"--endpoints={endpoints}")
@@ -713,10 +713,10 @@ class CommandsTest(e2e.TestCase):
         self.assertEqual(self.run_ok("cluster", "start", name, directory), f"joined {name} again\n")
         self.assertEqual(self.run_ok("get", "k", f"--endpoints={alone}"), "after\n")
         self.assertEqual((rows()[name]["pid"], rows()[name]["cut_off"]), (before[name]["pid"], False))
-        log = lambda: (place / name / "server.log").read_text()
+        log = lambda: (work_dir / name / "server.log").read_text()
         e2e.wait_until(lambda: log().count("cut off from the other members") == 2, "both changes are logged")
 
-    def test_cuts_in_an_encrypted_cluster(self):
+    def test_partitions_in_an_encrypted_cluster(self):
         _, directory, _ = self.local_cluster("--secure")
         self.run_ok("cluster", "up", directory, "--detach")
         self.assertIn("leads now", self.run_ok("cluster", "cut", "leader", directory))
@@ -730,7 +730,7 @@ class CommandsTest(e2e.TestCase):
         self.run_ok("cluster", "cut", "n-3", directory)
         self.assertEqual(self.run_ok("cluster", "down", directory), "stopped 3\n")
 
-    def test_other_nodes_can_not_be_cut_off(self):
+    def test_other_nodes_can_not_be_partitioned(self):
         cluster = self.cluster(3).start()
         cluster.wait_until_writable()
         for node in cluster.nodes:
@@ -738,7 +738,7 @@ class CommandsTest(e2e.TestCase):
         self.run_ok("put", "k", "v", f"--endpoints={cluster.endpoints()}")
 
     def test_cluster_up_with_a_node_that_fails(self):
-        place, directory, endpoints = self.local_cluster()
+        work_dir, directory, endpoints = self.local_cluster()
         status = ("cluster", "status", directory, "--json", "--timeout=200")
         running = lambda: [row["pid"] for row in json.loads(e2e.coracle(*status).stdout)]
         self.run_ok("cluster", "up", directory, "--detach")
@@ -753,8 +753,8 @@ class CommandsTest(e2e.TestCase):
             self.assertEqual(running(), [one, None, None])
         # If a node's data can't be used, the message must name the node, and the others must keep running. The two others form a
         # quorum, but the command must still fail.
-        data = place / "n-3" / "data"
-        data.rename(place / "aside")
+        data = work_dir / "n-3" / "data"
+        data.rename(work_dir / "aside")
         data.write_text("")
         for _ in range(2):
             result = self.run_failing(1, "cluster", "up", directory, "--detach")
@@ -766,7 +766,7 @@ class CommandsTest(e2e.TestCase):
         self.assertIn("n-3 has ended", self.run_failing(1, "cluster", "up", directory).stderr)
         self.assertEqual(running(), two)
         data.unlink()
-        (place / "aside").rename(data)
+        (work_dir / "aside").rename(data)
         # Now the node starts. When the command ends, it must end this node, but not the others.
         process = subprocess.Popen([e2e.BINARY, "cluster", "up", directory], stdout=subprocess.PIPE, env=e2e.clean_environment(), text=True)
         self.addCleanup(process.stdout.close)
@@ -780,10 +780,10 @@ class CommandsTest(e2e.TestCase):
 
     def test_another_cluster_has_the_ports(self):
         """Both clusters were created with the defaults, so names and ports are the same. Only one of them may get writes."""
-        place, directory, endpoints = self.local_cluster()
-        other = f"--cluster-dir={place}-other"
+        work_dir, directory, endpoints = self.local_cluster()
+        other = f"--cluster-dir={work_dir}-other"
         first, *_ = endpoints.split(",")
-        config = json.loads((place / "cluster.json").read_text())
+        config = json.loads((work_dir / "cluster.json").read_text())
         api, rpc = (int(config[0][url].rsplit(":")[1]) for url in ("api_url", "rpc_url"))
         self.run_ok("cluster", "init", other, "--node-prefix=n", f"--api-port-start={api}", f"--rpc-port-start={rpc}")
         self.addCleanup(e2e.coracle, "cluster", "down", other)
@@ -808,7 +808,7 @@ class CommandsTest(e2e.TestCase):
         self.assertEqual(self.run_ok("get", "whose", f"--endpoints={first}"), "the first one's\n")
 
     def test_cluster_up_in_the_foreground(self):
-        place, directory, endpoints = self.local_cluster()
+        work_dir, directory, endpoints = self.local_cluster()
         for number in (signal.SIGINT, signal.SIGTERM):
             process = subprocess.Popen(
                 [e2e.BINARY, "cluster", "up", directory], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=e2e.clean_environment(), text=True
@@ -843,8 +843,8 @@ class CommandsTest(e2e.TestCase):
             for i in range(400):
                 self.assertEqual(client.put(f"key-{i % 50}", f"{i} " + "x" * 500).status, 200)
         e2e.wait_until(lambda: node.cluster()["snapshot_index"] > 0, "a snapshot")
-        place = self.directory()
-        backup = place / "backup.snap"
+        work_dir = self.directory()
+        backup = work_dir / "backup.snap"
         self.run_ok("backup", backup, f"--data-dir={node.data_dir}")
         self.run_ok("backup", backup, "--check")
         # A new backup is made on request, and contains everything that was acknowledged.
@@ -852,13 +852,13 @@ class CommandsTest(e2e.TestCase):
         for i in range(2):
             with node.client() as client:
                 self.assertEqual(client.put(f"late-{i}", "x").status, 200)
-            answer = self.run_ok("backup", backup, endpoint, "--json")
-            self.assertEqual(json.loads(answer)["keys"], 52 + i)  # one key comes from wait_until_writable
-            self.assertEqual(json.loads(answer)["revision"], node.cluster()["revision"])
+            response = self.run_ok("backup", backup, endpoint, "--json")
+            self.assertEqual(json.loads(response)["keys"], 52 + i)  # one key comes from wait_until_writable
+            self.assertEqual(json.loads(response)["revision"], node.cluster()["revision"])
         self.run_failing(4, "backup", backup, "--endpoints=127.0.0.1:1", "--timeout=300")
         other = self.cluster(1).start()
         other.wait_until_writable()
-        elsewhere = place / "elsewhere.snap"
+        elsewhere = work_dir / "elsewhere.snap"
         result = self.run_failing(1, "backup", elsewhere, f"--data-dir={other.nodes[0].data_dir}")
         self.assertIn("leave out --data-dir", result.stderr)
         self.assertFalse(elsewhere.exists())
@@ -870,15 +870,15 @@ class CommandsTest(e2e.TestCase):
         # A restored node is another cluster with the same contents. New members must be able to join it, also if it has its old
         # name.
         for name in ("restored", "node-1"):
-            self.restore(node, backup, name, place / f"as-{name}")
+            self.restore(node, backup, name, work_dir / f"as-{name}")
 
         garbled = bytearray(backup.read_bytes())
         garbled[len(garbled) // 2] ^= 1
         backup.write_bytes(garbled)
         result = self.run_failing(1, "backup", backup, "--check")
         self.assertIn(str(backup), result.stderr)
-        self.run_failing(1, "restore", backup, "--id=another", f"--data-dir={place}/another")
-        self.assertFalse((place / "another" / "state").exists())
+        self.run_failing(1, "restore", backup, "--id=another", f"--data-dir={work_dir}/another")
+        self.assertFalse((work_dir / "another" / "state").exists())
 
     def test_version(self):
         text = self.run_ok("version")
@@ -891,12 +891,12 @@ class CommandsTest(e2e.TestCase):
             self.assertIn(wrong, result.stderr)
 
     def test_failing_backups_say_why(self):
-        place = self.directory()
-        backup = place / "backup.snap"
-        result = self.run_failing(1, "backup", backup, f"--data-dir={place}/nowhere")
-        self.assertIn(f"neither a snapshot in {place}/nowhere/member/snapshot nor a log", result.stderr)
+        work_dir = self.directory()
+        backup = work_dir / "backup.snap"
+        result = self.run_failing(1, "backup", backup, f"--data-dir={work_dir}/nowhere")
+        self.assertIn(f"neither a snapshot in {work_dir}/nowhere/member/snapshot nor a log", result.stderr)
         backup.write_bytes(b"nonsense" * 10)
-        for arguments, code in ((("--check",), "damaged"), ((f"--data-dir={place}/nowhere",), "no_file")):
+        for arguments, code in ((("--check",), "damaged"), ((f"--data-dir={work_dir}/nowhere",), "no_file")):
             result = self.run_failing(1, "backup", backup, "--json", *arguments)
             self.assertEqual((json.loads(result.stdout)["error"]["code"], result.stderr), (code, ""))
             self.assertTrue(json.loads(result.stdout)["error"]["message"])

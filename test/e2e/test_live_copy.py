@@ -43,7 +43,7 @@ class Load:
             thread.join()
 
 
-class CopiesTest(e2e.TestCase):
+class LiveCopyTest(e2e.TestCase):
     def node(self, directory):
         api, rpc = e2e.free_ports(2)
         flags = [*SETTINGS, f"--api-port={api}", f"--rpc-port={rpc}"]
@@ -54,8 +54,8 @@ class CopiesTest(e2e.TestCase):
         return node
 
     def test_a_copy_of_a_busy_node_starts(self):
-        place = self.directory()
-        node = self.node(place / "original")
+        work_dir = self.directory()
+        node = self.node(work_dir / "original")
         load = Load(node)
         self.addCleanup(load.stop)
         incomplete = 0
@@ -63,17 +63,17 @@ class CopiesTest(e2e.TestCase):
             before = list(load.taken)
             e2e.wait_until(lambda: all(a > b for a, b in zip(load.taken, before)), "all write again")
             taken = list(load.taken)
-            (place / "copy").mkdir()
-            result = subprocess.run(["cp", "-r", node.data_dir, place / "copy"], stderr=subprocess.PIPE, text=True)
+            (work_dir / "copy").mkdir()
+            result = subprocess.run(["cp", "-r", node.data_dir, work_dir / "copy"], stderr=subprocess.PIPE, text=True)
             # A file that nothing needed may have been on its way out. The copy must start without it.
             incomplete += result.returncode != 0
             for line in result.stderr.splitlines():
                 self.assertIn("No such file", line)
-            copy = self.node(place / "copy")
+            copy = self.node(work_dir / "copy")
             for i, number in enumerate(taken):
                 self.assertGreaterEqual(int(copy.request("GET", f"/v1/data/key-{i}").json()["v"]), number)
             copy.end()
-            shutil.rmtree(place / "copy")
+            shutil.rmtree(work_dir / "copy")
         self.assertLessEqual(incomplete, 1)
 
     def test_readers_delay_no_write(self):

@@ -79,13 +79,13 @@ class Machines:
 
     def bootstrap(self, count):
         """Founds a cluster of node-1 … node-N on the first machines."""
-        founders = self.nodes[:count]
-        path = self.write_configuration({f"node-{i + 1}": node for i, node in enumerate(founders)})
-        for i, node in enumerate(founders):
+        initial_members = self.nodes[:count]
+        path = self.write_configuration({f"node-{i + 1}": node for i, node in enumerate(initial_members)})
+        for i, node in enumerate(initial_members):
             self.start(node, f"node-{i + 1}", f"--cluster-config-path={path}")
-        for node in founders:
+        for node in initial_members:
             e2e.wait_until_writable(node)
-        return founders
+        return initial_members
 
     def write_configuration(self, nodes):
         rows = [{"node_id": name, "rpc_url": peer_address(node), "api_url": node.endpoint()} for name, node in nodes.items()]
@@ -418,7 +418,7 @@ class ReplaceTest(e2e.TestCase):
 
 
 class LearnerTest(e2e.TestCase):
-    def test_a_learner_votes_once_it_is_told_to(self):
+    def test_a_learner_votes_once_it_is_promoted(self):
         machines = Machines(self, 3, secret=True)
         one, learner, another = machines.nodes
         machines.start(one, "node-1")
@@ -444,12 +444,12 @@ class LearnerTest(e2e.TestCase):
 class LostMajorityTest(e2e.TestCase):
     def test_one_of_three_is_left(self):
         machines = Machines(self, 5, secret=True)
-        founders = machines.bootstrap(3)
-        survivor, *lost = founders
+        initial_members = machines.bootstrap(3)
+        survivor, *lost = initial_members
         with Clients(machines, 1) as clients:
             clients.wait_for_more(300)
-        e2e.wait_until_equal(founders)
-        for node in founders:
+        e2e.wait_until_equal(initial_members)
+        for node in initial_members:
             node.kill()
 
         survivor.start()
@@ -497,7 +497,7 @@ class AddressTest(e2e.TestCase):
         self.assertEqual(node.stop(), 0)
         node.api_port, node.rpc_port = e2e.free_ports(2)
 
-    def test_founders_move_one_after_the_other(self):
+    def test_initial_members_move_one_after_the_other(self):
         machines = Machines(self, 3)
         nodes = machines.bootstrap(3)
         for node in nodes:
@@ -515,7 +515,7 @@ class AddressTest(e2e.TestCase):
         for node in nodes:
             e2e.wait_until_writable(node)
 
-    def test_all_founders_move_at_once(self):
+    def test_all_initial_members_move_at_once(self):
         machines = Machines(self, 3)
         nodes = machines.bootstrap(3)
         for node in nodes:
@@ -558,7 +558,7 @@ class AddressTest(e2e.TestCase):
 class OperatorTest(e2e.TestCase):
     """Tests mistakes of an operator, and the answers to them."""
 
-    def assert_refused(self, result, exit_code, *words):
+    def assert_rejected(self, result, exit_code, *words):
         self.assertEqual(result.returncode, exit_code, result)
         self.assertEqual(result.stdout, "", result)
         for word in words:
@@ -572,7 +572,7 @@ class OperatorTest(e2e.TestCase):
         ):
             self.assertEqual(node.request("POST", f"/v3/auth/{call}", body).status, 200)
 
-    def refuses(self, node):
+    def wait_until_rejected(self, node):
         """Waits until the node says that the cluster rejects it, and stops it."""
         e2e.wait_until(lambda: "the cluster rejects this node" in node.log(), f"{node.name} is rejected")
         node.end()
@@ -601,10 +601,10 @@ class OperatorTest(e2e.TestCase):
         e2e.wait_until_writable(two)
         wait_for_members([one, two])
         machines.join(three, "node-3", [one], token)  # it was good once
-        self.refuses(three)
+        self.wait_until_rejected(three)
         wait_for_members([one, two])
 
-    def test_a_wiped_founder_proves_that_it_belongs(self):
+    def test_a_wiped_initial_member_proves_that_it_belongs(self):
         """With the cluster's secret it comes back by itself. Without one, root says that it may."""
         for secret in (True, False):
             machines = Machines(self, 3, {**FAST, "strict-reconfig-check": "false"}, secret=secret)
@@ -616,7 +616,7 @@ class OperatorTest(e2e.TestCase):
             wiped.wipe()
             wiped.start()
             if not secret:
-                self.refuses(wiped)
+                self.wait_until_rejected(wiped)
                 result = member_command("replace", "node-3", "--detach", "--user=root:secret", nodes=rest)
                 self.assertEqual(result.returncode, 0, result)
                 wiped.flags.append(result.stdout.split()[-1])  # --join-token=…
@@ -669,7 +669,7 @@ class OperatorTest(e2e.TestCase):
             one.user = "root:secret"
             e2e.wait_until(lambda: one.cluster()["admission"] == {"policy": "credentials", "secret": secret}, "the policy changes")
 
-    def test_founders_share_a_secret(self):
+    def test_initial_members_share_a_secret(self):
         machines = Machines(self, 3)
         path = machines.write_configuration({f"node-{i + 1}": node for i, node in enumerate(machines.nodes)})
         for i, node in enumerate(machines.nodes):
@@ -685,7 +685,7 @@ class OperatorTest(e2e.TestCase):
         for node in machines.nodes:
             e2e.wait_until_writable(node)
 
-    def test_with_authentication_root_says_who_joins(self):
+    def test_with_authentication_only_root_admits_nodes(self):
         machines = Machines(self, 2)
         one, two = machines.nodes
         root = {"Authorization": "Basic " + base64.b64encode(b"root:secret").decode()}
@@ -767,7 +767,7 @@ class OperatorTest(e2e.TestCase):
         machines.start(new, "node-2", *join_flags(change_members("add", peer_address(new), "--force", nodes=[one])))
         wait_for_members([one, new])
 
-    def test_a_member_that_was_away_hears_of_its_removal(self):
+    def test_a_member_that_was_away_learns_of_its_removal(self):
         machines = Machines(self, 3, {**FAST, "strict-reconfig-check": "false"})
         *rest, leaves = machines.bootstrap(3)
         leaves.kill()
@@ -788,7 +788,7 @@ class OperatorTest(e2e.TestCase):
             """Follows the advice of a command that is repeated."""
             return "coracle member remove " + next(row["member_id"] for row in members(nodes[0]) if not row["node_id"])
 
-        self.assert_refused(member_command("add", address, nodes=nodes), 1, "another member has", remove_new())
+        self.assert_rejected(member_command("add", address, nodes=nodes), 1, "another member has", remove_new())
         change_members(*remove_new().split()[2:], nodes=nodes)
 
         replace = ["replace", "node-3", f"--with={address}"]
@@ -806,21 +806,21 @@ class OperatorTest(e2e.TestCase):
         change_members(*remove_new().split()[2:], nodes=nodes)
         self.assertIn("--join-token=", member_command(*replace, "--detach", nodes=nodes).stdout)
 
-    def test_requests_that_make_no_sense(self):
+    def test_invalid_requests(self):
         machines = Machines(self, 4, secret=True)
         nodes = machines.bootstrap(3)
         spare = machines.nodes[3]
         before = members(nodes[0])
         taken = peer_address(nodes[1])
         for command in (("remove",), ("replace",), ("promote",), ("update", "h:1")):
-            self.assert_refused(member_command(command[0], "node-9", *command[1:], nodes=nodes), 3, "node-9")
-        self.assert_refused(member_command("add", taken, nodes=nodes), 1, "another member has that peer URL")
-        self.assert_refused(member_command("update", "node-1", taken, nodes=nodes), 1, "another member has that peer URL")
-        self.assert_refused(member_command("replace", "node-1", f"--with={taken}", nodes=nodes), 1, "another member has")
-        self.assert_refused(member_command("promote", "node-1", nodes=nodes), 1, "votes already")
+            self.assert_rejected(member_command(command[0], "node-9", *command[1:], nodes=nodes), 3, "node-9")
+        self.assert_rejected(member_command("add", taken, nodes=nodes), 1, "another member has that peer URL")
+        self.assert_rejected(member_command("update", "node-1", taken, nodes=nodes), 1, "another member has that peer URL")
+        self.assert_rejected(member_command("replace", "node-1", f"--with={taken}", nodes=nodes), 1, "another member has")
+        self.assert_rejected(member_command("promote", "node-1", nodes=nodes), 1, "votes already")
         for url in ("nonsense", "h:port", "h:1/path", "", ",", "h:99999"):
-            self.assert_refused(member_command("add", url, nodes=nodes), 2, "HOST:PORT")
-            self.assert_refused(member_command("update", "node-1", url, nodes=nodes), 2, "HOST:PORT")
+            self.assert_rejected(member_command("add", url, nodes=nodes), 2, "HOST:PORT")
+            self.assert_rejected(member_command("update", "node-1", url, nodes=nodes), 2, "HOST:PORT")
 
         # A new node has the name or the address of a running node.
         machines.join(spare, "node-2", nodes)
@@ -830,7 +830,7 @@ class OperatorTest(e2e.TestCase):
         self.assertEqual([row["member_id"] for row in members(nodes[0])], [row["member_id"] for row in before])
         wait_for_members(nodes)
 
-    def test_a_machine_with_another_name_in_a_dead_ones_place(self):
+    def test_a_machine_with_another_name_at_a_dead_members_address(self):
         machines = Machines(self, 3, secret=True)
         *rest, dead = machines.bootstrap(3)
         dead.kill()
@@ -858,15 +858,15 @@ class OperatorTest(e2e.TestCase):
         dead.kill()
         before = members(rest[0])
         e2e.wait_until(lambda: not members(rest[0])[2]["reachable"], "it is missed")
-        self.assert_refused(member_command("remove", "node-1", nodes=rest), 4, "unhealthy_cluster", "start those that are down")
+        self.assert_rejected(member_command("remove", "node-1", nodes=rest), 4, "unhealthy_cluster", "start those that are down")
         self.assertEqual([row["node_id"] for row in members(rest[0])], [row["node_id"] for row in before])
         e2e.wait_until_writable(rest[0])
 
     def test_the_last_member_stays(self):
         machines = Machines(self, 1)
         (one,) = machines.bootstrap(1)
-        self.assert_refused(member_command("remove", "node-1", nodes=[one]), 1, "no other member with data votes")
-        self.assert_refused(member_command("remove", "node-1", "--force", nodes=[one]), 1, "no other member with data votes")
+        self.assert_rejected(member_command("remove", "node-1", nodes=[one]), 1, "no other member with data votes")
+        self.assert_rejected(member_command("remove", "node-1", "--force", nodes=[one]), 1, "no other member with data votes")
         e2e.wait_until_writable(one)
 
     def test_two_operators_at_once(self):
@@ -899,7 +899,7 @@ class OperatorTest(e2e.TestCase):
         )
         self.assertEqual(sorted(result.returncode for result in results), [0, 1], results)
         winner = results[0].returncode
-        self.assert_refused(results[1 - winner], 1, "another new member is already set to replace that member")
+        self.assert_rejected(results[1 - winner], 1, "another new member is already set to replace that member")
         spares[1].wipe()
         machines.join(spares[1 + winner], "node-6", nodes)
         spares[0].exit_expected = True
@@ -907,7 +907,7 @@ class OperatorTest(e2e.TestCase):
         wait_for_members([*nodes, spares[1 + winner]])
 
 
-class EtcdWayTest(e2e.TestCase):
+class EtcdWorkflowTest(e2e.TestCase):
     def test_a_member_that_never_starts(self):
         """A member that loses its disk must hear from all others before it votes, but not from one that never took part."""
         machines = Machines(self, 4)

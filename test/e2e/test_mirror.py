@@ -113,7 +113,7 @@ class MirrorTest(e2e.TestCase):
         with open(log, "w") as file:
             process = subprocess.Popen([e2e.BINARY, *arguments], env=e2e.clean_environment(), stdout=file, stderr=file)
         e2e.kill_at_exit(process)
-        process.said = log.read_text
+        process.output = log.read_text
         process.end = lambda: (process.kill(), process.wait())
         self.addCleanup(process.end)
         return process
@@ -123,8 +123,8 @@ class MirrorTest(e2e.TestCase):
 
     def caught_up(self, mirror):
         def is_equal():
-            self.assertIsNone(mirror.poll(), mirror.said())
-            return "following" in mirror.said() and contents(self.destination) == contents(self.source)
+            self.assertIsNone(mirror.poll(), mirror.output())
+            return "following" in mirror.output() and contents(self.destination) == contents(self.source)
 
         e2e.wait_until(is_equal, "the mirror has caught up")
         return mirror
@@ -159,11 +159,11 @@ class HistoryTest(MirrorTest):
         """`start` returns a mirror. Returns the flag that the mirror suggests."""
         before = everything(self.destination)
         mirror = start()
-        self.assertEqual(mirror.wait(e2e.WAIT_S), 1, mirror.said())
-        self.assertIn(OTHER_HISTORY, mirror.said())
-        self.assertIn(reason, mirror.said())
+        self.assertEqual(mirror.wait(e2e.WAIT_S), 1, mirror.output())
+        self.assertIn(OTHER_HISTORY, mirror.output())
+        self.assertIn(reason, mirror.output())
         self.assertEqual(everything(self.destination), before)
-        return re.search(r"--accept-source=\w+", mirror.said())[0]
+        return re.search(r"--accept-source=\w+", mirror.output())[0]
 
     def test_a_source_that_is_wiped_while_the_mirror_runs(self):
         wipe = self.save(self.source)
@@ -221,7 +221,7 @@ class HistoryTest(MirrorTest):
         self.fill("b", 3)
         self.caught_up(self.mirror(self.assert_stops("is a mirror of cluster", self.mirror)))
 
-    def test_a_source_that_is_wiped_during_a_full_copy(self):
+    def test_a_source_that_is_wiped_during_a_full_sync(self):
         wipe = self.save(self.source)
         keys = [f"key{number:04}" for number in range(1500)]
         put_all(self.source, keys, "x" * 200)
@@ -237,8 +237,8 @@ class HistoryTest(MirrorTest):
         put_all(self.source, keys, "other")
         valve.budget = None
         mirror.send_signal(signal.SIGCONT)
-        self.assertEqual(mirror.wait(e2e.WAIT_S), 1, mirror.said())
-        self.assertIn(OTHER_HISTORY, mirror.said())
+        self.assertEqual(mirror.wait(e2e.WAIT_S), 1, mirror.output())
+        self.assertIn(OTHER_HISTORY, mirror.output())
         self.assertEqual(set(contents(self.destination).values()), set(copied.values()))
 
     def test_a_compaction_of_the_same_history_is_no_reason_to_stop(self):
@@ -253,7 +253,7 @@ class HistoryTest(MirrorTest):
             delete(self.source, key)
         self.fill("key1", 3, "2")
         compact(self.source)
-        self.assertIn("has compacted changes", self.caught_up(self.mirror()).said())
+        self.assertIn("has compacted changes", self.caught_up(self.mirror()).output())
 
     def test_keys_written_after_a_failover_survive_a_compaction(self):
         put(self.source, "a")
@@ -265,8 +265,8 @@ class HistoryTest(MirrorTest):
 
     def test_keys_of_other_clients_are_changed_only_on_request(self):
         def assert_spares(key, mirror):
-            self.assertEqual(mirror.wait(e2e.WAIT_S), 1, mirror.said())
-            self.assertIn(f'the key "{key}" may have their value', mirror.said())
+            self.assertEqual(mirror.wait(e2e.WAIT_S), 1, mirror.output())
+            self.assertIn(f'the key "{key}" may have their value', mirror.output())
             self.assertEqual(contents(self.destination)[key], encoded("theirs"))
 
         put(self.source, "a")
@@ -294,8 +294,8 @@ class HistoryTest(MirrorTest):
         restore = self.save(self.destination)
         delete(self.source, "old0")
         self.caught_up(mirror)
-        for take_back in (restore, wipe):
-            take_back()
+        for roll_back in (restore, wipe):
+            roll_back()
             self.caught_up(mirror)
 
     def test_swapped_arguments_and_a_destination_in_use(self):
@@ -316,7 +316,7 @@ class HistoryTest(MirrorTest):
         put(self.destination, "a")
         put(self.destination, "coracle-mirror", f"cluster {cluster_id:x} at revision {at}")
         put(self.source, "b")
-        self.assertNotIn("copying all keys", self.caught_up(self.mirror()).said())
+        self.assertNotIn("copying all keys", self.caught_up(self.mirror()).output())
 
 
 class SizeTest(MirrorTest):
@@ -362,7 +362,7 @@ class SizeTest(MirrorTest):
         other = self.launch("etcdctl", "make-mirror", self.destination.endpoint(), "--prefix=too", f"--endpoints={self.source.endpoint()}")
         for process in (mirror, other):
             self.assertEqual(process.wait(e2e.WAIT_S), 1)
-            self.assertIn('"too large": its value is too large', process.said())
+            self.assertIn('"too large": its value is too large', process.output())
 
     def test_a_revocation_that_is_too_large_for_a_watch(self):
         self.source, self.destination = self.node(**{"connection-memory-bytes": "8MiB"}), self.node()
@@ -373,7 +373,7 @@ class SizeTest(MirrorTest):
         self.caught_up(mirror)
         put(self.source, "later")
         self.caught_up(mirror)
-        self.assertEqual(mirror.said().count("copying all keys"), 2, mirror.said())
+        self.assertEqual(mirror.output().count("copying all keys"), 2, mirror.output())
 
 
 class CredentialsTest(MirrorTest):
@@ -388,7 +388,7 @@ class CredentialsTest(MirrorTest):
         flags = ("--user=root", f"--password-file={password}")
         mirror, watch = self.caught_up(self.mirror(*flags)), self.launch("watch", "a", "--rev=1", source, *flags)
         put(self.source, "a", "early")
-        e2e.wait_until(lambda: "early" in watch.said(), "the watch runs")
+        e2e.wait_until(lambda: "early" in watch.output(), "the watch runs")
 
         def change_password(new):
             call(self.source, "auth/user/changepw", name="root", password=new)
@@ -401,12 +401,12 @@ class CredentialsTest(MirrorTest):
         password.write_text("second\n")
         put(self.source, "a", "late")
         self.caught_up(mirror)
-        e2e.wait_until(lambda: "late" in watch.said(), "the watch goes on")
+        e2e.wait_until(lambda: "late" in watch.output(), "the watch goes on")
 
         change_password("third")
         for process in (mirror, watch):
             self.assertNotEqual(process.wait(e2e.WAIT_S), 0)
-            self.assertIn('the password of "root" is wrong', process.said())
+            self.assertIn('the password of "root" is wrong', process.output())
 
     def test_certificates_and_their_ca_are_replaced(self):
         old, new = self.make_certificates(), self.make_certificates()

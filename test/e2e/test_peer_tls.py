@@ -111,7 +111,7 @@ class Test(e2e.TestCase):
                 self.assert_rejected(node, old, "lacks TLS 1.3")
                 self.assertEqual(self.send_plaintext(node, bytes(64)), b"")
 
-    def test_others_are_told_what_the_port_is_for(self):
+    def test_wrong_clients_get_an_explanation(self):
         cluster = self.cluster(1, FAST).start()
         cluster.wait_until_writable()
         (node,) = cluster.nodes

@@ -126,7 +126,7 @@ def frame(kind, flags, stream, payload):
     return struct.pack(">I", len(payload))[1:] + struct.pack(">BBI", kind, flags, stream) + payload
 
 
-class RightsTest(e2e.TestCase):
+class PermissionsTest(e2e.TestCase):
     maxDiff = None
 
     # ---- ways to ask. Each returns "ok", "refused" or another error, and the beginning of the answer ----
@@ -134,47 +134,47 @@ class RightsTest(e2e.TestCase):
     def connect(self):
         return socket.create_connection((self.node.api_host, self.node.api_port), e2e.WAIT_S)
 
-    def ask_http(self, caller, method, target, body=None):
+    def send_http(self, caller, method, target, body=None):
         data = b"" if body is None else json.dumps(body).encode()
         token = f"Authorization: Bearer {self.tokens[caller]}\r\n" if caller in self.tokens else ""
-        with self.connect() as connection, connection.makefile("rb") as answer:
+        with self.connect() as connection, connection.makefile("rb") as reader:
             connection.sendall(f"{method} {target} HTTP/1.1\r\nHost: localhost\r\nAccept: text/html\r\n{token}Content-Length: {len(data)}\r\n\r\n".encode() + data)
-            status = int(answer.readline().split()[1])
-            head = b"".join(iter(answer.readline, b"\r\n")).lower()
+            status = int(reader.readline().split()[1])
+            head = b"".join(iter(reader.readline, b"\r\n")).lower()
             if method == "HEAD":
                 text = b""
             elif b"chunked" in head:  # a stream: its first piece shows whether it was accepted
-                text = answer.read(int(answer.readline(), 16))
+                text = reader.read(int(reader.readline(), 16))
             else:
-                text = answer.read(int(re.search(rb"content-length: (\d+)", head)[1]))
-        if status in (401, 403) or (target.startswith("/v3/") and self.is_refusal(text)):
+                text = reader.read(int(re.search(rb"content-length: (\d+)", head)[1]))
+        if status in (401, 403) or (target.startswith("/v3/") and self.is_denial(text)):
             return "refused", text
         return "ok" if status < 400 and not text.startswith(b'{"error"') else f"HTTP {status}", text
 
-    def ask_grpc(self, caller, path, message):
+    def send_grpc(self, caller, path, message):
         fields = {":method": "POST", ":scheme": "http", ":authority": "localhost", ":path": path, "content-type": "application/grpc"}
         fields |= {"token": self.tokens[caller]} if caller in self.tokens else {}
         block = "".join(f"\0{len(name):c}{name}{len(value):c}{value}" for name, value in fields.items()).encode("ascii")
         request = frame(1, 4, 1, block) + frame(0, 1, 1, struct.pack(">BI", 0, len(message)) + message)
-        with self.connect() as connection, connection.makefile("rb") as answer:
+        with self.connect() as connection, connection.makefile("rb") as reader:
             connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b"") + request)
             while True:
-                size, kind, flags, stream = struct.unpack(">IBBI", b"\0" + answer.read(9))
-                text = answer.read(size)
+                size, kind, flags, stream = struct.unpack(">IBBI", b"\0" + reader.read(9))
+                text = reader.read(size)
                 if stream == 1 and kind == 1:
                     text = header_blocks.decoded(text)
                 if stream == 1 and (kind == 0 or flags & 1):  # the first message, or an error
-                    return "refused" if self.is_refusal(text) else "ok" if kind == 0 else "gRPC error", text
+                    return "refused" if self.is_denial(text) else "ok" if kind == 0 else "gRPC error", text
 
     @staticmethod
-    def is_refusal(text):
+    def is_denial(text):
         """As in etcd, a stranger gets INVALID_ARGUMENT, and a watch is refused within a message. So only the text tells."""
         return b"permission denied" in text or b"user name is empty" in text
 
     def do(self, name, fields, must=True):
         """Calls a method as root."""
         path = next(gateway for path, gateway in self.methods.items() if path.endswith(f"/{name}"))
-        outcome, text = self.ask_http("root", "POST", path, as_json(REQUEST_TYPES[name], fields))
+        outcome, text = self.send_http("root", "POST", path, as_json(REQUEST_TYPES[name], fields))
         self.assertTrue(outcome == "ok" or not must, (name, text))
         return json.loads(text)
 
@@ -212,14 +212,14 @@ class RightsTest(e2e.TestCase):
         self.do("UserGrantRole", {"user": name, "role": "nobody"})
         return name
 
-    def room_for_learner(self):
+    def free_learner_slot(self):
         for member in self.do("MemberList", {})["members"]:
             if member.get("isLearner"):
                 self.do("MemberRemove", {"ID": int(member["ID"])})
         return NOWHERE
 
     def learner(self):
-        return int(self.do("MemberAdd", {"peerURLs": self.room_for_learner(), "isLearner": True})["member"]["ID"])
+        return int(self.do("MemberAdd", {"peerURLs": self.free_learner_slot(), "isLearner": True})["member"]["ID"])
 
     # ---- the requests: a row's name, and a function of the caller that makes the message or the body ----
 
@@ -254,7 +254,7 @@ class RightsTest(e2e.TestCase):
             "Election/Leader": lambda _: {"name": self.leader()["name"]},
             "Election/Observe": lambda _: {"name": self.leader()["name"]},
             "Cluster/MemberList": empty,
-            "Cluster/MemberAdd": lambda _: {"peerURLs": self.room_for_learner(), "isLearner": True},
+            "Cluster/MemberAdd": lambda _: {"peerURLs": self.free_learner_slot(), "isLearner": True},
             "Cluster/MemberUpdate": lambda _: {"ID": self.learner(), "peerURLs": ["http://127.0.0.9:2"]},
             "Cluster/MemberPromote": lambda _: {"ID": self.learner()},
             "Cluster/MemberRemove": lambda _: {"ID": self.learner()},
@@ -318,7 +318,7 @@ class RightsTest(e2e.TestCase):
         target = name.split()[1].replace("KEY", self.key()).replace("PREFIX", APP["key"])
         if "target=unused" in target:
             self.assertTrue(backup_reports.report(self.node, backup_reports.DRILL_PASSED, "unused", token=self.tokens["root"]))
-        self.room_for_learner()
+        self.free_learner_slot()
         return target.replace("MEMBER", f"{self.learner():016x}") if "MEMBER" in target else target
 
     # ---- asking everybody ----
@@ -346,14 +346,14 @@ class RightsTest(e2e.TestCase):
         members, alarms = self.do("MemberList", {})["members"], self.do("Alarm", {}).get("alarms")
         return users["header"]["revision"], users["authRevision"], members, alarms
 
-    def needs(self, name, make, ask):
+    def needs(self, name, make, send):
         """Returns the word for who gets through. `make(caller)` returns a request, and `ask(caller, request)` sends it."""
         outcomes = {}
         for caller in CALLERS:
             request = make(caller)
             before = self.state()
             try:
-                outcomes[caller], text = ask(caller, request)
+                outcomes[caller], text = send(caller, request)
             except OSError as error:
                 raise AssertionError(f"{name} didn't answer {caller}") from error
             if outcomes[caller] == "refused":
@@ -376,18 +376,18 @@ class RightsTest(e2e.TestCase):
             method, _, case = name.partition(" ")
             path = next(path for path in self.methods if path.endswith(f".{method}"))
             kind = "HealthCheckRequest" if method.startswith("Health/") else REQUEST_TYPES[method.partition("/")[2]]
-            word = self.needs(name, make, lambda caller, fields: self.ask_grpc(caller, path, as_protobuf(kind, fields)))
+            word = self.needs(name, make, lambda caller, fields: self.send_grpc(caller, path, as_protobuf(kind, fields)))
             aliases = [alias for alias, meant in server_aliases() if meant == self.methods[path]]
             for gateway in filter(None, [self.methods[path], *aliases]):
-                ask = lambda caller, fields: self.ask_http(caller, "POST", gateway, as_json(kind, fields))  # noqa: E731
-                self.assertEqual(self.needs(name, make, ask), word, f"{gateway} differs from {name}")
+                send = lambda caller, fields: self.send_http(caller, "POST", gateway, as_json(kind, fields))  # noqa: E731
+                self.assertEqual(self.needs(name, make, send), word, f"{gateway} differs from {name}")
             yield word, f"`{method}` {case}".strip()
 
     def http_rows(self):
         for name, body in self.http_requests().items():
             method, target, *case = name.split()
             words = {
-                self.needs(name, lambda _: self.http_target(name), lambda caller, target: self.ask_http(caller, sent, target, body))
+                self.needs(name, lambda _: self.http_target(name), lambda caller, target: self.send_http(caller, sent, target, body))
                 for sent in ([method, "HEAD"] if method == "GET" else [method])
             }
             self.assertEqual(len(words), 1, f"HEAD differs from {name}: {words}")
@@ -399,8 +399,8 @@ class RightsTest(e2e.TestCase):
         served = {f"/{service}/{method}" for method, service in re.findall(r'grpc_method="(\w+)",grpc_service="([^"]+)"', counters)}
         self.assertEqual(set(self.methods), served, "a method has a form that this test can't read")
         self.assertEqual({name.split()[0] for name in self.grpc_requests()}, {path.rpartition(".")[2] for path in served})
-        asked = [route_of(*name.split()[:2]) for name in self.http_requests()]
-        self.assertEqual([route for route in server_routes() if route not in asked], [])
+        requested = [route_of(*name.split()[:2]) for name in self.http_requests()]
+        self.assertEqual([route for route in server_routes() if route not in requested], [])
 
     def test_the_page_says_what_the_node_does(self):
         self.begin()

@@ -54,7 +54,7 @@ class ProgressTest(archiver.TestCase):
 
         self.assert_bar("", undo_a_deletion, r"put back  app/[\s\S]*\nDone: 6000 put back")
 
-    def test_the_bar_fits_and_gives_way_to_errors_and_ctrl_c(self):
+    def test_the_bar_fits_and_is_erased_for_errors_and_ctrl_c(self):
         self.succeeds("backup", self.file, self.endpoints)
         run = self.with_bar("checking", lambda: ["backup", self.file, "--check"], columns=40)
         self.assertLess(max(map(len, run.bars())), 40)

@@ -45,17 +45,17 @@ class Ranges(e2e.TestCase):
             beginning = response.read(1000)
             put_all(writer, "new")
             self.assertLess(node.resident_bytes() - before, MEMORY_BYTES_MAX)
-            answer = json.loads(beginning + response.read())
+            reply = json.loads(beginning + response.read())
             reader.close()
             counted = writer.request("POST", "/v3/kv/range", {**everything, "count_only": True}).json()
             self.assertEqual(int(counted["count"]), KEYS)
-        self.assertEqual(int(answer["count"]), KEYS)
-        keys = [base64.b64decode(kv["key"]).decode() for kv in answer["kvs"]]
+        self.assertEqual(int(reply["count"]), KEYS)
+        keys = [base64.b64decode(kv["key"]).decode() for kv in reply["kvs"]]
         self.assertEqual(keys, ["ranges/%06d" % key for key in range(KEYS)])
-        self.assertEqual({base64.b64decode(kv["value"]).decode() for kv in answer["kvs"]}, {VALUE})
-        self.assertTrue(all(int(kv["mod_revision"]) <= int(answer["header"]["revision"]) for kv in answer["kvs"]))
+        self.assertEqual({base64.b64decode(kv["value"]).decode() for kv in reply["kvs"]}, {VALUE})
+        self.assertTrue(all(int(kv["mod_revision"]) <= int(reply["header"]["revision"]) for kv in reply["kvs"]))
 
-    def test_who_does_not_read_is_dropped(self):
+    def test_a_client_that_does_not_read_is_dropped(self):
         cluster = self.cluster(1, {"idle-timeout": 1000}).start()
         cluster.wait_until_writable()
         node = cluster.nodes[0]

@@ -25,18 +25,18 @@ def without_revisions(lines):
     return [re.sub(r'("revision":|^id: )\d+', r"\1N", line) for line in lines]
 
 
-def tour(turn):
+def tour(run):
     """Returns all blocks as one script, because they use variables that were set before."""
-    return "".join(f"\n{block}\necho == {turn}.{number}" for number, (block, _) in enumerate(blocks()))
+    return "".join(f"\n{block}\necho == {run}.{number}" for number, (block, _) in enumerate(blocks()))
 
 
-def check_tour(test, turn, output, errors):
+def check_tour(test, run, output, errors):
     """Compares what tour(turn) printed with the README. Returns the rest of the output."""
     test.assertGreater(len(list(blocks())), 3)
     for number, (block, expected) in enumerate(blocks()):
-        printed, _, output = output.partition(f"== {turn}.{number}\n")
+        printed, _, output = output.partition(f"== {run}.{number}\n")
         found, wanted = lines(printed), lines(expected)
-        if turn > 0:
+        if run > 0:
             found, wanted = without_revisions(found), without_revisions(wanted)
         test.assertEqual(found, wanted, f"{block}\nprinted\n{printed}\n{errors}")
     return output
@@ -45,49 +45,49 @@ def check_tour(test, turn, output, errors):
 class Readme(e2e.TestCase):
     def checkout(self):
         """Returns a copy of the repository in which nothing has been built or run yet."""
-        place = self.directory()
+        work_dir = self.directory()
         for path in e2e.REPOSITORY.iterdir():
             if path.name != "local-cluster":
-                (place / path.name).symlink_to(path)
-        return place
+                (work_dir / path.name).symlink_to(path)
+        return work_dir
 
-    def dev(self, place, *arguments):
+    def dev(self, work_dir, *arguments):
         # The first run may have to build, even if the other tests use an existing binary.
-        done = subprocess.run([place / "dev", *arguments], env=e2e.clean_environment(), capture_output=True, text=True, timeout=40 * e2e.WAIT_S)
+        done = subprocess.run([work_dir / "dev", *arguments], env=e2e.clean_environment(), capture_output=True, text=True, timeout=40 * e2e.WAIT_S)
         self.assertEqual(done.returncode, 0, done)
         return done.stdout
 
     def test_the_tour_can_be_pasted(self):
-        place = self.checkout()
+        work_dir = self.checkout()
         api, rpc = e2e.free_ports(6)[::3]
-        self.addCleanup(subprocess.run, [place / "dev", "stop"], capture_output=True)
-        ran = self.dev(place, "run", "--detach", f"--api-port-start={api}", f"--rpc-port-start={rpc}")
+        self.addCleanup(subprocess.run, [work_dir / "dev", "stop"], capture_output=True)
+        ran = self.dev(work_dir, "run", "--detach", f"--api-port-start={api}", f"--rpc-port-start={rpc}")
         self.assertIn(f"http://127.0.0.1:{api}/v1/data", ran)
 
         # The shell's folder isn't that of the repository. Only the ports are changed. Each turn ends with all commands that
         # `./dev run` prints.
         suggested = re.findall(r"^  (\S.*)$", ran, re.M)
         text = "\n".join(line for line in suggested if line.startswith("export "))
-        for turn in range(2):
-            text += tour(turn) + "\n" + "\n".join(suggested) + f"\necho == {turn}.suggested"
+        for run in range(2):
+            text += tour(run) + "\n" + "\n".join(suggested) + f"\necho == {run}.suggested"
         for i in range(3):
             text = text.replace(f"localhost:{7777 + i}", f"localhost:{api + i}")
         shell = subprocess.run(["bash"], input=text, cwd=self.directory(), env=e2e.clean_environment(), capture_output=True, text=True, timeout=e2e.WAIT_S)
         output = shell.stdout
-        for turn in range(2):
-            output = check_tour(self, turn, output, shell.stderr)
-            printed, output = output.split(f"== {turn}.suggested\n", 1)
+        for run in range(2):
+            output = check_tour(self, run, output, shell.stderr)
+            printed, output = output.split(f"== {run}.suggested\n", 1)
             for part in ('"v":"hello from node-1"}\n{"revision":', "\nok\n", "\nleader "):
                 self.assertIn(part, printed, shell.stderr)
 
         # A second run must find the nodes running. The nodes of another checkout must have no influence.
-        self.assertIn("its nodes run already", self.dev(place, "run", "--detach"))
+        self.assertIn("its nodes run already", self.dev(work_dir, "run", "--detach"))
         other = self.checkout()
         taken = subprocess.run([other / "dev", "run", "--detach", f"--api-port-start={api}", f"--rpc-port-start={rpc}"],
                                env=e2e.clean_environment(), capture_output=True, text=True, timeout=e2e.WAIT_S)
         self.assertNotEqual(taken.returncode, 0, taken)
         self.assertIn(f"can't have port {api}", taken.stderr)
-        self.assertEqual(self.dev(place, "stop").strip(), "stopped 3")
+        self.assertEqual(self.dev(work_dir, "stop").strip(), "stopped 3")
 
 
 if __name__ == "__main__":

@@ -72,13 +72,13 @@ class Site:
         self.names = [f"node-{i + 1}" for i in range(size)]
         self.api = dict(zip(self.names, ports))
         self.access, self.tls, self.user = [], None, None
-        founders = [
+        initial_members = [
             {"node_id": name, "api_url": f"127.0.0.1:{ports[i]}", "rpc_url": f"127.0.0.1:{ports[size + i]}"}
             for i, name in enumerate(self.names)
         ]
         if witness:
-            founders[-1]["witness"] = True
-        (self.root / "cluster.json").write_text(json.dumps(founders))
+            initial_members[-1]["witness"] = True
+        (self.root / "cluster.json").write_text(json.dumps(initial_members))
         (self.root / "bin").mkdir()
         (self.root / "bin/coracle").symlink_to(e2e.BINARY)
         for name, text in (("systemctl", SYSTEMCTL), ("scp", SCP)):
@@ -184,7 +184,7 @@ class Site:
             if found := re.search(r"--join-token=(\S+)", self.shell(name, commands)):
                 token = found[1]
 
-    def assert_whole(self, keys, witnesses=()):
+    def assert_intact(self, keys, witnesses=()):
         """All members vote again, have the keys, and come back from a restart with their settings alone."""
 
         def all_vote():
@@ -220,10 +220,10 @@ class MachinesTest(e2e.TestCase):
 
         site.lose("node-2", "node-3")
         site.wait_for_no_leader("node-1")
-        refusal = site.recover("node-1", code=1)
-        self.assertIn("A majority could still come back", refusal)
-        self.assertIn("--gone=node-2,node-3\n", refusal)
-        self.assertNotIn("systemctl", refusal)
+        rejection = site.recover("node-1", code=1)
+        self.assertIn("A majority could still come back", rejection)
+        self.assertIn("--gone=node-2,node-3\n", rejection)
+        self.assertNotIn("systemctl", rejection)
         self.assertIn("could still come back", site.recover("node-1", "--gone=node-2", code=1))
         site.recover("node-1", "--gone=node-7", code=2)
         site.recover("node-1", "--gone=node-2,node-3", "--run", code=2)
@@ -239,7 +239,7 @@ class MachinesTest(e2e.TestCase):
         survivor = json.loads((site.root / "cluster.json").read_text())[0]["rpc_url"]
         self.assertEqual(text.count(f"must name a member that runs, such as node-1 ({survivor})"), 2)
         site.paste(text, "node-1")
-        site.assert_whole({"first": "1", "second": "2"})
+        site.assert_intact({"first": "1", "second": "2"})
         site.user = None
         self.assertIsNone(site.request("node-2", "GET", "/v1/data/first"))
 
@@ -251,21 +251,21 @@ class MachinesTest(e2e.TestCase):
         site.stop("node-4")
         gone = "--gone=node-2,node-3,node-5"
         before = digest(site.root)
-        answer = json.loads(site.recover("node-1", gone, "--json", code=1))
-        self.assertEqual((answer["verdict"], answer["steps"]), ("not_all_seen", []))
+        result = json.loads(site.recover("node-1", gone, "--json", code=1))
+        self.assertEqual((result["verdict"], result["steps"]), ("not_all_seen", []))
         from_files = json.loads(site.recover("node-1", gone, "--json", f"--data-dir={site.data('node-4')}"))
         self.assertEqual((from_files["verdict"], from_files["source"]), ("plan", "node-4"))
         self.assertEqual(digest(site.root), before)
 
         site.start("node-4")
-        findings = json.loads(site.coracle("doctor", "--json", name="node-4").stdout)["findings"]
-        self.assertIn("coracle recover", [finding["command"] for finding in findings])
-        asked = json.loads(site.recover("node-1", gone, "--json"))
-        self.assertEqual([row["answers"] for row in asked["members"]], [False, False, False, True, False])
+        diagnostics = json.loads(site.coracle("doctor", "--json", name="node-4").stdout)["findings"]
+        self.assertIn("coracle recover", [diagnostic["command"] for diagnostic in diagnostics])
+        queried = json.loads(site.recover("node-1", gone, "--json"))
+        self.assertEqual([row["answers"] for row in queried["members"]], [False, False, False, True, False])
         for field in ("last_term", "last_index"):
-            self.assertEqual(asked["members"][3][field], from_files["members"][3][field])
+            self.assertEqual(queried["members"][3][field], from_files["members"][3][field])
         site.paste(site.recover("node-1", gone), "node-1")
-        site.assert_whole({"first": "1", "missed": "by node-1"})
+        site.assert_intact({"first": "1", "missed": "by node-1"})
         self.assertEqual(len(list(site.data("node-1").glob("member.old-*/state"))), 1)
 
     def test_a_longer_log_of_an_older_term_is_not_the_newest(self):
@@ -281,8 +281,8 @@ class MachinesTest(e2e.TestCase):
         site.put("acknowledged", "yes", others[0])
         site.lose(*others[1:])
         site.wait_for_no_leader(others[0])
-        answer = json.loads(site.recover(old, "--json", "--gone=" + ",".join(others[1:])))
-        self.assertEqual(answer["source"], others[0])
+        result = json.loads(site.recover(old, "--json", "--gone=" + ",".join(others[1:])))
+        self.assertEqual(result["source"], others[0])
 
     def test_the_disk_of_a_dead_machine_is_newer_than_the_survivor(self):
         site = Site(self, 3)
@@ -295,9 +295,9 @@ class MachinesTest(e2e.TestCase):
         self.assertIn("node-2 has the newest data", text)
         self.assertIn("No acknowledged write is lost", text)
         site.paste(text, "node-1")
-        site.assert_whole({"first": "1", "missed": "by node-1"})
+        site.assert_intact({"first": "1", "missed": "by node-1"})
 
-    def test_the_survivor_is_damaged(self):
+    def test_the_survivor_is_corrupt(self):
         site = Site(self, 3)
         site.put("hit", "by-a-bad-sector")
         site.put("later", "2")
@@ -309,9 +309,9 @@ class MachinesTest(e2e.TestCase):
         text = site.recover("node-1", "--gone=node-2,node-3")
         self.assertRegex(text, "node-1 +voter +damaged")
         site.paste(text, "node-1")
-        site.assert_whole({"first": "1", "hit": "", "later": "2"})
+        site.assert_intact({"first": "1", "hit": "", "later": "2"})
 
-    def test_all_run_with_damaged_logs(self):
+    def test_all_run_with_corrupt_logs(self):
         """Each log is damaged at another entry. A running node reports only the entries before its damage."""
         site = Site(self, 3)
         keys = {f"key-{number}": f"<value {number}>" for number in range(5)}
@@ -333,7 +333,7 @@ class MachinesTest(e2e.TestCase):
         self.assertIn("Stop this node", site.recover("node-1", code=1))
         site.stop("node-1")
         site.paste(site.recover("node-1"), "node-1")
-        site.assert_whole(keys | {"key-3": ""})
+        site.assert_intact(keys | {"key-3": ""})
 
     def test_members_that_restarted_empty_have_no_data(self):
         site = Site(self, 3)
@@ -341,11 +341,11 @@ class MachinesTest(e2e.TestCase):
         site.start("node-2")  # it waits for the others
         site.wait_for_no_leader("node-1")
 
-        def judge(name, *flags):
-            answer = json.loads(site.recover(name, "--json", *flags))
-            return answer["source"], [row["state"] for row in answer["members"]]
+        def assess(name, *flags):
+            result = json.loads(site.recover(name, "--json", *flags))
+            return result["source"], [row["state"] for row in result["members"]]
 
-        self.assertEqual(judge("node-1", "--gone=node-3"), ("node-1", ["intact", "wiped", "gone"]))
+        self.assertEqual(assess("node-1", "--gone=node-3"), ("node-1", ["intact", "wiped", "gone"]))
 
         # Without the list of members, node-3 bootstraps a cluster of its own.
         settings = site.root / "node-3/coracle.json"
@@ -354,13 +354,13 @@ class MachinesTest(e2e.TestCase):
         settings.write_text(json.dumps({"node_id": "node-3", "data_dir": str(site.data("node-3"))} | ports))
         site.shell("node-3", "systemctl start coracle")
         survivor = f"--data-dir={site.data('node-1')}"
-        self.assertEqual(judge("node-1"), ("node-1", ["intact", "wiped", "wiped"]))
-        self.assertEqual(judge("node-3", survivor, "--gone=node-2")[0], "node-1")
+        self.assertEqual(assess("node-1"), ("node-1", ["intact", "wiped", "wiped"]))
+        self.assertEqual(assess("node-3", survivor, "--gone=node-2")[0], "node-1")
         site.put("stray", "1", "node-3")
         self.assertIn("different clusters", site.coracle("recover", "--gone=node-2").stderr)
         settings.write_text(original)
         site.paste(site.recover("node-1", "--gone=node-3"), "node-1")
-        site.assert_whole({"first": "1", "stray": ""})
+        site.assert_intact({"first": "1", "stray": ""})
 
     def test_nothing_is_found(self):
         done = e2e.coracle("recover", f"--data-dir={self.directory()}", f"--endpoints=127.0.0.1:{e2e.free_ports(1)[0]}")
@@ -383,7 +383,7 @@ class WitnessTest(e2e.TestCase):
         text = site.recover("node-3", self.GONE)
         self.assertIn("All data members are gone, and the witness node-3 can't go on alone", text)
         site.paste(text, "node-3")
-        site.assert_whole({"first": "1", "second": "2"}, witnesses=["node-3"])
+        site.assert_intact({"first": "1", "second": "2"}, witnesses=["node-3"])
 
     def fill_until_the_witness_drops_its_log(self, site):
         def has_dropped():
@@ -400,8 +400,8 @@ class WitnessTest(e2e.TestCase):
         self.fill_until_the_witness_drops_its_log(site)
         site.lose("node-1", "node-2")
         site.wait_for_no_leader("node-3")
-        asked = site.coracle("recover", self.GONE, "--json", name="node-3")
-        self.assertEqual(json.loads(asked.stdout)["verdict"], "needs_backup")
+        queried = site.coracle("recover", self.GONE, "--json", name="node-3")
+        self.assertEqual(json.loads(queried.stdout)["verdict"], "needs_backup")
         site.stop("node-3")
         for flags in ([], ["--damaged"]):
             done = e2e.coracle("backup", site.root / "no.snap", f"--data-dir={site.data('node-3')}", *flags)
@@ -409,7 +409,7 @@ class WitnessTest(e2e.TestCase):
             self.assertEqual((done.returncode, (site.root / "no.snap").exists()), (1, False))
         self.assertIn("--from=FILE", site.recover("node-3", self.GONE, code=1))
         site.paste(site.recover("node-3", self.GONE, f"--from={backup}"), "node-3")
-        site.assert_whole({"first": "1", "filler": ""}, witnesses=["node-3"])
+        site.assert_intact({"first": "1", "filler": ""}, witnesses=["node-3"])
 
     def test_both_data_members_are_lost_and_an_archive_has_the_last_write(self):
         site = Site(self, 3, witness=True)
@@ -428,16 +428,16 @@ class WitnessTest(e2e.TestCase):
         text = site.recover("node-3", self.GONE, source, key)
         self.assertRegex(text, r"(?s)coracle restore [^\n]* --revision=\d+ --archive-key-file=.*--new-timeline=N")
         site.paste(text, "node-3")
-        site.assert_whole({"first": "1", "second": "2"}, witnesses=["node-3"])
+        site.assert_intact({"first": "1", "second": "2"}, witnesses=["node-3"])
 
     def test_three_of_four_data_members_are_lost(self):
         site = Site(self, 5, witness=True)
         site.lose("node-2", "node-3", "node-4")
         site.wait_for_no_leader("node-1", "node-5")
         site.paste(site.recover("node-1", "--gone=node-2,node-3,node-4"), "node-1")
-        site.assert_whole({"first": "1"}, witnesses=["node-5"])
+        site.assert_intact({"first": "1"}, witnesses=["node-5"])
 
-    def test_founders_with_a_witness_are_restored(self):
+    def test_initial_members_with_a_witness_are_restored(self):
         site = Site(self, 3, witness=True)
         backup = site.root / "monday.snap"
         self.assertEqual(site.coracle("backup", backup).returncode, 0)
@@ -447,35 +447,35 @@ class WitnessTest(e2e.TestCase):
         site.start("node-1", "node-3")
         site.put("second", "2")  # this needs the witness's vote
         site.start("node-2")
-        site.assert_whole({"first": "1", "second": "2"}, witnesses=["node-3"])
+        site.assert_intact({"first": "1", "second": "2"}, witnesses=["node-3"])
 
         # The witness keeps the restored snapshot, and has the log from there on.
         site.lose("node-1", "node-2")
         site.wait_for_no_leader("node-3")
         site.paste(site.recover("node-3", self.GONE), "node-3")
-        site.assert_whole({"first": "1", "second": "2"}, witnesses=["node-3"])
+        site.assert_intact({"first": "1", "second": "2"}, witnesses=["node-3"])
 
 
 class LocalClusterTest(e2e.TestCase):
     def local(self, *arguments, code=0):
-        done = e2e.coracle(*arguments, environment={"CORACLE_CLUSTER_DIR": str(self.place)})
+        done = e2e.coracle(*arguments, environment={"CORACLE_CLUSTER_DIR": str(self.work_dir)})
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
         return done.stdout
 
     def lose(self, *names):
         for name in names:
             self.local("cluster", "kill", name)
-            shutil.rmtree(self.place / name / "data")
+            shutil.rmtree(self.work_dir / name / "data")
 
-    def test_it_runs_the_commands_only_if_asked(self):
-        self.place, ports = self.directory() / "a cluster", e2e.free_ports(6)
+    def test_it_runs_the_commands_only_on_request(self):
+        self.work_dir, ports = self.directory() / "a cluster", e2e.free_ports(6)
         self.local("cluster", "init", "--secure", f"--api-port-start={ports[0]}", f"--rpc-port-start={ports[3]}")
         self.addCleanup(self.local, "cluster", "down")
         self.local("cluster", "up", "--detach")
-        certs = self.place / "certs"
+        certs = self.work_dir / "certs"
         access = [f"--cacert={certs}/ca.crt", f"--cert={certs}/root.crt", f"--key={certs}/root.key"]
         access.append(f"--endpoints=127.0.0.1:{ports[1]}")
-        backup = self.place / "old.snap"
+        backup = self.work_dir / "old.snap"
         for command in ("user add root --no-password", "auth enable", "put colour red"):
             self.local(*command.split(), *access)
         self.local("backup", backup, *access)
@@ -485,12 +485,12 @@ class LocalClusterTest(e2e.TestCase):
         self.assertIn("A majority still has its data", self.local("recover", "--run", code=1))
         self.lose("node-3")
         self.local("cluster", "down")
-        before = digest(self.place)
+        before = digest(self.work_dir)
         self.assertIn("Add --run", self.local("recover"))
         self.local("recover", "--run", f"--from={certs}/ca.crt", code=1)
-        self.assertEqual(digest(self.place), before)
-        answer = json.loads(self.local("recover", "--run", "--json"))
-        self.assertEqual((answer["source"], answer["has_run"]), ("node-2", True))
+        self.assertEqual(digest(self.work_dir), before)
+        result = json.loads(self.local("recover", "--run", "--json"))
+        self.assertEqual((result["source"], result["has_run"]), ("node-2", True))
         self.assertEqual(self.local("get", "colour", *access), "blue\n")
 
         self.lose("node-1", "node-2", "node-3")
@@ -500,7 +500,7 @@ class LocalClusterTest(e2e.TestCase):
 
     def begin(self):
         """Starts a cluster with one key. Returns the flag to reach it."""
-        self.place, self.ports = self.directory() / "a cluster", e2e.free_ports(6)
+        self.work_dir, self.ports = self.directory() / "a cluster", e2e.free_ports(6)
         self.local("cluster", "init", f"--api-port-start={self.ports[0]}", f"--rpc-port-start={self.ports[3]}")
         self.addCleanup(self.local, "cluster", "down")
         self.local("cluster", "up", "--detach")
@@ -527,37 +527,37 @@ class LocalClusterTest(e2e.TestCase):
         self.assertIn("--new-timeline=N", text.splitlines()[-1])
         self.assertEqual(self.local("get", "colour", endpoints), "red\n")
 
-    def test_bad_inputs_move_nothing_and_a_late_failure_can_be_taken_back(self):
+    def test_bad_inputs_move_nothing_and_a_late_failure_can_be_rolled_back(self):
         self.begin()
         self.lose("node-2", "node-3")
         self.local("cluster", "down")
-        settings, before = self.place / "node-3/config.json", digest(self.place)
+        settings, before = self.work_dir / "node-3/config.json", digest(self.work_dir)
         original = settings.read_text()
         elsewhere = str(self.directory())
         mistakes = {"node_id": "node-2", "data_dir": elsewhere, "snapshot_path": elsewhere, "cluster_secret_file": "/nowhere"}
         for name, value in mistakes.items():
             settings.write_text(json.dumps(json.loads(original) | {name: value}))
-            done = e2e.coracle("recover", "--run", f"--cluster-dir={self.place}")
+            done = e2e.coracle("recover", "--run", f"--cluster-dir={self.work_dir}")
             self.assertEqual((done.returncode != 0, done.stdout), (True, ""), name)
         settings.write_text(original)
-        (self.place / "node-3/pid").unlink(missing_ok=True)
-        (self.place / "node-3/pid").mkdir()  # not even root can write to it
+        (self.work_dir / "node-3/pid").unlink(missing_ok=True)
+        (self.work_dir / "node-3/pid").mkdir()  # not even root can write to it
         self.assertEqual(self.local("recover", "--run", code=1), "")
-        (self.place / "node-3/pid").rmdir()
+        (self.work_dir / "node-3/pid").rmdir()
         with socket.create_server(("127.0.0.1", self.ports[2])):
             self.assertEqual(self.local("recover", "--run", code=1), "")
-        self.assertEqual(digest(self.place), before)
+        self.assertEqual(digest(self.work_dir), before)
 
         # This mv fails for the last node, when the others have their new data.
-        old, tools = digest(self.place / "node-1/data/member"), self.directory()
+        old, tools = digest(self.work_dir / "node-1/data/member"), self.directory()
         (tools / "mv").write_text(f'#!/bin/sh\ncase "$2" in */node-3/*) exit 1;; esac\nexec {shutil.which("mv")} "$@"\n')
         (tools / "mv").chmod(0o755)
-        done = e2e.coracle("recover", "--run", f"--cluster-dir={self.place}", environment={"PATH": f"{tools}:{os.environ['PATH']}"})
-        self.assertNotEqual(digest(self.place / "node-1/data/member"), old)
+        done = e2e.coracle("recover", "--run", f"--cluster-dir={self.work_dir}", environment={"PATH": f"{tools}:{os.environ['PATH']}"})
+        self.assertNotEqual(digest(self.work_dir / "node-1/data/member"), old)
         rollback = done.stderr.split("To go back to the old data, run:\n")[1]
         for _ in range(2):
             subprocess.run(["sh", "-ec", f'coracle() {{ "$0" "$@"; }}\n{rollback}', e2e.BINARY], check=True, capture_output=True)
-            self.assertEqual(digest(self.place / "node-1/data/member"), old)
+            self.assertEqual(digest(self.work_dir / "node-1/data/member"), old)
         self.assertEqual(json.loads(self.local("recover", "--run", "--json"))["source"], "node-1")
 
 

@@ -12,11 +12,11 @@ import unittest
 
 import cluster as e2e
 
-REFUSE_CALLS = pathlib.Path(__file__).with_name("deny_syscalls.py")
+DENY_SYSCALLS = pathlib.Path(__file__).with_name("deny_syscalls.py")
 ANOTHER_USER = 54321  # has no other processes, which would count
 
 # A node serves in all of these places.
-PLACES = {
+ENVIRONMENTS = {
     "a container without io_uring": ["io_uring_setup=EPERM"],
     "an old Docker": ["clone3=EPERM", "pwritev2=EPERM"],
     "an old kernel": ["io_uring_setup=ENOSYS", "clone3=ENOSYS", "pwritev2=ENOSYS", "getrandom=ENOSYS"],
@@ -26,26 +26,26 @@ PLACES = {
 }
 
 
-class ShortagesTest(e2e.TestCase):
-    def node(self, place, prefix=(), flags=()):
+class ResourceLimitsTest(e2e.TestCase):
+    def node(self, work_dir, prefix=(), flags=()):
         api, rpc = e2e.free_ports(2)
         flags = [f"--api-port={api}", f"--rpc-port={rpc}", *flags]
-        node = e2e.Node("one", place, ("127.0.0.1", api), ("127.0.0.1", rpc), flags, prefix)
+        node = e2e.Node("one", work_dir, ("127.0.0.1", api), ("127.0.0.1", rpc), flags, prefix)
         self.addCleanup(node.end)
         return node
 
-    def refusing(self, place, refusals):
-        return self.node(place, [sys.executable, REFUSE_CALLS, *refusals, "--"])
+    def denying(self, work_dir, denials):
+        return self.node(work_dir, [sys.executable, DENY_SYSCALLS, *denials, "--"])
 
-    def assert_ends(self, node, text):
+    def assert_exits(self, node, text):
         self.assertIn(node.wait(), (1, 2))
         self.assertIn(text, node.log())
 
     @unittest.skipUnless(platform.machine() == "x86_64" and not e2e.SANITIZED, "sanitizers need some of these calls")
-    def test_refused_calls(self):
-        for name, refusals in PLACES.items():
+    def test_denied_system_calls(self):
+        for name, denials in ENVIRONMENTS.items():
             with self.subTest(name):
-                node = self.refusing(self.directory(), refusals)
+                node = self.denying(self.directory(), denials)
                 for i in range(2):
                     node.start()
                     e2e.wait_until_writable(node)
@@ -57,32 +57,32 @@ class ShortagesTest(e2e.TestCase):
 
     @unittest.skipUnless(platform.machine() == "x86_64", "other processors have other numbers of calls")
     def test_data_without_locks_still_have_one_owner(self):
-        place = self.directory()
-        first, second = (self.refusing(place, ["flock=ENOLCK"]) for _ in range(2))
+        work_dir = self.directory()
+        first, second = (self.denying(work_dir, ["flock=ENOLCK"]) for _ in range(2))
         first.start()
         e2e.wait_until_writable(first)
         self.assertIn("the file system has no locks", first.log())
         second.start()
-        self.assert_ends(second, f"held by process {first.process.pid}")
+        self.assert_exits(second, f"held by process {first.process.pid}")
 
     @unittest.skipUnless(platform.machine() == "x86_64" and not e2e.SANITIZED, "sanitizers need threads of their own")
     def test_a_start_without_threads(self):
-        node = self.refusing(self.directory(), ["clone=EAGAIN", "clone3=EAGAIN"])
+        node = self.denying(self.directory(), ["clone=EAGAIN", "clone3=EAGAIN"])
         node.start()
-        self.assert_ends(node, "the system refuses a thread; raise TasksMax=")
+        self.assert_exits(node, "the system refuses a thread; raise TasksMax=")
 
     def test_a_node_that_serves_needs_no_further_threads(self):
         """The first login hashes a password, and the kernel may want a thread of its own for a write."""
-        place = self.directory()
+        work_dir = self.directory()
         prefix = []
         if os.geteuid() == 0:  # which no limit of threads holds for
             if shutil.which("setpriv") is None:
                 self.skipTest("root has no limit of threads")
             prefix = ["setpriv", f"--reuid={ANOTHER_USER}", f"--regid={ANOTHER_USER}", "--clear-groups"]
-            place.chmod(0o777)
+            work_dir.chmod(0o777)
             if subprocess.run([*prefix, e2e.BINARY, "--version"], capture_output=True).returncode != 0:
                 self.skipTest("another user can't run the program here")
-        node = self.node(place, prefix)
+        node = self.node(work_dir, prefix)
         node.start()
         e2e.wait_until_writable(node)
         for path, body in (
@@ -102,7 +102,7 @@ class ShortagesTest(e2e.TestCase):
     def test_a_start_with_too_few_files(self):
         node = self.node(self.directory(), ["sh", "-c", 'ulimit -n 100; exec "$@"', "sh"])
         node.start()
-        self.assert_ends(node, "a node needs at least 128 open files, and its limit is 100; raise LimitNOFILE=")
+        self.assert_exits(node, "a node needs at least 128 open files, and its limit is 100; raise LimitNOFILE=")
 
     def test_writes_wait_for_open_files(self):
         node = self.node(self.directory(), flags=["--log-segment-bytes=4MiB"])

@@ -89,7 +89,7 @@ class RestTest(e2e.TestCase):
     def request(self, *arguments, **named):
         return self.nodes[0].request(*arguments, **named)
 
-    def assert_refused(self, data, status, code, node=None):
+    def assert_rejected(self, data, status, code, node=None):
         """Expects one JSON error, and then the end of the connection."""
         responses = exchange(node or self.nodes[0], data)
         self.assertEqual(len(responses), 1, responses)
@@ -101,36 +101,36 @@ class RestTest(e2e.TestCase):
     def test_put_get_delete_through_any_node(self):
         for writer in self.nodes:
             key = f"any-{writer.name}"
-            answer = writer.request("POST", "/v1/data", {"k": key, "v": "1"})
-            self.assertEqual(answer.status, 200)
-            self.assertGreater(answer.json()["revision"], 0)
+            response = writer.request("POST", "/v1/data", {"k": key, "v": "1"})
+            self.assertEqual(response.status, 200)
+            self.assertGreater(response.json()["revision"], 0)
             for reader in self.nodes:
-                answer = reader.request("GET", f"/v1/data/{key}")
-                self.assertEqual((answer.status, answer.json()), (200, {"k": key, "v": "1"}))
-            answer = writer.request("DELETE", f"/v1/data/{key}")
-            self.assertEqual((answer.status, answer.json()["deleted"]), (200, True))
+                response = reader.request("GET", f"/v1/data/{key}")
+                self.assertEqual((response.status, response.json()), (200, {"k": key, "v": "1"}))
+            response = writer.request("DELETE", f"/v1/data/{key}")
+            self.assertEqual((response.status, response.json()["deleted"]), (200, True))
             for reader in self.nodes:
                 self.assert_json_error(reader.request("GET", f"/v1/data/{key}"), 404, "not_found")
-                answer = reader.request("DELETE", f"/v1/data/{key}")
-                self.assertEqual((answer.status, answer.json()["deleted"]), (200, False))
+                response = reader.request("DELETE", f"/v1/data/{key}")
+                self.assertEqual((response.status, response.json()["deleted"]), (200, False))
 
-    def test_values_come_back_as_they_went(self):
+    def test_values_round_trip(self):
         values = ["", "x", "ü€😀", '"\\/\b\f\n\r\t', "\u0000", "\x7f\u2028", "v" * 100000, "1", "null", " "]
         for number, value in enumerate(values):
             key = f"value-{number}"
             for ascii_only in (True, False):
                 body = json.dumps({"k": key, "v": value}, ensure_ascii=ascii_only).encode()
                 self.assertEqual(self.request("POST", "/v1/data", body).status, 200, value)
-                answer = self.nodes[1].request("GET", f"/v1/data/{key}")
-                self.assertEqual(answer.json(), {"k": key, "v": value})
+                response = self.nodes[1].request("GET", f"/v1/data/{key}")
+                self.assertEqual(response.json(), {"k": key, "v": value})
 
     def test_values_that_are_not_utf8(self):
         for raw in (b"\xff", b"\x00\x01\xfe", b"\xc0\x80", b"\xed\xa0\x80", bytes(range(256)) * 40):
             encoded = base64.b64encode(raw).decode()
-            answer = self.request("POST", "/v1/data", {"k": "raw", "v_base64": encoded})
-            self.assertEqual(answer.status, 200)
-            answer = self.nodes[2].request("GET", "/v1/data/raw")
-            self.assertEqual(answer.json(), {"k": "raw", "v_base64": encoded})
+            response = self.request("POST", "/v1/data", {"k": "raw", "v_base64": encoded})
+            self.assertEqual(response.status, 200)
+            response = self.nodes[2].request("GET", "/v1/data/raw")
+            self.assertEqual(response.json(), {"k": "raw", "v_base64": encoded})
         # text may also be sent as base64
         self.assertEqual(self.request("POST", "/v1/data", {"k": "raw", "v_base64": "aGVsbG8="}).status, 200)
         self.assertEqual(self.request("GET", "/v1/data/raw").json(), {"k": "raw", "v": "hello"})
@@ -153,8 +153,8 @@ class RestTest(e2e.TestCase):
         for number, (key, paths) in enumerate(keys.items()):
             self.assertEqual(self.request("POST", "/v1/data", {"k": key, "v": str(number)}).status, 200, key)
             for path in paths:
-                answer = self.nodes[1].request("GET", f"/v1/data/{path}")
-                self.assertEqual((answer.status, answer.json()), (200, {"k": key, "v": str(number)}), path)
+                response = self.nodes[1].request("GET", f"/v1/data/{path}")
+                self.assertEqual((response.status, response.json()), (200, {"k": key, "v": str(number)}), path)
             self.assertEqual(self.request("DELETE", f"/v1/data/{paths[-1]}").json()["deleted"], True, key)
 
     def test_keys_that_are_not_utf8(self):
@@ -167,8 +167,8 @@ class RestTest(e2e.TestCase):
         key, value = "k" * KEY_BYTES_MAX, "v" * VALUE_BYTES_MAX
         for node in self.nodes:
             self.assertEqual(node.request("POST", "/v1/data", {"k": key, "v": "1"}).status, 200)
-            answer = node.request("GET", f"/v1/data/{key}")
-            self.assertEqual((answer.status, answer.json()), (200, {"k": key, "v": "1"}))
+            response = node.request("GET", f"/v1/data/{key}")
+            self.assertEqual((response.status, response.json()), (200, {"k": key, "v": "1"}))
             self.assertTrue(node.request("DELETE", f"/v1/data/{key}").json()["deleted"])
             self.assertEqual(node.request("POST", "/v1/data", {"k": "largest", "v": value}).status, 200)
             self.assertEqual(node.request("GET", "/v1/data/largest").json(), {"k": "largest", "v": value})
@@ -177,13 +177,13 @@ class RestTest(e2e.TestCase):
 
     def test_head(self):
         self.request("POST", "/v1/data", {"k": "head", "v": "value"})
-        answer = self.request("HEAD", "/v1/data/head")
+        response = self.request("HEAD", "/v1/data/head")
         length = len(self.request("GET", "/v1/data/head").body)
-        self.assertEqual((answer.status, int(answer.headers["content-length"]), answer.body), (200, length, b""))
+        self.assertEqual((response.status, int(response.headers["content-length"]), response.body), (200, length, b""))
         self.assertEqual(self.request("HEAD", "/v1/data/no-such-key").status, 404)
         self.assertEqual(self.request("HEAD", "/health").status, 200)
 
-    def test_pipelined_requests_are_answered_in_order(self):
+    def test_pipelined_requests_get_responses_in_order(self):
         for node in self.nodes:
             data = b"".join(
                 put_request(f"pipe-{i}", str(i)) + f"GET /v1/data/pipe-{i} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode() for i in range(200)
@@ -253,11 +253,11 @@ class RestTest(e2e.TestCase):
 
     def test_health(self):
         for node in self.nodes:
-            answer = node.request("GET", "/health")
-            self.assertEqual((answer.status, answer.json()["health"]), (200, "true"))
+            response = node.request("GET", "/health")
+            self.assertEqual((response.status, response.json()["health"]), (200, "true"))
             for path in ("/livez", "/readyz", "/livez?verbose", "/readyz?verbose", "/health?serializable=true"):
-                answer = node.request("GET", path)
-                self.assertEqual(answer.status, 200, path)
+                response = node.request("GET", path)
+                self.assertEqual(response.status, 200, path)
             self.assertIn("ok", node.request("GET", "/readyz?verbose").body.decode())
 
     def test_newlines(self):
@@ -268,9 +268,9 @@ class RestTest(e2e.TestCase):
             self.assertEqual(self.request("POST", "/v3/kv/range", body).body[-1:], b"}")
 
     def test_version(self):
-        answer = self.request("GET", "/version").json()
-        self.assertRegex(answer["coracle"], r"^\d+\.\d+")
-        self.assertEqual(e2e.coracle("version").stdout.split()[-1], answer["coracle"])
+        response = self.request("GET", "/version").json()
+        self.assertRegex(response["coracle"], r"^\d+\.\d+")
+        self.assertEqual(e2e.coracle("version").stdout.split()[-1], response["coracle"])
 
     def test_metrics(self):
         sample = re.compile(
@@ -278,10 +278,10 @@ class RestTest(e2e.TestCase):
             r"(-?[0-9.]+([eE][-+]?[0-9]+)?|[-+]?Inf|NaN)$"
         )
         for node in self.nodes:
-            answer = node.request("GET", "/metrics")
-            self.assertTrue(answer.headers["content-type"].startswith("text/plain; version=0.0.4"), answer.headers)
+            response = node.request("GET", "/metrics")
+            self.assertTrue(response.headers["content-type"].startswith("text/plain; version=0.0.4"), response.headers)
             types, helps, seen = {}, set(), set()
-            for line in answer.body.decode().splitlines():
+            for line in response.body.decode().splitlines():
                 if line.startswith("# TYPE "):
                     name, kind = line[7:].split(" ")
                     self.assertNotIn(name, types, "described twice")
@@ -337,17 +337,17 @@ class RestTest(e2e.TestCase):
         for node in self.nodes:
             with node.client() as client:
                 self.assert_json_error(client.request("POST", "/v1/data", {"k": long_key, "v": "1"}), 400, "key_too_large")
-                answer = client.request("POST", "/v1/data", {"k": "large", "v": "v" * (VALUE_BYTES_MAX + 1)})
-                self.assert_json_error(answer, 413, "request_too_large")
+                response = client.request("POST", "/v1/data", {"k": "large", "v": "v" * (VALUE_BYTES_MAX + 1)})
+                self.assert_json_error(response, 413, "request_too_large")
             for method in ("GET", "DELETE"):
                 self.assert_json_error(node.request(method, f"/v1/data/{long_key}"), 400, "key_too_large")
         self.assertEqual(self.request("GET", "/v1/data/large").status, 404)
 
     def test_a_body_above_every_limit_is_not_even_read(self):
-        self.assert_refused(f"{POST}Content-Length: 99999999999\r\n\r\n".encode() + b"x" * 1000, 413, "request_too_large")
-        self.assert_refused(f"{POST}Content-Length: 184467440737095516160\r\n\r\n".encode(), 413, "request_too_large")
+        self.assert_rejected(f"{POST}Content-Length: 99999999999\r\n\r\n".encode() + b"x" * 1000, 413, "request_too_large")
+        self.assert_rejected(f"{POST}Content-Length: 184467440737095516160\r\n\r\n".encode(), 413, "request_too_large")
         chunk = b"100000\r\n" + b"x" * 0x100000 + b"\r\n"
-        self.assert_refused(f"{POST}Transfer-Encoding: chunked\r\n\r\n".encode() + chunk * 8, 413, "request_too_large")
+        self.assert_rejected(f"{POST}Transfer-Encoding: chunked\r\n\r\n".encode() + chunk * 8, 413, "request_too_large")
 
     def test_wrong_methods(self):
         allowed = {
@@ -362,11 +362,11 @@ class RestTest(e2e.TestCase):
             for method in ("GET", "PUT", "POST", "DELETE", "PATCH", "OPTIONS", "BREW"):
                 if method in allow:
                     continue
-                answer = self.request(method, path, b"" if method in ("POST", "PUT") else None)
-                self.assert_json_error(answer, 405, "method_not_allowed")
-                self.assertEqual(answer.headers["allow"], allow)
-        answer = self.request("CONNECT", "/v1/data/a")
-        self.assertIn(answer.status, (400, 405))
+                response = self.request(method, path, b"" if method in ("POST", "PUT") else None)
+                self.assert_json_error(response, 405, "method_not_allowed")
+                self.assertEqual(response.headers["allow"], allow)
+        response = self.request("CONNECT", "/v1/data/a")
+        self.assertIn(response.status, (400, 405))
 
     def test_pages_of_other_origins_change_nothing(self):
         pair = b'{"k":"page","v":"1"}'
@@ -378,8 +378,8 @@ class RestTest(e2e.TestCase):
                 with self.subTest(node=node.name, page=page):
                     self.assert_json_error(node.request("POST", "/v1/data", pair, page), 403, "cross_origin")
                     self.assert_json_error(node.request("DELETE", "/v1/data/page", None, page), 403, "cross_origin")
-                    answer = node.request("POST", "/v3/kv/put", etcd_pair, page)
-                    self.assertEqual((answer.status, answer.json()["code"]), (403, 7))
+                    response = node.request("POST", "/v3/kv/put", etcd_pair, page)
+                    self.assertEqual((response.status, response.json()["code"]), (403, 7))
                     self.assertEqual(node.request("GET", "/v1/data/page", None, page).status, 404)
             for page in ({"Origin": own}, {"Origin": own, "Sec-Fetch-Site": "same-origin"}, {"Sec-Fetch-Site": "none"}):
                 with self.subTest(node=node.name, page=page):
@@ -475,9 +475,9 @@ class RestTest(e2e.TestCase):
         self.assertEqual((snapshot.status, version.status), (200, 200))
 
     def test_request_line_and_version(self):
-        self.assert_refused(b"GET /version HTTP/2.0\r\nHost: localhost\r\n\r\n", 505, "bad_http_version")
-        self.assert_refused(b"GET /" + b"y" * 300000, 414, "uri_too_long")
-        self.assert_refused(b"GET /version HTTP/1.1\r\nX: " + b"y" * 70000, 431, "headers_too_large")
+        self.assert_rejected(b"GET /version HTTP/2.0\r\nHost: localhost\r\n\r\n", 505, "bad_http_version")
+        self.assert_rejected(b"GET /" + b"y" * 300000, 414, "uri_too_long")
+        self.assert_rejected(b"GET /version HTTP/1.1\r\nX: " + b"y" * 70000, 431, "headers_too_large")
         responses = exchange(self.nodes[0], b"\r\n\r\n\r\nGET /version HTTP/1.0\r\n\r\n")
         self.assertEqual([response.status for response in responses], [200])
 
@@ -503,10 +503,10 @@ class RestTest(e2e.TestCase):
         ]
         for number, part in enumerate(endless):
             with self.subTest(number=number):
-                status = self.send_until_refused(part)
+                status = self.send_until_rejected(part)
                 self.assertIn(status, (400, 414, 431), "the first answer")
 
-    def send_until_refused(self, part):
+    def send_until_rejected(self, part):
         """Sends part(0), part(1), … until the node closes. Returns the status of its answer, or 0 if there is none."""
         with socket.create_connection((self.nodes[0].api_host, self.nodes[0].api_port), e2e.WAIT_S) as stream:
             stream.settimeout(0.02)
@@ -591,7 +591,7 @@ class RestTest(e2e.TestCase):
             self.assertEqual(response.status, 200, response.body[:200])
             self.assertEqual(len(response.json()["v"]), len(value))
 
-    def test_a_watch_goes_on_after_large_changes(self):
+    def test_a_watch_continues_after_large_changes(self):
         """Each change is larger than what may wait for a client, but the system accepts it at once."""
         value = "x" * 350_000
         for node in self.nodes:
@@ -636,7 +636,7 @@ class RestTest(e2e.TestCase):
             resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
         e2e.wait_until(lambda: node.metrics()["coracle_client_connections"] < 10, "all are gone")
 
-    def test_clients_that_end_their_side_get_their_answers(self):
+    def test_half_closed_clients_get_their_responses(self):
         for node in self.nodes:
             self.assertEqual([r.status for r in exchange(node, put_request("ended", "1"), finish=True)], [200])
             get = b"GET /v1/data/ended HTTP/1.1\r\nHost: localhost\r\n\r\n"
@@ -649,13 +649,13 @@ class RestTest(e2e.TestCase):
             self.assertEqual(exchange(node, get[:20], finish=True), [])
         e2e.wait_until(lambda: self.nodes[0].metrics()["coracle_client_connections"] < 10, "all are gone")
 
-    def test_many_come_and_go_in_the_middle_of_everything(self):
+    def test_clients_disconnect_mid_request(self):
         rng = random.Random(7)
-        whole = put_request("half", "x" * 3000)
+        complete = put_request("half", "x" * 3000)
         node = self.nodes[0]
         for _ in range(500):
             with socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S) as stream:
-                stream.sendall(whole[: rng.randrange(len(whole) + 1)])
+                stream.sendall(complete[: rng.randrange(len(complete) + 1)])
                 if rng.random() < 0.5:  # a reset instead of an orderly end
                     stream.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\x01\0\0\0\0\0\0\0")
         e2e.wait_until(lambda: node.metrics()["coracle_client_connections"] < 10, "all are gone")
@@ -690,9 +690,9 @@ class WithoutQuorumTest(e2e.TestCase):
         e2e.wait_until(lambda: lonely.cluster()["leader"] is None, "the last node notices")
 
         for method, path, body in (("POST", "/v1/data", {"k": "a", "v": "1"}), ("GET", "/v1/data/a", None), ("DELETE", "/v1/data/a", None)):
-            answer = lonely.request(method, path, body)
-            self.assert_json_error(answer, 503, "no_leader")
-            self.assertGreaterEqual(int(answer.headers["retry-after"]), 1)
+            response = lonely.request(method, path, body)
+            self.assert_json_error(response, 503, "no_leader")
+            self.assertGreaterEqual(int(response.headers["retry-after"]), 1)
         status = lonely.cluster()
         self.assertEqual([m["node_id"] for m in status["members"] if m["reachable"]], [lonely.name])
         # The node must be alive but not ready, because a restart wouldn't help.
@@ -706,7 +706,7 @@ class WithoutQuorumTest(e2e.TestCase):
         cluster.wait_until_writable()
         self.assertEqual(lonely.request("GET", "/readyz").status, 200)
 
-    def test_a_request_that_outlasts_the_timeouts_is_answered(self):
+    def test_a_request_that_outlasts_the_timeouts_gets_a_response(self):
         settings = {"election-timeout": 20000, "heartbeat": 500, "rpc-timeout": 30000, "api-timeout": 600, "api-fwd-timeout": 300}
         cluster = self.cluster(settings=settings)
         # The first election would take 20 to 40 s, which isn't tested here.
@@ -719,9 +719,9 @@ class WithoutQuorumTest(e2e.TestCase):
         for node in followers:
             node.pause()
         # The leader can't commit, and can't know yet that it is alone.
-        answer = leader.request("POST", "/v1/data", {"k": "late", "v": "1"})
-        self.assertIn(answer.status, (503, 504))
-        self.assert_json_error(answer, answer.status)
+        response = leader.request("POST", "/v1/data", {"k": "late", "v": "1"})
+        self.assertIn(response.status, (503, 504))
+        self.assert_json_error(response, response.status)
         for node in followers:
             node.resume()
         cluster.wait_until_writable()
@@ -729,16 +729,16 @@ class WithoutQuorumTest(e2e.TestCase):
         leader = cluster.wait_for_leader()
         follower = cluster.followers()[0]
         leader.pause()
-        answer = follower.request("POST", "/v1/data", {"k": "late", "v": "2"})
-        self.assertIn(answer.status, (200, 503, 504))
-        if answer.status != 200:
-            self.assert_json_error(answer, answer.status)
+        response = follower.request("POST", "/v1/data", {"k": "late", "v": "2"})
+        self.assertIn(response.status, (200, 503, 504))
+        if response.status != 200:
+            self.assert_json_error(response, response.status)
         leader.resume()
         cluster.wait_until_writable()
 
 
 class BrowserTest(e2e.TestCase):
-    def test_an_event_source_goes_on_after_a_compaction_it_missed(self):
+    def test_an_event_source_continues_after_a_compaction_it_missed(self):
         """An EventSource sends the last id that it saw. After any status except 200, it gives up for good."""
         cluster = self.cluster(1, {}).start()
         (node,) = cluster.nodes
@@ -767,9 +767,9 @@ class BrowserTest(e2e.TestCase):
     def test_a_file_that_is_too_large(self):
         cluster = self.cluster(1, {}).start()
         cluster.wait_until_writable()
-        answer = cluster.nodes[0].request("PUT", "/v1/data/file", b"x" * 3_000_000)
-        self.assertEqual(answer.status, 413)
-        self.assertIn("--max-request-bytes", answer.json()["error"]["message"])
+        response = cluster.nodes[0].request("PUT", "/v1/data/file", b"x" * 3_000_000)
+        self.assertEqual(response.status, 413)
+        self.assertIn("--max-request-bytes", response.json()["error"]["message"])
 
 
 class OpenFilesTest(e2e.TestCase):

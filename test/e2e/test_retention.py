@@ -20,7 +20,7 @@ class RetentionTest(e2e.TestCase):
         self.assertEqual(node.request("GET", f"/v1/data/listed?revision={revision}").body, b'{"k":"listed","v":"1"}\n')
         self.assertEqual(node.metrics()["coracle_history_early_compactions_total"], 0)
 
-    def test_as_long_as_is_asked_for(self):
+    def test_periodic_compaction(self):
         cluster = self.cluster(3, {"auto-compaction-mode": "periodic", "auto-compaction-retention": "2s"}).start()
         cluster.wait_until_writable()
         leader = cluster.wait_for_leader()

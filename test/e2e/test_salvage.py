@@ -18,7 +18,7 @@ def text(value):
     return base64.b64encode(value.encode()).decode()
 
 
-class RescueTest(e2e.TestCase):
+class SalvageTest(e2e.TestCase):
     def setUp(self):
         self.node = self.cluster(1, {"log-tail-bytes": 0}).start().nodes[0]
         self.wait_until_ready()
@@ -39,9 +39,9 @@ class RescueTest(e2e.TestCase):
                 self.assertEqual(client.put(name, value * (VALUE_BYTES // len(value))).status, 200)
 
     def post(self, path, body):
-        answer = self.node.request("POST", path, body)
-        self.assertEqual(answer.status, 200, answer)
-        return answer.json()
+        result = self.node.request("POST", path, body)
+        self.assertEqual(result.status, 200, result)
+        return result.json()
 
     def enable_authentication(self):
         self.post("/v3/auth/user/add", {"name": "root", "password": "secret"})
@@ -53,46 +53,46 @@ class RescueTest(e2e.TestCase):
         self.assertEqual(self.node.request("POST", "/v1/snapshot").status, 200)
         return next((self.node.data / "snapshot").glob("*.snap"))
 
-    def damage(self, path, mark, first=False):
+    def corrupt(self, path, marker, first=False):
         """Changes some bytes at the last or the first occurrence of the mark."""
         data = bytearray(path.read_bytes())
-        at = data.index(mark.encode()) if first else data.rindex(mark.encode())
+        at = data.index(marker.encode()) if first else data.rindex(marker.encode())
         data[at : at + 5] = b"XXXXX"
         path.write_bytes(data)
 
-    def segment(self, mark):
-        return next(path for path in (self.node.data / "log").glob("*.seg") if mark.encode() in path.read_bytes())
+    def segment(self, marker):
+        return next(path for path in (self.node.data / "log").glob("*.seg") if marker.encode() in path.read_bytes())
 
-    def rescue(self, *restore_flags):
+    def salvage(self, *restore_flags):
         """Rescues the stopped node. Returns a new node with what is left, and the report about what is missing."""
         self.node.start()
         self.node.wait()
         self.assertRegex(self.node.log(), "could not start node.*coracle backup FILE --damaged --data-dir=DIR")
         before = contents(self.node.data)
         saved = self.node.data.parent / "saved.snap"
-        refused = e2e.coracle("backup", saved, f"--data-dir={self.node.data_dir}")
-        self.assertEqual(refused.returncode, 1)
-        self.assertIn("add --damaged to save the rest", refused.stderr)
+        rejected = e2e.coracle("backup", saved, f"--data-dir={self.node.data_dir}")
+        self.assertEqual(rejected.returncode, 1)
+        self.assertIn("add --damaged to save the rest", rejected.stderr)
         self.assertFalse(saved.exists())
-        answer = e2e.coracle("backup", saved, "--damaged", f"--data-dir={self.node.data_dir}", "--json")
-        self.assertEqual(answer.returncode, 0, answer.stderr)
+        result = e2e.coracle("backup", saved, "--damaged", f"--data-dir={self.node.data_dir}", "--json")
+        self.assertEqual(result.returncode, 0, result.stderr)
         self.assertEqual(contents(self.node.data), before)
         self.node.wipe()
         restored = e2e.coracle("restore", saved, *restore_flags, *self.node.command()[2:])
         self.assertEqual(restored.returncode, 0, restored.stderr)
         self.node.start()
         self.wait_until_ready()
-        return json.loads(answer.stdout)
+        return json.loads(result.stdout)
 
     def lost(self, names):
         with self.node.client() as client:
             return [name for name in names if client.get(name).status != 200]
 
-    def test_a_running_node_is_refused(self):
+    def test_a_running_node_is_rejected(self):
         saved = self.node.data.parent / "saved.snap"
-        answer = e2e.coracle("backup", saved, "--damaged", f"--data-dir={self.node.data_dir}")
-        self.assertEqual(answer.returncode, 1)
-        self.assertIn("a node runs on these data", answer.stderr)
+        result = e2e.coracle("backup", saved, "--damaged", f"--data-dir={self.node.data_dir}")
+        self.assertEqual(result.returncode, 1)
+        self.assertIn("a node runs on these data", result.stderr)
         self.assertFalse(saved.exists())
 
     def test_data_without_a_log(self):
@@ -103,8 +103,8 @@ class RescueTest(e2e.TestCase):
         self.node.stop()
         for command in (["backup", saved, f"--data-dir={self.node.data_dir}"], ["restore", saved, "--id=one", f"--data-dir={restored}"]):
             self.assertEqual(e2e.coracle(*command).returncode, 0)
-        answer = e2e.coracle("backup", self.node.data.parent / "again.snap", "--damaged", f"--data-dir={restored}")
-        self.assertIn("nothing is known to be missing", answer.stdout)
+        result = e2e.coracle("backup", self.node.data.parent / "again.snap", "--damaged", f"--data-dir={restored}")
+        self.assertIn("nothing is known to be missing", result.stdout)
 
     def test_one_record_of_the_log(self):
         names = [f"k{i:02}" for i in range(60)]
@@ -114,18 +114,18 @@ class RescueTest(e2e.TestCase):
         # only if no revision has changed.
         compare = {"key": text("k59"), "target": "MOD", "result": "EQUAL", "mod_revision": revision}
         put = {"requestPut": {"key": text("later"), "value": text("yes")}}
-        answer = self.node.request("POST", "/v3/kv/txn", {"compare": [compare], "success": [put]})
-        self.assertTrue(answer.json()["succeeded"])
+        result = self.node.request("POST", "/v3/kv/txn", {"compare": [compare], "success": [put]})
+        self.assertTrue(result.json()["succeeded"])
         self.node.stop()
-        self.damage(self.segment("value-k41"), "value-k41")
-        report = self.rescue()
+        self.corrupt(self.segment("value-k41"), "value-k41")
+        report = self.salvage()
         self.assertEqual(self.lost(names + ["later"]), ["k41"])
         self.assertEqual(report["keys"], 60)
         self.assertEqual(report["entries_lost"], 1)
         self.assertEqual(len(report["missing"]), 1)
         self.assertRegex(report["missing"][0], r'^log: entry \d+ \(revision \d+\); it seems to have put "k41"$')
 
-    def test_one_record_while_users_and_an_alarm_refuse_changes(self):
+    def test_one_record_while_users_and_an_alarm_reject_changes(self):
         """The lost change must count as a revision all the same."""
 
         self.put(["doomed", "counter"])
@@ -139,8 +139,8 @@ class RescueTest(e2e.TestCase):
             put = {"requestPut": {"key": text("counter"), "value": text(revision)}}
             self.assertTrue(self.post("/v3/kv/txn", {"compare": [compare], "success": [put]})["succeeded"])
         self.node.stop()
-        self.damage(self.segment("doomed"), "doomed")
-        self.assertEqual(self.rescue()["entries_lost"], 1)
+        self.corrupt(self.segment("doomed"), "doomed")
+        self.assertEqual(self.salvage()["entries_lost"], 1)
         self.assertEqual(self.node.request("GET", "/v1/data/counter").json()["v"], revision)
 
     def test_a_segment_of_the_log(self):
@@ -148,7 +148,7 @@ class RescueTest(e2e.TestCase):
         self.put(names)
         self.node.stop()
         self.segment("value-k399").unlink()
-        report = self.rescue()
+        report = self.salvage()
         lost = self.lost(names)
         self.assertEqual(lost, names[-len(lost) :])
         self.assertEqual(report["missing"], ["log: segment 2 is missing"])
@@ -165,8 +165,8 @@ class RescueTest(e2e.TestCase):
         self.node.stop()
         for path in (self.node.data / "log").glob("*.seg"):
             self.assertNotIn(b"value-k100", path.read_bytes())  # the log no longer contains it
-        self.damage(snapshot, "value-k100")
-        report = self.rescue()
+        self.corrupt(snapshot, "value-k100")
+        report = self.salvage()
         lost = self.lost(names + ["later"])
         self.assertIn("k100", lost)
         self.assertLess(len(lost), 100)  # at most one chunk's keys
@@ -175,7 +175,7 @@ class RescueTest(e2e.TestCase):
         self.assertEqual(report["missing"], [f'snapshot: keys after "{names[first - 1]}" and before "{names[last + 1]}"'])
         self.assertTrue(self.node.request("GET", "/v1/data/k004").json()["v"].startswith("newer"), "the log was applied")
 
-    def test_the_times_of_a_damaged_snapshot_are_unknown_rather_than_wrong(self):
+    def test_the_times_of_a_corrupt_snapshot_are_unknown_rather_than_wrong(self):
         self.put([f"k{i:03}" for i in range(400)])
         snapshot = self.snapshot()
         self.assertIn("time", self.node.request("GET", "/v1/history?key=k000").json()["changes"][0])
@@ -183,8 +183,8 @@ class RescueTest(e2e.TestCase):
         self.node.start()
         e2e.wait_until_writable(self.node)
         self.node.stop()
-        self.damage(snapshot, "value-k200")
-        self.rescue("--keep-revisions")
+        self.corrupt(snapshot, "value-k200")
+        self.salvage("--keep-revisions")
         self.assertNotIn("time", self.node.request("GET", "/v1/history?key=k000").json()["changes"][0])
 
     def test_the_leases_of_the_snapshot(self):
@@ -199,8 +199,8 @@ class RescueTest(e2e.TestCase):
         self.node.start()
         e2e.wait_until_writable(self.node)
         self.node.stop()
-        self.damage(snapshot, "lease-id", first=True)
-        self.assertEqual(self.rescue()["missing"], ['snapshot: leases, or keys before "k000"', NO_USERS])
+        self.corrupt(snapshot, "lease-id", first=True)
+        self.assertEqual(self.salvage()["missing"], ['snapshot: leases, or keys before "k000"', NO_USERS])
         found = self.node.request("POST", "/v3/kv/range", {"key": text("leased")}).json()["kvs"][0]
         self.assertEqual(found["value"], text("value"))
         self.assertNotIn("lease", found)
@@ -218,16 +218,16 @@ class RescueTest(e2e.TestCase):
         self.node.start()
         e2e.wait_until_writable(self.node)
         self.node.stop()
-        self.damage(snapshot, "two-kkk")
+        self.corrupt(snapshot, "two-kkk")
         self.node.user = None
-        self.assertEqual(self.rescue()["missing"], ['snapshot: leases, or keys before "k000"', NO_USERS])
+        self.assertEqual(self.salvage()["missing"], ['snapshot: leases, or keys before "k000"', NO_USERS])
         self.assertEqual(self.lost(names), [])
 
     def test_nothing_is_left(self):
         self.node.stop()
-        answer = e2e.coracle("backup", self.node.data.parent / "saved.snap", "--damaged", f"--data-dir={self.node.data_dir}-of-nobody")
-        self.assertEqual(answer.returncode, 1)
-        self.assertRegex(answer.stderr, "neither a snapshot in .* nor a log in .* can be read")
+        result = e2e.coracle("backup", self.node.data.parent / "saved.snap", "--damaged", f"--data-dir={self.node.data_dir}-of-nobody")
+        self.assertEqual(result.returncode, 1)
+        self.assertRegex(result.stderr, "neither a snapshot in .* nor a log in .* can be read")
         self.assertFalse((self.node.data.parent / "saved.snap").exists())
 
 

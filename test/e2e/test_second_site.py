@@ -11,7 +11,7 @@ import cluster as e2e
 from test_members import Machines, is_ready, members
 
 ROUND_TRIP_S = 0.1
-REFUSAL = "etcdserver: rpc not supported for learner"
+LEARNER_ERROR = "etcdserver: rpc not supported for learner"
 PATIENT = {"api-timeout": 20000}  # a busy machine must not turn a write into a timeout
 
 
@@ -37,8 +37,8 @@ def open_stream(node, method, path, body=None):
 
 
 def first_line(node, path, body):
-    with open_stream(node, "POST", path, json.dumps(body)) as answer:
-        return answer.readline().decode()
+    with open_stream(node, "POST", path, json.dumps(body)) as response:
+        return response.readline().decode()
 
 
 class Watchers:
@@ -80,10 +80,10 @@ class Watchers:
 class LearnerTest(e2e.TestCase):
     def begin(self, *flags, settings=PATIENT):
         """Returns a voter and a learner. They are 100 ms apart if this machine can do that."""
-        self.cables = self.network(2) if e2e.link_delay_works() else None
-        if self.cables is not None:
-            self.cables.add_link_delay(1, ROUND_TRIP_S)
-        machines = Machines(self, 2, settings, self.cables, secret=True)
+        self.links = self.network(2) if e2e.link_delay_works() else None
+        if self.links is not None:
+            self.links.add_link_delay(1, ROUND_TRIP_S)
+        machines = Machines(self, 2, settings, self.links, secret=True)
         (voter,) = machines.bootstrap(1)
         learner = machines.join(machines.nodes[1], "far", [voter], "--learner", *flags)
         e2e.wait_until_writable(learner)
@@ -94,15 +94,15 @@ class LearnerTest(e2e.TestCase):
         self.assertEqual(done.returncode, 0, done.stderr)
         return done.stdout
 
-    def test_without_the_flag_etcds_clients_are_refused(self):
+    def test_without_the_flag_etcds_clients_are_rejected(self):
         _, learner = self.begin()
         key = {"key": encoded("are-you-there")}
         for path, body in (("kv/put", key), ("kv/range", key), ("lease/grant", {"TTL": 60}), ("watch", {"create_request": key})):
-            self.assertIn(REFUSAL, first_line(learner, f"/v3/{path}", body), path)
+            self.assertIn(LEARNER_ERROR, first_line(learner, f"/v3/{path}", body), path)
         self.assertEqual(learner.request("POST", "/v3/kv/range", {**key, "serializable": True}).json()["count"], "1")
         self.assertFalse(is_ready(learner))
 
-    def test_all_else_is_passed_on(self):
+    def test_other_requests_are_forwarded(self):
         voter, learner = self.begin("--serve-clients")
         self.assertTrue(learner.request("POST", "/v3/maintenance/status", {}).json()["isLearner"])
         e2e.wait_until(lambda: is_ready(learner), "a load balancer would send clients there")
@@ -140,7 +140,7 @@ class LearnerTest(e2e.TestCase):
             for learner.user, status in ((None, 401), ("bob:word", 403), ("root:secret", 200)):
                 self.assertEqual(learner.request("GET", path).status, status, (path, learner.user))
 
-    def test_reads_and_watches_go_on_without_the_link(self):
+    def test_reads_and_watches_continue_without_the_link(self):
         voter, learner = self.begin("--serve-clients", settings={"api-timeout": 3000})
         keys = [f"w/{i:02}" for i in range(30)]
 
@@ -152,8 +152,8 @@ class LearnerTest(e2e.TestCase):
         write(keys[:10])
         early.wait_for(keys[:10])
 
-        if self.cables is not None:
-            self.cables.unplug(1)
+        if self.links is not None:
+            self.links.unplug(1)
             write(keys[10:20])  # the first site doesn't need the second one
         else:
             voter.pause()
@@ -172,13 +172,13 @@ class LearnerTest(e2e.TestCase):
         late.seen.pop("gRPC")  # `coracle watch` asks for a member that has a leader
         late.wait_for(keys[:10])
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            refused = pool.map(lambda ask: learner.request(*ask), [("GET", "/v1/data/w/09"), ("PUT", "/v1/data/a", b"x")])
-            for response in refused:
+            rejected = pool.map(lambda arguments: learner.request(*arguments), [("GET", "/v1/data/w/09"), ("PUT", "/v1/data/a", b"x")])
+            for response in rejected:
                 self.assertIn(response.status, (503, 504))
         self.assertEqual(learner.request("GET", "/readyz?exclude=linearizable_read").status, 200)
 
-        if self.cables is not None:
-            self.cables.heal()
+        if self.links is not None:
+            self.links.heal()
         else:
             voter.resume()
             write(keys[10:20])
@@ -188,7 +188,7 @@ class LearnerTest(e2e.TestCase):
 
 
 class PriorityTest(e2e.TestCase):
-    def test_leadership_moves_under_load_and_no_write_is_refused(self):
+    def test_leadership_moves_under_load_and_no_write_is_rejected(self):
         cluster = self.cluster(settings=PATIENT).start()
         cluster.wait_until_writable()
         self.assertNotIn("PRIORITY", command(cluster.nodes[0], "status").stdout)

@@ -35,7 +35,7 @@ STATE_BYTES_MAX = KEYS * (KEY_BYTES + VALUE_BYTES + KEY_OVERHEAD_BYTES)
 RESIDENT_BYTES_MAX = STATE_BYTES_MAX + 160 * MIB
 
 
-class Watch(threading.Thread):
+class Monitor(threading.Thread):
     """Records the most memory, and the most log on the disk, that each node ever had."""
 
     def __init__(self, nodes):
@@ -63,7 +63,7 @@ class SnapshotTest(e2e.TestCase):
         cluster.wait_until_writable()
         leader = cluster.wait_for_leader()
         follower, other = cluster.followers()
-        watch = Watch(cluster.nodes)
+        watch = Monitor(cluster.nodes)
         watch.start()
         self.addCleanup(watch.stopping.set)
 
@@ -80,12 +80,12 @@ class SnapshotTest(e2e.TestCase):
         self.addCleanup(load.stderr.close)
         self.addCleanup(load.kill)
 
-        def goes_on():
+        def assert_running():
             cluster.assert_alive()
             self.assertIsNone(load.poll(), "the load ended too early" if load.poll() == 0 else load.stderr.read() if load.poll() else "")
 
         def revision(node):
-            goes_on()
+            assert_running()
             return node.cluster()["revision"]
 
         patience = 20 * e2e.WAIT_S
@@ -93,12 +93,12 @@ class SnapshotTest(e2e.TestCase):
         self.assertGreater(follower.metrics()["coracle_snapshots_made_total"], 0)
         last_index = follower.cluster()["last_index"]
         follower.kill()
-        e2e.wait_until(lambda: goes_on() or leader.cluster()["first_index"] > last_index + 1, "the log is cut", patience, 0.1)
+        e2e.wait_until(lambda: assert_running() or leader.cluster()["first_index"] > last_index + 1, "the log is cut", patience, 0.1)
         away = leader.cluster()["last_index"]
         follower.start()
 
         def caught_up():
-            goes_on()
+            assert_running()
             status = follower.cluster()
             return status is not None and status["applied_index"] > away
 
@@ -106,7 +106,7 @@ class SnapshotTest(e2e.TestCase):
         self.assertGreaterEqual(follower.metrics()["coracle_snapshots_installed_total"], 1)
         self.assertIn("installed a leader's snapshot", follower.log())
         index = follower.cluster()["applied_index"]
-        e2e.wait_until(lambda: goes_on() or follower.cluster()["applied_index"] > index + 1000, "and keeps up", patience, 0.1)
+        e2e.wait_until(lambda: assert_running() or follower.cluster()["applied_index"] > index + 1000, "and keeps up", patience, 0.1)
 
         output, errors = load.communicate(timeout=patience)
         self.assertEqual(load.returncode, 0, errors)

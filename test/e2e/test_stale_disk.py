@@ -10,21 +10,21 @@ import cluster as e2e
 KEYS = 20
 
 
-class OldDiskTest(e2e.TestCase):
+class StaleDiskTest(e2e.TestCase):
     def write(self, node, prefix):
         with node.client() as client:
             for number in range(KEYS):
                 e2e.wait_until(lambda: client.put(f"{prefix}-{number}", "x").status == 200, "a write is taken")
 
-    def assert_all_hold(self, cluster, prefix):
-        def held(node):
-            answer = node.request("GET", f"/v1/data?prefix={prefix}-&keys_only=true")
-            return answer.status == 200 and len(answer.json()["data"]) == KEYS
+    def assert_all_have(self, cluster, prefix):
+        def has_keys(node):
+            response = node.request("GET", f"/v1/data?prefix={prefix}-&keys_only=true")
+            return response.status == 200 and len(response.json()["data"]) == KEYS
 
         for node in cluster.nodes:
-            e2e.wait_until(lambda: held(node), f"{node.name} has all of {prefix}")
+            e2e.wait_until(lambda: has_keys(node), f"{node.name} has all of {prefix}")
 
-    def assert_refuses(self, node, method, path):
+    def assert_unavailable(self, node, method, path):
         e2e.wait_until(lambda: node.cluster() is not None, "it answers")
         self.assertEqual(node.request(method, path, b"x" if method == "PUT" else None, timeout_s=60).status, 503)
 
@@ -32,35 +32,35 @@ class OldDiskTest(e2e.TestCase):
         shutil.rmtree(node.data)
         shutil.copytree(copy, node.data)
 
-    def test_an_old_disk_does_not_outvote_who_knows_more(self):
+    def test_a_stale_disk_does_not_outvote_a_newer_log(self):
         """Only the witness has the latest writes. The others form a quorum, but must wait for it."""
         cluster = self.cluster(3).start()
         cluster.wait_until_writable()
-        old, witness, third = cluster.nodes
-        for in_order in (True, False):  # copies a member that stopped, and one that runs
-            with self.subTest(in_order=in_order):
-                prefix = f"since-{in_order}"
-                copy = cluster.directory / f"copy-{in_order}"
-                if in_order:
-                    self.assertEqual(old.stop(), 0)
-                shutil.copytree(old.data, copy)
-                if in_order:
-                    old.start()
+        stale, up_to_date, third = cluster.nodes
+        for stopped in (True, False):  # copies a member that stopped, and one that runs
+            with self.subTest(stopped=stopped):
+                prefix = f"since-{stopped}"
+                copy = cluster.directory / f"copy-{stopped}"
+                if stopped:
+                    self.assertEqual(stale.stop(), 0)
+                shutil.copytree(stale.data, copy)
+                if stopped:
+                    stale.start()
                     cluster.wait_until_writable()
                 e2e.wait_until(lambda: all(m["reachable"] for m in third.cluster()["members"]), "all have met")
                 third.kill()
-                self.write(witness, prefix)
-                old.kill()
-                witness.kill()
-                self.put_back(old, copy)
-                old.start()
+                self.write(up_to_date, prefix)
+                stale.kill()
+                up_to_date.kill()
+                self.put_back(stale, copy)
+                stale.start()
                 third.start()
-                e2e.wait_until(lambda: "it catches up before it votes" in old.log(), "it knows")
-                self.assert_refuses(old, "PUT", "/v1/data/between")
-                witness.start()
+                e2e.wait_until(lambda: "it catches up before it votes" in stale.log(), "it knows")
+                self.assert_unavailable(stale, "PUT", "/v1/data/between")
+                up_to_date.start()
                 cluster.wait_until_writable()
-                self.assert_all_hold(cluster, prefix)
-                old.log_file.unlink()
+                self.assert_all_have(cluster, prefix)
+                stale.log_file.unlink()
 
     def test_a_copy_beside_the_original_stays_out(self):
         cluster = self.cluster(3).start()
@@ -83,7 +83,7 @@ class OldDiskTest(e2e.TestCase):
         finally:
             second.end()
         self.write(original, "after")
-        self.assert_all_hold(cluster, "after")
+        self.assert_all_have(cluster, "after")
 
     def test_all_run_on_copies(self):
         """No member may vote, and each must say so, until an operator decides."""
@@ -99,13 +99,13 @@ class OldDiskTest(e2e.TestCase):
         cluster.start()
         for node in cluster.nodes:
             e2e.wait_until(lambda: "a copy that was made while the member ran" in node.log(), "it says so")
-            self.assert_refuses(node, "GET", "/readyz")
+            self.assert_unavailable(node, "GET", "/readyz")
         for node in cluster.nodes:
             node.kill()
             node.flags.append("--force-start")
         cluster.start()
         cluster.wait_until_writable()
-        self.assert_all_hold(cluster, "before")
+        self.assert_all_have(cluster, "before")
 
 
 class MovedTest(e2e.TestCase):

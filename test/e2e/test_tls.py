@@ -80,7 +80,7 @@ class Test(e2e.TestCase):
     def command(self, cluster, *arguments, **named):
         return e2e.coracle(*arguments, f"--endpoints={cluster.endpoints()}", **named)
 
-    def test_who_gets_in(self):
+    def test_access_control(self):
         certificates, others = self.make_certificates(), self.make_certificates("others")
         (checks,) = e2e.free_ports(1)
         cluster = self.secured_cluster(certificates, f"--listen-metrics-urls=http://127.0.0.1:{checks}")
@@ -107,7 +107,7 @@ class Test(e2e.TestCase):
             self.assertEqual(metrics[f'coracle_unencrypted_port{{port="{port}"}}'], 0)
 
         # Nodes log only the first of several refusals in a row.
-        for flags, complaint in (
+        for flags, message in (
             ([bob[0], f"--cert={others}/bob.crt", f"--key={others}/bob.key"], "the server doesn't know the authority"),
             ([f"--cacert={others}/ca.crt", *bob[1:]], "add that authority there"),
             ([bob[0]], "the server wants a certificate; give one with --cert and --key"),
@@ -123,7 +123,7 @@ class Test(e2e.TestCase):
             ):
                 done = self.command(cluster, *command.split(), *flags)
                 self.assertNotEqual(done.returncode, 0)
-                self.assertIn(complaint, done.stderr)
+                self.assertIn(message, done.stderr)
                 self.assertNotIn("timed out", done.stderr)
                 self.assertNotIn("deadline", done.stderr)
         self.assertIn("which isn't in", "".join(node.log() for node in cluster.nodes))
@@ -196,7 +196,7 @@ class Test(e2e.TestCase):
             # There is one line for each of the two ports.
             e2e.wait_until(lambda: node.log().count("certificates were renewed") >= count + 2, f"{node.name} takes its new files")
 
-    def test_an_authority_is_replaced_under_load(self):
+    def test_a_ca_is_replaced_under_load(self):
         old, new = self.make_certificates("old"), self.make_certificates("new")
         cluster = self.secured_cluster(old)
         processes = [node.process.pid for node in cluster.nodes]
@@ -303,12 +303,12 @@ class Test(e2e.TestCase):
         certificates = self.make_certificates()
         cluster = self.secured_cluster(certificates)
         node = cluster.nodes[0]
-        greeting = ssl.MemoryBIO()
+        client_hello = ssl.MemoryBIO()
         try:
-            node.tls.wrap_bio(ssl.MemoryBIO(), greeting, server_hostname="localhost").do_handshake()
+            node.tls.wrap_bio(ssl.MemoryBIO(), client_hello, server_hostname="localhost").do_handshake()
         except ssl.SSLWantReadError:
             pass
-        greeting = greeting.read()
+        client_hello = client_hello.read()
         writer = Writer([node])
         writer.start()
         writer.wait_for_more()
@@ -320,7 +320,7 @@ class Test(e2e.TestCase):
         self.addCleanup(lambda: [one.close() for one in flood])
         for i in range(min(FLOOD, hard - 100)):
             one = socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S)
-            one.sendall((b"", greeting[:50], greeting)[i % 3])
+            one.sendall((b"", client_hello[:50], client_hello)[i % 3])
             flood.append(one)
         writer.wait_for_more()
         for _ in range(10):

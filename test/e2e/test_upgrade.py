@@ -20,19 +20,19 @@ class UpgradeTest(e2e.TestCase):
         print("seed", self.seed)
         self.rng = random.Random(self.seed)
 
-    def set_program(self, node, program):
+    def set_binary(self, node, binary):
         """Stops or kills the node, and starts the other program with its data."""
         if self.rng.random() < 0.5:
             node.kill()
         else:
             self.assertEqual(node.stop(), 0)
-        node.binary = program
+        node.binary = binary
         node.start()
 
-    def roll(self, nodes, program, clients):
+    def roll(self, nodes, binary, clients):
         """Switches all nodes to this program, in random order. The other nodes are sometimes killed."""
         for node in self.rng.sample(nodes, len(nodes)):
-            self.set_program(node, program)
+            self.set_binary(node, binary)
             e2e.wait_until_writable(node)
             clients.wait_for_more()
             victim = self.rng.choice(nodes)
@@ -44,17 +44,17 @@ class UpgradeTest(e2e.TestCase):
     def finish(self, nodes):
         return e2e.coracle("upgrade", "finish", f"--endpoints={nodes[0].endpoint()}", "--timeout=5000", binary=e2e.BINARY_NEXT)
 
-    def assert_refuses(self, node, program, *texts):
+    def assert_rejects(self, node, binary, *texts):
         """The program must not change the data, and must say what to do."""
         self.assertEqual(node.stop(), 0)
-        node.binary = program
+        node.binary = binary
         node.start()
         node.exit_expected = True
         self.assertNotEqual(node.wait(), 0)
         for text in texts:
             self.assertIn(text, node.log())
 
-    def test_there_and_back_and_there_for_good(self):
+    def test_upgrade_downgrade_and_final_upgrade(self):
         old, new = e2e.BINARY, e2e.BINARY_NEXT
         machines = Machines(self, 3, STRESS_SETTINGS)
         nodes = machines.bootstrap(3)
@@ -64,7 +64,7 @@ class UpgradeTest(e2e.TestCase):
             clients.wait_for_more(200)  # long enough for snapshots, and for new segments of the log
             self.roll(nodes, old, clients)
             clients.wait_for_more(200)
-            self.set_program(nodes[0], new)
+            self.set_binary(nodes[0], new)
             e2e.wait_until_writable(nodes[0])
             self.assertIn("old_members", self.finish(nodes).stderr)
             self.roll(nodes, new, clients)
@@ -72,7 +72,7 @@ class UpgradeTest(e2e.TestCase):
         clients.check_history(nodes)
         e2e.wait_until(lambda: self.finish(nodes).returncode == 0, "the upgrade is finished")
         e2e.wait_until(lambda: all(node.cluster()["cluster_release"] == NEXT_RELEASE for node in nodes), "all nodes know it")
-        self.assert_refuses(nodes[1], old, f"upgraded to release {NEXT_RELEASE}")
+        self.assert_rejects(nodes[1], old, f"upgraded to release {NEXT_RELEASE}")
         nodes[1].binary = new
         nodes[1].start()
         e2e.wait_until_writable(nodes[1])
@@ -98,7 +98,7 @@ class UpgradeTest(e2e.TestCase):
         last.binary = old
         nodes = machines.bootstrap(3)
         self.assertEqual(nodes[1].cluster()["cluster_release"], THIS_RELEASE)
-        self.set_program(last, new)
+        self.set_binary(last, new)
         e2e.wait_until_writable(last)
         e2e.wait_until(lambda: all(node.cluster()["cluster_release"] == NEXT_RELEASE for node in nodes), "the upgrade is finished")
 
@@ -108,7 +108,7 @@ class UpgradeTest(e2e.TestCase):
         nodes = machines.bootstrap(3)
         for node in nodes:
             node.environment["CORACLE_UPGRADE_WAIT"] = "4000"
-            self.set_program(node, e2e.BINARY_NEXT)
+            self.set_binary(node, e2e.BINARY_NEXT)
 
         def is_finished_before_the_next_kill():
             time.sleep(2.5)

@@ -40,11 +40,11 @@ class Fixture:
 
         return json.loads(e2e.wait_until(attempt, f"{node.name} serves reads"))["kvs"]
 
-    def assert_serves(self, moment):
+    def assert_serves(self, state):
         """Starts all nodes. Each must have the keys with their revisions and leases, and accept writes."""
         self.members.start()
         for node in self.members.nodes:
-            self.assertEqual(self.read(node), self.contents[moment]["kvs"])
+            self.assertEqual(self.read(node), self.contents[state]["kvs"])
             if self.USER:
                 self.assert_checks_permissions(node)
         self.members.wait_until_writable()

@@ -33,8 +33,8 @@ class UsageTest(test_cli.CommandLine):
         self.assertEqual(self.rows("app/", "--limit=1"), ["1 1.0 kB 1.0 kB 1 app/b/", "1 200 B 300 B 2 (1 more)", "2 1.2 kB 1.3 kB 3 (in all)"])
         self.assertEqual(self.rows("app/", "--separator=")[0], "1 1.0 kB 1.0 kB 1 app/b/c")
         self.assertEqual(self.rows("no such & folder"), ["0 0 B 0 B 0 (in all)"])
-        answer = json.loads(self.run_ok("usage", "--json", "--separator=t"))
-        self.assertEqual(answer["largest"][-1], {"k": "mot", "folder": True, "keys": 1, "bytes": 10, "bytes_with_history": 10, "changes": 1})
+        response = json.loads(self.run_ok("usage", "--json", "--separator=t"))
+        self.assertEqual(response["largest"][-1], {"k": "mot", "folder": True, "keys": 1, "bytes": 10, "bytes_with_history": 10, "changes": 1})
         self.run_ok("compact", str(self.node.cluster()["revision"]))
         self.assertEqual(self.rows("--limit=1")[0], "2 1.2 kB 1.2 kB 0 app/")
         for query in ("limit=0", "limit=1001", "prefix=%zz", "depth=2"):
@@ -57,8 +57,8 @@ class UsageTest(test_cli.CommandLine):
             with e2e.Client("127.0.0.1", port) as client:
                 headers = {"Authorization": "Basic " + base64.b64encode(f"{user}:sesame".encode()).decode()} if user else {}
                 client.request("GET", "/v1/data/motto", headers=headers)
-                answer = client.request("GET", path, headers=headers if "?" in path else {})
-            return answer.status, [line for line in answer.body.decode().splitlines() if "folder=" in line]
+                response = client.request("GET", path, headers=headers if "?" in path else {})
+            return response.status, [line for line in response.body.decode().splitlines() if "folder=" in line]
 
         status, shown = metrics()
         for line in ('bytes{folder="app/"} 1200', 'history_bytes{folder="gone/"} 5006', 'recent_changes{folder="app/"} 3'):
@@ -83,7 +83,7 @@ class UsageTest(test_cli.CommandLine):
         self.run_failing(1, "permission", "usage", "app", *alice)
         self.assert_json_error(self.node.request("GET", "/v1/usage?prefix=app/"), 401)
 
-    def test_the_metrics_look_into_a_folder_that_holds_nearly_everything(self):
+    def test_the_metrics_descend_into_a_prefix_that_holds_nearly_everything(self):
         self.begin(1)
         node = self.nodes.nodes[0]
         for key in ("compact_rev_key", *(f"/registry/kind-{i}/x" for i in range(30))):
@@ -100,8 +100,8 @@ class UsageTest(test_cli.CommandLine):
         for _ in range(10):
             with socket.create_connection((node.api_host, node.api_port)) as leaving:
                 leaving.sendall(b"GET /v1/usage HTTP/1.1\r\nHost: localhost\r\n\r\n")
-        answer = json.loads(self.run_ok("usage", "--json"))
-        self.assertEqual((answer["keys"], answer["items"], answer["bytes"], len(answer["largest"])), (KEYS + 1, KEYS + 1, KEYS * 32 + 7, 20))
+        response = json.loads(self.run_ok("usage", "--json"))
+        self.assertEqual((response["keys"], response["items"], response["bytes"], len(response["largest"])), (KEYS + 1, KEYS + 1, KEYS * 32 + 7, 20))
         e2e.wait_until(lambda: node.metrics().get('coracle_folder_keys{folder="last/"}') == 1, "the metrics of a folder")
         self.assertEqual(node.stop(), 0)
 

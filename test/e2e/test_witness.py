@@ -16,7 +16,7 @@ SMALL = {"log-segment-bytes": 4 << 20, "snapshot-log-bytes": 8 << 20, "log-tail-
 ROOT = "root:secret"
 
 
-def switch_users_on(node):
+def enable_authentication(node):
     archiver.call(node, "auth/user/add", {"name": "root", "password": "secret"})
     archiver.call(node, "auth/user/grant", {"user": "root", "role": "root"})
     archiver.call(node, "auth/enable", {})
@@ -28,7 +28,7 @@ def command(nodes, *arguments, **named):
 
 def wait_for_doctor(nodes, text):
     """Waits until the doctor says this. Returns all that it says."""
-    return e2e.wait_until(lambda: text in (said := command(nodes, "doctor").stdout) and said, f"the doctor says {text!r}")
+    return e2e.wait_until(lambda: text in (output := command(nodes, "doctor").stdout) and output, f"the doctor says {text!r}")
 
 
 class TwoAndOne(e2e.TestCase):
@@ -137,7 +137,7 @@ class FailuresTest(TwoAndOne):
         self.leader.kill()
         self.assert_complete(self.other)
 
-    def test_an_orderly_stop_hands_over_to_the_other_data_member(self):
+    def test_an_orderly_stop_transfers_leadership_to_the_other_data_member(self):
         self.bootstrap()
         self.write(self.leader, 20)
         term = self.leader.cluster()["term"]
@@ -200,10 +200,10 @@ class FailuresTest(TwoAndOne):
 
 
 class ClientsTest(TwoAndOne):
-    def test_a_stranger_gets_nothing_from_it(self):
+    def test_an_unauthenticated_client_gets_nothing_from_it(self):
         self.bootstrap(**FAST)
         self.assertEqual(self.leader.request("PUT", "/v1/data/classified", b"classified").status, 200)
-        switch_users_on(self.leader)
+        enable_authentication(self.leader)
         e2e.wait_until(lambda: is_ready(self.witness), "the witness knows the leader")
         requests = [("GET", f"/v1/{path}") for path in ("data/classified", "data", "history?prefix=", "watch?prefix=", "usage", "audit",
                                                         "findings", "cluster/members")]
@@ -232,26 +232,26 @@ class ClientsTest(TwoAndOne):
         self.assertNotRegex(json.dumps(status), "revision|apply_hash|alarms|data_bytes")
 
         machines = Machines(self, 1)
-        stranger = machines.join(machines.nodes[0], "stranger", [self.witness])
-        stranger.exit_expected = True
-        e2e.wait_until(lambda: "neither a join token nor the cluster secret" in stranger.log(), "the stranger is rejected")
+        uninvited = machines.join(machines.nodes[0], "stranger", [self.witness])
+        uninvited.exit_expected = True
+        e2e.wait_until(lambda: "neither a join token nor the cluster secret" in uninvited.log(), "the stranger is rejected")
         self.witness.kill()  # now it hasn't heard yet that the cluster is closed
-        stranger.wait()
-        stranger.start()
-        stranger.exit_expected = True
+        uninvited.wait()
+        uninvited.start()
+        uninvited.exit_expected = True
         self.witness.start()
         e2e.wait_until(lambda: is_ready(self.witness), "the witness is back")
-        self.assertNotEqual(stranger.wait(), 0)
+        self.assertNotEqual(uninvited.wait(), 0)
         self.leader.user = ROOT
         self.assertEqual([row["node_id"] for row in members(self.leader)], ["node-1", "node-2", "node-3"])
-        self.assertIsNone(stranger.cluster())
+        self.assertIsNone(uninvited.cluster())
 
-    def test_commands_go_on_to_another_member(self):
+    def test_commands_fail_over_to_another_member(self):
         self.bootstrap()
         nodes, directory = [self.witness, self.other, self.leader], self.directory()
         for user in ((), (f"--user={ROOT}",)):
             if user:
-                switch_users_on(self.leader)
+                enable_authentication(self.leader)
 
             def run(name, *arguments):
                 done = command(nodes, name, *user, *arguments)
@@ -290,8 +290,8 @@ class ClientsTest(TwoAndOne):
         self.bootstrap(**FAST)
         nodes = [self.leader, self.other]
         self.write(self.leader, 1)
-        said = wait_for_doctor(nodes, "Both data members serve, and the witness votes.\n")
-        self.assertNotRegex(said, "warning|bad")
+        output = wait_for_doctor(nodes, "Both data members serve, and the witness votes.\n")
+        self.assertNotRegex(output, "warning|bad")
         self.assertRegex(member_command("list", nodes=nodes).stdout, "node-3 +witness +yes")
         listed = archiver.call(self.leader, "cluster/member/list", {})["members"]
         self.assertEqual({row["name"]: "clientURLs" in row for row in listed}, {"node-1": True, "node-2": True, "node-3": False})
@@ -358,7 +358,7 @@ class MembersTest(e2e.TestCase):
         e2e.wait_until_writable(node)
         self.assertEqual(node.request("GET", "/v1/data/first").json()["v"], "kept")
 
-    def assert_ends(self, node, text):
+    def assert_exits(self, node, text):
         self.assertNotEqual(node.wait(), 0)
         self.assertIn(text, node.log())
 
@@ -375,12 +375,12 @@ class MembersTest(e2e.TestCase):
         self.assertIn("has a witness already", member_command("add", "127.0.0.1:1", "--witness", nodes=[one]).stderr)
         self.assertIn("can't be a learner", member_command("add", "127.0.0.1:1", "--witness", "--learner", nodes=[one]).stderr)
         self.assertIn("can't be given for a witness", e2e.coracle("serve", "--id=a", "--witness", "--learner", "--join=127.0.0.1:1", cwd=self.directory()).stderr)
-        self.assert_ends(second, "has a witness already")
+        self.assert_exits(second, "has a witness already")
         for node, flags, advice in ((witness, witness.flags[:-1], "start it with --witness"), (two, [*two.flags, "--witness"], "without --witness")):
             node.kill()
             node.flags, before = flags, node.flags
             node.start()
-            self.assert_ends(node, advice)
+            self.assert_exits(node, advice)
             node.flags = before
             node.start()
         one.kill()
@@ -418,13 +418,13 @@ class MembersTest(e2e.TestCase):
     def test_it_joins_with_a_token_if_users_are_on(self):
         machines = self.machines(3, secret=False)
         one, two = machines.bootstrap(2)
-        switch_users_on(one)
+        enable_authentication(one)
         one.user = two.user = ROOT
         witness = machines.join(machines.nodes[2], "node-3", [one], "--witness")
-        self.assert_ends(witness, f"`coracle member add {peer_address(witness)} --witness`")
+        self.assert_exits(witness, f"`coracle member add {peer_address(witness)} --witness`")
         printed = self.invite([one], "add", peer_address(witness), "--witness", f"--user={ROOT}")
         machines.start(witness, "node-3", *printed[1:])
-        self.assert_ends(witness, "start it with --witness")
+        self.assert_exits(witness, "start it with --witness")
         machines.start(witness, "node-3", *printed)
         wait_for_members([one, two, witness])
         one.kill()

@@ -39,15 +39,15 @@ class Keys:
 
     def choose(self, rng):
         with self.lock:
-            place = rng.randrange(KEYS_IN_USE)
-            key = self.used[place]
+            index = rng.randrange(KEYS_IN_USE)
+            key = self.used[index]
             if self.operations[key] >= KEY_OPERATIONS_MAX or self.unknown[key] >= KEY_UNKNOWN_MAX:
                 self.retired.append(key)
-                key = self.used[place] = self.fresh()
+                key = self.used[index] = self.fresh()
             self.operations[key] += 1
             return key
 
-    def note_unknown(self, key):
+    def record_unknown(self, key):
         with self.lock:
             self.unknown[key] += 1
 
@@ -90,12 +90,12 @@ class Worker(threading.Thread):
         value = None
         if kind == PUT:
             value = f"{self.number}.{next(self.writes)}." + "x" * self.rng.choice(self.value_bytes)
-        place = self.rng.randrange(len(self.nodes))
-        self.attempt(place, kind, key, value)
+        index = self.rng.randrange(len(self.nodes))
+        self.attempt(index, kind, key, value)
 
-    def attempt(self, place, kind, key, value):
-        client = self.clients[place]
-        where = f"{self.name}, {self.nodes[place].name}"
+    def attempt(self, index, kind, key, value):
+        client = self.clients[index]
+        where = f"{self.name}, {self.nodes[index].name}"
         begin = time.monotonic()
         try:
             if kind == PUT:
@@ -134,7 +134,7 @@ class Worker(threading.Thread):
         if kind == GET:
             return
         self.operations.append(Operation(kind, key, value, begin, math.inf, where=where))
-        self.keys.note_unknown(key)
+        self.keys.record_unknown(key)
 
 
 def read_everything(nodes, keys):
@@ -145,7 +145,7 @@ def read_everything(nodes, keys):
             for key in keys.all():
                 begin = time.monotonic()
                 response = e2e.wait_until(
-                    lambda: (answer := client.get(key)).status in (200, 404) and answer, f"{key} through {node.name}"
+                    lambda: (reply := client.get(key)).status in (200, 404) and reply, f"{key} through {node.name}"
                 )
                 value = response.json()["v"] if response.status == 200 else ABSENT
                 operations.append(Operation(GET, key, value, begin, time.monotonic(), where=f"at the end, {node.name}"))

@@ -128,7 +128,7 @@ class Archiver:
         return self.wait_until(lambda: self.metric("safe_timestamp_seconds") >= now, "the changes are safe")
 
     def wait_for_base_backups(self, count):
-        return self.wait_until(lambda: self.log().count("made a full copy") >= count, f"{count} full copies are made")
+        return self.wait_until(lambda: self.log().count("base backup completed") >= count, f"{count} full copies are made")
 
     def stop(self):
         self.process.send_signal(signal.SIGTERM)

@@ -14,7 +14,7 @@ import peer
 from test_members import FAST, Machines, peer_address, wait_for_members
 
 ROOT = "root:a long password"
-REJECTED = "the cluster rejects this node"
+REJECTED = "the cluster rejected this node"
 UNKNOWN_ID = 0x1234567
 # A node that starts waits this long for the reports of members that a test has paused, and rejected peers may stay this long.
 PATIENT = {**FAST, "rpc-timeout": 5000}
@@ -115,7 +115,7 @@ class AttackTest(AdmissionCase):
             self.assertEqual(link.receive_until(), ["authenticate", "reject"])
         self.assertEqual(set(peer.fields(link.received[0][1])), {1, 2, 3}, "the versions and the member key")
         self.assertEqual(peer.fields(link.received[1][1]), {1: error_number("ERR_UNPROVEN")})
-        self.wait_for_log(node, "it has no join token or cluster secret")
+        self.wait_for_log(node, "unknown key, and no join token or cluster secret")
 
         with self.attacker.dial(node) as link:
             self.assertEqual(link.receive_until(), [], "a silent peer is told nothing, and is disconnected")

@@ -40,7 +40,7 @@ class ArchiveTest(archiver.TestCase):
 
     def test_a_mistake_is_read_undone_and_restored(self):
         self.start()
-        put(self.node, "app/old", "from the full copy")
+        put(self.node, "app/old", "from the base backup")
         writer = self.archiver().wait_for_base_backups(1)
         lease = call(self.node, "lease/grant", {"TTL": 777})["ID"]
         put(self.node, "app/leased", lease=lease)
@@ -61,19 +61,19 @@ class ArchiveTest(archiver.TestCase):
         then = self.restored(self.target, f"--at={timestamp}")
         self.assertEqual(contents(then), before)
         self.assertEqual(call(then, "lease/timetolive", {"ID": lease})["grantedTTL"], "777")
-        self.assertIn("ends before that point", self.failed_restore(self.target, f"--revision={revision + 3}"))
-        self.assertIn("no intact full copy from before", self.failed_restore(self.target, "--at=-1h"))
+        self.assertIn("ends before the recovery target", self.failed_restore(self.target, f"--revision={revision + 3}"))
+        self.assertIn("no intact base backup from before", self.failed_restore(self.target, "--at=-1h"))
 
         self.assertIn("add --archive=TARGET", e2e.coracle("get", "app/old", "--at=-1h", f"--endpoints={self.endpoints}").stderr)
         archive = f"--archive={self.target}"
         self.assertEqual(self.command("get", "app/old", f"--at={timestamp}", archive), "changed\n")
-        self.assertEqual(self.command("get", "app/old", f"--rev={revision - 1}", archive), "from the full copy\n")
+        self.assertEqual(self.command("get", "app/old", f"--rev={revision - 1}", archive), "from the base backup\n")
         self.assertEqual(self.command("get", "app/", "--separator=/", f"--at={timestamp}", archive), "app/leased\napp/many/\napp/old\n")
         self.assertEqual(e2e.coracle("get", "app/old", archive).returncode, 3)
         changes = [json.loads(line) for line in self.command("history", "app/old", "--json", archive).splitlines()]
         self.assertEqual([(c["revision"], c["op"]) for c in changes], [(revision + 1, "delete"), (revision, "change")])
         self.assertEqual(len(self.command("history", "app/", "--prefix", f"--at={timestamp}", "--limit=0", archive).splitlines()), 1 + 102)
-        self.assertIn("Done: 102 put back", self.command("undo", "app/", f"--to={timestamp}", "--include-leased", "--yes", archive))
+        self.assertIn("Done: 102 recreated", self.command("undo", "app/", f"--to={timestamp}", "--include-leased", "--yes", archive))
         values = [[(kv["key"], kv.get("value"), kv.get("lease")) for kv in kvs] for kvs in (contents(self.node)[:-1], before)]
         self.assertEqual(*values)
 
@@ -114,7 +114,7 @@ class ArchiveTest(archiver.TestCase):
         time.sleep(10)
         timestamp = next_second()
         self.archiver().wait_until_safe().stop()
-        self.assertRegex(self.failed_restore(self.target, f"--at={timestamp}"), rf"(?s)no archiver saw the cluster from .* revision {revision - 1}\n")
+        self.assertRegex(self.failed_restore(self.target, f"--at={timestamp}"), rf"(?s)no archiver was connected to the cluster from .* revision {revision - 1}\n")
         self.assertEqual(contents(self.restored(self.target, f"--revision={revision}")), contents(self.node))
         self.assertIn("made_after", self.command("history", "unseen", "--json", f"--archive={self.target}"))
         self.assertEqual(len(self.files("copy")), 1)
@@ -166,7 +166,7 @@ class ArchiveTest(archiver.TestCase):
         # The question that found the change has also told the node about the archive.
         output = e2e.coracle("doctor", f"--endpoints={self.endpoints}").stdout
         self.assertIn("The archive has", output)
-        self.assertNotIn("Nobody has made a backup", output)
+        self.assertNotIn("has never been backed up", output)
         self.assertEqual(call(self.restored(self.target), "auth/role/list", {})["roles"], ["reader"])
         self.assertNotIn("roles", call(self.restored(self.target, f"--at={timestamp}"), "auth/role/list", {}))
 
@@ -192,7 +192,7 @@ class ArchiveTest(archiver.TestCase):
         away = self.target.rename(self.target.with_name("away"))
         self.target.write_text("no directory")
         put(self.node, "first")
-        writer.wait_until(lambda: "changes can't be written" in writer.log(), "the target fails")
+        writer.wait_until(lambda: "can't write a change file" in writer.log(), "the target fails")
         self.command("bench", "--op=fill", "--grpc", "--connections=4", "--keys=400", "--value-size=500000", "--keep", "--quiet")
         last = put(self.node, "last")
         with open(f"/proc/{writer.process.pid}/statm") as file:
@@ -230,11 +230,11 @@ class ArchiveTest(archiver.TestCase):
         writer = self.archiver().wait_for_base_backups(1)
         intact = put(self.node, "whole")
         writer.wait_until_safe()
-        put(self.node, "in the damaged file")
+        put(self.node, "in the corrupt file")
         writer.wait_until_safe()
         last = put(self.node, "last")
         writer.wait_until_safe().stop()
-        middle = next(file for file in self.files("changes") if b"in the damaged file" in archiver.unpack(file.read_bytes())[0])
+        middle = next(file for file in self.files("changes") if b"in the corrupt file" in archiver.unpack(file.read_bytes())[0])
         corruptions = {
             "cut": lambda file, content: file.write_bytes(content[:-1]),
             "changed": lambda file, content: file.write_bytes(content[:99] + bytes([content[99] ^ 1]) + content[100:]),
@@ -253,7 +253,7 @@ class ArchiveTest(archiver.TestCase):
                     self.assertEqual([file.name in line for line in found["damage"]], [True])
                     self.assertEqual([span["last_revision"] for span in found["spans"]], [offered] if offered else [])
                     self.assertIn(file.name, output)
-                    self.assertIn(f"which is revision {offered}\n" if offered else "no intact full copy", output)
+                    self.assertIn(f"which is revision {offered}\n" if offered else "no intact base backup", output)
         middle.unlink()
         self.assertEqual(contents(self.restored(self.target, f"--revision={intact}")), contents(self.node, intact))
         self.files("changes")[-1].unlink()
@@ -305,7 +305,7 @@ class ArchiveTest(archiver.TestCase):
         writer = self.archiver().wait_for_base_backups(1)
         shutil.rmtree(self.target, ignore_errors=True)
         self.target.mkdir(exist_ok=True)
-        writer.wait_until(lambda: put(self.node, "key") and writer.log().count("made a full copy") > 1, "a new copy is made")
+        writer.wait_until(lambda: put(self.node, "key") and writer.log().count("base backup completed") > 1, "a new copy is made")
         writer.wait_until_safe().stop()
         self.assertEqual(contents(self.restored(self.target)), contents(self.node))
 
@@ -313,10 +313,10 @@ class ArchiveTest(archiver.TestCase):
         self.start()
         self.node.stop()
         late = self.archiver()
-        late.wait_until(lambda: "restarts with a full copy" in late.log(), "it has looked").process.send_signal(signal.SIGSTOP)
+        late.wait_until(lambda: "starting a new chain, which needs a base backup" in late.log(), "it has looked").process.send_signal(signal.SIGSTOP)
         self.node.start()
         writer = self.archiver("--keep=1s", "--copy-every=1s")
-        writer.wait_until(lambda: "removed old files" in writer.log(), "the first file is removed")
+        writer.wait_until(lambda: "removed expired files" in writer.log(), "the first file is removed")
         late.process.send_signal(signal.SIGCONT)
         late.wait_until(lambda: "standing by" in late.log(), "it stands by")
         self.assertNotIn("writing the archive", late.log().split("standing by")[0])
@@ -333,7 +333,7 @@ class ArchiveTest(archiver.TestCase):
         self.assertEqual(self.restore_stderr(), "")
         self.assertIn("lacks the TTL of 1 lease", self.restore_stderr(f"--revision={revision}"))
         self.files("copy")[-1].unlink()
-        self.assertIn("users or roles were changed", self.restore_stderr())
+        self.assertIn("users or roles changed after the base backup", self.restore_stderr())
 
     def test_wrong_flags(self):
         for flag in ("--keep=7", "--keep=0d", "--keep=7d,", "--keep=4w,7d", "--keep=6m", "--copy-every=1d,2d", "--interval=2h"):

@@ -185,7 +185,7 @@ class ArchiveTest(e2e.TestCase):
         self.wait_until_safe(self.put("before", "nobody may read this"))
         self.front.choose = lambda method, path: "full" if method == "PUT" else None
         revision = self.put("meanwhile", "nobody may read this")
-        e2e.wait_until(lambda: "make room in the bucket" in self.log.read_text(), "a warning")
+        e2e.wait_until(lambda: "free up space in the bucket" in self.log.read_text(), "a warning")
         self.assertLess(self.restore()[0], revision)
         self.front.plan()
         self.wait_until_safe(revision)
@@ -195,12 +195,12 @@ class ArchiveTest(e2e.TestCase):
 
         for file in (self.server.bucket / "prod").glob("c*"):
             self.assertNotIn(b"nobody may read", file.read_bytes())
-        self.assertIn("name the archive's key with --key-file", self.check().stderr)
+        self.assertIn("pass the archive's key with --key-file", self.check().stderr)
         (self.work_dir / "other").write_text("77" * 32)
         self.assertIn("encrypted with another key", self.check(f"--key-file={self.work_dir}/other").stderr)
         (copy,) = (self.server.bucket / "prod").glob("copy-*")
         os.truncate(copy, copy.stat().st_size - 1)
-        self.assertRegex(self.check(f"--key-file={self.key}").stdout, f"{copy.name}.*was cut")
+        self.assertRegex(self.check(f"--key-file={self.key}").stdout, f"{copy.name}.*truncated")
 
     def check_puts(self, puts):
         for first in range(0, len(puts), BATCH):
@@ -214,7 +214,7 @@ class ArchiveTest(e2e.TestCase):
         """Returns True if the archive has this second, with all that was acknowledged PROMISE_S before."""
         revision, errors = self.restore(time.strftime("--at=%Y-%m-%dT%H:%M:%SZ", time.gmtime(second)))
         if not revision:
-            self.assertIn("no archiver saw the cluster", errors)
+            self.assertIn("no archiver was connected to the cluster", errors)
             return False
         index = bisect.bisect(writer.puts, revision, key=lambda put: put.revision)
         if index > 0:  # the archiver may have been killed before it had the first put

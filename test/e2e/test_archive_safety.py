@@ -41,7 +41,7 @@ class SafetyTest(archiver.TestCase):
     def test_a_second_live_cluster_is_rejected(self):
         first, other = self.archiver(), self.new_node()
         self.save(first, "production")
-        self.assertIn("a target of its own", self.archiver(node=other).wait_for_failure())
+        self.assertIn("its own target", self.archiver(node=other).wait_for_failure())
         self.assertEqual(e2e.coracle("doctor", f"--endpoints={other.endpoint()}").returncode, 1)
 
         forced = self.archiver("--new-timeline=2", node=other)
@@ -62,7 +62,7 @@ class SafetyTest(archiver.TestCase):
 
         quickly = ("--new-timeline=2", "--keep=1s", "--copy-every=1s")
         writer = self.archiver(*quickly)
-        writer.wait_until(lambda: "removed old files" in writer.log(), "the new timeline's files expire").wait_until_safe().stop()
+        writer.wait_until(lambda: "removed expired files" in writer.log(), "the new timeline's files expire").wait_until_safe().stop()
         self.assert_restores_the_cluster()
         self.assertEqual(contents(self.restored(self.target, "--timeline=1")), contents(original))
         self.assertIn("--expire-timeline=1", self.succeeds("archive", "check", self.target))
@@ -105,7 +105,7 @@ class SafetyTest(archiver.TestCase):
             (self.target / name).touch()
         self.save(self.archiver(), "key")
         self.assert_restores_the_cluster()
-        self.assertIn("no part of this archive", self.read("key").stderr)
+        self.assertIn("doesn't belong to this archive", self.read("key").stderr)
         self.assertEqual(len(self.check(self.target)["spans"]), 1)
 
     def test_a_share_that_is_mounted_late_gets_the_changes(self):
@@ -225,7 +225,7 @@ class SafetyTest(archiver.TestCase):
         self.save(writer, "before")
         key.write_text("77" * 32)
         revision = put(self.node, "meanwhile")
-        writer.wait_until(lambda: "has another key now" in writer.log(), "a warning")
+        writer.wait_until(lambda: "has changed; restore the old key" in writer.log(), "a warning")
         self.assertLess(writer.metric("safe_revision"), revision)
         key.write_text("5a" * 32)
         self.save(writer, "again")
@@ -238,7 +238,7 @@ class SafetyTest(archiver.TestCase):
         for command in (("user", "add", "root:secret"), ("user", "grant-role", "root", "root"), ("auth", "enable")):
             self.succeeds(*command, f"--endpoints={self.node.endpoint()}")
         self.assertIn("check the archiver's user", writer.wait_for_failure())
-        self.assertIn("changes-000000000002, but has no such file", stuck.wait_for_failure())
+        self.assertIn("changes-000000000002, but doesn't have that file", stuck.wait_for_failure())
 
 
 if __name__ == "__main__":

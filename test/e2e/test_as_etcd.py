@@ -92,7 +92,7 @@ class AsEtcd(e2e.TestCase):
         explained = self.run_etcd("--explain-flags").stdout.splitlines()
         self.assertGreater(len(explained), 100)
         for line in explained:
-            self.assertRegex(line, r"^--[a-z0-9-]+ +(obeyed|no effect|refused) +\S")
+            self.assertRegex(line, r"^--[a-z0-9-]+ +(obeyed|no effect|rejected) +\S")
 
     def test_no_password_without_tls(self):
         """An administrator connects with TLS. The list of members has an address without TLS, where somebody listens."""
@@ -124,7 +124,7 @@ class AsEtcd(e2e.TestCase):
                 self.assertIn(advertised[0].removeprefix("https://"), done.stdout, done.stderr)
                 if command != "status":
                     self.assertEqual(done.returncode, 1, done.stderr)
-                    self.assertIn(f"{advertised[1]} isn't asked: this address of member m1 has no TLS", done.stderr)
+                    self.assertIn(f"skipping {advertised[1]} of member m1: it has no TLS", done.stderr)
                     self.assertRaises(BlockingIOError, trap.accept)
         while True:  # `status` tries TLS there, and says nothing else
             try:
@@ -396,7 +396,7 @@ class AsEtcd(e2e.TestCase):
         ]
         rejected = self.run_etcd("--name=one", *flags, "--initial-cluster-state=existing")
         self.assertEqual(rejected.returncode, 2)
-        self.assertIn("--initial-cluster-state: needs a node that has data", rejected.stderr)
+        self.assertIn("--initial-cluster-state: requires existing data", rejected.stderr)
         empty = {"ETCD_INITIAL_CLUSTER": "", "ETCD_LISTEN_METRICS_URLS": "", "RUNNING_IN_K8S_ENV": "true"}
         process = self.start("one", *flags, environment=empty)
         self.wait_until_ready("one")
@@ -430,8 +430,8 @@ class AsEtcd(e2e.TestCase):
         (self.work_dir / "third/member/snap/db").touch()
         rejected = self.run_etcd(*flags, "--data-dir=third")
         self.assertEqual(rejected.returncode, 2)
-        self.assertIn("data_dir: holds the data of an etcd", rejected.stderr)
-        self.assertIn("move that directory away, and make new data from it with `coracle restore`", rejected.stderr)
+        self.assertIn("data_dir: contains etcd data", rejected.stderr)
+        self.assertIn("move that directory away and import it with `coracle restore`", rejected.stderr)
 
 
     def test_defragmenting_needs_a_directory(self):
@@ -520,9 +520,9 @@ class AsEtcd(e2e.TestCase):
         self.start("a", *flags, environment=environment)
         self.wait_until_ready("a")
         log = (self.work_dir / "a.log").read_text()
-        self.assertIn("has no effect here: warning-apply-duration, experimental-initial-corrupt-check, ", log)
-        self.assertIn("--max-learners: there can be at most 2", log)
-        self.assertNotIn("no flag has that name", log)
+        self.assertIn("ignored flags: warning-apply-duration, experimental-initial-corrupt-check, ", log)
+        self.assertIn("--max-learners: reduced to the maximum of 2", log)
+        self.assertNotIn("it matches no flag", log)
         with socket.socket(socket.AF_UNIX) as plain:
             plain.connect(str(self.work_dir / "127.0.0.1:0"))
             with ssl._create_unverified_context().wrap_socket(plain) as client:
@@ -577,7 +577,7 @@ class AsEtcd(e2e.TestCase):
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
             manager.bind(str(self.work_dir / "notify"))
             manager.settimeout(e2e.WAIT_S)
-            for i, state in enumerate((b"waits for the other members", b"serves clients")):
+            for i, state in enumerate((b"waiting for the other members", b"serving clients")):
                 url = f"http://127.0.0.1:{peers[i]}"
                 flags = [f"--listen-client-urls=http://127.0.0.1:{clients[i]}", f"--initial-cluster={members}", f"--listen-peer-urls={url}"]
                 flags += [f"--initial-advertise-peer-urls={url}", f"--data-dir=data-{i}", "--election-timeout=300", "--heartbeat-interval=50"]
@@ -591,7 +591,7 @@ class AsEtcd(e2e.TestCase):
             manager.settimeout(e2e.WAIT_S)
             flags = [f"--listen-client-urls=http://127.0.0.1:{client}", f"--listen-peer-urls=http://127.0.0.1:{peer}"]
             self.start("a", *flags, environment={"NOTIFY_SOCKET": str(self.work_dir / "notify"), "ETCD_NAMES": "x"})
-            self.assertEqual(manager.recv(100), b"READY=1\nSTATUS=serves clients")
+            self.assertEqual(manager.recv(100), b"READY=1\nSTATUS=serving clients")
         self.assertIn("ETCD_NAMES has no effect", (self.work_dir / "a.log").read_text())
 
     def test_config_file(self):
@@ -627,7 +627,7 @@ watch-progress-notify-interval: 5000000000
         urllib.request.urlopen(f"http://127.0.0.1:{checks}/readyz", timeout=e2e.WAIT_S)
         self.assertFalse((self.work_dir / "elsewhere").exists())
         self.assertFalse((self.work_dir / "unused").exists())
-        self.assertIn("--name has no effect: with --config-file, only that file counts", (self.work_dir / "other.log").read_text())
+        self.assertIn("--name has no effect: --config-file overrides all flags and variables", (self.work_dir / "other.log").read_text())
         file.write_text(text.replace("5000\n", "no\n", 1).replace("k3s-1\n", "'a b'\n", 1).replace("false}", "maybe}"))
         rejected = self.run_etcd(f"--config-file={file}")
         self.assertEqual(rejected.returncode, 2)
@@ -669,9 +669,9 @@ watch-progress-notify-interval: 5000000000
         self.wait_until_ready("a")
         lines = [json.loads(line) for line in (self.work_dir / "a.log").read_text().splitlines()]
         self.assertEqual(lines[0]["msg"], "starting")
-        (given,) = [line for line in lines if line["msg"] == "given settings"]
+        (given,) = [line for line in lines if line["msg"] == "non-default settings"]
         self.assertEqual((given["snapshot-catchup-entries"], given["max-snapshots"], given["name"]), (1000, 10, "a"))
-        odd = [line["what"] for line in lines if line["msg"] == "odd configuration"]
+        odd = [line["what"] for line in lines if line["msg"] == "configuration warning"]
         self.assertIn("--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8", odd)
         e2e.coracle("put", "a", "1", f"--endpoints=127.0.0.1:{client}")
         slow = [json.loads(line) for line in (self.work_dir / "a.log").read_text().splitlines() if '"request stats"' in line]
@@ -685,27 +685,27 @@ watch-progress-notify-interval: 5000000000
         for flags, message in (
             (["--config-file=x"], '--config-file: can\'t be read ("x")'),
             (["--discovery-token=x"], "--discovery-token: is not supported"),
-            (["gateway", "start"], "there is no gateway; name all nodes in the clients' endpoints"),
+            (["gateway", "start"], "the gateway isn't supported; list all nodes in the clients' endpoints"),
             (["--proxy=on"], "--proxy: is not supported"),
             (["--log-outputs=no/such/place"], "--log-outputs: No such file or directory"),
             (["--log-format=text"], "--log-format: is neither json nor console"),
             (["--auto-tls=maybe"], "--auto-tls: is neither true nor false"),
             (["--feature-gates=LeaseCheckpoint=true,Foo=true"], "--feature-gates: isn't a feature with =true or =false (\"Foo=true\")"),
             (["--feature-gates=LeaseCheckpoint"], "--feature-gates: isn't a feature"),
-            (["--listen-client-urls=https://h:1"], "--listen-client-urls: asks for encryption"),
+            (["--listen-client-urls=https://h:1"], "--listen-client-urls: requires TLS"),
             (["--listen-metrics-urls=https://h:1"], "--cert-file, --key-file) must be provided for metrics secure url"),
             (["--listen-client-urls=nonsense"], "--listen-client-urls: isn't a valid URL (\"nonsense\")"),
-            (["--listen-peer-urls=https://h:1"], "--listen-peer-urls: asks for a certificate"),
+            (["--listen-peer-urls=https://h:1"], "--listen-peer-urls: requires peer TLS"),
             (["--initial-cluster=a=http://h:1"], '--name: "default" is not in --initial-cluster'),
             (["--initial-cluster=http://h:1"], "--initial-cluster: isn't a list of NAME=URL"),
-            (["--initial-cluster=default=http://h:1,b=http://h:1"], "--initial-cluster: has one URL for two members"),
+            (["--initial-cluster=default=http://h:1,b=http://h:1"], "--initial-cluster: has the same URL for two members"),
             (
                 ["--initial-cluster=default=http://h:1", "--initial-advertise-peer-urls=http://g:1"],
                 "--initial-advertise-peer-urls: differs from this node's URLs in --initial-cluster",
             ),
             (["--watch-progress-notify-interval=10"], "--watch-progress-notify-interval: isn't a valid duration"),
             (["--initial-cluster-state=old"], "--initial-cluster-state: is neither new nor existing"),
-            (["--election-timeout=no"], "election_timeout_in_millis: is not a whole number (no, from --election-timeout)"),
+            (["--election-timeout=no"], "election_timeout_in_millis: is not an integer (no, from --election-timeout)"),
             (["--quota-backend-bytes=no"], "from --quota-backend-bytes)"),
             (["--auto-tls", "--listen-client-url=x"], "did you mean --listen-client-urls?"),
         ):

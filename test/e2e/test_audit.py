@@ -500,7 +500,7 @@ class WritingTest(Audited):
         for i in range(5):
             self.put(f"lost{i}")
         e2e.wait_until(lambda: self.missing() == 5, "five missing lines")
-        e2e.wait_until(lambda: "the audit log can't follow" in self.node.log(), "a warning")
+        e2e.wait_until(lambda: "the audit log can't keep up" in self.node.log(), "a warning")
         self.assertIn("The audit log of node-1 lacks 5 lines", e2e.coracle("doctor", environment=self.environment).stdout)
         resource.prlimit(self.node.process.pid, resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY,) * 2)
         self.line(revision=self.put("after"))
@@ -524,7 +524,7 @@ class WritingTest(Audited):
             e2e.wait_until(overflows, "a full queue", seconds=10 * e2e.WAIT_S)
         e2e.wait_until(lambda: "writing is too slow" in self.node.log(), "a warning")
         self.node.stop()
-        self.assertIn("the audit log's last lines are missing", self.node.log())
+        self.assertIn("timed out flushing the audit log; its last lines are missing", self.node.log())
 
     def test_syslog_gets_one_message_for_each_line(self):
         path = self.directory() / "log"
@@ -542,7 +542,7 @@ class WritingTest(Audited):
         node = self.cluster(1, {"audit-log": "/nonexistent/audit.log"}).nodes[0]
         result = e2e.coracle(*node.command()[1:])
         self.assertNotEqual(result.returncode, 0)
-        self.assertIn("the audit log can't be written to /nonexistent/audit.log", result.stderr)
+        self.assertIn("can't write the audit log to /nonexistent/audit.log", result.stderr)
 
 
 class WhoTest(Audited):
@@ -572,13 +572,13 @@ class WhoTest(Audited):
         self.run_as("alice")
         self.assertEqual(self.node.request("GET", "/v1/audit", headers=basic("alice:hidden alice")).status, 403)
         self.assertEqual(self.users(), dict.fromkeys(writers))
-        self.assertIn("Only root may ask", self.history().stderr)
+        self.assertIn("Only root may see", self.history().stderr)
 
         self.run_as("root")
         self.nodes.nodes[2].stop()
         e2e.wait_until(lambda: e2e.coracle("put", "b", "", environment=self.environment).returncode == 0, "a leader")
         self.assertEqual(self.users(), {**writers, "app/3": None})
-        self.assertIn("No answer: node-3", self.history().stderr)
+        self.assertIn("Members that didn't respond: node-3", self.history().stderr)
         line = self.line(key="app/3")
         files = self.directory() / "other", self.directory() / "syslog"
         other = json.dumps({**line, "time": "2001-01-01T00:00:00.000Z", "user": "mallory"}, separators=(",", ":"))
@@ -586,7 +586,7 @@ class WhoTest(Audited):
         files[1].write_text("Dec 24 host coracle-audit[1]: " + json.dumps(line, separators=(",", ":")) + "\n")
         self.assertEqual(self.users(f"--audit-log={files[0]},{files[1]}"), writers)
         self.assertEqual(self.users(f"--audit-log={self.nodes.nodes[2].audit}"), writers)
-        self.run_failing(2, "/nonexistent can't be read", "history", "a", "--audit-log=/nonexistent")
+        self.run_failing(2, "can't read /nonexistent", "history", "a", "--audit-log=/nonexistent")
 
     def test_writers_are_found_over_many_pages(self):
         self.begin(1)

@@ -38,11 +38,11 @@ class UsersTest(test_cli.CommandLine):
         self.environment["CORACLE_PASSWORD_FILE"] = str(self.password_file(user))
 
     def enable(self):
-        """Adds root, who may do everything, and alice, who may read config/ and write greeting."""
+        """Adds root, who may do everything, and alice, who may read config/ and write message."""
         self.add_user("root")
         self.run_ok("role", "add", "reader")
         self.run_ok("role", "grant-permission", "reader", "read", "config/", "--prefix")
-        self.run_ok("role", "grant-permission", "reader", "write", "greeting")
+        self.run_ok("role", "grant-permission", "reader", "write", "message")
         self.add_user("alice", "reader")
         self.run_ok("auth", "enable")
 
@@ -54,19 +54,19 @@ class UsersTest(test_cli.CommandLine):
         self.assertEqual(self.run_ok("auth", "status").splitlines()[0], "authentication is off")
         self.run_failing(3, "`coracle user add root`", "auth", "enable")
         self.enable()
-        self.run_failing(1, "add --user=NAME, or set CORACLE_USER", "get", "greeting")
+        self.run_failing(1, "add --user=NAME, or set CORACLE_USER", "get", "message")
         self.run_as("root")
         self.assertEqual(self.run_ok("auth", "status").splitlines()[0], "authentication is on")
         self.assertEqual(self.run_ok("user", "get", "root"), "root\n")
         self.run_failing(1, "`coracle auth disable`", "user", "delete", "root")
         self.assertEqual(self.run_ok("auth", "disable"), "authentication is off\n")
         # Commands with a user also work while authentication is off.
-        self.run_ok("put", "greeting", "hello")
+        self.run_ok("put", "message", "hello")
         self.environment = {"CORACLE_ENDPOINTS": self.environment["CORACLE_ENDPOINTS"]}
-        self.assertEqual(self.run_ok("get", "greeting"), "hello\n")
+        self.assertEqual(self.run_ok("get", "message"), "hello\n")
 
     def test_a_lost_password_of_root(self):
-        self.run_ok("put", "greeting", "hello")
+        self.run_ok("put", "message", "hello")
         self.enable()
         node = self.nodes.nodes[0]
         flags = [f"--id={node.name}", f"--data-dir={node.data_dir}", *node.flags]
@@ -79,22 +79,22 @@ class UsersTest(test_cli.CommandLine):
         self.assertNotEqual(self.run_ok("restore", saved, "--without-users", *flags), with_users)  # another cluster id
         node.start()
         self.nodes.wait_until_writable()
-        self.assertEqual(self.run_ok("get", "greeting"), "hello\n")
+        self.assertEqual(self.run_ok("get", "message"), "hello\n")
         self.assertEqual(self.run_ok("user", "list") + self.run_ok("role", "list"), "")
 
     def test_users_and_roles_are_added_and_deleted(self):
         self.add_user("alice")
         self.run_ok("user", "add", "machine", "--no-password")
-        self.run_failing(1, 'there is a user "alice" already', "user", "add", "alice", "--no-password")
+        self.run_failing(1, 'user "alice" already exists', "user", "add", "alice", "--no-password")
         self.assertEqual(self.run_ok("user", "list"), "alice\nmachine\n")
         self.run_ok("role", "add", "app")
         for permission in ("read config/ --prefix", "readwrite motto", "WRITE jobs/a jobs/c", "write x --from-key"):
             self.run_ok("role", "grant-permission", "app", *permission.split())
         permissions = """\
-read       keys that begin with "config/"
-write      keys from "jobs/a" up to "jobs/c", without that one
+read       keys with prefix "config/"
+write      keys from "jobs/a" up to "jobs/c" (exclusive)
 readwrite  "motto"
-write      keys from "x" on
+write      keys from "x" onward
 """
         self.assertEqual(self.run_ok("role", "get", "app"), permissions)
         self.run_ok("user", "grant-role", "alice", "app")
@@ -103,7 +103,7 @@ write      keys from "x" on
         self.assertEqual(self.run_ok("user", "get", "alice", "--detail"), f"app\n{details}")
         self.run_failing(3, "no permission for exactly these keys", "role", "revoke-permission", "app", "config/")
         self.run_ok("role", "revoke-permission", "app", "config/", "--prefix")
-        self.run_failing(2, "give read, write or readwrite", "role", "grant-permission", "app", "append", "motto")
+        self.run_failing(2, "use read, write or readwrite", "role", "grant-permission", "app", "append", "motto")
         self.run_ok("user", "revoke-role", "alice", "app")
         self.run_failing(3, 'user "alice" doesn\'t have the role "app"', "user", "revoke-role", "alice", "app")
         self.run_ok("role", "delete", "app")
@@ -113,19 +113,19 @@ write      keys from "x" on
         self.assertIn('"users":["machine"]', self.run_ok("user", "list", "--json"))
 
     def test_a_user_may_do_what_its_roles_permit(self):
-        self.run_ok("put", "config/colour", "blue")
+        self.run_ok("put", "config/color", "blue")
         self.enable()
         self.run_as("alice")
-        self.assertEqual(self.run_ok("get", "config/", "--prefix"), "config/colour\nblue\n")
-        self.run_ok("put", "greeting", "hello")
+        self.assertEqual(self.run_ok("get", "config/", "--prefix"), "config/color\nblue\n")
+        self.run_ok("put", "message", "hello")
         for denied, command in (
-            ('may not read "greeting"', "get greeting"),
-            ('may not write "config/colour"', "put config/colour red"),
-            ('may not read and write "greeting"', "put greeting hi --prev-kv"),
-            ('may not delete keys that begin with "config/"', "del config/ --prefix"),
-            ('may not watch "greeting"', "watch greeting"),
-            ('may not read and write keys that begin with "nightly/"', "lock nightly true"),
-            ("only users with the role root may", "user list"),
+            ('may not read "message"', "get message"),
+            ('may not write "config/color"', "put config/color red"),
+            ('may not read and write "message"', "put message hi --prev-kv"),
+            ('may not delete keys with prefix "config/"', "del config/ --prefix"),
+            ('may not watch "message"', "watch message"),
+            ('may not read and write keys with prefix "nightly/"', "lock nightly true"),
+            ("it requires the root role", "user list"),
             ("may not read all keys", "backup -"),
         ):
             with self.subTest(command):
@@ -135,7 +135,7 @@ write      keys from "x" on
         self.assertEqual(self.end(watcher), 0)
 
     def test_a_user_for_backups(self):
-        self.run_ok("put", "greeting", "hello")
+        self.run_ok("put", "message", "hello")
         self.enable()
         self.run_as("root")
         self.run_ok("role", "add", "read-all")
@@ -151,7 +151,7 @@ write      keys from "x" on
         for command in ("endpoint status", "endpoint health", "endpoint hashkv", "alarm list"):
             with self.subTest(command):
                 self.assertEqual(e2e.coracle(*etcdctl, *command.split()).returncode, 0)
-        for command in ("put greeting hi", "user list", "defrag", "compact 1", "member add new --peer-urls=http://10.0.0.9:1"):
+        for command in ("put message hi", "user list", "defrag", "compact 1", "member add new --peer-urls=http://10.0.0.9:1"):
             with self.subTest(command):
                 done = e2e.coracle(*etcdctl, *command.split())
                 self.assertEqual(done.returncode, 1)
@@ -170,7 +170,7 @@ write      keys from "x" on
             self.assertEqual("has no users and roles" in done.stderr, name == "backup", done)
             node.start()
             self.nodes.wait_until_writable()
-            self.assertEqual(self.run_ok("get", "greeting"), "hello\n")
+            self.assertEqual(self.run_ok("get", "message"), "hello\n")
             self.assertEqual(self.run_ok("auth", "status").splitlines()[0], "authentication is off")
 
     def test_an_invalidated_auth_token_is_replaced(self):
@@ -181,11 +181,11 @@ write      keys from "x" on
         self.assertEqual(self.run_ok("lock", "l", e2e.BINARY, *change), "changed\n")
         self.assertEqual(self.run_ok("get", "l", "--prefix"), "")
         # A node may not know the tokens from before its restart.
-        watcher = self.launch("watch", "greeting", "--rev=1")
-        self.run_ok("put", "greeting", "hello")
+        watcher = self.launch("watch", "message", "--rev=1")
+        self.run_ok("put", "message", "hello")
         e2e.wait_until(lambda: "hello" in watcher.output(), "it watches")
         self.restart()
-        self.run_ok("put", "greeting", "again", "--timeout=60000")
+        self.run_ok("put", "message", "again", "--timeout=60000")
         e2e.wait_until(lambda: "again" in watcher.output(), "it goes on")
 
     def test_commands_that_speak_rest(self):
@@ -194,7 +194,7 @@ write      keys from "x" on
             self.run_failing(1, "add --user=NAME, or set CORACLE_USER", *command.split())
             self.run_failing(1, 'the password of "eve" is wrong', *command.split(), f"--password-file={self.password_file('eve')}", "--user=eve")
         self.run_as("alice")
-        self.run_failing(1, "only users with the role root may", "upgrade", "finish")
+        self.run_failing(1, "it requires the root role", "upgrade", "finish")
         self.run_as("root")
         self.assertIn("leader", self.run_ok("status"))
         self.assertIn("leader", self.run_ok("member", "list"))
@@ -212,8 +212,8 @@ write      keys from "x" on
         self.enable()
         self.run_ok("cluster", "down", directory)
         # A node may be asked before it has applied the entry that enables authentication. Then it still says who leads.
-        self.assertRegex(self.run_ok("cluster", "up", "--detach", directory), r"^(one of them|node-1) leads\n")
-        self.run_failing(1, "give --user", "cluster", "status", directory)
+        self.assertRegex(self.run_ok("cluster", "up", "--detach", directory), r"^(one of the nodes|node-1) is the leader\n")
+        self.run_failing(1, "use --user", "cluster", "status", directory)
         self.run_as("root")
         # The password is hashed first, which takes long on a busy machine.
         self.assertIn("leader", self.run_ok("cluster", "status", directory, "--timeout=10000"))
@@ -225,13 +225,13 @@ write      keys from "x" on
         self.run_ok(*get, "--user=alice", f"--password-file={good}")
         self.run_ok(*get, "--user=alice", "--password-file=-", stdin="alice secret\n")
         self.run_failing(1, 'the password of "alice" is wrong', *get, "--user=alice", f"--password-file={bad}")
-        self.run_failing(2, "belong to --user", *get, f"--password-file={good}")
+        self.run_failing(2, "require --user", *get, f"--password-file={good}")
         for flags in (["--user=alice:alice secret"], ["--user=alice", "--password=alice secret"]):
             result = e2e.coracle(*get, *flags, environment=self.environment)
             self.assertEqual(result.returncode, 0)
-            self.assertIn("other users of this machine can see it", result.stderr)
+            self.assertIn("is visible to other users in the process list", result.stderr)
         no_terminal = ("setsid", "--wait")
-        self.run_failing(2, "there is no terminal to ask", *get, "--user=alice", prefix=no_terminal)
+        self.run_failing(2, "without a terminal", *get, "--user=alice", prefix=no_terminal)
         for family in ("ETCDCTL", "CORACLE"):
             self.environment[f"{family}_USER"] = "alice"
             self.environment[f"{family}_PASSWORD"] = "alice secret"
@@ -260,13 +260,13 @@ write      keys from "x" on
         for _ in range(400):
             one = socket.create_connection((host, port), e2e.WAIT_S)
             guesses.append(one)
-            one.sendall(f"GET /v1/data/greeting HTTP/1.1\r\nHost: localhost\r\nAuthorization: Basic {credentials}\r\n\r\n".encode())
+            one.sendall(f"GET /v1/data/message HTTP/1.1\r\nHost: localhost\r\nAuthorization: Basic {credentials}\r\n\r\n".encode())
         self.run_as("alice")
-        self.assertEqual(self.run_ok("put", "greeting", "hello"), "ok\n")
+        self.assertEqual(self.run_ok("put", "message", "hello"), "ok\n")
         responded = select.select(guesses, [], [], 0)[0]
         self.assertLess(len(responded), len(guesses) / 2)
         with e2e.Client(host, port, user="alice:alice secret") as client:
-            self.assertEqual(client.put("greeting", "again").status, 200)
+            self.assertEqual(client.put("message", "again").status, 200)
         responded = select.select(guesses, [], [], 0)[0]
         self.assertLess(len(responded), len(guesses) / 2)
 
@@ -295,17 +295,17 @@ write      keys from "x" on
             os.close(terminal)
 
     def test_password_prompts(self):
-        new, again = b"New password of bob: ", b"Repeat the password: "
+        new, again = b"New password for bob: ", b"Repeat the password: "
         code, shown = self.at_terminal(["user", "add", "bob"], [(new, b"open sesame\n"), (again, b"open sesam\n")])
         self.assertEqual(code, 2)
-        self.assertIn("the two passwords differ", shown)
+        self.assertIn("the passwords don't match", shown)
         code, shown = self.at_terminal(["user", "add", "bob"], [(new, b"\x03")])
         self.assertEqual(code, -signal.SIGINT)
         code, shown = self.at_terminal(["user", "add", "bob"], [(new, b"open sesame\n"), (again, b"open sesame\n")])
         self.assertEqual((code, shown.splitlines()[-1]), (0, "added"))
         self.assertNotIn("sesame", shown)
         self.enable()
-        code, shown = self.at_terminal(["user", "get", "bob", "--user=bob"], [(b"Password of bob: ", b"open sesame\n")])
+        code, shown = self.at_terminal(["user", "get", "bob", "--user=bob"], [(b"Password for bob: ", b"open sesame\n")])
         self.assertEqual(code, 0, shown)
         self.assertNotIn("sesame", shown)
 

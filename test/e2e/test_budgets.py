@@ -197,7 +197,7 @@ class BudgetsTest(e2e.TestCase):
         rejected = False
         while not rejected:
             greedy.send("/v3/lease/grant", b'{"TTL": "9000000000"}', count=100)
-            rejected = any(b"share of the cluster's leases" in response for response in greedy.read_responses(100))
+            rejected = any(b"reached its limit of leases" in response for response in greedy.read_responses(100))
         return "root", "bob"
 
     def quota(self):

@@ -112,7 +112,7 @@ class MakeTest(Certificates):
         self.assertEqual(self.outcomes("node", "node-1"), {"node-1.crt": "kept"})
         self.assertEqual(self.contents(), before)
         self.assertEqual(self.outcomes("init", "node-1", "node-2")["node-2.crt"], "made")
-        self.run_cert("node", "node-1", "--host=10.0.0.9", code=1, expected="certs/node-1.crt doesn't cover 10.0.0.9; --renew adds it")
+        self.run_cert("node", "node-1", "--host=10.0.0.9", code=1, expected="certs/node-1.crt doesn't cover 10.0.0.9; use --renew to add it")
         self.run_cert("client", "node-1", code=1, expected='certs/node-1.crt belongs to a server, "node-1"')
         self.assertEqual({**self.contents(), **before}, self.contents())
 
@@ -168,13 +168,13 @@ class MakeTest(Certificates):
     def test_an_external_ca_signs(self):
         self.certs.mkdir()
         key, certificate = self.certs / "ca.key", self.certs / "ca.crt"
-        openssl("req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "60", "-subj", "/O=Harbour/CN=CA", "-addext", "keyUsage=keyCertSign", "-keyout", key, "-out", certificate)
+        openssl("req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "60", "-subj", "/O=Harbor/CN=CA", "-addext", "keyUsage=keyCertSign", "-keyout", key, "-out", certificate)
         self.run_cert("node", "node-1", "--host=10.0.0.1")
         self.verify("node-1", "-verify_ip", "10.0.0.1")
         # This authority expires within a year, and only the program that created it can renew it.
-        self.run_cert("init", "--renew", code=1, expected="was made by another program")
+        self.run_cert("init", "--renew", code=1, expected="was created by another tool")
         (self.certs / "ca.key").unlink()
-        self.run_cert("node", "node-2", code=1, expected="there is no certs/ca.key, and nothing can be signed without it")
+        self.run_cert("node", "node-2", code=1, expected="the CA key certs/ca.key is missing, so nothing can be signed")
 
     def test_init_makes_nothing_if_one_node_is_wrong(self):
         members = [{"node_id": "root", "rpc_url": "10.0.0.1:6666", "api_url": "10.0.0.1:7777"}]
@@ -184,16 +184,16 @@ class MakeTest(Certificates):
             self.assertFalse(self.certs.exists(), wrong)
 
     def test_invalid_requests(self):
-        self.run_cert("node", "node-1", code=1, expected="`coracle cert init --cert-dir=certs` makes an authority")
+        self.run_cert("node", "node-1", code=1, expected="create a CA with `coracle cert init --cert-dir=certs`")
         for arguments, expected in (
-            (("init", "root"), "the administrator's rights"),
-            (("init", "ca"), "the authority's name"),
-            (("client", "a/b"), "can't name a certificate"),
-            (("client", "../a"), "can't name a certificate"),
-            (("client", "a" * 65), "can't name a certificate"),
-            (("client", ""), "can't name a certificate"),
+            (("init", "root"), "the root user's permissions"),
+            (("init", "ca"), "is reserved for the CA"),
+            (("client", "a/b"), "invalid certificate name"),
+            (("client", "../a"), "invalid certificate name"),
+            (("client", "a" * 65), "invalid certificate name"),
+            (("client", ""), "invalid certificate name"),
             (("node", "a", "--host=https://a"), '"https://a" is neither a DNS name nor an IP address'),
-            (("node", "a", "--host=10.0.0.1:7777"), "without scheme and port"),
+            (("node", "a", "--host=10.0.0.1:7777"), "omit the scheme and port"),
             (("node", "a", "--host=10.0.0.1,"), "is neither a DNS name"),
             (("node",), ""),
             (("init", "--days=0"), "days"),
@@ -241,28 +241,28 @@ class ShowTest(Certificates):
         self.assertEqual(ca["certificates"][0]["uses"], ["authority"])
         self.assertEqual((key["key"], key["certificates"]), (True, []))
         text = self.run_cert("show", "certs/node-1.crt")
-        self.assertIn("good for   node (server and client)\n  covers     node-1, localhost, 127.0.0.1, ::1, 10.0.0.1\n", text)
+        self.assertIn("usable as  node (server and client)\n  covers     node-1, localhost, 127.0.0.1, ::1, 10.0.0.1\n", text)
 
     def test_expiring_and_expired_certificates(self):
         self.run_cert("init", "--days=20")
         (warning,) = self.show("certs/root.crt", code=1)[0]["warnings"]
-        self.assertRegex(warning, "^CN=root ends in (19|20) days, on .*; renew it$")
+        self.assertRegex(warning, "^CN=root expires in (19|20) days, on .*; renew it$")
         self.run_cert("show", "certs/root.crt", "--warn-days=10")
-        self.run_cert("show", self.make_expired(), "--warn-days=0", code=1, expected="CN=past ended on 2021-01-01 00:00 UTC; renew it now")
+        self.run_cert("show", self.make_expired(), "--warn-days=0", code=1, expected="CN=past expired on 2021-01-01 00:00 UTC; renew it now")
 
     def test_unusable_files_are_explained(self):
         self.run_cert("init")
         weak = self.make("weak", "-newkey", "rsa:1024")
-        self.run_cert("show", weak, "--warn-days=0", code=1, expected="too weak")
+        self.run_cert("show", weak, "--warn-days=0", code=1, expected="has a weak key or signature")
         nameless = self.make("nameless", "-newkey", "rsa:2048", "-addext", "extendedKeyUsage=serverAuth", "-addext", "basicConstraints=critical,CA:FALSE")
-        self.run_cert("show", nameless, "--warn-days=0", code=1, expected="covers no host, so every client refuses it")
+        self.run_cert("show", nameless, "--warn-days=0", code=1, expected="covers no host, so every client rejects it")
         (self.work_dir / "weak.key").write_text((self.work_dir / "nameless.key").read_text())
-        self.run_cert("show", weak, code=1, expected=f"it doesn't belong to {self.work_dir}/weak.key")
-        self.run_cert("show", self.work_dir / "weak.key", code=1, expected=f"it doesn't belong to {weak}")
+        self.run_cert("show", weak, code=1, expected=f"doesn't match {self.work_dir}/weak.key")
+        self.run_cert("show", self.work_dir / "weak.key", code=1, expected=f"doesn't match {weak}")
         (self.certs / "root.key").chmod(0o644)
         result = e2e.coracle("cert", "show", self.certs / "root.key")
         self.assertEqual(result.returncode, 0, result)  # volumes with secrets often have these permissions
-        self.assertIn("every user of this machine can read the key", result.stderr)
+        self.assertIn("the key is readable by other users", result.stderr)
 
         self.run_cert("show", "certs/none.crt", "certs/root.crt", code=1, expected="CN=root")
         first, second = self.show("certs/none.crt", "certs/root.crt", code=1)
@@ -318,7 +318,7 @@ class LocalClusterTest(Certificates):
             """The reason isn't logged at once if another handshake has just failed."""
             with self.assertRaises((ssl.SSLError, ConnectionError)):
                 handshake("root")
-            return "the certificate of CN=root is for no host" in log.read_text()
+            return "the certificate of CN=root lists no hosts" in log.read_text()
 
         e2e.wait_until(logs_reason, "the node says why")
 

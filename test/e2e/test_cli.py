@@ -72,7 +72,7 @@ class OutputTest(CommandLine):
                     text=True,
                 )
                 self.assertEqual(result.returncode, 1)
-                self.assertEqual(result.stderr, "coracle: writing to stdout: No space left on device\n")
+                self.assertEqual(result.stderr, "coracle: can't write to stdout: No space left on device\n")
 
 
 class TerminalTest(CommandLine):
@@ -225,12 +225,12 @@ class KeysTest(CommandLine):
         self.begin(1)
         for key in "x1", "x2", "x3":
             self.run_ok("put", key, "x")
-        self.run_failing(2, 'for all keys from "x1" up to "x3" write --range=x3', "del", "x1", "x3")
-        self.run_failing(2, "is a variable not set?", "del", "", "--prefix")
-        self.run_failing(2, "is a variable not set?", "del", "", "--from-key")
-        self.run_failing(2, "is a variable not set?", "del", "x1", "--range=")
+        self.run_failing(2, 'to delete the range from "x1" up to "x3", use --range=x3', "del", "x1", "x3")
+        self.run_failing(2, "is a shell variable unset?", "del", "", "--prefix")
+        self.run_failing(2, "is a shell variable unset?", "del", "", "--from-key")
+        self.run_failing(2, "is a shell variable unset?", "del", "x1", "--range=")
         self.run_failing(2, "KEY is missing", "del")
-        self.run_failing(2, "leave out KEY", "del", "x1", "--all")
+        self.run_failing(2, "can't be combined with KEY", "del", "x1", "--all")
         self.assertEqual(self.run_ok("del", "x1", "--range=x3"), "deleted 2 keys\n")
         self.assertRegex(self.run_ok("del", "--all"), r"^deleted \d keys\n$")
         self.assertEqual(self.run_ok("get", "", "--prefix"), "")
@@ -268,10 +268,10 @@ class KeysTest(CommandLine):
         self.assertEqual(self.run_ok("lease", "keepalive", lease, "--once"), "renewed: 60 s\n")
         self.assertEqual(self.run_ok("lease", "revoke", lease), "revoked\n")
         self.run_failing(3, "no such key", "get", "session")
-        self.run_failing(3, "no such lease", "lease", "keepalive", lease)
+        self.run_failing(3, "lease not found", "lease", "keepalive", lease)
         two_mistakes = e2e.coracle("lease", "grant", "x", "--id=zz")
-        self.assertEqual(two_mistakes.stderr, 'coracle: "x" isn\'t a valid time; give whole seconds, 1 to 9000000000\n')
-        self.run_failing(3, "no such lease", "put", "session", "x", f"--lease={lease}")
+        self.assertEqual(two_mistakes.stderr, 'coracle: invalid TTL "x"; use a number of seconds from 1 to 9000000000\n')
+        self.run_failing(3, "lease not found", "put", "session", "x", f"--lease={lease}")
         revision = json.loads(self.run_ok("put", "a", "b", "--json"))["revision"]
         self.assertEqual(self.run_ok("compact", revision), f"compacted at {revision}\n")
         self.run_failing(1, "compacted", "get", "a", f"--rev={revision - 1}")
@@ -312,10 +312,10 @@ class KeysTest(CommandLine):
         self.begin(3)
         for _ in range(3):
             transferee = self.nodes.followers()[0]
-            self.assertEqual(self.run_ok("move-leader", transferee.name), f"{transferee.name} leads\n")
+            self.assertEqual(self.run_ok("move-leader", transferee.name), f"{transferee.name} is the leader\n")
             self.assertEqual(transferee.cluster()["leader"], transferee.name)
         identity = next(member["member_id"] for member in transferee.cluster()["members"] if not member["is_leader"])
-        self.assertEqual(self.run_ok("move-leader", identity), f"{identity} leads\n")
+        self.assertEqual(self.run_ok("move-leader", identity), f"{identity} is the leader\n")
         self.run_failing(3, "the members are node-1, node-2, node-3", "move-leader", "node-4")
         follower = self.nodes.followers()[0]
         self.environment = {"CORACLE_ENDPOINTS": follower.endpoint()}
@@ -421,7 +421,7 @@ class KeysTest(CommandLine):
             self.run_failing(4, "", "lease", "keepalive", lease, "--timeout=500", *flags)
             self.run_failing(4, "", "watch", "k", "--timeout=500", *flags)
             self.run_failing(4, "", "elect", "e", "--listen", "--timeout=500", *flags)
-            self.run_failing(4, "no lease was granted", "lock", "l", "--wait=1", "--timeout=3600000", *flags, "true")
+            self.run_failing(4, "can't grant a lease", "lock", "l", "--wait=1", "--timeout=3600000", *flags, "true")
             self.assertFalse(work_dir.exists())
 
         one, *others = self.nodes.nodes
@@ -590,7 +590,7 @@ class CoordinationTest(CommandLine):
         below = self.launch("lock", "l/below")
         e2e.wait_until(below.output, "it holds the lock")
         self.run_ok("lock", "l", "--wait=10", "true")
-        self.run_failing(1, "another client has it", "lock", "l/below", "--wait=1", "true")
+        self.run_failing(1, "another client holds it", "lock", "l/below", "--wait=1", "true")
         self.assertEqual(self.end(below), 0)
 
         # A signal ends the program and releases the lock. The next one must get it at once.

@@ -63,7 +63,7 @@ class CompareTest(e2e.TestCase):
         interceptor = e2e.Interceptor(self.new, "Watch/Watch", compact)
         done = e2e.coracle("compare", interceptor.endpoint, f"--endpoints={self.old.endpoint()}")
         self.assertEqual((done.returncode, done.stdout), (1, ""))
-        self.assertIn("its history was compacted during the comparison; compare again", done.stderr)
+        self.assertIn("its history was compacted during the comparison; retry", done.stderr)
 
 
 if __name__ == "__main__":

@@ -113,7 +113,7 @@ class ProblemsTest(e2e.TestCase):
         if result.returncode in (126, 127) or "exec" in result.stderr.split(":")[0]:
             self.skipTest("another user can't run the program here")
         self.assertEqual(result.returncode, 2, result)
-        self.assertRegex(result.stderr, r"^coracle: data_dir: can't be used: .*: Permission denied .*; let this user write there[^\n]*\n$")
+        self.assertRegex(result.stderr, r"^coracle: data_dir: can't be used: .*: Permission denied .*; give this user write permission[^\n]*\n$")
 
     def test_cluster_files(self):
         good = ("a", "localhost:1001", "localhost:1002")
@@ -124,7 +124,7 @@ class ProblemsTest(e2e.TestCase):
             "{}": self.cluster_file,
             "[]": self.cluster_file,
             "[1]": self.cluster_file,
-            '[{"node_id":"a","rpc_url":"h:1","api_url":"h:2","colour":"red"}]': self.cluster_file,
+            '[{"node_id":"a","rpc_url":"h:1","api_url":"h:2","color":"red"}]': self.cluster_file,
             '[{"node_id":"a","rpc_url":"h:1","rpc_url":"h:1","api_url":"h:2"}]': self.cluster_file,
             '[{"node_id":1,"rpc_url":"h:1","api_url":"h:2"}]': self.cluster_file,
         }
@@ -166,9 +166,9 @@ class ProblemsTest(e2e.TestCase):
 
     def test_config_files(self):
         path = self.work_dir / "config.json"
-        path.write_text(json.dumps({"node_id": 5, "api_port": "7777", "colour": "red", "election_timeout_in_millis": 1.5}))
+        path.write_text(json.dumps({"node_id": 5, "api_port": "7777", "color": "red", "election_timeout_in_millis": 1.5}))
         fields, _ = self.problems(f"--config-file={path}")
-        self.assertEqual(set(fields), {"node_id", "api_port", "colour", "election_timeout_in_millis"})
+        self.assertEqual(set(fields), {"node_id", "api_port", "color", "election_timeout_in_millis"})
         for content in ("", "{", "[]", '{"node_id":"a","node_id":"b"}', "\xff"):
             path.write_text(content, encoding="latin-1")
             fields, text = self.problems(f"--config-file={path}")
@@ -188,8 +188,8 @@ class ProblemsTest(e2e.TestCase):
 
     def test_check_finds_what_would_keep_a_node_from_starting(self):
         for flags, message in (
-            (["--cipher-suites=XX"], "cipher_suites: there is no cipher suite XX"),
-            (["--cipher-suites=XX", "--auto-tls"], "cipher_suites: there is no cipher suite XX"),
+            (["--cipher-suites=XX"], "cipher_suites: unknown cipher suite XX"),
+            (["--cipher-suites=XX", "--auto-tls"], "cipher_suites: unknown cipher suite XX"),
             (["--listen-host=no.such.host.invalid"], "listen_host: can't be listened on: "),
             (["--listen-host=192.0.2.1"], "listen_host: can't be listened on: "),  # an address for examples (RFC 5737)
             (["--max-request-bytes=1"], "max_request_bytes: is out of range"),
@@ -268,7 +268,7 @@ class SettingsTest(e2e.TestCase):
         self.assertEqual(e2e.coracle("--id=a", "--check", "--api-port=x", cwd=self.work_dir).returncode, 2)
         result = e2e.coracle("--id=a", "--check", "--auth-token=jwt,sign-method=XX", cwd=self.work_dir)
         self.assertEqual(result.returncode, 2)
-        self.assertIn('"XX" is no sign-method', result.stderr)
+        self.assertIn('unknown sign-method "XX"', result.stderr)
 
 
 class LaunchLineTest(e2e.TestCase):
@@ -356,7 +356,7 @@ class OneAtATimeTest(e2e.TestCase):
         self.assertEqual((result.returncode, result.stdout), (1, ""), result)
         lines = [json.loads(line) for line in result.stderr.splitlines()]
         events = [(line["level"], line["event"]) for line in lines]
-        self.assertEqual(events, [("info", "starting"), ("info", "given settings"), ("error", "could not start node")])
+        self.assertEqual(events, [("info", "starting"), ("info", "non-default settings"), ("error", "could not start node")])
         self.assertEqual((lines[1]["node_id"], lines[1]["data_dir"], lines[1]["api_port"]), ("a", data, api))
         self.assertIn(f"{data}/member/state", lines[2]["cause"])
         self.assertFalse(any(value.startswith('"') for value in lines[0].values()), lines)
@@ -478,7 +478,7 @@ class CorruptionTest(e2e.TestCase):
         corrupted = path.read_bytes()
         node.start()
         cluster.wait_until_writable()
-        self.assertRegex(node.log(), r"the raft state is lost.*state.*offset")
+        self.assertRegex(node.log(), r"the raft state is missing or corrupt.*state.*offset")
         self.assertEqual((node.data / "state.damaged-1").read_bytes(), corrupted)
         self.assert_has_data(cluster, expected)
 
@@ -558,13 +558,13 @@ class CorruptionTest(e2e.TestCase):
         path = node.data / "state"
         flip(path, 100)
         flip(path, SLOT_BYTES + 100)
-        installed = sum("installed a leader's snapshot" in one.log() for one in cluster.nodes)
+        installed = sum("installed a snapshot from the leader" in one.log() for one in cluster.nodes)
         node.start()
         cluster.wait_until_writable()
-        self.assertRegex(node.log(), r"the raft state is lost.*state.*offset")
+        self.assertRegex(node.log(), r"the raft state is missing or corrupt.*state.*offset")
         self.assert_recovers(cluster, expected, node)
-        self.assertIn("log is complete again", node.log())
-        self.assertEqual(sum("installed a leader's snapshot" in one.log() for one in cluster.nodes), installed)
+        self.assertIn("recovery finished: the log has caught up", node.log())
+        self.assertEqual(sum("installed a snapshot from the leader" in one.log() for one in cluster.nodes), installed)
 
     def assert_recovers(self, cluster, expected, node):
         """The node must have all data again, and must count again: a cluster of this node and one other must work."""

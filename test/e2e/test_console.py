@@ -60,7 +60,7 @@ class Cluster(Console):
         self.browser.wait_for("All 3 members serve.", "h1")
         c.kill()
         self.browser.wait_for("2 of 3 members serve. The cluster can't lose another one.", "h1")
-        self.browser.wait_for("node-3 can't be reached")
+        self.browser.wait_for("node-3 is unreachable")
         b.kill()
         self.browser.wait_for("Only 1 of 3 members is up.", "h1")
         b.start()
@@ -74,7 +74,7 @@ class Cluster(Console):
         self.browser.wait_for("The only member serves.", "h1")
         for i in range(40):
             self.put(node, f"large/{i}", "x" * 60_000)
-        self.browser.wait_for("Writes are refused.", "h1")
+        self.browser.wait_for("Writes are rejected.", "h1")
         self.browser.wait_for("coracle alarm disarm")
 
     def begin_with_tls(self, directory, **settings):
@@ -93,7 +93,7 @@ class Cluster(Console):
             node = self.begin_with_tls(pathlib.Path(directory))
             self.open(node, scheme="https")
             self.browser.wait_for("The only member serves.", "h1")
-            self.browser.wait_for("A certificate of node-1 ends in 8 days")
+            self.browser.wait_for("A certificate of node-1 expires in 8 days")
             self.browser.wait_for("coracle cert node node-1 --renew")
 
     def test_client_certificates(self):
@@ -131,23 +131,23 @@ class Keys(Console):
     def test_two_people_edit_one_key(self):
         cluster = self.begin(1)
         node = cluster.nodes[0]
-        self.put(node, "app/colour", "blue")
-        self.open(node, "keys/app/?key=app/colour")
+        self.put(node, "app/color", "blue")
+        self.open(node, "keys/app/?key=app/color")
         self.browser.click("Edit")
         self.browser.type("textarea", "green")
         self.browser.click("Review the change")
         self.browser.wait_for("− blue", "dialog:last-of-type")
-        self.put(node, "app/colour", "red")
+        self.put(node, "app/color", "red")
         self.browser.click("Save")
         self.browser.wait_for("Somebody else has changed this key meanwhile.", "dialog:last-of-type")
-        self.assertEqual(self.value(node, "app/colour"), "red")
+        self.assertEqual(self.value(node, "app/color"), "red")
 
-        self.open(node, "keys/app/?key=app/colour")
+        self.open(node, "keys/app/?key=app/color")
         self.browser.wait_for("red")
         self.browser.click("Put back")
         self.browser.wait_for("blue", "dialog")
         self.browser.click("Put back")
-        e2e.wait_until(lambda: self.value(node, "app/colour") == "blue", "the old value")
+        e2e.wait_until(lambda: self.value(node, "app/color") == "blue", "the old value")
 
     def test_a_folder_is_deleted(self):
         cluster = self.begin(1)
@@ -192,7 +192,7 @@ class Keys(Console):
     def test_a_user_who_may_see_one_prefix(self):
         cluster = self.begin(1)
         node = cluster.nodes[0]
-        self.put(node, "app/colour", "blue")
+        self.put(node, "app/color", "blue")
         self.put(node, "secret", "x")
         for name in ("root", "alice"):
             self.call(node, "auth/user/add", {"name": name, "password": "sesame"})
@@ -211,7 +211,7 @@ class Keys(Console):
         self.browser.click("Sign in")
         self.browser.wait_for("alice may read:")
         self.browser.click("app/")
-        self.browser.click("colour")
+        self.browser.click("color")
         self.browser.wait_for("blue")
         self.browser.click("Edit")
         self.browser.type("textarea", "green")
@@ -251,18 +251,18 @@ class History(Console):
             self.call(self.node, "kv/txn", {"success": puts})
 
     def test_the_history_of_a_key_goes_across_a_deletion(self):
-        self.put(self.node, "app/colour", "first")
-        self.node.request("DELETE", "/v1/data/app/colour")
+        self.put(self.node, "app/color", "first")
+        self.node.request("DELETE", "/v1/data/app/color")
         for i in range(10):
-            self.put(self.node, "app/colour", f"shade {i}")
-        self.node.request("DELETE", "/v1/data/app/colour")
+            self.put(self.node, "app/color", f"shade {i}")
+        self.node.request("DELETE", "/v1/data/app/color")
         self.open(self.node, "keys/app/")
         self.browser.wait_for("deleted", ".keys ul")
-        self.browser.click("colour")
-        self.browser.wait_for("There is no key app/colour.")
+        self.browser.click("color")
+        self.browser.wait_for("There is no key app/color.")
         self.browser.click("Older versions")
         self.browser.wait_for("first", ".history")
-        changes = self.node.request("GET", "/v1/history?key=app/colour").json()["changes"]
+        changes = self.node.request("GET", "/v1/history?key=app/color").json()["changes"]
         shown = self.browser.run("return [...document.querySelectorAll('.history time')].map((time) => [time.dateTime, time.innerText.slice(-8, -6)])")
         self.assertEqual(shown, [[change["time"], change["time"][-3:-1]] for change in changes])
         self.assertEqual(self.browser.text(".history").count("deleted"), 2)
@@ -270,7 +270,7 @@ class History(Console):
         self.browser.wait_for("first", "dialog")
         self.browser.click("Put back")
         self.browser.wait_for("Changed")
-        self.assertEqual(self.value(self.node, "app/colour"), "first")
+        self.assertEqual(self.value(self.node, "app/color"), "first")
 
     def test_a_deleted_folder_comes_back_without_a_loss_for_others(self):
         self.put_many(300)
@@ -363,11 +363,11 @@ class Live(Console):
         self.browser.wait_for(f"{total:,} so far")
         self.assertLessEqual(self.browser.run("return document.querySelectorAll('.live tr').length"), 500)
         self.browser.click("Pause")
-        self.put(node, "app/colour", "blue")
+        self.put(node, "app/color", "blue")
         self.browser.wait_for(f"{total + 1:,} so far · paused")
-        self.assertNotIn("app/colour", self.browser.text())
+        self.assertNotIn("app/color", self.browser.text())
         self.browser.click("Resume")
-        self.browser.wait_for("app/colour")
+        self.browser.wait_for("app/color")
 
 
 if __name__ == "__main__":

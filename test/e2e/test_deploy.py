@@ -184,7 +184,7 @@ class ServiceTest(e2e.TestCase):
         file.write_text(json.dumps(settings))
         rejected = e2e.coracle("restore", work_dir / "any.snap", f"--config-file={file}", cwd=work_dir)
         self.assertEqual((rejected.returncode, list(work_dir.iterdir())), (2, [file]), rejected.stderr)
-        self.assertIn("data_dir: must be given", rejected.stderr)
+        self.assertIn("data_dir: is required", rejected.stderr)
         self.assertIn("/var/lib/coracle", rejected.stderr)
 
 

@@ -19,7 +19,7 @@ class DoctorTest(test_cli.CommandLine):
         leader.kill()
         self.nodes.wait_for_leader()
         e2e.wait_until(lambda: e2e.coracle("doctor", environment=self.environment).returncode == 1, "a finding")
-        self.run_failing(1, f"warning  {leader.name} can't be reached", "doctor")
+        self.run_failing(1, f"warning  {leader.name} is unreachable", "doctor")
         response = json.loads(e2e.coracle("doctor", "--json", environment=self.environment).stdout)
         self.assertEqual((response["level"], response["findings"][0]["level"]), ("warning", "warning"))
 
@@ -28,13 +28,13 @@ class DoctorTest(test_cli.CommandLine):
             node.kill()
         e2e.wait_until(lambda: "Only 1 of 3" in e2e.coracle("doctor", environment=self.environment).stdout, "a bad cluster")
         # A node that was cut off sees this, too. Then the next endpoint knows better, here one of another cluster.
-        self.assertIn("ask them, too", e2e.coracle("doctor", environment=self.environment).stdout)
+        self.assertIn("check them too", e2e.coracle("doctor", environment=self.environment).stdout)
         other = self.cluster(1).start()
         other.wait_until_writable()
         self.assertIn("The only member serves.", self.run_ok("doctor", f"--endpoints={alone.endpoint()},{other.endpoints()}"))
         alone.kill()
-        self.run_failing(4, "Start a node, or name others with --endpoints.", "doctor")
-        self.run_failing(2, "need --bundle", "doctor", "--log=/dev/null")
+        self.run_failing(4, "Start a node, or try others with --endpoints.", "doctor")
+        self.run_failing(2, "require --bundle", "doctor", "--log=/dev/null")
 
     def test_admission_by_address(self):
         """It needs attention only if other machines can reach the peer port."""
@@ -45,7 +45,7 @@ class DoctorTest(test_cli.CommandLine):
             node.flags = [*node.flags, *flags]
             cluster.start().wait_until_writable()
             diagnostics = json.loads(e2e.coracle("doctor", "--json", f"--endpoints={node.endpoint()}").stdout)["findings"]
-            self.assertEqual([diagnostic["level"] for diagnostic in diagnostics if "by their address" in diagnostic["what"]], levels)
+            self.assertEqual([diagnostic["level"] for diagnostic in diagnostics if "by address alone" in diagnostic["what"]], levels)
 
     def test_a_node_with_another_secret(self):
         cluster = self.cluster(2, {"cluster-secret-file": e2e.write_secret(self.directory() / "secret")}).start()
@@ -59,8 +59,8 @@ class DoctorTest(test_cli.CommandLine):
         def doctor():
             return e2e.coracle("doctor", f"--endpoints={first.endpoint()}").stdout
 
-        e2e.wait_until(lambda: f"The cluster secret of {second.name} isn't the one in effect" in doctor(), "a warning")
-        self.assertNotIn(f"secret of {first.name}", doctor())
+        e2e.wait_until(lambda: f"The cluster secret configured on {second.name} differs from the cluster's" in doctor(), "a warning")
+        self.assertNotIn(f"secret configured on {first.name}", doctor())
 
     def test_a_follower_has_the_view_of_the_leader(self):
         self.begin(3)

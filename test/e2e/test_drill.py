@@ -115,7 +115,7 @@ class ComparisonTest(DrillCase):
             '"a value": the values differ',
             '"b first only": only in the archive',
             '"c lease": the leases differ',
-            '"d ttl": its lease has another TTL',
+            '"d ttl": its lease has a different TTL',
             '"e version": the revisions or versions differ',
             '"f version": the revisions or versions differ',
             '"z second only": missing from the archive',
@@ -138,7 +138,7 @@ class ComparisonTest(DrillCase):
         self.compact()
         result = self.result("passed")
         self.assertEqual((result["keys"], result["skipped_keys"]), (10, 2))
-        self.assertRegex(self.drill().stdout, "equal to the cluster: 8 keys.*\n  not compared: 2 keys")
+        self.assertRegex(self.drill().stdout, "matching the cluster: 8 keys.*\n  not compared: 2 keys")
 
         call(self.node, "kv/deleterange", {"key": encoded("key/"), "range_end": encoded("key0")})
         self.result("incomplete", "compacted")
@@ -192,7 +192,7 @@ class ComparisonTest(DrillCase):
         self.node.stop()
         done = self.drill("--timeout=200")
         self.assertEqual((done.returncode, done.stdout), (4, ""), done)
-        self.assertRegex(done.stderr, "the restore drill couldn't run: .*\n(.*\n)*warning: `coracle doctor` won't know")
+        self.assertRegex(done.stderr, "the restore drill couldn't run: .*\n(.*\n)*warning: can't report the result to the cluster, so `coracle doctor` won't show it")
 
     def test_a_useless_temporary_directory_is_not_the_fault_of_the_archive(self):
         self.archive()
@@ -255,7 +255,7 @@ class SafetyTest(DrillCase):
 
         os.kill(worker, signal.SIGKILL)
         self.assertEqual(drill.wait(e2e.WAIT_S), 1)
-        self.assertRegex(drill.stderr.read(), b"couldn't run: .* lack of memory")
+        self.assertRegex(drill.stderr.read(), b"couldn't run: .* ran out of memory")
         self.assertEqual(list(self.temporary.iterdir()), [])
 
         drill, worker = self.paused_while_restoring()
@@ -282,7 +282,7 @@ class SafetyTest(DrillCase):
         result = self.result("passed")
         self.assertLess(result["memory_peak_bytes"], result["memory_estimate_bytes"])
         result = self.result("incomplete", "no_space", prefix=["prlimit", f"--data={result['memory_estimate_bytes'] - 1}"])
-        self.assertRegex(result["error"]["message"], r"^not enough memory: it needs about \d+ MB")
+        self.assertRegex(result["error"]["message"], r"^not enough memory: the drill needs about \d+ MB")
         self.assertEqual(result["revision"], 0, "nothing was loaded")
 
 

@@ -136,7 +136,7 @@ class Counter(unittest.TestCase):
         done = subprocess.run(command, capture_output=True, text=True, env=environment, timeout=WAIT_S)
         self.assertEqual(done.returncode, 0, done.stderr)
         lines = done.stdout.splitlines()
-        self.assertEqual(lines[0], "open: give the functions apply, save and load")
+        self.assertEqual(lines[0], "open: the apply, save and load functions are required")
         self.assertIn("open: member 1: its name may only have letters", lines[1])
         self.assertCountEqual(
             lines[2:],
@@ -160,7 +160,7 @@ class Counter(unittest.TestCase):
 
         data = self.directory / "wrong"
         self.assertIn('"x" isn\'t the name of one of the members', error_output("x", data, "1", "a=127.0.0.1:1"))
-        self.assertIn("give a directory", error_output("a", "", "1", "a=127.0.0.1:1"))
+        self.assertIn("the directory option is required", error_output("a", "", "1", "a=127.0.0.1:1"))
         self.assertIn("two members have the name", error_output("a", data, "1", "a=127.0.0.1:1", "a=127.0.0.1:2"))
         self.assertIn("neither a host name nor an IP address", error_output("a", data, "1", "a=no host:1"))
         file = self.directory / "file"

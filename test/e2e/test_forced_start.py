@@ -7,7 +7,7 @@ import cluster as e2e
 from test_members import FAST, Machines, wait_for_members
 
 IGNORED = "ignoring a one-time setting"
-ALONE = "all other members are removed"
+ALONE = "removed all other members"
 
 
 def is_ready(node):
@@ -90,7 +90,7 @@ class ForcedStartTest(e2e.TestCase):
         survivor.stop()
 
         survivor.flags.remove("--force-new-cluster")
-        self.start_until(survivor, "log recovered")
+        self.start_until(survivor, "WAL recovery finished")
         survivor.kill()
         survivor.flags.append("--force-new-cluster")
         self.start_until(survivor, ALONE)
@@ -184,7 +184,7 @@ class ForcedStartTest(e2e.TestCase):
 
         forced.flags.remove("--force-start")
         forced.start()
-        e2e.wait_until(lambda: "waiting for the other members" in forced.log(), "it has started")
+        e2e.wait_until(lambda: "waiting for the other initial members" in forced.log(), "it has started")
         forced.stop()
         forced.flags.append("--force-start")
         forced.start()

@@ -57,15 +57,15 @@ class HistoryTest(HistoryCase):
     def test_times_stay_through_a_new_leader_snapshots_and_restarts(self):
         self.begin(3)
         first = next_second()
-        self.out("put", "colour", "blue")
+        self.out("put", "color", "blue")
         second = next_second()
         self.node.kill()
         self.all.wait_until_writable()
-        self.out("put", "colour", "green")
+        self.out("put", "color", "green")
         self.node.start()
         third = next_second()
-        self.out("del", "colour")
-        changes = self.changes("colour")
+        self.out("del", "color")
+        changes = self.changes("color")
         self.assertEqual([(c["op"], c.get("size")) for c in changes], [("delete", None), ("change", 5), ("create", 4)])
         for change, low, high in zip(changes, [third, second, first], [int(time.time()) + 1, third, second]):
             self.assertTrue(rfc_3339(low) <= change["time"] < rfc_3339(high), (change, low, high))
@@ -76,14 +76,14 @@ class HistoryTest(HistoryCase):
             node.kill()
         self.all.start().wait_until_writable()
         for node in self.all.nodes:
-            self.assertEqual(node.request("GET", "/v1/history?key=colour").json()["changes"], changes)
-            responses = [node.request("GET", f"/v1/data/colour?at={rfc_3339(at)}") for at in (first, second, third)]
+            self.assertEqual(node.request("GET", "/v1/history?key=color").json()["changes"], changes)
+            responses = [node.request("GET", f"/v1/data/color?at={rfc_3339(at)}") for at in (first, second, third)]
             self.assertEqual([reply.json().get("v") for reply in responses], [None, "blue", "green"])
             listed = node.request("GET", f"/v1/data?prefix=col&at={rfc_3339(second)}").json()
             self.assertEqual([item["v"] for item in listed["data"]], ["blue"])
         local = datetime.datetime.fromtimestamp(third, datetime.timezone(datetime.timedelta(hours=9))).strftime("%H:%M:%S")
-        self.assertEqual(self.out("get", "colour", f"--at={local}", environment={"TZ": "JST-9"}), "green\n")
-        self.run_command("get", "colour", "--at=-1h", code=3)
+        self.assertEqual(self.out("get", "color", f"--at={local}", environment={"TZ": "JST-9"}), "green\n")
+        self.run_command("get", "color", "--at=-1h", code=3)
 
     @unittest.skipIf(e2e.SANITIZED, "libfaketime doesn't work with sanitizers")
     def test_times_are_rejected_only_where_the_clock_was_behind(self):
@@ -156,12 +156,12 @@ class HistoryTest(HistoryCase):
         self.out("put", "a", "3")
         self.out("compact", 3)
         self.assertEqual([change["revision"] for change in self.changes("a")], [4, 3])
-        self.assertRegex(self.run_command("history", "a").stderr, "back to revision 3, and by time to .*--auto-compaction-retention")
+        self.assertRegex(self.run_command("history", "a").stderr, "back to revision 3, with timestamps since .*--auto-compaction-retention")
         self.assertEqual(self.out("get", "a", f"--at={rfc_3339(after)}"), "2\n")
         for words in (["get", "a", f"--at={rfc_3339(before)}"], ["undo", "a", "--to=-1h"], ["undo", "a", "--rev=2"]):
             self.assertRegex(self.run_command(*words, code=1).stderr, "(?s)reaches.*--auto-compaction-retention")
         self.assertIn("in the future", self.run_command("get", "a", f"--at={rfc_3339(after + 3600)}", code=1).stderr)
-        self.assertIn("isn't a time", self.run_command("get", "a", "--at=noon", code=2).stderr)
+        self.assertIn("isn't a valid time", self.run_command("get", "a", "--at=noon", code=2).stderr)
         for query in ("key=", "key=a&prefix=a", "key=a&at=14:02", "key=a&at=-1s&revision=3"):
             self.assertEqual(self.node.request("GET", f"/v1/history?{query}").status, 400, query)
 
@@ -174,7 +174,7 @@ class HistoryTest(HistoryCase):
         self.assertEqual(self.out("get", key, f"--at={rfc_3339(second)}"), "old\n")
         self.out("undo", key, f"--to={rfc_3339(second)}", "--yes")
         self.assertEqual(self.out("get", key), "old\n")
-        self.assertIn("give its beginning", self.run_command("history", key, code=2).stderr)
+        self.assertIn("use a prefix of it", self.run_command("history", key, code=2).stderr)
         self.assertEqual([change["k"] for change in self.changes(key[:100], "--prefix")], [key] * 3)
 
     def test_times_stay_through_a_backup_of_the_files_and_a_restore_that_keeps_revisions(self):
@@ -228,7 +228,7 @@ class UndoTest(HistoryCase):
         command = [e2e.BINARY, "undo", *words, f"--endpoints={self.all.endpoints()}"]
         process = subprocess.Popen(command, stdin=terminal, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         os.close(terminal)
-        self.assertEqual(process.stderr.read(15), "Do this? [y/N] ")
+        self.assertEqual(process.stderr.read(15), "Proceed? [y/N] ")
 
         def reply(text):
             os.write(keyboard, text)
@@ -249,9 +249,9 @@ class UndoTest(HistoryCase):
             self.out(*words.split())
         present = self.contents("app")
         plan = self.out("undo", "app/", to, "--dry-run", "--include-leased")
-        self.assertRegex(plan, r"overwrite app/changed .*\nput back  app/deleted\nput back  app/leased\ndelete    app/new .*\n")
-        self.assertIn(f"app/session  (its lease {ended} has ended)", plan)
-        self.assertIn("2 to put back, 1 to overwrite, 1 to delete, 1 unchanged", plan)
+        self.assertRegex(plan, r"overwrite app/changed .*\nrecreate  app/deleted\nrecreate  app/leased\ndelete    app/new .*\n")
+        self.assertIn(f"app/session  (its lease {ended} has expired or was revoked)", plan)
+        self.assertIn("2 to recreate, 1 to overwrite, 1 to delete, 1 unchanged", plan)
         self.assertIn("--yes", self.run_command("undo", "app/", to, code=2).stderr)
         self.assertEqual(self.start_undo("app/", to)(b"\n")[1], 1)
         self.assertEqual(self.contents("app"), present)
@@ -259,7 +259,7 @@ class UndoTest(HistoryCase):
         back = self.out("undo", "app/", to, "--yes", "--include-leased").splitlines()[-1]
         self.assertEqual(self.contents("app"), {"apple": "new"} | {f"app/{k}": "old" for k in ("same", "changed", "deleted", "leased")})
         self.assertIn("app/leased", self.out("lease", "ttl", alive, "--keys"))
-        self.assertEqual(back, "To take this back: coracle undo --rev=12 --include-leased 'app/'")
+        self.assertEqual(back, "To revert this undo: coracle undo --rev=12 --include-leased 'app/'")
         self.out("undo", "--rev=12", "--include-leased", "app/", "--yes")
         self.assertEqual(self.contents("app"), present)
 
@@ -278,8 +278,8 @@ class UndoTest(HistoryCase):
 
         released, expired = lock("app/a", alive), lock("app/b", ended)
         self.out("put", "app/leader", "old", f"--lease={ended}")
-        self.out("put", "app/colour", "blue")
-        then = f"--rev={self.changes('app/colour')[0]['revision']}"
+        self.out("put", "app/color", "blue")
+        then = f"--rev={self.changes('app/color')[0]['revision']}"
         self.out("del", "app/", "--prefix")
         self.out("lease", "revoke", ended)
         held = lock("app/a", holder)
@@ -288,10 +288,10 @@ class UndoTest(HistoryCase):
         plan = self.out("undo", "app/", then, "--drop-leases", "--yes")
         for key, state in ((released, "was released"), (expired, "was released"), (held, "is held"), ("app/leader", "is held")):
             self.assertRegex(plan, f"leave +{key} .*{state}")
-        self.assertRegex(plan, "(?s)left alone: 4.*--include-leased.*Done: 1 put back, .* 4 left as they are")
-        self.assertEqual(self.contents("app/"), {"app/colour": "blue", "app/leader": "new", held: ""})
+        self.assertRegex(plan, "(?s)Skipped keys with a lease: 4.*--include-leased.*Done: 1 recreated, .* 4 skipped")
+        self.assertEqual(self.contents("app/"), {"app/color": "blue", "app/leader": "new", held: ""})
         self.out("undo", "app/", then, "--include-leased", "--yes")
-        self.assertEqual(self.contents("app/"), {"app/colour": "blue", "app/leader": "new", released: ""})
+        self.assertEqual(self.contents("app/"), {"app/color": "blue", "app/leader": "new", released: ""})
 
     def test_what_happens_after_the_plan_is_kept_and_named(self):
         self.begin(**{"max-txn-ops": 20})
@@ -306,7 +306,7 @@ class UndoTest(HistoryCase):
         self.out("lease", "revoke", lease)
         out, code = reply(b"y\n")
         self.assertEqual(code, 1)
-        self.assertRegex(out, r"leave +app/000100 .*changed.*\nleave +app/000200 .*ended.\nDone: 298 put back, .* 2 left as they are")
+        self.assertRegex(out, r"leave +app/000100 .*changed.*\nleave +app/000200 .*revoked.\nDone: 298 recreated, .* 2 skipped")
         del before["app/000200"]
         self.assertEqual(self.contents("app/"), before | {"app/000100": "newer"})
 
@@ -335,7 +335,7 @@ class UndoTest(HistoryCase):
             threads[0].start()
             self.out("del", "app/0", "--prefix")
             threads[1].start()
-            self.assertIn("Done: 100000 put back", self.out("undo", "app/", f"--to={to}", "--only-deleted", "--yes", "--timeout=30000"))
+            self.assertIn("Done: 100000 recreated", self.out("undo", "app/", f"--to={to}", "--only-deleted", "--yes", "--timeout=30000"))
         finally:
             stop.set()
             for thread in threads:

@@ -225,7 +225,7 @@ class HostileServerTest(e2e.TestCase):
             for lie, problem in (
                 (without(11, 2), "an event has no key"),
                 (lambda path, value: b"" if path == (11, 2, 1) else value, "a key that wasn't requested"),
-                (lambda path, value: 7 if path == (11, 2, 1) else value, "it can't be read"),
+                (lambda path, value: 7 if path == (11, 2, 1) else value, "it can't be decoded"),
             ):
                 with self.subTest(command=command, problem=problem):
                     code, text = self.run_through(command, other=other, protobuf=lie)

@@ -214,8 +214,8 @@ class KillTest(e2e.TestCase):
         unknown = sum(math.isinf(operation.end) for operation in operations)
         print(f"{len(operations)} operations, {unknown} of unknown outcome, failures {dict(failures)}")
         print(f"faults {dict(nemesis.done)}")
-        installed = sum("installed a leader's snapshot" in line for node in cluster.nodes for line in node.log().splitlines())
-        made = sum("made a snapshot" in line for node in cluster.nodes for line in node.log().splitlines())
+        installed = sum("installed a snapshot from the leader" in line for node in cluster.nodes for line in node.log().splitlines())
+        made = sum("created a snapshot" in line for node in cluster.nodes for line in node.log().splitlines())
         print(f"{made} snapshots made, {installed} installed; term {statuses[0]['term']}, index {statuses[0]['applied_index']}")
 
     def keep(self, operations):

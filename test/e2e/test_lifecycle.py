@@ -141,9 +141,9 @@ class StoppingTest(e2e.TestCase):
         self.assert_json_error(alone.request("GET", "/v1/data/a"), 503, "not_ready")
         ready = alone.request("GET", "/readyz")
         self.assertEqual(ready.status, 503)
-        self.assertIn("waits for the other members", ready.body.decode())
+        self.assertIn("waiting for the other members", ready.body.decode())
         status = e2e.coracle("status", f"--endpoints={alone.endpoint()}")
-        self.assertIn("waits for the other members; its log names them", status.stderr)
+        self.assertIn("waiting for the other members; see the node's log for details", status.stderr)
         self.assertEqual(alone.metrics()["etcd_server_has_leader"], 0)
         e2e.wait_until(lambda: "node-2" in alone.log() and "node-3" in alone.log(), "it says whom it waits for")
         self.assertEqual(alone.stop(), 0)
@@ -224,7 +224,7 @@ class LogTest(e2e.TestCase):
                 self.assertEqual(client.get(f"key-{i % 10}").status, 200)
         time.sleep(4)  # also while idle
         for node, before in zip(cluster.nodes, logs):
-            new = [line for line in node.log()[len(before) :].splitlines() if "log segment begins" not in line]
+            new = [line for line in node.log()[len(before) :].splitlines() if "started a new WAL segment" not in line]
             # On a slow machine, the log may say so, but nothing else.
             new = [line for line in new if "is slow" not in line]
             self.assertEqual(new, [], node.name)
@@ -336,13 +336,13 @@ class RestartTest(e2e.TestCase):
         self.assertEqual(node.cluster()["cluster_id"], status["cluster_id"])
 
         # Members on other machines couldn't reach it.
-        self.assertNotIn("listens on this machine only", node.log())
+        self.assertNotIn("listens only on loopback", node.log())
         added = e2e.coracle("member", "add", "192.0.2.1:6666", "--learner", f"--endpoints=127.0.0.1:{node.api_port}")
         self.assertEqual(added.returncode, 0, added.stderr)
         self.assertEqual(node.stop(), 0)
         node.start()
         cluster.wait_until_writable()
-        e2e.wait_until(lambda: "this node listens on this machine only" in node.log(), "the warning")
+        e2e.wait_until(lambda: "this node listens only on loopback" in node.log(), "the warning")
 
     def test_a_wiped_disk_catches_up_and_votes_again(self):
         cluster = self.cluster(3, self.SETTINGS).start()
@@ -436,12 +436,12 @@ class MembershipTest(e2e.TestCase):
         for away in cluster.nodes:
             away.kill()
             there = [node for node in cluster.nodes if node is not away]
-            pattern = re.compile(rf"WARN (a member can't be reached|a member is away) node={away.name} ")
+            pattern = re.compile(rf"WARN a member is unreachable node={away.name} ")
             e2e.wait_until(lambda: all(pattern.search(node.log()) for node in there), "both warn")
             away.start()
             cluster.wait_until_writable()
             e2e.wait_until(
-                lambda: all(f"a member can be reached again node={away.name}" in node.log() for node in there), "and say when it is back"
+                lambda: all(f"a member is reachable again node={away.name}" in node.log() for node in there), "and say when it is back"
             )
 
     def write(self, cluster, node, members):
@@ -519,11 +519,11 @@ class CommandsTest(e2e.TestCase):
         cluster.wait_until_writable()
         environment = {"CORACLE_ENDPOINTS": cluster.endpoints()}
         run = lambda *arguments, **named: self.run_ok(*arguments, environment=environment, **named)
-        self.assertEqual(run("put", "greeting", "hello"), "ok\n")
-        self.assertEqual(run("get", "greeting"), "hello\n")
-        self.assertEqual(run("get", "greeting", "--raw"), "hello")
-        self.assertEqual(json.loads(run("get", "greeting", "--json")), {"k": "greeting", "v": "hello"})
-        self.assertGreater(json.loads(run("put", "--json", "greeting", "again"))["revision"], 0)
+        self.assertEqual(run("put", "message", "hello"), "ok\n")
+        self.assertEqual(run("get", "message"), "hello\n")
+        self.assertEqual(run("get", "message", "--raw"), "hello")
+        self.assertEqual(json.loads(run("get", "message", "--json")), {"k": "message", "v": "hello"})
+        self.assertGreater(json.loads(run("put", "--json", "message", "again"))["revision"], 0)
         for key, value in (("a/b c", "ü"), ("empty", ""), ("--", "--dashes"), ("100%", "%41"), ("k" * 65536, "long")):
             self.assertEqual(run("put", "--", key, value), "ok\n")
             self.assertEqual(run("get", "--raw", "--", key), value)
@@ -536,13 +536,13 @@ class CommandsTest(e2e.TestCase):
             [e2e.BINARY, "get", "--raw", "bytes"], env={**os.environ, **environment}, capture_output=True, timeout=e2e.WAIT_S
         )
         self.assertEqual(result.stdout, b"\xff\x00\xfe")
-        self.assertEqual(json.loads(run("del", "greeting", "--json"))["deleted"], True)
-        self.assertEqual(json.loads(run("del", "greeting", "--json"))["deleted"], False)
+        self.assertEqual(json.loads(run("del", "message", "--json"))["deleted"], True)
+        self.assertEqual(json.loads(run("del", "message", "--json"))["deleted"], False)
 
-        result = self.run_failing(3, "get", "greeting", environment=environment)
+        result = self.run_failing(3, "get", "message", environment=environment)
         self.assertEqual(result.stdout, "")
         self.assertIn("no such key", result.stderr)
-        result = self.run_failing(3, "get", "greeting", "--json", environment=environment)
+        result = self.run_failing(3, "get", "message", "--json", environment=environment)
         self.assertEqual(json.loads(result.stdout or result.stderr)["error"]["code"], "not_found")
         self.run_failing(1, "put", "k", f"--file={raw}-missing", environment=environment)
         large = self.directory() / "large"
@@ -599,12 +599,12 @@ class CommandsTest(e2e.TestCase):
             self.addCleanup(server.close)
         address = lambda server: f"127.0.0.1:{server.getsockname()[1]}"
         cases = {
-            f"127.0.0.1:{e2e.free_ports(1)[0]}": "refuses connections",
-            "no-such-host.invalid:7777": "the name has no address",
-            f"127.0.0.1:{node.rpc_port}": "for the other members",
-            address(silent): "doesn't answer",
-            address(hangs_up): "without an answer",
-            address(smtp): "another program",
+            f"127.0.0.1:{e2e.free_ports(1)[0]}": "connection refused",
+            "no-such-host.invalid:7777": "cannot resolve the host name",
+            f"127.0.0.1:{node.rpc_port}": "this is the peer port",
+            address(silent): "connected, but no response",
+            address(hangs_up): "closed without a response",
+            address(smtp): "another service",
         }
         for endpoint, expected in cases.items():
             for command in (("get", "k"), ("status",)):
@@ -650,7 +650,7 @@ class CommandsTest(e2e.TestCase):
         self.assertEqual(self.run_ok("cluster", "down", directory), "no node was running\n")
         self.run_failing(1, "cluster", "status", directory)
 
-        self.assertIn("leads", self.run_ok("cluster", "up", directory, "--detach"))
+        self.assertIn("is the leader", self.run_ok("cluster", "up", directory, "--detach"))
         self.run_failing(1, "cluster", "up", directory, "--detach")
         self.assertEqual(self.run_ok("put", "k", "v", f"--endpoints={endpoints}"), "ok\n")
         statuses = json.loads(self.run_ok("cluster", "status", directory, "--json"))
@@ -659,10 +659,10 @@ class CommandsTest(e2e.TestCase):
         self.assertIn("n-2", self.run_ok("cluster", "status", directory))
         os.kill(statuses[0]["pid"], signal.SIGKILL)
         e2e.wait_until(lambda: e2e.coracle("cluster", "status", directory).returncode == 1, "one is missing")
-        self.assertIn("leads", self.run_ok("cluster", "up", directory, "--detach"))  # only starts the missing nodes
+        self.assertIn("is the leader", self.run_ok("cluster", "up", directory, "--detach"))  # only starts the missing nodes
         self.run_ok("cluster", "status", directory)
         self.assertEqual(self.run_ok("cluster", "down", directory), "stopped 3\n")
-        self.assertIn("leads", self.run_ok("cluster", "up", directory, "--detach"))
+        self.assertIn("is the leader", self.run_ok("cluster", "up", directory, "--detach"))
         self.assertEqual(self.run_ok("get", "k", f"--endpoints={endpoints}", "--timeout=30000"), "v\n")
         self.assertEqual(self.run_ok("cluster", "down", directory), "stopped 3\n")
         self.run_failing(1, "cluster", "up", f"--cluster-dir={work_dir}/nowhere")
@@ -671,8 +671,8 @@ class CommandsTest(e2e.TestCase):
         _, directory, endpoints = self.local_cluster()
         self.assertIn("/console/", self.run_ok("cluster", "up", directory, "--detach").splitlines()[-1])
         killed, leads = self.run_ok("cluster", "kill", "leader", directory).splitlines()
-        name = re.fullmatch("killed (n-.), which led", killed)[1]
-        self.assertRegex(leads, r"^n-\d leads now, \d+ ms later$")
+        name = re.fullmatch("killed (n-.), which was the leader", killed)[1]
+        self.assertRegex(leads, r"^n-\d is the new leader, after \d+ ms$")
         self.run_ok("put", "k", "v", f"--endpoints={endpoints}")
         self.run_failing(1, "cluster", "kill", name, directory)
         self.assertIn(f"started {name}", self.run_ok("cluster", "start", name, directory))
@@ -680,7 +680,7 @@ class CommandsTest(e2e.TestCase):
         self.run_failing(1, "cluster", "start", name, directory)
         self.run_failing(3, "cluster", "kill", "nobody", directory)
         self.run_ok("cluster", "kill", "n-1", directory)
-        self.assertIn("nothing is written", self.run_ok("cluster", "kill", "n-2", directory))
+        self.assertIn("writes fail until you start another node", self.run_ok("cluster", "kill", "n-2", directory))
         e2e.wait_until(lambda: e2e.coracle("status", f"--endpoints={endpoints}").returncode == 4, "the last leader steps down")
         self.run_failing(4, "cluster", "kill", "leader", directory)
         self.assertEqual(self.run_ok("cluster", "start", directory), "started n-1\nstarted n-2\n")
@@ -693,8 +693,8 @@ class CommandsTest(e2e.TestCase):
         self.run_ok("put", "k", "before", f"--endpoints={endpoints}")
         before = rows()
         cut, leads = self.run_ok("cluster", "cut", "leader", directory).splitlines()
-        name = re.fullmatch("cut off (n-.), which led", cut)[1]
-        self.assertNotEqual(re.fullmatch(r"(n-\d) leads now, \d+ ms later", leads)[1], name)
+        name = re.fullmatch("partitioned (n-.), which was the leader", cut)[1]
+        self.assertNotEqual(re.fullmatch(r"(n-\d) is the new leader, after \d+ ms", leads)[1], name)
         alone = endpoints.split(",")[int(name[-1]) - 1]
         self.run_ok("put", "k", "after", f"--endpoints={alone},{endpoints}")  # the client finds the majority
 
@@ -707,26 +707,26 @@ class CommandsTest(e2e.TestCase):
         for n, row in now.items():
             reached = {member["node_id"] for member in row["status"]["members"] if member["reachable"]} | {n}
             self.assertEqual(reached, {name} if n == name else set(now) - {name})
-        self.assertRegex(self.run_ok("cluster", "status", directory), f"(?m)^{name} .* cut off ")
+        self.assertRegex(self.run_ok("cluster", "status", directory), f"(?m)^{name} .* partitioned ")
         self.assertIn("already", self.run_failing(1, "cluster", "cut", name, directory).stderr)
 
-        self.assertEqual(self.run_ok("cluster", "start", name, directory), f"joined {name} again\n")
+        self.assertEqual(self.run_ok("cluster", "start", name, directory), f"reconnected {name}\n")
         self.assertEqual(self.run_ok("get", "k", f"--endpoints={alone}"), "after\n")
         self.assertEqual((rows()[name]["pid"], rows()[name]["cut_off"]), (before[name]["pid"], False))
         log = lambda: (work_dir / name / "server.log").read_text()
-        e2e.wait_until(lambda: log().count("cut off from the other members") == 2, "both changes are logged")
+        e2e.wait_until(lambda: log().count("partitioned from the other members") == 2, "both changes are logged")
 
     def test_partitions_in_an_encrypted_cluster(self):
         _, directory, _ = self.local_cluster("--secure")
         self.run_ok("cluster", "up", directory, "--detach")
-        self.assertIn("leads now", self.run_ok("cluster", "cut", "leader", directory))
-        self.assertIn("joined", self.run_ok("cluster", "start", directory))
+        self.assertIn("is the new leader", self.run_ok("cluster", "cut", "leader", directory))
+        self.assertIn("reconnected", self.run_ok("cluster", "start", directory))
         self.run_ok("cluster", "cut", "n-1", directory)
-        self.assertIn("nothing is written", self.run_ok("cluster", "cut", "n-2", directory))
+        self.assertIn("writes fail until you start another node", self.run_ok("cluster", "cut", "n-2", directory))
         self.run_ok("cluster", "kill", "n-1", directory)  # a cut ends with its process
         self.run_failing(1, "cluster", "cut", "n-1", directory)
-        self.assertEqual(self.run_ok("cluster", "start", directory), "started n-1\njoined n-2 again\n")
-        self.assertNotIn("cut off", self.run_ok("cluster", "status", directory))
+        self.assertEqual(self.run_ok("cluster", "start", directory), "started n-1\nreconnected n-2\n")
+        self.assertNotIn("partitioned", self.run_ok("cluster", "status", directory))
         self.run_ok("cluster", "cut", "n-3", directory)
         self.assertEqual(self.run_ok("cluster", "down", directory), "stopped 3\n")
 
@@ -749,7 +749,7 @@ class CommandsTest(e2e.TestCase):
         good, bad = endpoints.rsplit(",", 1)
         with socket.create_server(("127.0.0.1", int(bad.split(":")[1]))):
             # A port that is in use is noticed before the start, so no node may be started.
-            self.assertIn(f"n-3 can't have port {bad.split(':')[1]}", self.run_failing(1, "cluster", "up", directory, "--detach").stderr)
+            self.assertIn(f"n-3 can't listen on port {bad.split(':')[1]}", self.run_failing(1, "cluster", "up", directory, "--detach").stderr)
             self.assertEqual(running(), [one, None, None])
         # If a node's data can't be used, the message must name the node, and the others must keep running. The two others form a
         # quorum, but the command must still fail.
@@ -758,12 +758,12 @@ class CommandsTest(e2e.TestCase):
         data.write_text("")
         for _ in range(2):
             result = self.run_failing(1, "cluster", "up", directory, "--detach")
-            self.assertIn("n-3 has ended", result.stderr)
-            self.assertIn("2 of 3 nodes run", result.stderr)
+            self.assertIn("n-3 has exited", result.stderr)
+            self.assertIn("2 of 3 nodes are running", result.stderr)
             self.assertEqual(self.run_ok("put", "k", "v", f"--endpoints={good}", "--timeout=30000"), "ok\n")
             two = running()
             self.assertEqual((two[0], two[2]), (one, None))
-        self.assertIn("n-3 has ended", self.run_failing(1, "cluster", "up", directory).stderr)
+        self.assertIn("n-3 has exited", self.run_failing(1, "cluster", "up", directory).stderr)
         self.assertEqual(running(), two)
         data.unlink()
         (work_dir / "aside").rename(data)
@@ -790,9 +790,9 @@ class CommandsTest(e2e.TestCase):
         self.run_ok("cluster", "up", directory, "--detach")
         self.run_ok("put", "whose", "the first one's", f"--endpoints={first}")
         for flags in ([], ["--detach"]):
-            self.assertIn(f"can't have port {api}", self.run_failing(1, "cluster", "up", other, *flags).stderr)
+            self.assertIn(f"can't listen on port {api}", self.run_failing(1, "cluster", "up", other, *flags).stderr)
         self.assertEqual(self.run_ok("cluster", "down", other), "no node was running\n")
-        self.assertIn("another program has its port", e2e.coracle("cluster", "status", other).stdout)
+        self.assertIn("another process is using its port", e2e.coracle("cluster", "status", other).stdout)
         self.assertEqual([row["status"] for row in json.loads(self.run_failing(1, "cluster", "status", other, "--json").stdout)], [None] * 3)
 
         # With other ports, both run, and each keeps its ports.
@@ -860,7 +860,7 @@ class CommandsTest(e2e.TestCase):
         other.wait_until_writable()
         elsewhere = work_dir / "elsewhere.snap"
         result = self.run_failing(1, "backup", elsewhere, f"--data-dir={other.nodes[0].data_dir}")
-        self.assertIn("leave out --data-dir", result.stderr)
+        self.assertIn("omit --data-dir", result.stderr)
         self.assertFalse(elsewhere.exists())
         self.assertGreater(json.loads(self.run_ok("backup", backup, "--check", "--json"))["index"], 0)
         for kind, pattern in (("log", "log/*.seg"), ("snapshot", "snapshot/*.snap"), ("state", "state")):
@@ -901,7 +901,7 @@ class CommandsTest(e2e.TestCase):
             self.assertEqual((json.loads(result.stdout)["error"]["code"], result.stderr), (code, ""))
             self.assertTrue(json.loads(result.stdout)["error"]["message"])
         for kind in ("log", "snapshot", "state"):
-            self.assertRegex(self.run_failing(1, "debug", kind, backup).stdout, "this is(n't| neither)")
+            self.assertRegex(self.run_failing(1, "debug", kind, backup).stdout, "not a (WAL segment|snapshot|Raft state)")
 
     def restore(self, node, backup, name, data):
         ports = e2e.free_ports(2)

@@ -426,7 +426,7 @@ class LearnerTest(e2e.TestCase):
         machines.join(learner, "node-2", [one], "--learner")
         e2e.wait_until(lambda: [row["learner"] for row in members(one)] == [False, True], "it learns")
         machines.join(another, "node-3", [one], "--learner")
-        e2e.wait_until(lambda: "asked to be added to the cluster, and waits for that" in another.log(), "it has to wait")
+        e2e.wait_until(lambda: "waiting to be added to the cluster" in another.log(), "it has to wait")
         self.assertEqual(len(members(one)), 2)  # --max-learners is 1
         # The learner has no vote, so the cluster continues without it.
         learner.kill()
@@ -574,7 +574,7 @@ class OperatorTest(e2e.TestCase):
 
     def wait_until_rejected(self, node):
         """Waits until the node says that the cluster rejects it, and stops it."""
-        e2e.wait_until(lambda: "the cluster rejects this node" in node.log(), f"{node.name} is rejected")
+        e2e.wait_until(lambda: "the cluster rejected this node" in node.log(), f"{node.name} is rejected")
         node.end()
         node.wipe()
 
@@ -632,7 +632,7 @@ class OperatorTest(e2e.TestCase):
         machines.start(two, "node-2", join, token[:-1])
         two.exit_expected = True
         self.assertEqual(two.wait(), 2)
-        self.assertIn("join_token: is incomplete", two.tail())
+        self.assertIn("join_token: is truncated", two.tail())
 
         machines.start(two, "node-2", join, token + "\n")
         wait_for_members([one, two])
@@ -717,18 +717,18 @@ class OperatorTest(e2e.TestCase):
         self.assertEqual(member_command("remove", "node-3", nodes=rest).returncode, 0)
         leaves.exit_expected = True
         self.assertEqual(leaves.wait(), 0)
-        self.assertRegex(leaves.log(), "WARN this member was removed from the cluster, and stops node=node-3")
+        self.assertRegex(leaves.log(), "WARN this member was removed from the cluster; stopping node=node-3")
         wait_for_members(rest)
 
         leaves.start()
         leaves.exit_expected = True
         self.assertEqual(leaves.wait(), 2)
-        self.assertIn("set its data aside and start it with the flags that `coracle member add` prints", leaves.tail())
+        self.assertIn("move its data directory away and start it with the flags that `coracle member add` prints", leaves.tail())
         # A new name doesn't make it another node.
         machines.join(leaves, "node-4", rest)
         leaves.exit_expected = True
         self.assertEqual(leaves.wait(), 2)
-        self.assertIn("set its data aside and start it with the flags that `coracle member add` prints", leaves.tail())
+        self.assertIn("move its data directory away and start it with the flags that `coracle member add` prints", leaves.tail())
         wait_for_members(rest)
         # The remedy in the message must work.
         leaves.wipe()
@@ -741,12 +741,12 @@ class OperatorTest(e2e.TestCase):
         machines.start(one, "node-1")
         e2e.wait_until_writable(one)
         machines.join(new, "node-2", [away])
-        e2e.wait_until(lambda: "looking for a member" in new.log(), "node-2 tries to join")
+        e2e.wait_until(lambda: "waiting to connect to a member" in new.log(), "node-2 tries to join")
         new.kill()
         machines.start(new, "node-2")
         new.exit_expected = True
         self.assertEqual(new.wait(), 2)
-        self.assertIn("stopped before it had joined its cluster", new.tail())
+        self.assertIn("stopped before it finished joining its cluster", new.tail())
         # The remedy in the message must work.
         machines.join(new, "node-2", [one])
         wait_for_members([one, new])
@@ -759,7 +759,7 @@ class OperatorTest(e2e.TestCase):
         e2e.wait_until_writable(one)
         path = machines.write_configuration({"node-1": one, "node-2": new})
         machines.start(new, "node-2", f"--cluster-config-path={path}")
-        e2e.wait_until(lambda: "the cluster rejects this node" in new.log(), "the node says why")
+        e2e.wait_until(lambda: "the cluster rejected this node" in new.log(), "the node says why")
         self.assertNotIn("lost the connection", new.log())
         # The remedy in the message must work.
         new.stop()
@@ -788,7 +788,7 @@ class OperatorTest(e2e.TestCase):
             """Follows the advice of a command that is repeated."""
             return "coracle member remove " + next(row["member_id"] for row in members(nodes[0]) if not row["node_id"])
 
-        self.assert_rejected(member_command("add", address, nodes=nodes), 1, "another member has", remove_new())
+        self.assert_rejected(member_command("add", address, nodes=nodes), 1, "in use by another member", remove_new())
         change_members(*remove_new().split()[2:], nodes=nodes)
 
         replace = ["replace", "node-3", f"--with={address}"]
@@ -814,10 +814,10 @@ class OperatorTest(e2e.TestCase):
         taken = peer_address(nodes[1])
         for command in (("remove",), ("replace",), ("promote",), ("update", "h:1")):
             self.assert_rejected(member_command(command[0], "node-9", *command[1:], nodes=nodes), 3, "node-9")
-        self.assert_rejected(member_command("add", taken, nodes=nodes), 1, "another member has that peer URL")
-        self.assert_rejected(member_command("update", "node-1", taken, nodes=nodes), 1, "another member has that peer URL")
-        self.assert_rejected(member_command("replace", "node-1", f"--with={taken}", nodes=nodes), 1, "another member has")
-        self.assert_rejected(member_command("promote", "node-1", nodes=nodes), 1, "votes already")
+        self.assert_rejected(member_command("add", taken, nodes=nodes), 1, "the peer URL is in use by another member")
+        self.assert_rejected(member_command("update", "node-1", taken, nodes=nodes), 1, "the peer URL is in use by another member")
+        self.assert_rejected(member_command("replace", "node-1", f"--with={taken}", nodes=nodes), 1, "in use by another member")
+        self.assert_rejected(member_command("promote", "node-1", nodes=nodes), 1, "already a voter")
         for url in ("nonsense", "h:port", "h:1/path", "", ",", "h:99999"):
             self.assert_rejected(member_command("add", url, nodes=nodes), 2, "HOST:PORT")
             self.assert_rejected(member_command("update", "node-1", url, nodes=nodes), 2, "HOST:PORT")
@@ -826,7 +826,7 @@ class OperatorTest(e2e.TestCase):
         machines.join(spare, "node-2", nodes)
         spare.exit_expected = True
         self.assertNotEqual(spare.wait(), 0)
-        self.assertIn("a member that runs has that name already", spare.tail())
+        self.assertIn("the name is in use by a running member", spare.tail())
         self.assertEqual([row["member_id"] for row in members(nodes[0])], [row["member_id"] for row in before])
         wait_for_members(nodes)
 
@@ -838,7 +838,7 @@ class OperatorTest(e2e.TestCase):
         machines.join(dead, "node-9", rest)
         dead.exit_expected = True
         self.assertNotEqual(dead.wait(), 0)
-        self.assertIn("another member has that peer URL already", dead.tail())
+        self.assertIn("the peer URL is in use by another member", dead.tail())
         # The new node may replace the dead one if an operator allows it. The same command again reports the progress.
         change_members("replace", "node-3", "--detach", nodes=rest)
         with concurrent.futures.ThreadPoolExecutor() as pool:
@@ -858,15 +858,15 @@ class OperatorTest(e2e.TestCase):
         dead.kill()
         before = members(rest[0])
         e2e.wait_until(lambda: not members(rest[0])[2]["reachable"], "it is missed")
-        self.assert_rejected(member_command("remove", "node-1", nodes=rest), 4, "unhealthy_cluster", "start those that are down")
+        self.assert_rejected(member_command("remove", "node-1", nodes=rest), 4, "unhealthy_cluster", "start the members that are down")
         self.assertEqual([row["node_id"] for row in members(rest[0])], [row["node_id"] for row in before])
         e2e.wait_until_writable(rest[0])
 
     def test_the_last_member_stays(self):
         machines = Machines(self, 1)
         (one,) = machines.bootstrap(1)
-        self.assert_rejected(member_command("remove", "node-1", nodes=[one]), 1, "no other member with data votes")
-        self.assert_rejected(member_command("remove", "node-1", "--force", nodes=[one]), 1, "no other member with data votes")
+        self.assert_rejected(member_command("remove", "node-1", nodes=[one]), 1, "would remove the last voter that stores data")
+        self.assert_rejected(member_command("remove", "node-1", "--force", nodes=[one]), 1, "would remove the last voter that stores data")
         e2e.wait_until_writable(one)
 
     def test_two_operators_at_once(self):
@@ -899,7 +899,7 @@ class OperatorTest(e2e.TestCase):
         )
         self.assertEqual(sorted(result.returncode for result in results), [0, 1], results)
         winner = results[0].returncode
-        self.assert_rejected(results[1 - winner], 1, "another new member is already set to replace that member")
+        self.assert_rejected(results[1 - winner], 1, "a replacement for this member is already pending")
         spares[1].wipe()
         machines.join(spares[1 + winner], "node-6", nodes)
         spares[0].exit_expected = True
@@ -917,7 +917,7 @@ class EtcdWorkflowTest(e2e.TestCase):
         wiped.kill()
         wiped.wipe()
         wiped.start()
-        e2e.wait_until(lambda: "log is complete again" in wiped.log(), "the wiped member votes again")
+        e2e.wait_until(lambda: "recovery finished: the log has caught up" in wiped.log(), "the wiped member votes again")
 
     def test_member_add_first(self):
         """Follows etcd's manual: `member add`, then a start with the settings that etcdctl prints."""

@@ -16,7 +16,7 @@ import urllib.request
 
 import cluster as e2e
 
-OTHER_HISTORY = "isn't the one that this mirror followed"
+OTHER_HISTORY = "differs from the one that this mirror followed"
 LONGEST_KEY = "k" * 65536
 
 
@@ -124,7 +124,7 @@ class MirrorTest(e2e.TestCase):
     def caught_up(self, mirror):
         def is_equal():
             self.assertIsNone(mirror.poll(), mirror.output())
-            return "following" in mirror.output() and contents(self.destination) == contents(self.source)
+            return "mirroring changes" in mirror.output() and contents(self.destination) == contents(self.source)
 
         e2e.wait_until(is_equal, "the mirror has caught up")
         return mirror
@@ -266,7 +266,7 @@ class HistoryTest(MirrorTest):
     def test_keys_of_other_clients_are_changed_only_on_request(self):
         def assert_spares(key, mirror):
             self.assertEqual(mirror.wait(e2e.WAIT_S), 1, mirror.output())
-            self.assertIn(f'the key "{key}" may have their value', mirror.output())
+            self.assertIn(f'the key "{key}" may hold one of their writes', mirror.output())
             self.assertEqual(contents(self.destination)[key], encoded("theirs"))
 
         put(self.source, "a")
@@ -304,7 +304,7 @@ class HistoryTest(MirrorTest):
         put(self.source, "b")
         before = everything(self.source)
         other = self.node()
-        for source, reason in ((self.destination, "is a mirror of the destination"), (other, "has been used")):
+        for source, reason in ((self.destination, "is a mirror of the destination"), (other, "has already been written to")):
             done = e2e.coracle("mirror", self.source.endpoint(), f"--endpoints={source.endpoint()}", "--copy-again")
             self.assertEqual(done.returncode, 1)
             self.assertIn(reason, done.stderr)

@@ -108,21 +108,21 @@ class Test(e2e.TestCase):
                     self.assertEqual((stream.version(), stream.selected_alpn_protocol()), ("TLSv1.3", peer_tls.PROTOCOL))
                     self.assertNotIn(node.name.encode(), stream.getpeercert(binary_form=True))
                     self.assertNotIn(b"localhost", stream.getpeercert(binary_form=True))
-                self.assert_rejected(node, old, "lacks TLS 1.3")
+                self.assert_rejected(node, old, "doesn't support TLS 1.3")
                 self.assertEqual(self.send_plaintext(node, bytes(64)), b"")
 
     def test_wrong_clients_get_an_explanation(self):
         cluster = self.cluster(1, FAST).start()
         cluster.wait_until_writable()
         (node,) = cluster.nodes
-        self.assertIn(b"clients use api_port", self.send_plaintext(node, b"GET / HTTP/1.1\r\n\r\n"))
-        e2e.wait_until(lambda: "this port is for members" in node.log(), "the log mentions the HTTP client")
+        self.assertIn(b"clients must use api_port", self.send_plaintext(node, b"GET / HTTP/1.1\r\n\r\n"))
+        e2e.wait_until(lambda: "this is the peer port" in node.log(), "the log mentions the HTTP client")
         e2e.wait_until(lambda: self.send_plaintext(node, bytes(64)) == b"" and "release 0.4" in node.log(), "the log mentions old nodes")
-        self.assert_rejected(node, peer_tls.context(certificate=False), "showed no certificate")
+        self.assert_rejected(node, peer_tls.context(certificate=False), "presented no certificate")
         for protocols in (), ("h2",):
-            self.assert_rejected(node, peer_tls.context(protocols=protocols), "lacks the ALPN protocol coracle-peer")
+            self.assert_rejected(node, peer_tls.context(protocols=protocols), "didn't negotiate ALPN coracle-peer")
         done = e2e.coracle("get", "k", f"--endpoints=https://{node.rpc_host}:{node.rpc_port}", "--insecure-skip-verify")
-        self.assertIn("clients use api_port", done.stderr)
+        self.assertIn("clients must use api_port", done.stderr)
 
     def test_an_eavesdropper_sees_no_data(self):
         cluster = self.cluster(3, FAST)

@@ -24,7 +24,7 @@ NOWHERE = ["http://127.0.0.9:1"]
 # Users, each with one permission at most. Root comes last, because its requests have an effect.
 PERMISSIONS = {
     "nobody": None,
-    "neighbour": {"permType": BOTH, "key": "other/", "range_end": "other0"},
+    "neighbor": {"permType": BOTH, "key": "other/", "range_end": "other0"},
     "reader": {"permType": READ, **APP},
     "writer": {"permType": WRITE, **APP},
     "editor": {"permType": BOTH, **APP},

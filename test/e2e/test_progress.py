@@ -52,7 +52,7 @@ class ProgressTest(archiver.TestCase):
             self.succeeds("del", "app/", "--prefix", self.endpoints)
             return ["undo", "app/", f"--rev={self.revision}", "--yes", self.endpoints]
 
-        self.assert_bar("", undo_a_deletion, r"put back  app/[\s\S]*\nDone: 6000 put back")
+        self.assert_bar("", undo_a_deletion, r"recreate  app/[\s\S]*\nDone: 6000 recreated")
 
     def test_the_bar_fits_and_is_erased_for_errors_and_ctrl_c(self):
         self.succeeds("backup", self.file, self.endpoints)
@@ -71,7 +71,7 @@ class ProgressTest(archiver.TestCase):
 
         self.file.write_bytes(self.file.read_bytes()[:-100000])
         run = self.with_bar("checking", lambda: ["backup", self.file, "--check"])
-        self.assertRegex(run.screen(), r"\Acoracle: .*the file ends early\n\Z")
+        self.assertRegex(run.screen(), r"\Acoracle: .*the file is truncated\n\Z")
 
     def test_a_pipe_and_a_dumb_terminal_get_no_bar(self):
         for named in {"pipe": True}, {"term": "dumb"}:

@@ -86,7 +86,7 @@ class Readme(e2e.TestCase):
         taken = subprocess.run([other / "dev", "run", "--detach", f"--api-port-start={api}", f"--rpc-port-start={rpc}"],
                                env=e2e.clean_environment(), capture_output=True, text=True, timeout=e2e.WAIT_S)
         self.assertNotEqual(taken.returncode, 0, taken)
-        self.assertIn(f"can't have port {api}", taken.stderr)
+        self.assertIn(f"can't listen on port {api}", taken.stderr)
         self.assertEqual(self.dev(work_dir, "stop").strip(), "stopped 3")
 
 

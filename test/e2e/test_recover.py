@@ -234,10 +234,10 @@ class MachinesTest(e2e.TestCase):
         self.assertNotIn("hidden", site.recover("node-1", "--gone=node-2,node-3", "--user=root:hidden", "--timeout=300"))
         site.access = access
         text = site.recover("node-1", "--gone=node-2,node-3")
-        self.assertRegex(text, r"node-1 +voter +intact .* it answers")
+        self.assertRegex(text, r"node-1 +voter +intact .* responding")
         self.assertIn("May be lost", text)
         survivor = json.loads((site.root / "cluster.json").read_text())[0]["rpc_url"]
-        self.assertEqual(text.count(f"must name a member that runs, such as node-1 ({survivor})"), 2)
+        self.assertEqual(text.count(f"must name a running member, such as node-1 ({survivor})"), 2)
         site.paste(text, "node-1")
         site.assert_intact({"first": "1", "second": "2"})
         site.user = None
@@ -365,7 +365,7 @@ class MachinesTest(e2e.TestCase):
     def test_nothing_is_found(self):
         done = e2e.coracle("recover", f"--data-dir={self.directory()}", f"--endpoints=127.0.0.1:{e2e.free_ports(1)[0]}")
         self.assertEqual(done.returncode, 4, done)
-        self.assertIn("has no data of a member", done.stderr)
+        self.assertIn("contains no member data", done.stderr)
 
 
 class WitnessTest(e2e.TestCase):
@@ -378,10 +378,10 @@ class WitnessTest(e2e.TestCase):
         site.lose("node-1")
         site.wait_for_no_leader("node-3")
         done = e2e.coracle("backup", site.root / "no.snap", f"--data-dir={site.data('node-3')}")
-        self.assertIn("files of a witness", done.stderr)
+        self.assertIn("these files belong to a witness", done.stderr)
         self.assertEqual((done.returncode == 0, (site.root / "no.snap").exists()), (False, False))
         text = site.recover("node-3", self.GONE)
-        self.assertIn("All data members are gone, and the witness node-3 can't go on alone", text)
+        self.assertIn("All data members are gone, and the witness node-3 can't serve alone", text)
         site.paste(text, "node-3")
         site.assert_intact({"first": "1", "second": "2"}, witnesses=["node-3"])
 
@@ -405,7 +405,7 @@ class WitnessTest(e2e.TestCase):
         site.stop("node-3")
         for flags in ([], ["--damaged"]):
             done = e2e.coracle("backup", site.root / "no.snap", f"--data-dir={site.data('node-3')}", *flags)
-            self.assertIn("don't hold the data", done.stderr)
+            self.assertIn("don't contain the data", done.stderr)
             self.assertEqual((done.returncode, (site.root / "no.snap").exists()), (1, False))
         self.assertIn("--from=FILE", site.recover("node-3", self.GONE, code=1))
         site.paste(site.recover("node-3", self.GONE, f"--from={backup}"), "node-3")
@@ -476,10 +476,10 @@ class LocalClusterTest(e2e.TestCase):
         access = [f"--cacert={certs}/ca.crt", f"--cert={certs}/root.crt", f"--key={certs}/root.key"]
         access.append(f"--endpoints=127.0.0.1:{ports[1]}")
         backup = self.work_dir / "old.snap"
-        for command in ("user add root --no-password", "auth enable", "put colour red"):
+        for command in ("user add root --no-password", "auth enable", "put color red"):
             self.local(*command.split(), *access)
         self.local("backup", backup, *access)
-        self.local("put", "colour", "blue", *access)
+        self.local("put", "color", "blue", *access)
 
         self.lose("node-1")
         self.assertIn("A majority still has its data", self.local("recover", "--run", code=1))
@@ -491,12 +491,12 @@ class LocalClusterTest(e2e.TestCase):
         self.assertEqual(digest(self.work_dir), before)
         result = json.loads(self.local("recover", "--run", "--json"))
         self.assertEqual((result["source"], result["has_run"]), ("node-2", True))
-        self.assertEqual(self.local("get", "colour", *access), "blue\n")
+        self.assertEqual(self.local("get", "color", *access), "blue\n")
 
         self.lose("node-1", "node-2", "node-3")
         self.assertIn("--from=FILE", self.local("recover", "--run", code=1))
         self.local("recover", "--run", f"--from={backup}")
-        self.assertEqual(self.local("get", "colour", *access), "red\n")
+        self.assertEqual(self.local("get", "color", *access), "red\n")
 
     def begin(self):
         """Starts a cluster with one key. Returns the flag to reach it."""
@@ -505,7 +505,7 @@ class LocalClusterTest(e2e.TestCase):
         self.addCleanup(self.local, "cluster", "down")
         self.local("cluster", "up", "--detach")
         endpoints = f"--endpoints=127.0.0.1:{self.ports[0]}"
-        self.local("put", "colour", "red", endpoints)
+        self.local("put", "color", "red", endpoints)
         return endpoints
 
     def test_an_encrypted_archive_fills_a_cluster_that_restarted_empty(self):
@@ -521,11 +521,11 @@ class LocalClusterTest(e2e.TestCase):
         for flags in ([], [make_key(self.directory() / "key")], [key, "--revision=1000"]):
             self.assertEqual(self.local("recover", "--run", f"--from={target}", *flags, code=1), "")
         self.local("recover", "--run", key, code=2)
-        self.local("get", "colour", endpoints, code=3)  # it wasn't even stopped
+        self.local("get", "color", endpoints, code=3)  # it wasn't even stopped
         text = self.local("recover", "--run", f"--from={target}", key)
         self.assertEqual(text.count(" --revision=2 "), 3)
         self.assertIn("--new-timeline=N", text.splitlines()[-1])
-        self.assertEqual(self.local("get", "colour", endpoints), "red\n")
+        self.assertEqual(self.local("get", "color", endpoints), "red\n")
 
     def test_bad_inputs_move_nothing_and_a_late_failure_can_be_rolled_back(self):
         self.begin()
@@ -554,7 +554,7 @@ class LocalClusterTest(e2e.TestCase):
         (tools / "mv").chmod(0o755)
         done = e2e.coracle("recover", "--run", f"--cluster-dir={self.work_dir}", environment={"PATH": f"{tools}:{os.environ['PATH']}"})
         self.assertNotEqual(digest(self.work_dir / "node-1/data/member"), old)
-        rollback = done.stderr.split("To go back to the old data, run:\n")[1]
+        rollback = done.stderr.split("To roll back to the old data, run:\n")[1]
         for _ in range(2):
             subprocess.run(["sh", "-ec", f'coracle() {{ "$0" "$@"; }}\n{rollback}', e2e.BINARY], check=True, capture_output=True)
             self.assertEqual(digest(self.work_dir / "node-1/data/member"), old)

@@ -61,7 +61,7 @@ class ResourceLimitsTest(e2e.TestCase):
         first, second = (self.denying(work_dir, ["flock=ENOLCK"]) for _ in range(2))
         first.start()
         e2e.wait_until_writable(first)
-        self.assertIn("the file system has no locks", first.log())
+        self.assertIn("the file system doesn't support locks", first.log())
         second.start()
         self.assert_exits(second, f"held by process {first.process.pid}")
 
@@ -69,7 +69,7 @@ class ResourceLimitsTest(e2e.TestCase):
     def test_a_start_without_threads(self):
         node = self.denying(self.directory(), ["clone=EAGAIN", "clone3=EAGAIN"])
         node.start()
-        self.assert_exits(node, "the system refuses a thread; raise TasksMax=")
+        self.assert_exits(node, "create a thread; raise TasksMax=")
 
     def test_a_node_that_serves_needs_no_further_threads(self):
         """The first login hashes a password, and the kernel may want a thread of its own for a write."""
@@ -102,7 +102,7 @@ class ResourceLimitsTest(e2e.TestCase):
     def test_a_start_with_too_few_files(self):
         node = self.node(self.directory(), ["sh", "-c", 'ulimit -n 100; exec "$@"', "sh"])
         node.start()
-        self.assert_exits(node, "a node needs at least 128 open files, and its limit is 100; raise LimitNOFILE=")
+        self.assert_exits(node, "the open files limit must be at least 128, but is 100; raise LimitNOFILE=")
 
     def test_writes_wait_for_open_files(self):
         node = self.node(self.directory(), flags=["--log-segment-bytes=4MiB"])
@@ -114,10 +114,10 @@ class ResourceLimitsTest(e2e.TestCase):
             resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (3, hard))
             status = 200
             for i in range(100):  # until the log needs another file
-                if "too many open files, writes wait" in node.log():
+                if "too many open files, writes are blocked" in node.log():
                     break
                 status = client.put(f"large-{i}", "x" * 400_000).status
-            self.assertIn("too many open files, writes wait", node.log())
+            self.assertIn("too many open files, writes are blocked", node.log())
             self.assertIn(status, (200, 504))
             resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (soft, hard))
             e2e.wait_until(lambda: client.put("last", "1").status == 200, "writes go on")

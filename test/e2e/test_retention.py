@@ -34,7 +34,7 @@ class RetentionTest(e2e.TestCase):
         (node,) = self.cluster(1, {"quota-backend-bytes": "1024GiB"}).start().nodes
         e2e.wait_until(node.cluster, "it serves")
         self.assertEqual(node.metrics()["coracle_quota_lowered"], 1)
-        self.assertIn("the quota doesn't fit into memory and was lowered", node.log())
+        self.assertIn("lowered the quota to fit the memory limit", node.log())
 
     def test_two_states_fit_into_memory(self):
         """The quota is a third of the memory that a node may use. Here the quota is full, mostly with history, when a
@@ -64,7 +64,7 @@ class RetentionTest(e2e.TestCase):
         for node in cluster.nodes:
             print(f"{node.name}: at most {node.peak_bytes() // MIB} MiB of {3 * quota // MIB}")
             self.assert_memory(node.peak_bytes(), 3 * quota, node.name)
-            self.assertNotIn("the store is over its quota", node.log())
+            self.assertNotIn("storage quota exceeded", node.log())
 
 
 if __name__ == "__main__":

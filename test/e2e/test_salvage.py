@@ -92,7 +92,7 @@ class SalvageTest(e2e.TestCase):
         saved = self.node.data.parent / "saved.snap"
         result = e2e.coracle("backup", saved, "--damaged", f"--data-dir={self.node.data_dir}")
         self.assertEqual(result.returncode, 1)
-        self.assertIn("a node runs on these data", result.stderr)
+        self.assertIn("a node is running on this data directory", result.stderr)
         self.assertFalse(saved.exists())
 
     def test_data_without_a_log(self):

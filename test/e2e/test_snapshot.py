@@ -104,7 +104,7 @@ class SnapshotTest(e2e.TestCase):
 
         e2e.wait_until(caught_up, "it caught up, while writes went on", patience, 0.1)
         self.assertGreaterEqual(follower.metrics()["coracle_snapshots_installed_total"], 1)
-        self.assertIn("installed a leader's snapshot", follower.log())
+        self.assertIn("installed a snapshot from the leader", follower.log())
         index = follower.cluster()["applied_index"]
         e2e.wait_until(lambda: assert_running() or follower.cluster()["applied_index"] > index + 1000, "and keeps up", patience, 0.1)
 

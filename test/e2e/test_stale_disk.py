@@ -2,6 +2,7 @@
 members that have moved."""
 
 import json
+import re
 import shutil
 import unittest
 
@@ -55,7 +56,7 @@ class StaleDiskTest(e2e.TestCase):
                 self.put_back(stale, copy)
                 stale.start()
                 third.start()
-                e2e.wait_until(lambda: "it catches up before it votes" in stale.log(), "it knows")
+                e2e.wait_until(lambda: re.search("will not vote until it has caught up|catching up before voting", stale.log()), "it knows")
                 self.assert_unavailable(stale, "PUT", "/v1/data/between")
                 up_to_date.start()
                 cluster.wait_until_writable()
@@ -78,7 +79,7 @@ class StaleDiskTest(e2e.TestCase):
         second.flags = [f"--cluster-config-path={config}"]
         second.start()
         try:
-            e2e.wait_until(lambda: "another process runs as this member" in second.log(), "the copy says why")
+            e2e.wait_until(lambda: "another process is already connected as this member" in second.log(), "the copy says why")
             self.write(original, "beside")
         finally:
             second.end()
@@ -98,7 +99,7 @@ class StaleDiskTest(e2e.TestCase):
             self.put_back(node, cluster.directory / "copies" / node.name)
         cluster.start()
         for node in cluster.nodes:
-            e2e.wait_until(lambda: "a copy that was made while the member ran" in node.log(), "it says so")
+            e2e.wait_until(lambda: "copied while the member was running" in node.log(), "it says so")
             self.assert_unavailable(node, "GET", "/readyz")
         for node in cluster.nodes:
             node.kill()
@@ -136,12 +137,12 @@ class MovedTest(e2e.TestCase):
         node.flags.append("--initial-cluster-token=two")
         node.start()
         others = cluster.nodes[1:]
-        e2e.wait_until(lambda: any("another cluster token" in other.log() for other in others), "it is refused")
+        e2e.wait_until(lambda: any("a different cluster token" in other.log() for other in others), "it is refused")
         self.assertNotIn("disk was wiped", node.log())
         node.kill()
         node.flags = given
         node.start()
-        e2e.wait_until(lambda: "log is complete again" in node.log(), "with the right one it joins")
+        e2e.wait_until(lambda: "recovery finished: the log has caught up" in node.log(), "with the right one it joins")
 
 
 if __name__ == "__main__":

@@ -108,10 +108,10 @@ class Test(e2e.TestCase):
 
         # Nodes log only the first of several refusals in a row.
         for flags, message in (
-            ([bob[0], f"--cert={others}/bob.crt", f"--key={others}/bob.key"], "the server doesn't know the authority"),
-            ([f"--cacert={others}/ca.crt", *bob[1:]], "add that authority there"),
-            ([bob[0]], "the server wants a certificate; give one with --cert and --key"),
-            ([bob[0], bob[1], f"--key={others}/bob.key"], "doesn't belong to the certificate"),
+            ([bob[0], f"--cert={others}/bob.crt", f"--key={others}/bob.key"], "the server doesn't trust the CA"),
+            ([f"--cacert={others}/ca.crt", *bob[1:]], "add that CA, or use a certificate from a trusted CA"),
+            ([bob[0]], "the server requires a client certificate; specify --cert and --key"),
+            ([bob[0], bob[1], f"--key={others}/bob.key"], "doesn't match the certificate"),
         ):
             # Refusals don't pass with time, so commands don't wait for their timeout.
             for command in (
@@ -133,10 +133,10 @@ class Test(e2e.TestCase):
             timeout = "--command-timeout=1s" if "etcdctl" in command else "--timeout=1000"
             done = self.command(cluster, *command.split(), timeout)
             self.assertNotEqual(done.returncode, 0)
-            self.assertIn("this port wants TLS; write https:// before the address", done.stderr)
+            self.assertIn("this port requires TLS; prefix the address with https://", done.stderr)
             done = e2e.coracle(*command.split(), timeout, f"--endpoints=https://{cluster.endpoints()}")
             self.assertNotEqual(done.returncode, 0)
-            self.assertIn("give the file with that authority's certificate: --cacert", done.stderr)
+            self.assertIn("specify the CA file with --cacert", done.stderr)
 
         # Prometheus and probes need no certificate, but can't read anything else.
         with e2e.Client("127.0.0.1", checks) as prometheus:
@@ -185,7 +185,7 @@ class Test(e2e.TestCase):
     def install(self, cluster, *changes):
         """Copies (source, name) to each node's directory, one file after the other, and waits until all nodes have loaded
         them."""
-        before = [node.log().count("certificates were renewed") for node in cluster.nodes]
+        before = [node.log().count("certificates were reloaded") for node in cluster.nodes]
         for node in cluster.nodes:
             for source, name in changes:
                 name = name.format(node=node.name)
@@ -194,7 +194,7 @@ class Test(e2e.TestCase):
                 temporary.rename(node.directory / "tls" / name)
         for node, count in zip(cluster.nodes, before):
             # There is one line for each of the two ports.
-            e2e.wait_until(lambda: node.log().count("certificates were renewed") >= count + 2, f"{node.name} takes its new files")
+            e2e.wait_until(lambda: node.log().count("certificates were reloaded") >= count + 2, f"{node.name} takes its new files")
 
     def test_a_ca_is_replaced_under_load(self):
         old, new = self.make_certificates("old"), self.make_certificates("new")
@@ -258,11 +258,11 @@ class Test(e2e.TestCase):
 
         # A connected member stays connected, but can't reconnect.
         installed.write_bytes(wrong)
-        e2e.wait_until(lambda: "certificates were renewed" in third.log(), "the third node takes the certificate")
+        e2e.wait_until(lambda: "certificates were reloaded" in third.log(), "the third node takes the certificate")
         cluster.wait_until_writable()
         self.assertEqual(third.stop(), 0)
         third.start()
-        why = "is for node-3, localhost, 127.0.0.1, ::1, and not for 127.0.0.3, where this cluster expects the member; make a certificate"
+        why = "is valid for node-3, localhost, 127.0.0.1, ::1, not for 127.0.0.3, where this cluster expects the member; issue a certificate"
         for node, event in (first, "rejected a peer"), (second, "rejected a peer"), (third, "rejected by a peer"):
             e2e.wait_until(lambda: any(event in line and why in line for line in node.log().splitlines()), f"{node.name} says why")
         self.assertFalse(reaches_third(first) or reaches_third(second))
@@ -290,7 +290,7 @@ class Test(e2e.TestCase):
             node.flags = [*node.flags, *self.flags(node, certificates, PEER_FLAGS), *second]
         cluster.start()
         first = cluster.nodes[0]
-        e2e.wait_until(lambda: "the certificate of CN=nodes is for no host" in first.log(), "the first node says whose certificate it saw")
+        e2e.wait_until(lambda: "the certificate of CN=nodes lists no hosts" in first.log(), "the first node says whose certificate it saw")
         for node in cluster.nodes:
             node.stop()
             node.flags.append("--peer-skip-client-san-verification")
@@ -298,7 +298,7 @@ class Test(e2e.TestCase):
         cluster.wait_until_equal()
 
     def test_a_flood_of_handshakes(self):
-        """Thousands of connections start a handshake and never finish it, some with a real greeting. Existing clients and new
+        """Thousands of connections start a handshake and never finish it, some with a real message. Existing clients and new
         ones must be served."""
         certificates = self.make_certificates()
         cluster = self.secured_cluster(certificates)

@@ -29,10 +29,10 @@ class UsageTest(test_cli.CommandLine):
 
     def test_the_largest_come_first(self):
         self.fill()
-        self.assertEqual(self.rows(), ["0 0 B 5.0 kB 2 gone/", "2 1.2 kB 1.3 kB 3 app/", "1 10 B 10 B 1 motto", "3 1.2 kB 6.3 kB 6 (in all)"])
-        self.assertEqual(self.rows("app/", "--limit=1"), ["1 1.0 kB 1.0 kB 1 app/b/", "1 200 B 300 B 2 (1 more)", "2 1.2 kB 1.3 kB 3 (in all)"])
+        self.assertEqual(self.rows(), ["0 0 B 5.0 kB 2 gone/", "2 1.2 kB 1.3 kB 3 app/", "1 10 B 10 B 1 motto", "3 1.2 kB 6.3 kB 6 (total)"])
+        self.assertEqual(self.rows("app/", "--limit=1"), ["1 1.0 kB 1.0 kB 1 app/b/", "1 200 B 300 B 2 (1 more)", "2 1.2 kB 1.3 kB 3 (total)"])
         self.assertEqual(self.rows("app/", "--separator=")[0], "1 1.0 kB 1.0 kB 1 app/b/c")
-        self.assertEqual(self.rows("no such & folder"), ["0 0 B 0 B 0 (in all)"])
+        self.assertEqual(self.rows("no such & folder"), ["0 0 B 0 B 0 (total)"])
         response = json.loads(self.run_ok("usage", "--json", "--separator=t"))
         self.assertEqual(response["largest"][-1], {"k": "mot", "folder": True, "keys": 1, "bytes": 10, "bytes_with_history": 10, "changes": 1})
         self.run_ok("compact", str(self.node.cluster()["revision"]))
@@ -79,7 +79,7 @@ class UsageTest(test_cli.CommandLine):
         self.assertEqual(metrics("/metrics?folders"), (401, []))
         self.assertEqual(metrics(user="root"), (200, []))
         alice = ("--user=alice", f"--password-file={password}")
-        self.assertEqual(self.rows("app/", *alice)[-1], "2 1.2 kB 1.3 kB 3 (in all)")
+        self.assertEqual(self.rows("app/", *alice)[-1], "2 1.2 kB 1.3 kB 3 (total)")
         self.run_failing(1, "permission", "usage", "app", *alice)
         self.assert_json_error(self.node.request("GET", "/v1/usage?prefix=app/"), 401)
 

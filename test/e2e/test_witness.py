@@ -95,7 +95,7 @@ class FailuresTest(TwoAndOne):
         self.assert_complete(self.other)
         self.assertIn("became leader", self.witness.log())
         self.leader.start()
-        e2e.wait_until(lambda: "log is complete again" in self.leader.log(), "the wiped member votes again")
+        e2e.wait_until(lambda: "recovery finished: the log has caught up" in self.leader.log(), "the wiped member votes again")
         self.other.kill()
         self.assert_complete(self.leader)
 
@@ -108,11 +108,11 @@ class FailuresTest(TwoAndOne):
     def test_a_member_gets_what_it_missed_from_a_snapshot_that_the_witness_keeps(self):
         self.bootstrap(**{"snapshot-state-percent": 10})
         self.write_without_the_other_member(1000)
-        e2e.wait_until(lambda: "snapshot counts" in self.witness.log(), "the witness has a snapshot")
+        e2e.wait_until(lambda: "snapshot saved" in self.witness.log(), "the witness has a snapshot")
         self.wait_until_log_is_short(36 << 20)
         self.lose_the_leaders_disk()
-        self.assertIn("snapshot is sent", self.witness.log())
-        self.assertNotIn("snapshot begins", self.witness.log())
+        self.assertIn("sending snapshot", self.witness.log())
+        self.assertNotIn("creating snapshot", self.witness.log())
 
     def test_a_wiped_member_and_the_witness_wait_for_the_other_one(self):
         self.bootstrap()
@@ -133,7 +133,7 @@ class FailuresTest(TwoAndOne):
         self.witness.kill()
         self.witness.wipe()
         self.witness.start()
-        e2e.wait_until(lambda: "log is complete again" in self.witness.log(), "the witness votes again")
+        e2e.wait_until(lambda: "recovery finished: the log has caught up" in self.witness.log(), "the witness votes again")
         self.leader.kill()
         self.assert_complete(self.other)
 
@@ -193,7 +193,7 @@ class FailuresTest(TwoAndOne):
     def test_it_stays_small(self):
         self.bootstrap(**{"snapshot-state-percent": 10})
         self.write_without_the_other_member(1000)
-        e2e.wait_until(lambda: "snapshot counts" in self.witness.log(), "the witness has a snapshot")
+        e2e.wait_until(lambda: "snapshot saved" in self.witness.log(), "the witness has a snapshot")
         self.assert_memory(self.witness.peak_bytes(), 20e6)
         self.lose_the_leaders_disk()
         self.assert_memory(self.witness.peak_bytes(), 20e6)
@@ -259,9 +259,9 @@ class ClientsTest(TwoAndOne):
                 self.assertNotIn("node-3", done.stderr)
                 return done.stdout
 
-            run("put", "colour", "blue")
-            self.assertEqual(run("get", "colour"), "blue\n")
-            self.assertIn("colour", run("history", "colour"))
+            run("put", "color", "blue")
+            self.assertEqual(run("get", "color"), "blue\n")
+            self.assertIn("color", run("history", "color"))
             self.assertIn("blue", self.watch(nodes, *user))
             self.assertEqual(run("lock", "job", "--", "echo", "mine"), "mine\n")
             run("backup", directory / f"{len(user)}.snap")
@@ -274,13 +274,13 @@ class ClientsTest(TwoAndOne):
                           ["backup", directory / "none"]):
                 done = command([self.witness], *alone, *user)
                 self.assertEqual(done.returncode, 4, done)
-                self.assertIn("a witness has no data", done.stderr)
+                self.assertIn("a witness stores no data", done.stderr)
             self.assertRegex(command([self.witness], "status", *user).stdout, "\ndata +none, since this node is a witness")
 
     def watch(self, nodes, *flags):
         """Returns the first change that `coracle watch` prints."""
         endpoints = "--endpoints=" + ",".join(node.endpoint() for node in nodes)
-        words = [e2e.BINARY, "watch", "colour", "--rev=1", endpoints, *flags]
+        words = [e2e.BINARY, "watch", "color", "--rev=1", endpoints, *flags]
         with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as watcher:
             lines = [watcher.stdout.readline() for _ in range(3)]
             watcher.terminate()
@@ -297,7 +297,7 @@ class ClientsTest(TwoAndOne):
         self.assertEqual({row["name"]: "clientURLs" in row for row in listed}, {"node-1": True, "node-2": True, "node-3": False})
         done = e2e.coracle("etcdctl", f"--endpoints={self.leader.endpoint()}", "endpoint", "hashkv", "--cluster")
         self.assertEqual((done.returncode, len(done.stdout.splitlines())), (0, 2), done)
-        self.assertIn("a witness or a learner can't lead", command(self.all.nodes, "move-leader", "node-3").stderr)
+        self.assertIn("can't transfer leadership to a witness or a learner", command(self.all.nodes, "move-leader", "node-3").stderr)
         self.assertEqual(command(self.all.nodes[::-1], "move-leader", self.other.name).returncode, 0)
 
         self.witness.kill()
@@ -308,7 +308,7 @@ class ClientsTest(TwoAndOne):
         self.leader.kill()
         self.leader.wipe()
         self.leader.start()
-        wait_for_doctor(self.all.nodes, f"Nothing is written. The cluster waits for {self.other.name}.")
+        wait_for_doctor(self.all.nodes, f"Writes are unavailable. The cluster is waiting for {self.other.name}.")
 
     @unittest.skipUnless(e2e.mounts_work(), "needs mount namespaces")
     def test_the_doctor_warns_if_two_snapshots_do_not_fit(self):
@@ -372,10 +372,10 @@ class MembersTest(e2e.TestCase):
         machines = self.machines(4)
         one, two, witness = self.grow(machines, 2)
         second = machines.join(machines.nodes[3], "node-4", [one], "--witness")
-        self.assertIn("has a witness already", member_command("add", "127.0.0.1:1", "--witness", nodes=[one]).stderr)
+        self.assertIn("already has a witness", member_command("add", "127.0.0.1:1", "--witness", nodes=[one]).stderr)
         self.assertIn("can't be a learner", member_command("add", "127.0.0.1:1", "--witness", "--learner", nodes=[one]).stderr)
-        self.assertIn("can't be given for a witness", e2e.coracle("serve", "--id=a", "--witness", "--learner", "--join=127.0.0.1:1", cwd=self.directory()).stderr)
-        self.assert_exits(second, "has a witness already")
+        self.assertIn("can't be set for a witness", e2e.coracle("serve", "--id=a", "--witness", "--learner", "--join=127.0.0.1:1", cwd=self.directory()).stderr)
+        self.assert_exits(second, "already has a witness")
         for node, flags, advice in ((witness, witness.flags[:-1], "start it with --witness"), (two, [*two.flags, "--witness"], "without --witness")):
             node.kill()
             node.flags, before = flags, node.flags
@@ -386,7 +386,7 @@ class MembersTest(e2e.TestCase):
         one.kill()
         self.assert_serves(two)
         self.assertEqual(member_command("remove", "node-1", nodes=[two]).returncode, 0)
-        self.assertIn("no other member with data", member_command("remove", "node-2", "--force", nodes=[two]).stderr)
+        self.assertIn("the last voter that stores data", member_command("remove", "node-2", "--force", nodes=[two]).stderr)
         self.assert_serves(two)
 
     def test_four_and_a_witness_lose_any_two(self):
@@ -396,7 +396,7 @@ class MembersTest(e2e.TestCase):
         nodes[1].kill()
         self.assert_serves(nodes[2])
         nodes[2].kill()
-        wait_for_doctor(nodes[3:], "The cluster waits for 1 of these: node-1, node-2, node-3.")
+        wait_for_doctor(nodes[3:], "The cluster is waiting for 1 of these: node-1, node-2, node-3.")
         nodes[0].start()
         self.assert_serves(nodes[0])
 

@@ -47,6 +47,7 @@ ALLOWED = [
     r"(?i:connection[ _]?refused)|ECONNREFUSED|REFUSED_STREAM|RefusedStream",
     r"ZooKeeper",
     r'world, "keeper"',  # names a random stream of the simulator: another name would change every seed
+    r"voter \+damaged",  # a state in the table of `coracle recover`
     r":authority|(?i:certificate[ _-]authority|unknown authority|authority_?key)",
     r"ENHANCE_YOUR_CALM|endpoint_authority",
     # Our flags, routes, file suffixes, metrics, error codes and log fields.

@@ -1,4 +1,4 @@
-"""What the tests of `coracle archive` share: an archiver as a process, and clusters that are restored from its target."""
+"""Shared helpers for the tests of `coracle archive`: an archiver process, and clusters restored from its target."""
 
 import base64
 import ctypes
@@ -22,7 +22,7 @@ def encoded(text):
 
 
 def call(node, path, body):
-    """Calls the etcd interface of a node of Coracle, or of an etcd."""
+    """Calls the etcd JSON gateway of a Coracle node or an etcd."""
     connection = http.client.HTTPConnection(node.api_host, node.api_port, timeout=e2e.WAIT_S)
     try:
         connection.request("POST", f"/v3/{path}", json.dumps(body))
@@ -44,14 +44,14 @@ def contents(node, revision=0):
 
 
 def next_second():
-    """Waits until a new second has begun, and returns it as a flag's value."""
+    """Waits for the next wall-clock second, and returns it as an RFC 3339 timestamp."""
     second = int(time.time()) + 1
     time.sleep(second + 0.01 - time.time())
     return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(second))
 
 
 class Clock:
-    """The wall clock of the processes that get `environment`."""
+    """A fake wall clock (libfaketime) for processes that are started with `environment`."""
 
     def __init__(self, test):
         (library,) = glob.glob("/usr/lib/*/faketime/libfaketime.so.1")
@@ -83,7 +83,7 @@ def unpack(stored):
 
 
 def append_idle_files(target, count):
-    """Continues a stopped, unencrypted archive with files that have no changes, as if a long time had passed."""
+    """Appends empty change files to a stopped, unencrypted archive, as if a long time had passed."""
     file = unpack(max(target.glob("changes-*")).read_bytes())[0]
     (number,), (copy_count,) = struct.unpack_from("<Q", file, 8), struct.unpack_from("<I", file, 168)
     header = bytearray(file[: 172 + 184 * copy_count])
@@ -128,14 +128,14 @@ class Archiver:
         return self.wait_until(lambda: self.metric("safe_timestamp_seconds") >= now, "the changes are safe")
 
     def wait_for_base_backups(self, count):
-        return self.wait_until(lambda: self.log().count("base backup completed") >= count, f"{count} full copies are made")
+        return self.wait_until(lambda: self.log().count("base backup completed") >= count, f"{count} base backups are complete")
 
     def stop(self):
         self.process.send_signal(signal.SIGTERM)
         assert self.process.wait(e2e.WAIT_S) == 0, self.log()
 
     def wait_for_failure(self):
-        """Returns the archiver's last words."""
+        """Waits for exit code 1, and returns the last line of the archiver's log."""
         self.wait_until(lambda: self.process.poll() is not None, "the archiver exits")
         assert self.process.returncode == 1, self.log()
         return self.log().splitlines()[-1]
@@ -173,7 +173,7 @@ class TestCase(e2e.TestCase):
         return node
 
     def failed_restore(self, target, *flags):
-        """Returns what a restore says that must fail."""
+        """Runs a restore that must fail, and returns its stderr."""
         directory = self.directory() / "data"
         done = e2e.coracle("restore", target, *flags, "--id=one", f"--data-dir={directory}")
         self.assertEqual((done.returncode, directory.exists()), (1, False), done)

@@ -1,12 +1,12 @@
 """Real nodes for the end-to-end tests. Tests start, kill, pause and disconnect the nodes, which are always cleaned up.
 
-CORACLE_BINARY          the program under test (build/release/coracle)
-CORACLE_BINARY_CHECKED  the same program with sanitizers, for tests that ask for it; the default is CORACLE_BINARY
+CORACLE_BINARY          the binary under test (build/release/coracle)
+CORACLE_BINARY_CHECKED  the same binary with sanitizers, for tests that ask for it; the default is CORACLE_BINARY
 CORACLE_TEST_QUICK=1    shorter rounds
 CORACLE_TEST_KEEP=1     keeps the directories with data and logs, and prints their names
-CORACLE_TEST_WAIT_S=N   gives up waiting after N seconds; for tests of something that must not happen
+CORACLE_TEST_WAIT_S=N   times out after N seconds; for tests of something that must not happen
 
-No test measures time. A wait ends when its condition holds, and gives up only after WAIT_S, which is far longer than any working
+No test measures time. A wait returns when its condition holds, and times out only after WAIT_S, which is far longer than any working
 machine needs.
 """
 
@@ -41,25 +41,25 @@ BINARY_NEXT = f"{BINARY}-next"  # the same objects, linked with the next release
 BINARY_CHECKED = os.environ.get("CORACLE_BINARY_CHECKED", BINARY)
 QUICK = os.environ.get("CORACLE_TEST_QUICK", "") not in ("", "0")
 KEEP = os.environ.get("CORACLE_TEST_KEEP", "") not in ("", "0")
-COVERAGE = bool(os.environ.get("CORACLE_TEST_COVERAGE"))  # only a process that exits normally writes its counters
+COVERAGE = bool(os.environ.get("CORACLE_TEST_COVERAGE"))  # a process writes its coverage counters only if it exits normally
 
-# Sanitizers keep shadow memory and freed memory, so the memory of such a node says nothing.
+# Sanitizers keep shadow memory and quarantine freed memory, so memory limits aren't checked under them.
 SANITIZED = any(marker in pathlib.Path(BINARY).read_bytes() for marker in (b"__asan_init", b"__tsan_init"))
 
 WAIT_S = int(os.environ.get("CORACLE_TEST_WAIT_S", "90"))
 LOG_TAIL_LINES = 25
 
-# Below the system's range for outgoing connections, and far from the ports of ./dev run and of etcd's own tests.
+# Below the ephemeral port range, and far from the ports of ./dev run and of etcd's own tests.
 PORT_FIRST, PORT_END = 21000, 32000
 PORTS_CLAIMED = 250
 
 
 class TimedOut(AssertionError):
-    """A wait has reached its limit."""
+    """A wait timed out."""
 
 
 class UnexpectedExit(AssertionError):
-    """A node ended although no test ended it."""
+    """A node exited although the test didn't stop it."""
 
 
 def wait_until(condition, what, seconds=WAIT_S, interval=0.02):
@@ -70,7 +70,7 @@ def wait_until(condition, what, seconds=WAIT_S, interval=0.02):
         if value:
             return value
         if time.monotonic() > deadline:
-            raise TimedOut(f"not within {seconds} s: {what}")
+            raise TimedOut(f"timed out after {seconds} s waiting for: {what}")
         time.sleep(interval)
 
 
@@ -124,7 +124,7 @@ def free_ports(count):
 
 
 class Unavailable(Exception):
-    """There was no answer. If `sent` is set, the request may have reached the node."""
+    """There was no response. If `sent` is set, the request may have reached the node."""
 
     def __init__(self, text, sent):
         super().__init__(text)
@@ -147,7 +147,7 @@ def read_response(read, head_request=False):
     while (end := data.find(b"\r\n\r\n")) < 0:
         more = read()
         if not more:
-            raise ConnectionError(f"the connection ended after {data!r}")
+            raise ConnectionError(f"the connection closed after {data!r}")
         data += more
     lines = data[:end].decode("latin-1").split("\r\n")
     headers = {}
@@ -161,7 +161,7 @@ def read_response(read, head_request=False):
     while size < length:
         more = read()
         if not more:
-            raise ConnectionError("the connection ended within a body")
+            raise ConnectionError("the connection closed within a body")
         parts.append(more)
         size += len(more)
     data = b"".join(parts)
@@ -230,7 +230,7 @@ class Client:
 
 # ---- processes ----
 
-_everything = []  # processes that must be cleaned up if a test doesn't do it
+_everything = []  # clusters and networks to close at exit, in case a test doesn't
 _processes = []
 
 
@@ -243,7 +243,7 @@ def _clean_up():
 
 
 def kill_at_exit(process):
-    """Ends the process after the test, even if the test is interrupted and unittest cleans nothing up."""
+    """Kills the process when the test exits, even if it is interrupted and unittest runs no cleanups."""
     _processes[:] = [one for one in _processes if one.poll() is None] + [process]
 
 
@@ -276,7 +276,7 @@ class Node:
         return [*self.prefix, self.binary, "serve", f"--id={self.name}", f"--data-dir={self.data_dir}", *self.flags]
 
     def start(self):
-        assert not self.running(), f"{self.name} runs already"
+        assert not self.running(), f"{self.name} is already running"
         self.paused = self.exit_expected = False
         with open(self.log_file, "ab") as log:
             self.process = subprocess.Popen(
@@ -292,9 +292,9 @@ class Node:
         return self.process is not None and self.process.poll() is None
 
     def assert_alive(self):
-        """Fails if the node has ended by itself."""
+        """Fails if the node has exited unexpectedly."""
         if self.process is not None and self.process.poll() is not None and not self.exit_expected:
-            raise UnexpectedExit(f"{self.name} ended by itself with exit code {self.process.returncode}\n{self.tail()}")
+            raise UnexpectedExit(f"{self.name} exited unexpectedly with code {self.process.returncode}\n{self.tail()}")
 
     def kill(self):
         self.assert_alive()
@@ -352,7 +352,7 @@ class Node:
             return client.request(method, path, body, headers)
 
     def cluster(self, timeout_s=5):
-        """Returns the node's status of itself and the cluster, or None if it doesn't answer."""
+        """Returns the node's GET /v1/cluster response, or None if the request fails."""
         try:
             response = self.request("GET", "/v1/cluster", timeout_s=timeout_s)
         except Unavailable:
@@ -400,7 +400,7 @@ def clean_environment():
 
 
 def coracle(*arguments, environment=None, prefix=(), seconds=WAIT_S, stdin=None, cwd=None, binary=BINARY):
-    """Runs a command to its end. Returns stdout and stderr as text."""
+    """Runs a coracle command to completion. Returns the CompletedProcess, with stdout and stderr as text."""
     return subprocess.run(
         [*prefix, binary, *map(str, arguments)],
         env={**clean_environment(), **(environment or {})},
@@ -414,7 +414,7 @@ def coracle(*arguments, environment=None, prefix=(), seconds=WAIT_S, stdin=None,
 
 
 def run(*command):
-    """Runs any program, which must succeed. Returns its output."""
+    """Runs any command, which must succeed. Returns its stdout."""
     result = subprocess.run(command, capture_output=True, text=True)
     assert result.returncode == 0, f"{command}: {result.stdout}{result.stderr}"
     return result.stdout
@@ -453,8 +453,8 @@ def wait_until_equal(nodes):
 
 
 class Interceptor(threading.Thread):
-    """Passes a client's connection on to a node. When the client calls a method of gRPC, `act(client, server, data)` is called
-    with both connections. `data` has the call, and goes on to the node if it returns True."""
+    """Proxies one client connection to a node. When the client calls the gRPC `method`, `act(client, server, data)` is called with both sockets. `data`
+    contains the request, and is forwarded to the node only if `act` returns True."""
 
     def __init__(self, node, method, act):
         super().__init__(daemon=True)
@@ -581,7 +581,7 @@ class Cluster:
         return wait_until_equal(nodes or self.nodes)
 
 
-# ---- networks that can be cut ----
+# ---- networks that can be partitioned ----
 
 
 def run_ip(*arguments, check=True):
@@ -613,7 +613,7 @@ def namespaces_work():
 
 
 def _open_tap(name):
-    """Makes a network device that lives as long as the returned file, and whose frames go through that file."""
+    """Creates a TAP device and returns its file descriptor. The device exists until the descriptor is closed."""
     set_interface, tap_without_header = 0x400454CA, 0x1002  # TUNSETIFF; IFF_TAP | IFF_NO_PI
     file = os.open("/dev/net/tun", os.O_RDWR)
     fcntl.ioctl(file, set_interface, struct.pack("16sH22x", name.encode(), tap_without_header))
@@ -621,7 +621,7 @@ def _open_tap(name):
 
 
 def _forward_delayed(one, other, delay_s):
-    """Carries frames between two such devices, each after a delay. Ends with the parent process."""
+    """Forwards frames between two TAP devices, each after `delay_s`. Exits when the parent process does."""
     parent, in_flight = os.getppid(), collections.deque()
     while os.getppid() == parent:
         wait_s = max(0, in_flight[0][0] - time.monotonic()) if in_flight else 1
@@ -629,7 +629,7 @@ def _forward_delayed(one, other, delay_s):
             in_flight.append((time.monotonic() + delay_s, other if source == one else one, os.read(source, 65536)))
         while in_flight and in_flight[0][0] <= time.monotonic():
             _, target, frame = in_flight.popleft()
-            with contextlib.suppress(OSError):  # the cable is unplugged
+            with contextlib.suppress(OSError):  # the link is down
                 os.write(target, frame)
 
 
@@ -639,10 +639,9 @@ def link_delay_works():
 
 
 class Network:
-    """A network namespace for each node, with two cables: one to the other nodes, and one to the clients, which are in this
-    process's namespace.
+    """A network namespace for each node, with two links: one to the other nodes, and one to the clients, which run in this process's namespace.
 
-    A test can cut the cable to the other nodes, or one direction between two nodes. As in reality, no node is notified.
+    A test can take the peer link down, or drop the packets in one direction between two nodes. As in a real partition, no node is notified.
     """
 
     def __init__(self, size=3):
@@ -704,8 +703,7 @@ class Network:
         return ["ip", "netns", "exec", self.names[i]]
 
     def add_link_delay(self, i, round_trip_s):
-        """Gives node i a long cable to the other nodes. Its clients stay near it. Not every kernel has netem, so a process
-        carries the frames."""
+        """Adds latency to the peer link of node i, but not to its client link. Not every kernel has netem, so a helper process delays the frames."""
         port, name, inner = self._port("p", i), self.names[i], self._port("f", i)
         run_ip("link", "del", port)
         ends = _open_tap(port), _open_tap(inner)
@@ -747,7 +745,7 @@ class Network:
             forwarder.kill()
             forwarder.join()
         for i, name in enumerate(self.names):
-            # The cables of a removed namespace disappear some time later, and keep their names until then.
+            # The kernel removes a deleted namespace's links asynchronously, and their names stay in use until then.
             for kind in self.bridges:
                 run_ip("link", "del", self._port(kind, i), check=False)
             run_ip("netns", "del", name, check=False)
@@ -762,7 +760,7 @@ class Network:
 
 
 class TestCase(unittest.TestCase):
-    """A test with clusters that end with it. If the test fails, their logs are shown."""
+    """A test case that cleans up its clusters, and prints their logs if it fails."""
 
     def assert_memory(self, used, limit, whose=""):
         if not SANITIZED:
@@ -785,7 +783,7 @@ class TestCase(unittest.TestCase):
         return directory
 
     def make_certificates(self, name="certs", client="bob"):
-        """Creates an authority with certificates for three nodes, the user root, and a client."""
+        """Creates a CA with certificates for three nodes, the user root, and a client."""
         directory = self.directory() / name
         for command in (("init", "node-1", "node-2", "node-3"), ("client", client)):
             done = coracle("cert", *command, f"--cert-dir={directory}")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs a program to which the system refuses some calls, as containers and old kernels do. For x86-64.
+"""Runs a command under a seccomp filter that fails some system calls, as containers and old kernels do. x86-64 only.
 
   deny_syscalls.py CALL=ERRNO... -- COMMAND...     such as clone3=EPERM
 """

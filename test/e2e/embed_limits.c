@@ -1,4 +1,5 @@
-/* embed_limits.c - asks a cluster of one node for impossible things, and prints each answer. test_embed.py checks them. */
+/* embed_limits.c - calls the library with invalid and maximal arguments, and prints each result. test_embed.py checks
+   the output. */
 #include <replog.h>
 #include <stdio.h>
 #include <stdlib.h>

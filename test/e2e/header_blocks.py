@@ -1,4 +1,4 @@
-"""HPACK (RFC 7541) for tests that look at HTTP/2 frames, by the library that the binary uses."""
+"""HPACK (RFC 7541) for tests that inspect HTTP/2 frames. Uses nghttp2, as the binary does."""
 
 import ctypes
 
@@ -14,7 +14,7 @@ class Field(ctypes.Structure):
 
 
 def encoded_path(path):
-    """Returns the bytes by which our client sends this :path. nghttp2 uses Huffman coding for it, and never the dynamic table."""
+    """Returns the HPACK encoding that our client sends for this :path. nghttp2 uses Huffman coding for it, and never the dynamic table."""
     deflater, block = ctypes.c_void_p(), ctypes.create_string_buffer(1024)
     NGHTTP2.nghttp2_hd_deflate_new(ctypes.byref(deflater), ctypes.c_size_t(4096))
     field = Field(b":path", path.encode(), 5, len(path), 0)

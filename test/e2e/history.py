@@ -1,8 +1,7 @@
-"""Checks whether one order of all operations explains what clients saw (linearizability).
+"""Checks that the history of client operations is linearizable.
 
-Keys are registers, written with unique values. If a write got no answer, it may have happened at any time after it began, or
-not at all. Acknowledged writes have their revision, which gives their order. So the search only has to find places for the
-others, and its result is exact.
+Keys are registers, written with unique values. A write without a response may have taken effect at any time after it began, or not at all. Acknowledged
+writes are ordered by their revisions. So the search only has to find linearization points for the other operations, and its result is exact.
 """
 
 import collections
@@ -26,7 +25,7 @@ class Operation:
 
     def __str__(self):
         what = {PUT: f"put {self.value}", DELETE: "delete", GET: f"get -> {self.value}"}[self.kind]
-        end = "never answered" if math.isinf(self.end) else f"{self.end:.6f}"
+        end = "no response" if math.isinf(self.end) else f"{self.end:.6f}"
         extra = f" revision {self.revision}" if self.revision else ""
         extra += "" if self.existed is None else f" existed {self.existed}"
         return f"{self.begin:.6f} … {end} {what}{extra} [{self.where}]"
@@ -42,11 +41,11 @@ def _unwritten_reads(key, operations):
     written = {operation.value for operation in operations if operation.kind == PUT}
     for operation in operations:
         if operation.kind == GET and operation.value is not ABSENT and operation.value not in written:
-            yield f"{key}: read {operation.value}, which nobody wrote to it"
+            yield f"{key}: read {operation.value}, which was never written to it"
 
 
 def _explains(operations):
-    """Returns True if there is an order of one key's operations that agrees with what each client saw."""
+    """Returns True if one key's operations have a linearization."""
     writes = sorted(
         (o for o in operations if not math.isinf(o.end) and (o.kind == PUT or (o.kind == DELETE and o.existed))),
         key=lambda o: o.revision,
@@ -70,7 +69,7 @@ def _explains(operations):
         return math.inf
 
     def consume_reads(done, reads_done, value):
-        """Reads of the current value are placed as early as possible, which never rules out a solution."""
+        """Linearizes reads of the current value as early as possible, which never rules out a solution."""
         while True:
             limit = first_end(done, reads_done)
             consumed = False
@@ -83,7 +82,7 @@ def _explains(operations):
 
     all_reads = (1 << len(reads)) - 1
     seen = set()
-    stack = [(0, 0, 0, ABSENT)]  # number of acknowledged writes, unknown writes and reads that are placed, then the value
+    stack = [(0, 0, 0, ABSENT)]  # count of acknowledged writes, bitmasks of unknown writes and of reads linearized so far, current value
     while stack:
         done, used, reads_done, value = stack.pop()
         reads_done, limit = consume_reads(done, reads_done, value)
@@ -104,8 +103,7 @@ def _explains(operations):
 
 
 def _revision_problems(operations):
-    """Revisions are the order of all acknowledged writes. So no revision may occur twice, and none may contradict the
-    time."""
+    """Revisions totally order all acknowledged writes. So they must be unique, and consistent with real-time order."""
     writes = [o for o in operations if not math.isinf(o.end) and (o.kind == PUT or (o.kind == DELETE and o.existed))]
     seen = {}
     for write in writes:
@@ -124,7 +122,7 @@ def _revision_problems(operations):
 
 
 def problems(operations):
-    """Returns everything in this history that a linearizable store wouldn't do."""
+    """Returns a description of each linearizability violation in this history."""
     found = list(_revision_problems(operations))
     by_key = collections.defaultdict(list)
     for operation in operations:
@@ -132,5 +130,5 @@ def problems(operations):
     for key, mine in by_key.items():
         found += list(_unwritten_reads(key, mine))
         if not _explains(mine):
-            found.append(_describe(f"{key}: no order explains what its clients saw:", mine))
+            found.append(_describe(f"{key}: the history isn't linearizable:", mine))
     return found

@@ -1,4 +1,4 @@
-"""The peer handshake (src/replog/peers/handshake.h), written a second time, so that tests can attack real nodes.
+"""An independent implementation of the peer handshake (src/replog/peers/handshake.h), so that tests can attack real nodes.
 
 Python's ssl module has no TLS exporter and no Ed25519, so this calls OpenSSL through ctypes.
 """
@@ -159,7 +159,7 @@ class Link:
         _call("SSL_write", self._ssl, data, len(data))
 
     def authenticate(self, key, secret=None):
-        """Returns the frame that proves these keys on this connection."""
+        """Returns the Authenticate frame that proves possession of these keys on this connection."""
         exporter, label = ctypes.create_string_buffer(32), b"EXPORTER-Channel-Binding"
         assert _call("SSL_export_keying_material", self._ssl, exporter, _SIZE(32), label, _SIZE(len(label)), b"", _SIZE(0), 1) == 1
         body = field(1, PROTOCOL_VERSION) + field(2, PROTOCOL_VERSION)
@@ -187,7 +187,7 @@ class Link:
         return self.received[-1]
 
     def receive_until(self, kind=None):
-        """Reads up to a frame of this kind, or to the end. Returns the kinds of all frames so far."""
+        """Reads until a frame of this kind arrives or the connection closes. Returns the kinds of all frames so far."""
         while (received := self.receive()) is not None and received[0] != kind:
             pass
         return [received_kind for received_kind, _ in self.received]

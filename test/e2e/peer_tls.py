@@ -19,7 +19,7 @@ def _certificates():
 
 
 def context(server=False, protocols=(PROTOCOL,), certificate=True):
-    """Returns a context that verifies nobody, with a certificate that no node trusts."""
+    """Returns a context that doesn't verify its peer, with a certificate that no node trusts."""
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if server else ssl.PROTOCOL_TLS_CLIENT)
     tls.check_hostname = False
     tls.verify_mode = ssl.CERT_NONE

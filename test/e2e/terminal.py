@@ -1,4 +1,4 @@
-"""Runs a command on a pseudo-terminal, in slow motion: it is paused again and again, so that even little work takes long."""
+"""Runs a command on a pseudo-terminal, and slows it down with SIGSTOP and SIGCONT, so that even a short operation takes long."""
 
 import fcntl
 import os

@@ -1,5 +1,4 @@
-"""Tests who gets into a cluster (src/replog/cluster/admission.h): attacks on the peer port of real nodes, and the ways in that
-must stay open."""
+"""Tests peer admission (src/replog/cluster/admission.h): attacks on the peer port of real nodes must fail, and legitimate joins must succeed."""
 
 import collections
 import contextlib
@@ -16,7 +15,7 @@ from test_members import FAST, Machines, peer_address, wait_for_members
 ROOT = "root:a long password"
 REJECTED = "the cluster rejected this node"
 UNKNOWN_ID = 0x1234567
-# A node that starts waits this long for the reports of members that a test has paused, and rejected peers may stay this long.
+# A long rpc-timeout: a starting node waits this long for paused members during startup verification, and rejected peers may stay connected this long.
 PATIENT = {**FAST, "rpc-timeout": 5000}
 
 
@@ -32,7 +31,7 @@ def ids_of(node):
 
 
 def forged_members(rows):
-    """Returns a Members message far in the future, with the Addresses policy. A row has an id, a node, and a key."""
+    """Returns a Members message with a very high index and the Addresses policy. Each row is (member ID, node, key)."""
     encoded = struct.pack("<QIB", 2**40, 5, len(rows))
     for member, node, _ in rows:
         encoded += struct.pack("<QBQB", member, 0, 0, len(node.name)) + node.name.encode()
@@ -58,7 +57,7 @@ class AdmissionCase(e2e.TestCase):
         return path
 
     def command(self, node, *arguments):
-        """Runs a command until it succeeds: changes of the members have to wait until the cluster is steady."""
+        """Retries a command until it succeeds, since membership changes are rejected until the cluster is stable."""
         user = [f"--user={node.user}"] if node.user else []
 
         def attempt():
@@ -76,7 +75,7 @@ class AdmissionCase(e2e.TestCase):
         e2e.wait_until(lambda: "policy=credentials" in node.log(), "the policy changes")
 
     def take_address(self, node):
-        """Stops the node, and listens in its place."""
+        """Stops the node, and listens on its peer address."""
         node.stop()
         return self.enterContext(socket.create_server((node.rpc_host, node.rpc_port)))
 
@@ -87,7 +86,7 @@ class AdmissionCase(e2e.TestCase):
             return sender_key(link)
 
     def accept_from(self, listener, is_wanted):
-        """Returns the next connection of a node with a wanted key."""
+        """Returns the next connection from a node whose key satisfies `is_wanted`."""
         while not is_wanted(sender_key(link := self.attacker.accept(listener))):
             link.close()
         return link
@@ -169,7 +168,7 @@ class AttackTest(AdmissionCase):
                         own = peer.fields(mixed.authenticate(self.attacker.key)[16:])[1]
                         mixed.send(peer.handshake("authenticate", own + peer.field(4, proofs[4])), claim)
                         self.assertEqual(mixed.receive_until(), [])
-                # Reflected, with the attacker's own key in front, since a node rejects its own.
+                # A reflection attack. It uses the attacker's member key, since a node rejects a peer that presents the node's own key.
                 own = peer.fields(dialed.authenticate(self.attacker.key)[16:])[1]
                 dialed.send(peer.handshake("authenticate", own + peer.field(4, proofs[4])), claim)
                 self.assertEqual(dialed.receive_until(), ["authenticate"])

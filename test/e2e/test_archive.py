@@ -114,7 +114,8 @@ class ArchiveTest(archiver.TestCase):
         time.sleep(10)
         timestamp = next_second()
         self.archiver().wait_until_safe().stop()
-        self.assertRegex(self.failed_restore(self.target, f"--at={timestamp}"), rf"(?s)no archiver was connected to the cluster from .* revision {revision - 1}\n")
+        stderr = self.failed_restore(self.target, f"--at={timestamp}")
+        self.assertRegex(stderr, rf"(?s)no archiver was connected to the cluster from .* revision {revision - 1}\n")
         self.assertEqual(contents(self.restored(self.target, f"--revision={revision}")), contents(self.node))
         self.assertIn("made_after", self.command("history", "unseen", "--json", f"--archive={self.target}"))
         self.assertEqual(len(self.files("copy")), 1)
@@ -163,7 +164,7 @@ class ArchiveTest(archiver.TestCase):
         timestamp = next_second()
         self.command("role", "add", "reader")
         writer.wait_for_base_backups(2).stop()
-        # The question that found the change has also told the node about the archive.
+        # The request that detected the change has also reported the archive's status to the node.
         output = e2e.coracle("doctor", f"--endpoints={self.endpoints}").stdout
         self.assertIn("The archive has", output)
         self.assertNotIn("has never been backed up", output)
@@ -207,7 +208,7 @@ class ArchiveTest(archiver.TestCase):
         self.start()
         first = self.archiver().wait_for_base_backups(1).wait_until_safe()
         first.process.send_signal(signal.SIGSTOP)
-        # The second one also removes the number that the first one will write next.
+        # The second archiver also expires the file number that the first one will write next.
         paused_at = self.files("changes")[-1]
         second = self.archiver("--keep=1s", "--copy-every=1s")
 
@@ -277,7 +278,7 @@ class ArchiveTest(archiver.TestCase):
         old = self.files("changes")[-1]
 
         def pause_while_it_reads():
-            """Returns a check that is paused with the full copy open, or None if that was missed."""
+            """Returns an `archive check` process that is paused with the base backup open, or None if it finished first."""
             command = [e2e.BINARY, "archive", "check", self.target, "--json"]
             check = subprocess.Popen(command, stdout=subprocess.PIPE, env=e2e.clean_environment())
             while True:
@@ -313,7 +314,7 @@ class ArchiveTest(archiver.TestCase):
         self.start()
         self.node.stop()
         late = self.archiver()
-        late.wait_until(lambda: "starting a new chain, which needs a base backup" in late.log(), "it has looked").process.send_signal(signal.SIGSTOP)
+        late.wait_until(lambda: "starting a new chain, which needs a base backup" in late.log(), "it has listed the target").process.send_signal(signal.SIGSTOP)
         self.node.start()
         writer = self.archiver("--keep=1s", "--copy-every=1s")
         writer.wait_until(lambda: "removed expired files" in writer.log(), "the first file is removed")

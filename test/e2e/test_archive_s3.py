@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""`coracle archive` with a real S3 server, behind one that fails, while archiver, leader and server are killed.
+"""Tests `coracle archive` with a real S3 server behind a fault-injecting proxy, while the archiver, the leader and the server are killed.
 
-CORACLE_TEST_MINUTES=N  the length of the long version of the kill test; the default is 60
+ CORACLE_TEST_MINUTES=N  the length of the long version of the kill test; the default is 60
 """
 
 # needs: go
@@ -133,7 +133,7 @@ class ArchiveTest(e2e.TestCase):
         return response.json()["data"]
 
     def assert_restores(self, revision, through=None):
-        """A node that is restored to this revision has what the cluster had then. Returns the values by their keys."""
+        """A node restored to this revision must match the cluster at that revision. Returns the values by key."""
         found, errors = self.restore(f"--revision={revision}", through=through)
         self.assertEqual(found, revision, errors)
         api, rpc = self.ports
@@ -151,7 +151,7 @@ class ArchiveTest(e2e.TestCase):
         return e2e.coracle("archive", "check", TARGET, *flags, environment=self.server.environment)
 
     def assert_intact(self):
-        """The archive has no damage and no gap."""
+        """The archive must have no corruption and no gap."""
         done = self.check("--json", f"--key-file={self.key}")
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         spans = json.loads(done.stdout)["spans"]
@@ -171,7 +171,7 @@ class ArchiveTest(e2e.TestCase):
             return (403, "AccessDenied", "it has a legal hold") if method == "DELETE" and path.endswith(locked) else None
 
         self.front.choose = reject
-        first_copy = e2e.wait_until(lambda: min(prefix.glob("copy-*"), default=None), "a full copy")
+        first_copy = e2e.wait_until(lambda: min(prefix.glob("copy-*"), default=None), "a base backup")
         e2e.wait_until(lambda: not first_copy.exists(), "the first copy expires")
         revision = self.put("key", "value")
         self.wait_until_safe(revision)
@@ -211,27 +211,27 @@ class ArchiveTest(e2e.TestCase):
                     self.assertEqual(restored.get(put.key), put.value, put)
 
     def check_second(self, writer, second):
-        """Returns True if the archive has this second, with all that was acknowledged PROMISE_S before."""
+        """Returns True if a restore to this second has every put that was acknowledged at least PROMISE_S earlier."""
         revision, errors = self.restore(time.strftime("--at=%Y-%m-%dT%H:%M:%SZ", time.gmtime(second)))
         if not revision:
             self.assertIn("no archiver was connected to the cluster", errors)
             return False
         index = bisect.bisect(writer.puts, revision, key=lambda put: put.revision)
         if index > 0:  # the archiver may have been killed before it had the first put
-            self.assertLess(writer.puts[index - 1].sent, second, "a change from after the moment")
+            self.assertLess(writer.puts[index - 1].sent, second, "a change from after the recovery target")
         missing = writer.first_after(revision)
         is_exact = missing is None or missing.acknowledged >= second - PROMISE_S
         self.assertTrue(is_exact or "later changes may be missing" in errors, f"{second} lacks {missing} without a warning")
         return is_exact
 
     def kill(self, writer, victims):
-        """Kills them at once, and starts them again. Returns the age of the oldest change that the archive lacked."""
+        """Kills the victims at once, and restarts them. Returns the age of the oldest change that was missing from the archive."""
         leader = self.source.wait_for_leader()
         killed = time.time()
         for victim in victims:
             {"archiver": self.kill_archiver, "leader": leader.kill, "server": self.server.kill}[victim]()
         missing = None
-        if victims != ["leader"]:  # the archive stands still, and its objects are files
+        if victims != ["leader"]:  # the archive isn't changing, so its objects can be read as files
             revision, errors = self.restore(target=self.server.bucket / "prod")
             self.assertTrue(revision, errors)
             missing = writer.first_after(revision)
@@ -241,8 +241,8 @@ class ArchiveTest(e2e.TestCase):
         return max(0, killed - missing.acknowledged) if missing else 0
 
     def test_kills(self):
-        """Each acknowledged put is restored by revision, and each second by time. The promise of two seconds needs a machine
-        that keeps up, so only the long version fails if it is broken."""
+        """Restores each acknowledged put by revision, and each second by time. The recovery point objective of two seconds needs a host that keeps up, so
+        only the long version enforces it."""
         self.start_cluster(3)
         self.flags = ["--keep=2m", f"--copy-every={5 if e2e.QUICK else 30}s"]
         self.start_archiver(*self.flags)

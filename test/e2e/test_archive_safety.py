@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Tests that `coracle archive` claims only what a restore finds: with other clusters, other archives and wrong clocks. The simulator
-(test/sim/archive) has the many variants; these are the same situations with real processes and files."""
+"""Tests that `coracle archive` reports data as safe only if it can be restored, despite other clusters, other archives and wrong clocks. The simulator
+(test/sim/archive) covers many variants; these are the same scenarios with real processes and files."""
 # needs: libfaketime
 
 import shutil
@@ -68,7 +68,7 @@ class SafetyTest(archiver.TestCase):
         self.assertIn("--expire-timeline=1", self.succeeds("archive", "check", self.target))
         self.assertEqual(len(self.succeeds("history", "app/key", f"--archive={self.target}", "--timeline=1", "--json").splitlines()), 2)
 
-        # The flag has done its work, and lets no other cluster in.
+        # The flag names a timeline that now exists, so it admits no other cluster.
         self.assertIn("--new-timeline=3", self.archiver("--new-timeline=2", node=original).wait_for_failure())
 
         undo = ("undo", "app/", f"--rev={good + 1}", "--yes", f"--archive={self.target}", f"--endpoints={self.node.endpoint()}")

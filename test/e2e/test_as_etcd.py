@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests the program under the name `etcd`, with etcd's flags and variables."""
+"""Tests the binary under the name `etcd`, with etcd's flags and environment variables."""
 
 import base64
 import json
@@ -95,7 +95,7 @@ class AsEtcd(e2e.TestCase):
             self.assertRegex(line, r"^--[a-z0-9-]+ +(obeyed|no effect|rejected) +\S")
 
     def test_no_password_without_tls(self):
-        """An administrator connects with TLS. The list of members has an address without TLS, where somebody listens."""
+        """An administrator connects with TLS. The member list contains a plaintext address, where an attacker listens."""
         certificates = self.make_certificates()
         clients, peers = e2e.free_ports(2), e2e.free_ports(2)
         trap = socket.create_server(("127.0.0.1", 0))
@@ -126,7 +126,7 @@ class AsEtcd(e2e.TestCase):
                     self.assertEqual(done.returncode, 1, done.stderr)
                     self.assertIn(f"skipping {advertised[1]} of member m1: it has no TLS", done.stderr)
                     self.assertRaises(BlockingIOError, trap.accept)
-        while True:  # `status` tries TLS there, and says nothing else
+        while True:  # `status` only attempts a TLS handshake there
             try:
                 connection = trap.accept()[0]
             except BlockingIOError:
@@ -162,7 +162,7 @@ class AsEtcd(e2e.TestCase):
             self.assertEqual(client.request("GET", "/v1/cluster").json()["cluster_release"], THIS_RELEASE)
 
         # Each member publishes its own client URLs when it is connected.
-        e2e.wait_until(lambda: client_urls() == {f"m{i}": [urls[i]] for i in range(3)}, "all to have said so")
+        e2e.wait_until(lambda: client_urls() == {f"m{i}": [urls[i]] for i in range(3)}, "all to have published their URLs")
         self.assertTrue((self.work_dir / "data-0" / "member" / "state").exists())
         # The flags for a new cluster may be dropped later. The members still know each other's addresses.
         for i in [0, 1, 2] * 2:
@@ -174,7 +174,7 @@ class AsEtcd(e2e.TestCase):
         listed = self.post(clients[1], "/v3/cluster/member/list", {})["members"]
         found = {member["name"]: member["peerURLs"] for member in listed}
         self.assertEqual(found, {f"m{i}": [f"http://127.0.0.1:{peers[i]}"] for i in range(3)})
-        # After a power cut, one of them stays down. Clients must still find out that it is missing.
+        # After a power failure, one member stays down. Clients must still be able to detect that.
         for process in processes:
             process.kill()
             process.wait()
@@ -228,7 +228,7 @@ class AsEtcd(e2e.TestCase):
         for process in processes:
             process.kill()
             process.wait()
-        # The third member stays down, so it can't correct what the others say about it.
+        # The third member stays down, so it can't correct the URLs that the others have stored for it.
         for i in range(2):
             (self.work_dir / f"m{i}.log").unlink()
             start(i, wait=False)
@@ -315,8 +315,7 @@ class AsEtcd(e2e.TestCase):
         server.socket.close()
 
     def test_a_joining_node_is_ready_when_it_has_the_data(self):
-        """A new member reports that it is ready only after it has caught up, because programs wait for this message. So it can be
-        promoted then."""
+        """A new member reports that it is ready only after it has caught up, because tools wait for this message and then promote it."""
         clients, peers = e2e.free_ports(2), e2e.free_ports(2)
 
         def flags(number):
@@ -408,8 +407,7 @@ class AsEtcd(e2e.TestCase):
         self.assertEqual(self.post(client, "/v3/kv/range", {"key": "YQ=="})["count"], "1")
 
     def test_all_commands_share_the_data_layout(self):
-        """`coracle etcd` finds the data of `coracle serve` and `coracle restore`, and the other way round. The data of an etcd
-        isn't touched."""
+        """`coracle etcd` finds the data of `coracle serve` and `coracle restore`, and vice versa. Data written by etcd isn't touched."""
         client, peer = e2e.free_ports(2)
         flags = [f"--listen-client-urls=http://127.0.0.1:{client}", f"--listen-peer-urls=http://127.0.0.1:{peer}"]
         process = self.start("a", *flags, "--data-dir=first")
@@ -440,7 +438,7 @@ class AsEtcd(e2e.TestCase):
             self.assertEqual(e2e.coracle("etcdutl", "defrag", *arguments).returncode, code, arguments)
 
     def test_no_node_starts_where_a_restore_failed(self):
-        """The node would found an empty cluster."""
+        """Otherwise the node would bootstrap an empty cluster."""
         (self.work_dir / "last.db").write_bytes(b"no backup at all")
         arguments = ["--id=one", f"--data-dir={self.work_dir / 'data'}", f"--api-port={e2e.free_ports(1)[0]}"]
         for _ in range(2):  # the restore can be repeated
@@ -502,7 +500,7 @@ class AsEtcd(e2e.TestCase):
             e2e.wait_until(lambda name=name: member() == (name, [url]), "the member has its name and address")
 
     def test_commands_of_earlier_releases(self):
-        """Manifests of kubeadm, OpenShift and Talos have names of flags that etcd has changed or removed since."""
+        """Manifests of kubeadm, OpenShift and Talos use flags that etcd has since renamed or removed."""
         client, peer, checks = e2e.free_ports(3)
         flags = [
             "--auto-tls",
@@ -549,7 +547,7 @@ class AsEtcd(e2e.TestCase):
         self.assertEqual(e2e.coracle("put", "a", "1", f"--endpoints=127.0.0.1:{client}").returncode, 0, "gRPC isn't checked")
 
     def test_quotes_and_line_endings(self):
-        """A container engine keeps the quotes in a file of variables, and a file from Windows has other line ends."""
+        """A container engine keeps the quotes in an environment file, and a file from Windows has CRLF line endings."""
         client, peer = e2e.free_ports(2)
         settings = {
             "NAME": "one",
@@ -571,7 +569,7 @@ class AsEtcd(e2e.TestCase):
             self.assertEqual(found, ["data", "etcd", "one.log"], around)
 
     def test_machines_are_set_up_one_after_the_other(self):
-        """The service manager goes on to the next machine, although the first node has to wait for the second one."""
+        """The first node notifies the service manager while it still waits for the second, so that provisioning continues with the next host."""
         clients, peers = e2e.free_ports(2), e2e.free_ports(2)
         members = ",".join(f"m{i}=http://127.0.0.1:{port}" for i, port in enumerate(peers))
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:

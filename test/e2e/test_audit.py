@@ -22,7 +22,7 @@ def basic(user):
 
 
 def parse(data):
-    """Returns the whole lines. Each must be strict UTF-8 and JSON."""
+    """Returns the complete lines. Each must be strict UTF-8 and JSON."""
     return [json.loads(line.decode()) for line in data.split(b"\n")[:-1]]
 
 
@@ -35,7 +35,7 @@ def frame(kind, flags, stream, payload):
 
 
 def http2_request(fields):
-    """Returns the start of a connection, and the headers of a request whose body is still to come."""
+    """Returns the connection preface, and the headers of a request whose body is still to come."""
     block = "".join(f"\0{len(name):c}{name}{len(value):c}{value}" for name, value in fields.items()).encode()
     return b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b"") + frame(1, 4, 1, block)
 
@@ -144,7 +144,7 @@ class ChangesTest(Audited):
         for key in ("gone", "late"):
             line = self.line(key=key)
             response = e2e.wait_until(
-                lambda key=key: (got := leader.request("GET", f"/v1/data/{key}")).status < 500 and got, "an answer"
+                lambda key=key: (got := leader.request("GET", f"/v1/data/{key}")).status < 500 and got, "a response"
             )
             # On a very slow machine another member may have become the leader, and dropped the change.
             if response.status == 404:
@@ -169,11 +169,11 @@ class ChangesTest(Audited):
         follower.start()
         self.nodes.wait_until_writable()
         leader = self.nodes.wait_for_leader()
-        # The leader finds the forwarded change when the follower can't hear of it any more.
+        # The leader receives the forwarded change only after the follower is partitioned.
         leader.pause()
         self.assertEqual(follower.request("PUT", "/v1/data/hidden", b"").status, 504)
         follower.process.send_signal(signal.SIGURG)
-        e2e.wait_until(cut.exists, "the follower is cut off")
+        e2e.wait_until(cut.exists, "the follower is partitioned")
         leader.resume()
         # These deletes fill the log, but not the snapshot. A large snapshot would make the leader keep more of its log.
         large = json.dumps({"success": [{"request_delete_range": {"key": b64(b"x" * 60000)}}] * 20}).encode()
@@ -182,7 +182,7 @@ class ChangesTest(Audited):
         e2e.wait_until(lambda: leader.request("POST", "/v1/snapshot").status == 200, "a snapshot")
         was_applied = leader.request("GET", "/v1/data/hidden").status == 200
         follower.process.send_signal(signal.SIGWINCH)
-        if was_applied:  # else the machine was so slow that the leader lost its office during the pause
+        if was_applied:  # otherwise the host was so slow that leadership changed during the pause
             self.line(key="hidden", node=follower.name, outcome="unknown", reason="not_seen")
         self.stop_all()
         self.assertNotEqual(self.line(key="hidden")["outcome"], "ok")
@@ -492,7 +492,7 @@ class WritingTest(Audited):
     def test_lines_that_cant_be_written_are_counted_and_reported(self):
         self.begin(1, **{"log-segment-bytes": "4MiB"})
         self.line(revision=self.put("before"))
-        # The log becomes the node's largest file, and may grow by only a part of a line.
+        # Makes the audit log the node's largest file, and sets a size limit that leaves space for only part of a line.
         with self.node.audit.open("ab") as file:
             file.write((b'{"filler":"%s"}\n' % (b"x" * 100000)) * 100)
         limit = self.node.audit.stat().st_size + 50

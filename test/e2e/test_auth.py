@@ -38,7 +38,7 @@ class UsersTest(test_cli.CommandLine):
         self.environment["CORACLE_PASSWORD_FILE"] = str(self.password_file(user))
 
     def enable(self):
-        """Adds root, who may do everything, and alice, who may read config/ and write message."""
+        """Adds root, who may do everything, and alice, who may read config/ and write the key "message"."""
         self.add_user("root")
         self.run_ok("role", "add", "reader")
         self.run_ok("role", "grant-permission", "reader", "read", "config/", "--prefix")
@@ -157,7 +157,7 @@ write      keys from "x" onward
                 self.assertEqual(done.returncode, 1)
                 self.assertIn("permission denied", done.stderr)
 
-        # Nobody may learn the hashes of passwords by a right to read keys.
+        # Permission to read all keys must not expose password hashes.
         has_hashes = {name: b"$2" in path.read_bytes() or b"$y$" in path.read_bytes() for name, path in saved.items()}
         self.assertEqual(has_hashes, {"root": True, "backup": False, "etcd": False})
 
@@ -186,7 +186,7 @@ write      keys from "x" onward
         e2e.wait_until(lambda: "hello" in watcher.output(), "it watches")
         self.restart()
         self.run_ok("put", "message", "again", "--timeout=60000")
-        e2e.wait_until(lambda: "again" in watcher.output(), "it goes on")
+        e2e.wait_until(lambda: "again" in watcher.output(), "it continues")
 
     def test_commands_that_speak_rest(self):
         self.enable()
@@ -202,7 +202,7 @@ write      keys from "x" onward
             self.run_ok("bench", "--count=20", "--connections=2", "--keys=4", "--quiet", *flags)
 
     def test_a_local_cluster_starts_again(self):
-        """`cluster up` waits for a leader, even if only logged-in users may see who leads."""
+        """`cluster up` waits for a leader, even if only authenticated users may see the leader's name."""
         api, _, rpc, _ = e2e.free_ports(4)
         directory = f"--cluster-dir={self.directory() / 'local'}"
         self.run_ok("cluster", "init", directory, "--cluster-size=1", f"--api-port-start={api}", f"--rpc-port-start={rpc}")
@@ -211,7 +211,7 @@ write      keys from "x" onward
         self.environment["CORACLE_ENDPOINTS"] = f"127.0.0.1:{api}"
         self.enable()
         self.run_ok("cluster", "down", directory)
-        # A node may be asked before it has applied the entry that enables authentication. Then it still says who leads.
+        # A node may be queried before it has applied the entry that enables authentication. It then still names the leader.
         self.assertRegex(self.run_ok("cluster", "up", "--detach", directory), r"^(one of the nodes|node-1) is the leader\n")
         self.run_failing(1, "use --user", "cluster", "status", directory)
         self.run_as("root")
@@ -239,7 +239,7 @@ write      keys from "x" onward
             del self.environment[f"{family}_USER"], self.environment[f"{family}_PASSWORD"]
 
     def test_an_empty_password_is_rejected(self):
-        """It usually comes from a variable that isn't set, and anybody could log in with it."""
+        """An empty password usually comes from an unset variable, and anyone could log in with it."""
         self.add_user("alice")
         output = "the new password is empty"
         self.run_failing(2, output, "user", "add", "carol", "--new-user-password=")
@@ -249,8 +249,7 @@ write      keys from "x" onward
         self.run_ok("user", "add", "carol", "--no-password")
 
     def test_password_guessing_does_not_delay_other_users(self):
-        """Hundreds of connections guess a user's password. Meanwhile another user must be able to log in before most of them have
-        an answer, over both interfaces."""
+        """Hundreds of connections guess a user's password. Another user must be able to log in, over both APIs, before most of the guesses get a response."""
         self.add_user("bob")
         self.enable()
         host, port = self.nodes.nodes[0].api_host, self.nodes.nodes[0].api_port
@@ -271,8 +270,7 @@ write      keys from "x" onward
         self.assertLess(len(responded), len(guesses) / 2)
 
     def at_terminal(self, arguments, inputs):
-        """Runs a command in a terminal of its own, and types an answer at each prompt. Returns its exit code and everything that
-        was shown."""
+        """Runs a command on a pseudo-terminal, and types an input at each prompt. Returns the exit code and the terminal's output."""
         process, terminal = pty.fork()
         if process == 0:
             os.execve(e2e.BINARY, [e2e.BINARY, *arguments], {**e2e.clean_environment(), **self.environment})
@@ -311,7 +309,7 @@ write      keys from "x" onward
 
 
 class LongTokensTest(e2e.TestCase):
-    """A company's login service writes all groups of a person into their token."""
+    """A corporate identity provider puts all of a user's groups into the auth token."""
 
     SECRET = b"only the login service knows this"
 
@@ -354,7 +352,7 @@ class LongTokensTest(e2e.TestCase):
 
 
 class SecretTest(e2e.TestCase):
-    """Tokens are signed with a secret that all members have, but that backups don't contain."""
+    """Auth tokens are signed with a secret that all members have, but that backups don't contain."""
 
     SETTINGS = {"snapshot-log-bytes": "1MiB", "log-tail-bytes": 0}
 
@@ -407,7 +405,7 @@ class SecretTest(e2e.TestCase):
         self.assertEqual([len(secret) for secret in self.secrets_in(own)], [32])
         self.assertNotEqual(self.secrets_in(own), [bytes(32)])
         self.newest_snapshot(second)
-        e2e.wait_until(lambda: min(node.cluster()["first_index"] for node in (first, second)) > 5, "the log is cut")
+        e2e.wait_until(lambda: min(node.cluster()["first_index"] for node in (first, second)) > 5, "the log is truncated")
         third.kill()
         third.wipe()
         third.start()

@@ -1,5 +1,5 @@
-"""Walks through the table 'Budgets' of docs/OPERATIONS.md. For each row, a greedy client takes as much as it can, while others must
-be served. Rows without a greedy client here fail."""
+"""Tests each row of the table 'Budgets' in docs/OPERATIONS.md: a greedy client exhausts the budget, and other clients must still be served. A row without a
+greedy client in this file fails the test."""
 
 import base64
 import json
@@ -30,7 +30,7 @@ def field(name, value):
 
 
 class Streams:
-    """An HTTP/2 connection with any number of requests under way. Answers are only counted, and their bodies kept."""
+    """An HTTP/2 connection with any number of requests in flight. Only the bodies of responses are kept."""
 
     def __init__(self, node, token=None):
         self.socket = socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S)
@@ -41,7 +41,7 @@ class Streams:
         self.received = b""
 
     def send(self, path, body=None, kind="application/json", count=1):
-        """Sends the same request several times. Without a body, the requests never end."""
+        """Sends the same request `count` times. Without a body, the streams stay open."""
         fields = {":method": "POST", ":scheme": "http", ":path": path, ":authority": "localhost", "content-type": kind}
         if self.token is not None:
             fields["authorization"] = self.token
@@ -55,10 +55,10 @@ class Streams:
         try:
             self.socket.sendall(b"".join(frames))
         except OSError:
-            pass  # the node has closed the connection to make room for others
+            pass  # the node has closed the connection to admit other clients
 
     def read_responses(self, count):
-        """Returns the bodies of the next answers."""
+        """Returns the bodies of the next `count` responses."""
         bodies = []
         while len(bodies) < count:
             while len(self.received) < 9 or len(self.received) < 9 + int.from_bytes(self.received[:3], "big"):
@@ -128,13 +128,13 @@ class BudgetsTest(e2e.TestCase):
         try:
             stream.sendall(data)
         except OSError:
-            pass  # the node has closed it for others
+            pass  # the node has closed the connection to admit other clients
         return stream
 
-    # ---- a greedy client for each row of the table; each returns the users who must be served all the same ----
+    # ---- a greedy client for each row of the table; each returns the users who must still be served ----
 
     def connections(self):
-        """Strangers hold silent connections and endless streams. alice has as many with valid credentials."""
+        """Unauthenticated clients hold idle connections and endless streams. alice holds as many with valid credentials."""
         for i in range(2 * CONNECTIONS):
             self.connect()
             anonymous = Streams(self.node)
@@ -147,7 +147,7 @@ class BudgetsTest(e2e.TestCase):
         return "root", "bob"
 
     def memory(self):
-        """Strangers don't read the answers to their requests, and send large requests that never end."""
+        """Unauthenticated clients don't read their responses, and send large requests that they never finish."""
         body = b"POST /v1/data HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2000000\r\n\r\n" + b"x" * 1900000
         for i in range(CONNECTIONS // 2):
             self.connect(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n" * 40, buffer_bytes=2048)
@@ -158,7 +158,7 @@ class BudgetsTest(e2e.TestCase):
         return "root", "alice", "bob"
 
     def requests(self):
-        """alice's transactions look at many keys each. There are far more than the log takes at once."""
+        """Each of alice's transactions visits many keys. She sends far more than the log admits at once."""
         filler = Streams(self.node, self.tokens["alice"])
         for first in range(0, 20000, 100):
             puts = [{"request_put": {"key": encode(f"alice/{i:05}")}} for i in range(first, first + 100)]
@@ -178,7 +178,7 @@ class BudgetsTest(e2e.TestCase):
         return "root", "bob"
 
     def watches(self):
-        """alice makes watches until she gets no more."""
+        """alice creates watches until she is rejected."""
         create = json.dumps({"create_request": {"key": encode("alice/k")}}).encode()
         while True:
             greedy = Streams(self.node, self.tokens["alice"])
@@ -191,7 +191,7 @@ class BudgetsTest(e2e.TestCase):
                 return "root", "bob"
 
     def leases(self):
-        """alice is granted leases until she gets no more."""
+        """alice requests leases until she is rejected."""
         greedy = Streams(self.node, self.tokens["alice"])
         self.kept.append(greedy.socket)
         rejected = False
@@ -201,7 +201,7 @@ class BudgetsTest(e2e.TestCase):
         return "root", "bob"
 
     def quota(self):
-        """alice writes until she may not any more. Only root has the rest."""
+        """alice writes until she is rejected. The rest of the quota is reserved for root."""
         value, status, i = encode("v" * MIB), 200, 0
         while status == 200:
             body = {"key": encode(f"alice/{i}"), "value": value}
@@ -211,7 +211,7 @@ class BudgetsTest(e2e.TestCase):
         return ("root",)
 
     def logins(self):
-        """Strangers guess alice's password, over as many connections as there are."""
+        """Unauthenticated clients guess alice's password over many connections."""
         guess = json.dumps({"name": "alice", "password": "guess"}).encode()
         for _ in range(CONNECTIONS // 4):
             anonymous = Streams(self.node)

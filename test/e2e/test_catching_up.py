@@ -59,7 +59,7 @@ def is_live(node):
 
 class CatchingUpTest(e2e.TestCase):
     def change(self, node, user, method, path, body):
-        """Repeats a change, which must be idempotent or end in an error that says 'already', through elections."""
+        """Retries a change across elections. The change must be idempotent, or fail with an error that contains 'already'."""
 
         def done():
             response = send(node, user, method, path, body)
@@ -187,7 +187,7 @@ class CatchingUpTest(e2e.TestCase):
         machines = Machines(self, 5, {**PATIENT, "cluster-secret-file": secret})
         first, _, wiped = nodes = machines.bootstrap(3)
         self.prepare(nodes)
-        for i in range(20):  # many appends lie between the value and `auth enable`
+        for i in range(20):  # puts many appends between the value and `auth enable`
             self.change(first, None, "PUT", f"/v1/data/filler/{i}", bytes(200_000))
         self.enable(first)
         wiped.stop()

@@ -146,8 +146,7 @@ class MakeTest(Certificates):
         for address in "10.0.0.1", "10.0.0.9":
             self.verify("node-1", "-verify_ip", address)
 
-        # An authority is renewed before it would expire earlier than its certificates. The old and the new certificates must be
-        # valid under both authorities.
+        # The CA is renewed if it would expire before the certificates that it issues. Old and new certificates must verify under both CA certificates.
         old = self.work_dir / "old.crt"
         old.write_text(after["ca.crt"])
         self.assertEqual(self.outcomes("init", "--renew", "--days=4000")["ca.crt"], "renewed")
@@ -168,10 +167,11 @@ class MakeTest(Certificates):
     def test_an_external_ca_signs(self):
         self.certs.mkdir()
         key, certificate = self.certs / "ca.key", self.certs / "ca.crt"
-        openssl("req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "60", "-subj", "/O=Harbor/CN=CA", "-addext", "keyUsage=keyCertSign", "-keyout", key, "-out", certificate)
+        attributes = ("-days", "60", "-subj", "/O=Harbor/CN=CA", "-addext", "keyUsage=keyCertSign")
+        openssl("req", "-x509", "-newkey", "rsa:2048", "-nodes", *attributes, "-keyout", key, "-out", certificate)
         self.run_cert("node", "node-1", "--host=10.0.0.1")
         self.verify("node-1", "-verify_ip", "10.0.0.1")
-        # This authority expires within a year, and only the program that created it can renew it.
+        # This CA expires within a year, and only the tool that created it can renew it.
         self.run_cert("init", "--renew", code=1, expected="was created by another tool")
         (self.certs / "ca.key").unlink()
         self.run_cert("node", "node-2", code=1, expected="the CA key certs/ca.key is missing, so nothing can be signed")
@@ -209,7 +209,7 @@ class ShowTest(Certificates):
         return json.loads(self.run_cert("show", "--json", *files, code=code))
 
     def make(self, name, *flags):
-        """Creates a self-signed certificate, as other programs do."""
+        """Creates a self-signed certificate, as other tools do."""
         key, certificate = self.work_dir / f"{name}.key", self.work_dir / f"{name}.crt"
         openssl("req", "-x509", "-nodes", "-subj", f"/CN={name}", "-keyout", key, "-out", certificate, *flags)
         return certificate
@@ -303,7 +303,7 @@ class LocalClusterTest(Certificates):
         result = e2e.coracle("get", "a", "--timeout=2000", environment=access)
         self.assertEqual(result.returncode, 4, result)
 
-        # A client has a certificate of the same authority, but must not be accepted at the nodes' port.
+        # A client's certificate is from the same CA, but must not be accepted on the peer port.
         def handshake(name):
             context = ssl.create_default_context(cafile=certs / "ca.crt")
             context.load_cert_chain(certs / f"{name}.crt", certs / f"{name}.key")

@@ -34,7 +34,7 @@ class CommandLine(e2e.TestCase):
         self.assertIn(expected, result.stdout + result.stderr)
 
     def launch(self, *arguments):
-        """Starts a command that keeps running. Its output goes to a file, so that nobody has to read it."""
+        """Starts a long-running command. Its output goes to a file, so that it can't block on a full pipe."""
         output = self.directory() / "output"
         with output.open("wb") as file:
             process = subprocess.Popen(
@@ -87,7 +87,7 @@ class TerminalTest(CommandLine):
             while True:
                 self.assertTrue(select.select([terminal], [], [], e2e.WAIT_S)[0], output)
                 output += os.read(terminal, 65536)
-        except OSError:  # the command has ended
+        except OSError:  # the command has exited
             return output, os.waitstatus_to_exitcode(os.waitpid(command, 0)[1])
         finally:
             os.close(terminal)
@@ -126,7 +126,7 @@ class TerminalTest(CommandLine):
                 self.assertIn("ä€😀".encode(), value)
             if words == "user list":
                 self.assertEqual(output, b"k" + shown + b"\r\n")
-        # Programs get the bytes.
+        # A pipe gets the raw bytes.
         node.request("POST", "/v3/kv/put", body)
         done = subprocess.run(
             [e2e.BINARY, "get", "k", "--prefix"], env={**e2e.clean_environment(), **self.environment}, capture_output=True
@@ -199,7 +199,7 @@ class KeysTest(CommandLine):
         self.run_ok("put", "session", "alice", "--ttl=600")
         (lease,) = self.run_ok("lease", "list").split()
         self.assertRegex(self.run_ok("lease", "ttl", lease, "--keys"), r"of 600 s\nsession\n$")
-        self.run_failing(2, "only one of", "put", "session", "x", "--ttl=60", f"--lease={lease}")
+        self.run_failing(2, "mutually exclusive", "put", "session", "x", "--ttl=60", f"--lease={lease}")
         self.run_failing(2, "the key is empty", "put", "", "x", "--ttl=60")
         # If the put fails, no lease may be left.
         self.run_failing(1, "key_missing", "put", "none", "--ignore-value", "--ttl=60")
@@ -267,7 +267,7 @@ class KeysTest(CommandLine):
         self.assertRegex(self.run_ok("lease", "ttl", lease, "--keys"), r"^\d+ of 60 s\nsession\n$")
         self.assertEqual(self.run_ok("lease", "keepalive", lease, "--once"), "renewed: 60 s\n")
         self.assertEqual(self.run_ok("lease", "revoke", lease), "revoked\n")
-        self.run_failing(3, "no such key", "get", "session")
+        self.run_failing(3, "key not found", "get", "session")
         self.run_failing(3, "lease not found", "lease", "keepalive", lease)
         two_mistakes = e2e.coracle("lease", "grant", "x", "--id=zz")
         self.assertEqual(two_mistakes.stderr, 'coracle: invalid TTL "x"; use a number of seconds from 1 to 9000000000\n')
@@ -306,7 +306,7 @@ class KeysTest(CommandLine):
                 _, *rows = self.run_ok("status", f"--endpoints={node.endpoint()}").split("\n\n")[1].splitlines()
                 return [row.split()[-1].isdigit() for row in rows] == 3 * [True]
 
-            e2e.wait_until(all_are_known, "the leader answers in time")
+            e2e.wait_until(all_are_known, "the leader responds in time")
 
     def test_leadership_transfer(self):
         self.begin(3)
@@ -374,7 +374,7 @@ class KeysTest(CommandLine):
         node.wipe()
         restored = self.run_ok("restore", work_dir / "b.snap", *flags)
         node.wipe()
-        # With another token, it is another cluster, which doesn't accept nodes of the first attempt.
+        # Another cluster token gives another cluster, which doesn't accept nodes of the first attempt.
         self.assertNotEqual(self.run_ok("restore", work_dir / "b.snap", "--initial-cluster-token=2", *flags), restored)
         node.start()
         alone.wait_until_writable()
@@ -430,7 +430,7 @@ class KeysTest(CommandLine):
         assert_all_fail()  # no quorum
         one.pause()
         assert_all_fail(f"--endpoints={one.endpoint()}")
-        assert_all_fail(f"--endpoints={others[0].endpoint()}")  # nobody listens
+        assert_all_fail(f"--endpoints={others[0].endpoint()}")  # nothing is listening
 
     def test_a_node_restarts_under_load(self):
         self.begin(1)
@@ -463,7 +463,7 @@ class KeysTest(CommandLine):
         self.assertGreater(watched["watchers"]["past_seconds"], 0)
         # The value is larger than what a connection sends at a time.
         self.run_ok("bench", "--grpc", "--quiet", "--op=put", "--connections=1", "--keys=1", "--count=5", "--value-size=1200000")
-        # Only the keys that must be kept may be left.
+        # The runs must have deleted their own keys.
         self.assertEqual(self.run_ok("get", "", "--prefix", "--keys-only").splitlines(), before)
         self.assertEqual(self.run_ok("lease", "list"), "")
         # There is more than one page of keys.
@@ -474,7 +474,7 @@ class KeysTest(CommandLine):
 
 
 class EtcdctlTest(CommandLine):
-    """Tests the program under the name `etcdctl`. test/compat/etcd/test_etcdctl.py compares all of its commands with the real one."""
+    """Tests the binary under the name `etcdctl`. test/compat/etcd/test_etcdctl.py compares all of its commands with the real one."""
 
     def setUp(self):
         super().setUp()
@@ -551,7 +551,7 @@ class EtcdctlTest(CommandLine):
 class CoordinationTest(CommandLine):
     def test_a_watch_misses_nothing(self):
         self.begin(3)
-        # All commands are connected to a follower, so that the leader has no write under way when it dies.
+        # All commands are connected to a follower, so that no write is in flight at the leader if it fails.
         first, second = self.nodes.followers()
         self.environment = {"CORACLE_ENDPOINTS": f"{first.endpoint()},{second.endpoint()}"}
         watch = self.launch("watch", "jobs/", "--prefix", "--json")
@@ -593,7 +593,7 @@ class CoordinationTest(CommandLine):
         self.run_failing(1, "another client holds it", "lock", "l/below", "--wait=1", "true")
         self.assertEqual(self.end(below), 0)
 
-        # A signal ends the program and releases the lock. The next one must get it at once.
+        # A signal terminates the command and releases the lock. The next waiter must get it at once.
         holder = self.launch("lock", "l", "--ttl=600")
         e2e.wait_until(holder.output, "it holds the lock")
         waiting = self.launch("lock", "l", "--ttl=600", "--", "sh", "-c", "echo mine; exec sleep 600")
@@ -603,7 +603,7 @@ class CoordinationTest(CommandLine):
         self.assertEqual(self.run_ok("get", "l", "--prefix"), "")
 
     def hold(self):
-        """Runs a program that starts another one. Returns their process ids."""
+        """Runs a command under a lock, which starts a child. Returns the lock holder, and the PIDs of the child and the command."""
         script = "sleep 600 & echo $! $$; wait"
         holder = self.launch("lock", "l", "--ttl=3", "--timeout=1000", "--", "sh", "-c", script)
         return holder, [int(word) for word in e2e.wait_until(holder.output, "it holds the lock").split()]
@@ -651,7 +651,7 @@ class CoordinationTest(CommandLine):
             read_until(b"begun")
             os.write(terminal, b"\x03")
             read_until(b"told")  # exactly once: the terminal sends the signal
-            e2e.wait_until(lambda: not self.is_pending(holder, signal.SIGINT), "it took the first, which a second would join")
+            e2e.wait_until(lambda: not self.is_pending(holder, signal.SIGINT), "the first signal is delivered, so that the second isn't merged with it")
             os.kill(holder, signal.SIGINT)
             read_until(b"told\r\ntold")
             os.kill(holder, signal.SIGHUP)

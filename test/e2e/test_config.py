@@ -1,5 +1,4 @@
-"""Tests wrong configuration, damaged files and faulty peers. Everything must be refused with the reason, and nothing may be
-harmed."""
+"""Tests invalid configurations, corrupt files and faulty peers. Each must be rejected with a reason, and without side effects."""
 
 import contextlib
 import json
@@ -19,7 +18,7 @@ import cluster as e2e
 import peer
 import peer_tls
 
-# The command line that users of the original program have. D is a directory, and three such nodes share one machine.
+# The command line of the original specification. D is a directory, and three such nodes share one host.
 LAUNCH_LINE = (
     "--id=node-1 --api-port=7777 --rpc-port=6666 --log-entry-path=D/log --log-metadata-path=D/log/metadata.json "
     "--raft-state-path=D/state/state.json --election-timeout=3000 --heartbeat=500 --rpc-timeout=1000 --api-timeout=2000 "
@@ -43,7 +42,7 @@ class ProblemsTest(e2e.TestCase):
         result = e2e.coracle("serve", *flags, environment=environment, cwd=self.work_dir)
         self.assertEqual(result.returncode, exit_code, result)
         self.assertEqual(result.stdout, "", result)
-        self.assertEqual(sorted(self.work_dir.rglob("*")), before, "nothing is made")
+        self.assertEqual(sorted(self.work_dir.rglob("*")), before, "nothing is created")
         lines = result.stderr.splitlines()
         for line in lines:
             self.assertRegex(line, r"^coracle: [-a-z0-9_]+: .+; .+$")
@@ -111,7 +110,7 @@ class ProblemsTest(e2e.TestCase):
         prefix = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups") if os.geteuid() == 0 else ()
         result = e2e.coracle("serve", "--id=a", f"--data-dir={locked}/d", prefix=prefix, cwd="/")
         if result.returncode in (126, 127) or "exec" in result.stderr.split(":")[0]:
-            self.skipTest("another user can't run the program here")
+            self.skipTest("another user can't run the binary here")
         self.assertEqual(result.returncode, 2, result)
         self.assertRegex(result.stderr, r"^coracle: data_dir: can't be used: .*: Permission denied .*; give this user write permission[^\n]*\n$")
 
@@ -202,8 +201,8 @@ class ProblemsTest(e2e.TestCase):
             self.assertEqual((result.returncode, result.stdout), (0, "ok\n"), result)
 
     def test_commands(self):
-        for arguments in (["frobnicate"], ["put"], ["put", "k", "v", "w"], ["get"], ["get", "a", "b", "c"], ["get", "k", "--nonsense"], ["cluster", "fly"], ["member", "fly"], ["member", "add"]):
-            result = e2e.coracle(*arguments)
+        for command in ("frobnicate", "put", "put k v w", "get", "get a b c", "get k --nonsense", "cluster fly", "member fly", "member add"):
+            result = e2e.coracle(*command.split())
             self.assertEqual(result.returncode, 2, result)
             self.assertNotEqual(result.stderr, "")
         for arguments in (["help"], ["--help"], ["serve", "--help"], ["put", "--help"], ["cluster", "--help"], ["version"], ["--version"]):
@@ -336,7 +335,7 @@ class OneAtATimeTest(e2e.TestCase):
         cluster.wait_until_writable()
 
     def test_another_nodes_data_are_rejected(self):
-        """A node may be renamed, but not to the name of another member: then somebody has mixed up the directories."""
+        """A node may be renamed, but not to another member's name, which means that data directories were mixed up."""
         cluster = self.cluster(2).start()
         cluster.wait_until_writable()
         node = cluster.nodes[0]
@@ -419,7 +418,7 @@ class CorruptionTest(e2e.TestCase):
                     self.assertEqual((response.status, response.json().get("v")), (200, value), (node.name, key))
 
     def assert_rejects(self, node, path, offset=None):
-        """The node must end with exit code 1, and name the file and the position in it."""
+        """The node must exit with code 1, and log the file and the offset."""
         node.start()
         self.assertEqual(node.wait(), 1)
         text = node.log().splitlines()[-1]
@@ -440,7 +439,7 @@ class CorruptionTest(e2e.TestCase):
         offset = find(path, b"after the snapshot 5")
         flip(path, offset)
         self.assert_rejects(node, path, offset)
-        flip(path, offset)  # with the damage undone, the node must start with all data, because the refusal changed nothing
+        flip(path, offset)  # with the corruption undone, the node must start with all data, because the failed start changed nothing
         node.start()
         cluster.wait_until_writable()
         self.assert_has_data(cluster, expected)
@@ -466,13 +465,12 @@ class CorruptionTest(e2e.TestCase):
         path = node.data / "state"
         for offset in (0, 30, SLOT_BYTES, SLOT_BYTES + 4):
             self.assertEqual(node.stop(), 0)
-            flip(path, offset)  # one of two slots is damaged: the other one is enough
+            flip(path, offset)  # one of the two slots is corrupt, and the other one is enough
             node.start()
             cluster.wait_until_writable()
             self.assertRegex(node.log(), r"state.*offset")
         self.assertEqual(node.stop(), 0)
-        # Both slots are damaged. No other node was ever asked for a vote, so the node continues with its log, and keeps a copy of
-        # the damaged file.
+        # Both slots are corrupt. A single node has never exchanged votes, so it continues with its WAL, and keeps a copy of the corrupt file.
         flip(path, 20)
         flip(path, SLOT_BYTES + 20)
         corrupted = path.read_bytes()
@@ -487,8 +485,7 @@ class CorruptionTest(e2e.TestCase):
         node = cluster.nodes[0]
         self.assertEqual(node.stop(), 0)
         (node.data / "state").rename(node.data / "aside")
-        # If the log's metadata is missing too, the log's owner is unknown. The node must refuse to start, and must not change
-        # anything.
+        # If the WAL metadata is missing too, the WAL's owner is unknown. The node must fail to start, and must not change anything.
         (node.data / "log/metadata").rename(node.data / "aside-metadata")
         before = sorted(path.name for path in node.data.glob("**/*"))
         node.start()
@@ -515,7 +512,7 @@ class CorruptionTest(e2e.TestCase):
                 flip(path, offset)
             corrupted = path.read_bytes()
             self.assert_rejects(node, path)
-            # The damaged file was set aside unchanged. Without it, the node must still not treat itself as empty.
+            # The corrupt file was moved aside unchanged. Without it, the node must still not treat itself as empty.
             self.assertFalse(path.exists())
             aside = sorted(path.parent.glob(f"{path.name}.*"))
             self.assertEqual(aside[-1].read_bytes(), corrupted)
@@ -567,8 +564,8 @@ class CorruptionTest(e2e.TestCase):
         self.assertEqual(sum("installed a snapshot from the leader" in one.log() for one in cluster.nodes), installed)
 
     def assert_recovers(self, cluster, expected, node):
-        """The node must have all data again, and must count again: a cluster of this node and one other must work."""
-        e2e.wait_until(lambda: (status := node.cluster()) and not status["recovering"], f"{node.name} is certain again")
+        """The node must have all data again, and count toward the quorum: the cluster must work with another member down."""
+        e2e.wait_until(lambda: (status := node.cluster()) and not status["recovering"], f"{node.name} has recovered")
         cluster.wait_until_equal()
         self.assert_has_data(cluster, expected, [node])
         third = next(one for one in cluster.nodes if one is not node)
@@ -659,7 +656,7 @@ class WrongPeersTest(e2e.TestCase):
             return link.authenticate(self.attacker.key, self.secret)
 
     def test_a_forged_member_list_is_rejected(self):
-        """The list of members is newer than the node's own, and names somebody else instead of the first member."""
+        """The forged member list is newer than the node's own, and replaces the first member's ID."""
         with self.attacker.dial(self.target) as link:
             link.send(link.authenticate(self.attacker.key, self.secret), self.bootstrap_hello(cluster_token=0))
             self.assertEqual(link.receive_until("members")[-1], "members")
@@ -668,7 +665,7 @@ class WrongPeersTest(e2e.TestCase):
         struct.pack_into("<Q", members, 13, 0x77)
         forged = peer.handshake("members", peer.field(1, bytes(members)))
 
-        for frames in [forged], [self.hello(), forged], [self.hello(member=0x77, name="stranger"), forged]:
+        for frames in [forged], [self.hello(), forged], [self.hello(member=0x77, name="mallory"), forged]:
             self.send(b"".join(frames))
             with self.attacker.dial(self.target) as link:
                 link.send(link.authenticate(self.attacker.key), *frames)
@@ -694,8 +691,7 @@ class WrongPeersTest(e2e.TestCase):
         self.assert_logged_once("unknown_member")
 
     def test_another_cluster_token(self):
-        """The log contains the members, so a member's configuration doesn't matter. But a member without data needs the right
-        token."""
+        """The log contains the members, so a member's configuration doesn't matter. But a member without data needs the right cluster token."""
         for _ in range(20):
             self.send_with_secret(self.bootstrap_hello(cluster_token=7))
         self.assert_logged_once("wrong_cluster")
@@ -812,7 +808,7 @@ class WrongPeersTest(e2e.TestCase):
         follower.kill()
         intruder.flags = follower.flags
         intruder.start()
-        e2e.wait_until(lambda: any("wrong_cluster" in line for line in self.rejections()), "it is refused")
+        e2e.wait_until(lambda: any("wrong_cluster" in line for line in self.rejections()), "it is rejected")
         self.members.wait_until_writable(self.target)
         time.sleep(2)  # the foreign member keeps trying
         self.assertEqual(sum("wrong_cluster" in line for line in self.rejections()), 1, self.rejections())

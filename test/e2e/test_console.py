@@ -53,7 +53,7 @@ class Console(e2e.TestCase):
 
 class Cluster(Console):
     def test_the_health_summary(self):
-        """A well cluster, one without a member, one without a quorum, and one that is well again."""
+        """A healthy cluster loses a member, then its quorum, and then recovers."""
         cluster = self.begin()
         a, b, c = cluster.nodes
         self.open(a)
@@ -78,7 +78,7 @@ class Cluster(Console):
         self.browser.wait_for("coracle alarm disarm")
 
     def begin_with_tls(self, directory, **settings):
-        """Starts a node whose certificates end in nine days."""
+        """Starts a node whose certificates expire in nine days."""
         certs = directory / "certs"
         e2e.run(e2e.BINARY, "cert", "init", "node-1=127.0.0.1", f"--cert-dir={certs}", "--days=9")
         files = {"cert-file": certs / "node-1.crt", "key-file": certs / "node-1.key"}

@@ -14,8 +14,7 @@ def encoded(text):
 
 
 def lock(node, lease):
-    """Returns the key of the lock's holder. The answer may take long, so it is chunked, which e2e's own client doesn't
-    support."""
+    """Returns the lock holder's key. The response is chunked, because it may take long, and e2e.Client doesn't support that."""
     body = json.dumps({"name": encoded("door"), "lease": lease}).encode()
     with urllib.request.urlopen(f"http://{node.endpoint()}/v3/lock/lock", body, e2e.WAIT_S) as response:
         return base64.b64decode(json.load(response)["key"]).decode()
@@ -52,8 +51,7 @@ class CoordinationTest(e2e.TestCase):
         self.assertEqual((self.nodes[0].request("GET", "/v1/data/count").json()["v"], rejected), ("30", 30))
 
     def test_a_lease_with_very_many_keys(self):
-        """Revoking the lease removes the keys in parts. The request must return after the last part, and all members must reach
-        the same state."""
+        """Revoking the lease deletes the keys in batches. The request must return after the last batch, and all members must reach the same state."""
         for lease, node in enumerate((self.members.followers()[0], self.members.leader()), start=1):
             self.assertEqual(node.request("POST", "/v3/lease/grant", {"ID": lease, "TTL": 1000}).status, 200)
             for batch in range(134):

@@ -1,5 +1,4 @@
-"""Tests that the files in deploy/ agree with the program and with each other. No cluster is needed, because the files are only
-read."""
+"""Tests that the files in deploy/ agree with the binary and with each other. No cluster is needed, because the files are only read."""
 
 # needs: python3-yaml
 
@@ -155,7 +154,7 @@ class KubernetesTest(e2e.TestCase):
 
 class ServiceTest(e2e.TestCase):
     def test_the_config_file_takes_effect(self):
-        """The unit must not give flags for settings, since flags replace what the operator writes into the file."""
+        """The unit must not pass settings as flags, since flags override the operator's configuration file."""
         unit = dict(re.findall(r"^(\w+)=(.*)$", (DEPLOY / "systemd/coracle.service").read_text(), re.MULTILINE))
         program, *words = unit["ExecStart"].split()
         self.assertEqual((program, words), ("coracle", ["serve", f"--config-file={unit['ConditionPathExists']}"]))

@@ -1,4 +1,4 @@
-"""Tests `coracle doctor`: what it finds, and that a bug report has no keys, values or secrets."""
+"""Tests `coracle doctor`: its diagnostics, and that a bug report contains no keys, values or secrets."""
 
 import json
 import pathlib
@@ -18,7 +18,7 @@ class DoctorTest(test_cli.CommandLine):
         leader = self.nodes.wait_for_leader()
         leader.kill()
         self.nodes.wait_for_leader()
-        e2e.wait_until(lambda: e2e.coracle("doctor", environment=self.environment).returncode == 1, "a finding")
+        e2e.wait_until(lambda: e2e.coracle("doctor", environment=self.environment).returncode == 1, "a diagnostic")
         self.run_failing(1, f"warning  {leader.name} is unreachable", "doctor")
         response = json.loads(e2e.coracle("doctor", "--json", environment=self.environment).stdout)
         self.assertEqual((response["level"], response["findings"][0]["level"]), ("warning", "warning"))
@@ -27,7 +27,7 @@ class DoctorTest(test_cli.CommandLine):
         for node in self.nodes.running()[1:]:
             node.kill()
         e2e.wait_until(lambda: "Only 1 of 3" in e2e.coracle("doctor", environment=self.environment).stdout, "a bad cluster")
-        # A node that was cut off sees this, too. Then the next endpoint knows better, here one of another cluster.
+        # A partitioned node reports the same. The doctor then prefers an endpoint that has a quorum, here one of another cluster.
         self.assertIn("check them too", e2e.coracle("doctor", environment=self.environment).stdout)
         other = self.cluster(1).start()
         other.wait_until_writable()
@@ -37,7 +37,7 @@ class DoctorTest(test_cli.CommandLine):
         self.run_failing(2, "require --bundle", "doctor", "--log=/dev/null")
 
     def test_admission_by_address(self):
-        """It needs attention only if other machines can reach the peer port."""
+        """Admission by address is a warning only if other hosts can reach the peer port."""
         secret = f"--cluster-secret-file={e2e.write_secret(self.directory() / 'secret')}"
         for flags, levels in (([], ["note"]), (["--listen-host=0.0.0.0"], ["warning"]), (["--listen-host=0.0.0.0", secret], [])):
             cluster = self.cluster(1)
@@ -105,7 +105,7 @@ class DoctorTest(test_cli.CommandLine):
         secrets = {name: f"{name}-{'x' * 20}" for name in ("key", "value", "denied", "root", "alice", "token")}
         passwords = {name: self.directory() / name for name in ("root", "alice")}
         self.run_ok("put", secrets["key"] + "/in-a-folder", secrets["value"])
-        # Without users, the metrics name folders.
+        # Without authentication, the metrics contain key prefixes.
         self.nodes.wait_until_equal()
         self.assertIn(secrets["key"], "".join(node.metrics()))
         self.run_ok("doctor", f"--bundle={passwords['root']}.tar")

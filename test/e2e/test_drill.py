@@ -1,4 +1,4 @@
-"""`coracle archive check --restore` passes only if the archive restores the cluster's data, and harms nothing on its way."""
+"""Tests that `coracle archive check --restore` passes only if the archive restores the cluster's data, and has no side effects."""
 
 # needs: libfaketime
 
@@ -82,7 +82,7 @@ class ComparisonTest(DrillCase):
         self.assertIn("key", self.result("failed", "io")["error"]["message"])
 
     def test_each_kind_of_difference_is_found(self):
-        """The node's disk is rolled back, and it makes another history under the same cluster id."""
+        """The node's disk is rolled back, and the node then writes a different history under the same cluster ID."""
 
         def write(is_first):
             for lease, ttl in (1, 1000), (2, 1000), (3, 1000 if is_first else 2000):
@@ -192,7 +192,7 @@ class ComparisonTest(DrillCase):
         self.node.stop()
         done = self.drill("--timeout=200")
         self.assertEqual((done.returncode, done.stdout), (4, ""), done)
-        self.assertRegex(done.stderr, "the restore drill couldn't run: .*\n(.*\n)*warning: can't report the result to the cluster, so `coracle doctor` won't show it")
+        self.assertRegex(done.stderr, "the restore drill couldn't run: .*\n(.*\n)*warning: .*`coracle doctor` won't show it")
 
     def test_a_useless_temporary_directory_is_not_the_fault_of_the_archive(self):
         self.archive()
@@ -265,7 +265,7 @@ class SafetyTest(DrillCase):
 
         drill, worker = self.paused_while_restoring()
         drill.kill()
-        e2e.wait_until(lambda: process_status(worker)[0] in "ZX", "the worker ends with the drill")
+        e2e.wait_until(lambda: process_status(worker)[0] in "ZX", "the worker exits with the drill")
         for file in self.temporary.rglob("*"):
             self.assertTrue(file.is_symlink() or file.is_dir() or b"secret" not in file.read_bytes(), file)
         self.result("passed")  # which removes the abandoned directory

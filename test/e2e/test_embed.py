@@ -38,7 +38,7 @@ class Counter(unittest.TestCase):
         cls.libraries = next(cls.root.rglob("libreplog.so")).parent
 
     def flags(self, *options):
-        """Returns pkg-config's output. It looks where it always does, but below the root of our installation, and then for libuv and others."""
+        """Returns pkg-config's output. It searches the usual directories below our installation root first, and then the system's, for libuv and others."""
         usual = subprocess.run(
             ["pkg-config", "--variable=pc_path", "pkg-config"], check=True, capture_output=True, text=True
         ).stdout.strip()

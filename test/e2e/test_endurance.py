@@ -51,16 +51,15 @@ BURST_KINDS = ("put", "txn", "lease", "watch", "mixed")
 SLOW_READERS = 4
 LAST_CHUNK = b"\r\n0\r\n\r\n"
 LEASES = 50
-LEASE_SECONDS = 2  # longer than a request can be under way after its client has gone
+LEASE_SECONDS = 2  # longer than a request can stay in flight after its client has disconnected
 CYCLES_KEPT = 5  # the keys of a cycle must stay unchanged for this number of cycles
 RESTORE_EVERY = 1 if e2e.QUICK else 5
 
-# The growth that is allowed for each figure, in addition to a tenth. The cycles after the upgrade are split into two halves,
-# whose medians are compared. Load and data are the same in each cycle, so only a leak can grow by more. The speed of the machine
-# doesn't matter, because cycles are compared and not minutes. The allowance is for things that have a limit, but may be anywhere
-# below it. Memory: the end of the log, the history of one cycle, and what malloc keeps. Disk: one snapshot more or less, and a
-# segment that is being filled. Threads: those for passwords and names start when they are first needed. A quick run ends before
-# each kind of crowd has come once, so its heap still grows.
+# The growth allowed for each resource, in addition to 10%. The cycles after the upgrade are split into two halves, whose medians are compared. Load and data
+# are the same in each cycle, so only a leak can grow by more. The speed of the host doesn't matter, because cycles are compared and not minutes. The headroom
+# covers usage that is bounded, but varies below its bound. Memory: the log's tail, the history of one cycle, and what malloc retains. Disk: one snapshot more
+# or less, and a partly filled segment. Threads: those for password hashing and DNS start on first use. A quick run finishes before each kind of burst has run
+# once, so its heap still grows.
 HEADROOM = {"memory": 16 if e2e.QUICK else 4, "data": 1, "files": 4, "threads": 6, "disk": 8}
 
 
@@ -83,7 +82,7 @@ def resource_usage(node):
         "data": metrics["etcd_mvcc_db_total_size_in_bytes"] / MIB,
         "files": len(os.listdir(f"{process}/fd")),
         "threads": len(os.listdir(f"{process}/task")),
-        # A listing of the directory could be the begin of a copy, and the node would keep old files for it.
+        # The node would take a directory listing for the start of a copy, and keep its old files.
         "disk": (metrics["coracle_log_bytes"] + metrics["coracle_snapshot_bytes"]) / MIB,
     }
 
@@ -108,10 +107,10 @@ class Watcher(threading.Thread):
         """The watcher must have seen all these writes, each once and in order."""
 
         def has_seen_last_write():
-            assert self.process.poll() is None, f"`coracle watch` ended with exit code {self.process.returncode}"
+            assert self.process.poll() is None, f"`coracle watch` exited with code {self.process.returncode}"
             return self.seen and self.seen[-1][0] >= max(writes)[0]
 
-        e2e.wait_until(has_seen_last_write, "the watcher hears of the last write")
+        e2e.wait_until(has_seen_last_write, "the watcher sees the last write")
         seen, self.seen = self.seen, []
         revisions = [revision for revision, _ in seen]
         assert revisions == sorted(revisions), "changes came out of order"
@@ -126,8 +125,7 @@ class Watcher(threading.Thread):
 
 
 class SlowReader(threading.Thread):
-    """Watches all keys, but reads so slowly that the node ends the watch again and again because it is too far behind. Then it
-    starts again."""
+    """Watches all keys, but reads so slowly that the node keeps closing the watch for lagging. Reconnects each time."""
 
     def __init__(self, node):
         super().__init__(daemon=True)
@@ -184,8 +182,7 @@ class EnduranceTest(CommandLine):
         self.addCleanup(self.copy.end)
 
     def retry(self, *command, done=None):
-        """Repeats a command until a node answers in time. If an attempt without an answer took effect, the next one fails with
-        `done`."""
+        """Retries a command until a node responds in time. If an attempt timed out but took effect, the next one fails with the text `done`."""
 
         def responded():
             result = e2e.coracle(*command)
@@ -194,7 +191,7 @@ class EnduranceTest(CommandLine):
 
         return e2e.wait_until(responded, f"coracle {command}").stdout
 
-    # ---- what happens ----
+    # ---- workload and faults ----
 
     def begin_with_an_upgrade(self):
         for node in self.machines.nodes[3:]:
@@ -219,7 +216,7 @@ class EnduranceTest(CommandLine):
         return ",".join(node.endpoint() for node in self.replacer.there)
 
     def revision(self):
-        return e2e.wait_until(self.long_lived.cluster, "the member answers")["revision"]
+        return e2e.wait_until(self.long_lived.cluster, "the member responds")["revision"]
 
     def others(self):
         return [node for node in self.replacer.there if node is not self.long_lived]
@@ -276,7 +273,7 @@ class EnduranceTest(CommandLine):
             node = self.rng.choice(self.replacer.there)
             e2e.wait_until(lambda: node.request("PUT", f"/v1/data/leased-{i}?ttl={LEASE_SECONDS}", b"%d" % number).status == 200, "a key with a lease")
 
-    # ---- what has to be as it was ----
+    # ---- consistency checks ----
 
     def contents(self, prefix, node):
         return self.retry("get", prefix, "--prefix", f"--endpoints={node.endpoint()}")
@@ -286,7 +283,7 @@ class EnduranceTest(CommandLine):
         self.assertGreater(min(writes)[0], self.last_revision, "revisions went back")
         self.last_revision = max(writes)[0]
         self.watcher.check(writes)
-        e2e.wait_until(lambda: self.contents("leased-", self.long_lived) == "", "the leases end")
+        e2e.wait_until(lambda: self.contents("leased-", self.long_lived) == "", "the leases expire")
         for kept, contents in self.kept:
             self.assertEqual(self.contents(kept, self.rng.choice(self.replacer.there)), contents, f"what {kept} left")
         self.kept.append((prefix, self.contents(prefix, self.long_lived)))
@@ -313,7 +310,7 @@ class EnduranceTest(CommandLine):
             self.copy.wipe()
         backup.unlink()
 
-    # ---- what levels off ----
+    # ---- resource usage ----
 
     def record_usage(self, number, began, table):
         long_lived = resource_usage(self.long_lived)
@@ -373,7 +370,7 @@ class EnduranceTest(CommandLine):
         counted = resource_usage(self.long_lived)["disk"]
         self.assertEqual(self.long_lived.stop(), 0)
         spare = 2 * HEADROOM["disk"]  # segments that aren't used yet
-        self.assertLess(bytes_in(self.long_lived.data_dir) / MIB, counted + spare, "files that nobody needs are left")
+        self.assertLess(bytes_in(self.long_lived.data_dir) / MIB, counted + spare, "obsolete files are left")
 
 
 if __name__ == "__main__":

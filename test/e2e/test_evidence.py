@@ -68,7 +68,7 @@ class PageTest(unittest.TestCase):
 
 
 class ToolTest(e2e.TestCase):
-    """Runs the tool in a small repository, whose ./dev prints what it is told to."""
+    """Runs the tool in a small repository, whose ./dev prints canned output."""
 
     PAGE = """\
 Some text.

@@ -154,7 +154,7 @@ class ForcedStartTest(e2e.TestCase):
             shutil.copytree(copy, forced.data)
 
         for number, lose_data in enumerate(((forced.data / "state").unlink, forced.wipe, roll_back)):
-            e2e.wait_until(lambda: all(is_ready(node) for node in nodes), "all have caught up and met")
+            e2e.wait_until(lambda: all(is_ready(node) for node in nodes), "all have caught up and are connected")
             # `forced` and `behind` would be a quorum that lacks the write.
             behind.kill()
             self.put(up_to_date, f"write {number}")
@@ -176,7 +176,7 @@ class ForcedStartTest(e2e.TestCase):
         self.put(forced, "second")
         e2e.wait_until_equal(nodes)
         lost.kill()
-        self.put(forced, "third")  # the survivor knows the forced start now
+        self.put(forced, "third")  # the survivor has now recorded the forced start
         forced.kill()
         forced.wipe()
         self.start_until(forced, IGNORED)

@@ -20,7 +20,7 @@ def rfc_3339(second):
 
 
 def next_second():
-    """Waits until a new second is well under way, and returns it. Everything before the call is before this second."""
+    """Waits until 0.2 s into a new second, and returns that second. Everything before the call has an earlier timestamp."""
     second = int(time.time() + 0.2) + 1
     time.sleep(second + 0.2 - time.time())
     return second
@@ -159,7 +159,7 @@ class HistoryTest(HistoryCase):
         self.assertRegex(self.run_command("history", "a").stderr, "back to revision 3, with timestamps since .*--auto-compaction-retention")
         self.assertEqual(self.out("get", "a", f"--at={rfc_3339(after)}"), "2\n")
         for words in (["get", "a", f"--at={rfc_3339(before)}"], ["undo", "a", "--to=-1h"], ["undo", "a", "--rev=2"]):
-            self.assertRegex(self.run_command(*words, code=1).stderr, "(?s)reaches.*--auto-compaction-retention")
+            self.assertRegex(self.run_command(*words, code=1).stderr, "(?s)(reaches|how far) back.*--auto-compaction-retention")
         self.assertIn("in the future", self.run_command("get", "a", f"--at={rfc_3339(after + 3600)}", code=1).stderr)
         self.assertIn("isn't a valid time", self.run_command("get", "a", "--at=noon", code=2).stderr)
         for query in ("key=", "key=a&prefix=a", "key=a&at=14:02", "key=a&at=-1s&revision=3"):
@@ -222,7 +222,7 @@ class HistoryTest(HistoryCase):
 
 class UndoTest(HistoryCase):
     def start_undo(self, *words):
-        """Starts `coracle undo` on a terminal, and waits for its question. Returns the function that answers."""
+        """Starts `coracle undo` on a terminal, and waits for its prompt. Returns a function that types the reply."""
         keyboard, terminal = pty.openpty()
         self.addCleanup(os.close, keyboard)
         command = [e2e.BINARY, "undo", *words, f"--endpoints={self.all.endpoints()}"]

@@ -1,4 +1,4 @@
-"""Runs the client commands against a server that lies: a real node behind a proxy that rewrites the body of each response."""
+"""Runs the client commands against a malicious server: a real node behind a proxy that rewrites the body of each response."""
 
 import concurrent.futures
 import contextlib
@@ -16,7 +16,7 @@ EVIL = "x\x1b[8m\x9b\n$ ;`touch RAN`;$(touch RAN)'\";touch RAN;#"
 INT64_MAX = 2**63 - 1
 DATA, HEADERS = 0, 1  # frame types
 CONTENT_LENGTH_LITERAL, AGE_LITERAL = b"\x1f\x0d", b"\x1f\x06"  # never-indexed fields with these names (RFC 7541 §6.2.3)
-# Commands that follow a stream don't end by themselves. This only limits how long they get to crash.
+# Commands that follow a stream never exit. This is how long they are observed for crashes.
 FOLLOW_S = 1
 
 

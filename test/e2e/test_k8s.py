@@ -14,7 +14,7 @@ HOSTS = "127.0.0.1 localhost\n::1 localhost\n"
 
 
 class Pods:
-    """The pods of a StatefulSet, with what the manifest gives them. `most` is the largest size that it may be scaled to."""
+    """The pods of a StatefulSet, configured as in the manifest. `most` is the largest size that it may be scaled to."""
 
     def __init__(self, test, size=3, most=None):
         most = most or size
@@ -113,10 +113,10 @@ class K8sTest(e2e.TestCase):
         # must be alive.
         pods.publish(0)
         for node in pods.nodes:
-            e2e.wait_until(lambda: node.data.joinpath("state").exists(), "it has begun")
+            e2e.wait_until(lambda: node.data.joinpath("state").exists(), "it has started")
         time.sleep(1)
         for node in pods.nodes:
-            e2e.wait_until(lambda: self.status(node, "/livez") == 200, "it lives")
+            e2e.wait_until(lambda: self.status(node, "/livez") == 200, "it is live")
             self.assertEqual(self.status(node, "/readyz"), 503)
         pods.publish(0, 1, 2)
         pods.wait_until_writable()
@@ -172,8 +172,7 @@ class K8sTest(e2e.TestCase):
         pods.publish(0, 1, 2)
         pods.start()
         pods.wait_until_writable()
-        # Scales up by one, as `kubectl scale` does, and then by another one, whose manifest has the new size. Nobody gives a
-        # command.
+        # Scales up by one, as `kubectl scale` does, and then by another pod, whose manifest has the new size. No membership command is run.
         for i, size in ((3, 3), (4, 5)):
             pods.write_pod_info(i, size)
             pods.publish(*range(i + 1))
@@ -221,7 +220,7 @@ class K8sTest(e2e.TestCase):
         for size in (5, 1):
             for i, node in enumerate(pods.nodes):
                 if i >= size:
-                    continue  # the StatefulSet wouldn't start this pod, and the node would refuse to start, because it isn't in its own configuration
+                    continue  # the StatefulSet wouldn't start this pod, and the node would reject a configuration that doesn't list it
                 self.assertEqual(node.stop(), 0)
                 pods.write_pod_info(i, size)
                 before = len(node.log())

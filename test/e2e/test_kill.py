@@ -33,7 +33,7 @@ SETTINGS = {
     "rpc-timeout": 500,
     "api-timeout": 900,
     "api-fwd-timeout": 700,
-    # Small limits, so that snapshots are made and installed, and segments end, during the faults.
+    # Small limits, so that snapshots are created and installed, and segments roll over, during the faults.
     "snapshot-log-bytes": "256KiB",
     "log-tail-bytes": "256KiB",
     "log-cache-bytes": "64KiB",
@@ -119,17 +119,16 @@ class Nemesis:
                 node.resume()
 
     def clear_faults(self):
-        """Ends all faults. Now the cluster must serve through every node."""
+        """Clears all faults. The cluster must then serve through every node."""
         self.heal()
         self.resume()
         self.start_all()
         self.cluster.wait_until_writable()
 
     def wipe_one(self):
-        """Removes a node's disk. The next disk may be lost only after this node has caught up, or there would be no quorum of
-        disks."""
+        """Wipes a node's disk, but only after all nodes have recovered. Otherwise a quorum of disks could be lost."""
         for node in self.cluster.nodes:
-            e2e.wait_until(lambda: (status := node.cluster()) and not status["recovering"], f"{node.name} is certain")
+            e2e.wait_until(lambda: (status := node.cluster()) and not status["recovering"], f"{node.name} has recovered")
         node = self.rng.choice(self.cluster.nodes)
         node.kill()
         node.wipe()
@@ -173,7 +172,7 @@ class KillTest(e2e.TestCase):
     def test_no_acknowledged_write_is_lost(self):
         seed = int(os.environ.get("CORACLE_TEST_SEED", random.randrange(1 << 32)))
         network = self.network() if e2e.namespaces_work() else None
-        print(f"seed {seed}, {ROUNDS} rounds, {'cables are cut too' if network else 'no network namespaces: no partitions'}")
+        print(f"seed {seed}, {ROUNDS} rounds, {'with partitions' if network else 'no network namespaces: no partitions'}")
         rng = random.Random(seed)
         cluster = self.cluster(settings=SETTINGS, network=network).start()
         cluster.wait_until_writable()
@@ -228,7 +227,7 @@ class KillTest(e2e.TestCase):
 
 
 class CheckerTest(unittest.TestCase):
-    """Tests that the checker used above can tell right from wrong."""
+    """Tests that the linearizability checker accepts valid histories and rejects invalid ones."""
 
     def check(self, *operations):
         return history.problems([Operation(*operation) for operation in operations])

@@ -1,5 +1,4 @@
-"""Tests a node's life: it starts, transfers the leadership, stops, and comes back with or without its data. Also tests the
-commands for this."""
+"""Tests a node's lifecycle: start, leadership transfer, shutdown, and restart with or without its data. Also tests the commands for these."""
 
 import contextlib
 import json
@@ -17,7 +16,7 @@ import cluster as e2e
 
 
 class Writer(threading.Thread):
-    """Writes one key after the other through one node, and records how each write ended."""
+    """Writes keys sequentially through one node, and records the outcome of each write."""
 
     def __init__(self, node):
         super().__init__(daemon=True)
@@ -50,10 +49,10 @@ class Writer(threading.Thread):
 
 
 class WaitingTest(e2e.TestCase):
-    """A request that comes while there is no leader must wait, and then get an answer."""
+    """A request that arrives while there is no leader must wait, and then succeed."""
 
     def first_statuses(self, cluster):
-        """Returns each node's answers to the first requests after its port has opened."""
+        """Returns the statuses of each node's first requests after its port has opened."""
         statuses = []
 
         def send_requests(node):
@@ -95,7 +94,7 @@ class WaitingTest(e2e.TestCase):
         e2e.wait_until(lambda: all(len(writer.acknowledged) > 50 for writer in writers), "writes")
         leader.kill()
         before = [len(writer.acknowledged) for writer in writers]
-        e2e.wait_until(lambda: all(len(w.acknowledged) > n + 50 for w, n in zip(writers, before)), "writes go on")
+        e2e.wait_until(lambda: all(len(w.acknowledged) > n + 50 for w, n in zip(writers, before)), "writes continue")
         for writer in writers:
             writer.finish()
             self.assertEqual(writer.failures, [])
@@ -118,12 +117,12 @@ class StoppingTest(e2e.TestCase):
             e2e.wait_until(lambda: len(writer.acknowledged) > 50, "writes")
             self.assertEqual(leader.stop(), 0)
             before = len(writer.acknowledged)
-            e2e.wait_until(lambda: len(writer.acknowledged) > before + 50, "writes go on")
+            e2e.wait_until(lambda: len(writer.acknowledged) > before + 50, "writes continue")
             writer.finish()
             self.assertLess(len(writer.failures), 25, "a short gap, not an election timeout")
             self.assertNotIn("timeout", writer.failures)
             successor = cluster.wait_for_leader(among=others)
-            self.assertEqual(successor.cluster()["term"], term + 1, "one election, which nobody contested")
+            self.assertEqual(successor.cluster()["term"], term + 1, "one election, with a single candidate")
             for node in others:
                 with node.client() as client:
                     for number in writer.acknowledged:
@@ -136,8 +135,8 @@ class StoppingTest(e2e.TestCase):
         cluster = self.cluster(3, {"election-timeout": 500, "heartbeat": 100, "api-timeout": 1000})
         alone = cluster.nodes[0]
         alone.start()
-        e2e.wait_until(lambda: alone.data.joinpath("state").exists(), "it has begun")
-        e2e.wait_until(lambda: self.responds(alone, "/livez"), "it lives")
+        e2e.wait_until(lambda: alone.data.joinpath("state").exists(), "it has started")
+        e2e.wait_until(lambda: self.responds(alone, "/livez"), "it is live")
         self.assert_json_error(alone.request("GET", "/v1/data/a"), 503, "not_ready")
         ready = alone.request("GET", "/readyz")
         self.assertEqual(ready.status, 503)
@@ -225,7 +224,7 @@ class LogTest(e2e.TestCase):
         time.sleep(4)  # also while idle
         for node, before in zip(cluster.nodes, logs):
             new = [line for line in node.log()[len(before) :].splitlines() if "started a new WAL segment" not in line]
-            # On a slow machine, the log may say so, but nothing else.
+            # On a slow host, warnings about slowness are allowed, but nothing else.
             new = [line for line in new if "is slow" not in line]
             self.assertEqual(new, [], node.name)
 
@@ -277,7 +276,7 @@ class RestartTest(e2e.TestCase):
                     self.assertEqual(found, value, (node.name, key))
 
     def wait_until_durable(self, cluster):
-        """A member may have applied an entry that two others have on their disks, before it has written the entry itself."""
+        """A member may apply an entry that two others have persisted before it has persisted the entry itself."""
 
         def durable():
             status = cluster.leader().cluster()
@@ -354,7 +353,7 @@ class RestartTest(e2e.TestCase):
             node.start()
             cluster.wait_until_writable()
             self.assertIn("wiped", node.log())
-            e2e.wait_until(lambda: (status := node.cluster()) and not status["recovering"], "it is certain again")
+            e2e.wait_until(lambda: (status := node.cluster()) and not status["recovering"], "it has recovered")
             # The cluster now needs this node's vote.
             other = next(one for one in cluster.nodes if one is not node)
             other.kill()
@@ -384,7 +383,7 @@ class RestartTest(e2e.TestCase):
         for node in cluster.nodes:
             self.assert_json_error(node.request("GET", "/v1/data/key-1"), 503)
             self.assert_json_error(node.request("POST", "/v1/data", {"k": "key-1", "v": "lost?"}), 503)
-        # The operator's decision: one of the nodes counts as it is, and the other one catches up from the two.
+        # The operator forces one node to vote without its data. The remaining node then catches up from the new quorum.
         forced = cluster.nodes[1]
         forced.kill()
         forced.wipe()
@@ -392,7 +391,7 @@ class RestartTest(e2e.TestCase):
         forced.start()
         cluster.wait_until_writable()
         self.assert_has_data(cluster.nodes, expected)
-        e2e.wait_until(lambda: not any(node.cluster()["recovering"] for node in cluster.nodes), "all are certain")
+        e2e.wait_until(lambda: not any(node.cluster()["recovering"] for node in cluster.nodes), "all have recovered")
         cluster.wait_until_equal()
 
 
@@ -418,12 +417,12 @@ class FullDiskTest(e2e.TestCase):
             other.request("POST", "/v1/data", {"k": "large", "v": "x" * 300000})
             return full.cluster()["disk_full"]
 
-        e2e.wait_until(fills, "the log finds no room")
+        e2e.wait_until(fills, "the disk is full")
         e2e.wait_until(lambda: cluster.leader() not in (None, full), "another one leads")
         cluster.wait_until_writable()
         self.assertTrue(full.cluster()["disk_full"])
         filler.unlink()
-        e2e.wait_until(lambda: not full.cluster()["disk_full"], "there is room again")
+        e2e.wait_until(lambda: not full.cluster()["disk_full"], "there is free space again")
         cluster.wait_until_equal()
 
 
@@ -458,7 +457,7 @@ class MembershipTest(e2e.TestCase):
         node = cluster.nodes[0]
         self.write(cluster, node, members[:1])
         node.start()
-        e2e.wait_until(lambda: node.cluster(), "it answers")
+        e2e.wait_until(lambda: node.cluster(), "it responds")
         time.sleep(2)  # long enough for it to become leader
         status = node.cluster()
         self.assertEqual([member["node_id"] for member in status["members"]], ["node-1", "node-2", "node-3"])
@@ -480,7 +479,7 @@ class MembershipTest(e2e.TestCase):
         cluster.wait_until_writable()
         self.assertRegex(node.log(), r"WARN.*node-9")
         self.assertEqual([member["node_id"] for member in node.cluster()["members"]], ["node-1", "node-2", "node-3"])
-        # The member still counts: with one of the others, there is a quorum.
+        # The member still votes: with one of the others, there is a quorum.
         cluster.nodes[1].kill()
         cluster.wait_until_writable()
         cluster.nodes[1].start()
@@ -541,7 +540,7 @@ class CommandsTest(e2e.TestCase):
 
         result = self.run_failing(3, "get", "message", environment=environment)
         self.assertEqual(result.stdout, "")
-        self.assertIn("no such key", result.stderr)
+        self.assertIn("key not found", result.stderr)
         result = self.run_failing(3, "get", "message", "--json", environment=environment)
         self.assertEqual(json.loads(result.stdout or result.stderr)["error"]["code"], "not_found")
         self.run_failing(1, "put", "k", f"--file={raw}-missing", environment=environment)
@@ -698,7 +697,7 @@ class CommandsTest(e2e.TestCase):
         alone = endpoints.split(",")[int(name[-1]) - 1]
         self.run_ok("put", "k", "after", f"--endpoints={alone},{endpoints}")  # the client finds the majority
 
-        # The same process answers, but learns nothing of the others, and neither writes nor serves an old value.
+        # The same process still responds, but can't reach its peers. It neither accepts writes nor serves a stale value.
         self.assertNotEqual(rows()[name]["status"]["role"], "leader")
         self.run_failing(4, "put", "lost", "v", f"--endpoints={alone}", "--timeout=1000")
         self.run_failing(4, "get", "k", f"--endpoints={alone}", "--timeout=1000")
@@ -723,7 +722,7 @@ class CommandsTest(e2e.TestCase):
         self.assertIn("reconnected", self.run_ok("cluster", "start", directory))
         self.run_ok("cluster", "cut", "n-1", directory)
         self.assertIn("writes fail until you start another node", self.run_ok("cluster", "cut", "n-2", directory))
-        self.run_ok("cluster", "kill", "n-1", directory)  # a cut ends with its process
+        self.run_ok("cluster", "kill", "n-1", directory)  # a partition ends when its process exits
         self.run_failing(1, "cluster", "cut", "n-1", directory)
         self.assertEqual(self.run_ok("cluster", "start", directory), "started n-1\nreconnected n-2\n")
         self.assertNotIn("partitioned", self.run_ok("cluster", "status", directory))
@@ -767,12 +766,12 @@ class CommandsTest(e2e.TestCase):
         self.assertEqual(running(), two)
         data.unlink()
         (work_dir / "aside").rename(data)
-        # Now the node starts. When the command ends, it must end this node, but not the others.
+        # Now the node starts. When the command exits, it must stop this node, but not the others.
         process = subprocess.Popen([e2e.BINARY, "cluster", "up", directory], stdout=subprocess.PIPE, env=e2e.clean_environment(), text=True)
         self.addCleanup(process.stdout.close)
         self.addCleanup(process.kill)
         while "Ctrl-C" not in (line := process.stdout.readline()):
-            self.assertNotEqual(line, "", "it ended")
+            self.assertNotEqual(line, "", "it exited")
         self.run_ok("cluster", "status", directory)
         process.send_signal(signal.SIGINT)
         self.assertEqual(process.wait(e2e.WAIT_S), 0)
@@ -818,22 +817,22 @@ class CommandsTest(e2e.TestCase):
             line = ""
             while "Ctrl-C" not in line:
                 line = process.stdout.readline()
-                self.assertNotEqual(line, "", "it ended")
+                self.assertNotEqual(line, "", "it exited")
             self.assertEqual(self.run_ok("put", "k", "v", f"--endpoints={endpoints}", "--timeout=30000"), "ok\n")
             process.send_signal(number)
             self.assertIn("stopped", process.stdout.read())
             self.assertEqual(process.wait(e2e.WAIT_S), 0)
             self.assertEqual(self.run_ok("cluster", "down", directory), "no node was running\n")
-        # If the command is killed, its nodes must end too.
+        # If the command is killed, its nodes must exit too.
         process = subprocess.Popen([e2e.BINARY, "cluster", "up", directory], stdout=subprocess.PIPE, env=e2e.clean_environment(), text=True)
         self.addCleanup(process.stdout.close)
         line = ""
         while "Ctrl-C" not in line:
             line = process.stdout.readline()
-            self.assertNotEqual(line, "", "it ended")
+            self.assertNotEqual(line, "", "it exited")
         process.kill()
         process.wait()
-        e2e.wait_until(lambda: e2e.coracle("cluster", "down", directory).stdout == "no node was running\n", "they end too")
+        e2e.wait_until(lambda: e2e.coracle("cluster", "down", directory).stdout == "no node was running\n", "they exit too")
 
     def test_backup_restore_debug(self):
         cluster = self.cluster(1, {"snapshot-log-bytes": "64KiB"}).start()
@@ -847,7 +846,7 @@ class CommandsTest(e2e.TestCase):
         backup = work_dir / "backup.snap"
         self.run_ok("backup", backup, f"--data-dir={node.data_dir}")
         self.run_ok("backup", backup, "--check")
-        # A new backup is made on request, and contains everything that was acknowledged.
+        # A new backup is created on request, and contains all acknowledged writes.
         endpoint = f"--endpoints=127.0.0.1:{node.api_port}"
         for i in range(2):
             with node.client() as client:

@@ -11,7 +11,7 @@ import cluster as e2e
 ROUNDS = 10 if e2e.QUICK else 100
 WRITERS = 4
 
-# With these settings, segments and snapshots are begun all the time.
+# With these settings, the node starts new segments and snapshots all the time.
 SETTINGS = ["--snapshot-log-bytes=1MiB", "--log-segment-bytes=4MiB", "--log-tail-bytes=0"]
 
 READ_WRITES = 100
@@ -65,7 +65,7 @@ class LiveCopyTest(e2e.TestCase):
             taken = list(load.taken)
             (work_dir / "copy").mkdir()
             result = subprocess.run(["cp", "-r", node.data_dir, work_dir / "copy"], stderr=subprocess.PIPE, text=True)
-            # A file that nothing needed may have been on its way out. The copy must start without it.
+            # The node may remove an obsolete file during the copy. The copy must start without it.
             incomplete += result.returncode != 0
             for line in result.stderr.splitlines():
                 self.assertIn("No such file", line)

@@ -1,8 +1,7 @@
-"""Tests members that join, leave, move and are replaced. Clients write meanwhile, and no acknowledged write may be lost. If an
-operator asks for something impossible, the answer must give the reason, and nothing may be half done.
+"""Tests members that join, leave, move and are replaced. Clients write meanwhile, and no acknowledged write may be lost. An invalid membership change must
+be rejected with a reason, and must have no partial effect.
 
-CORACLE_TEST_SEED repeats the choices of the long test, but not their timing; each run prints its seed. CORACLE_TEST_ROUNDS
-makes the test longer.
+CORACLE_TEST_SEED repeats the choices of the long test, but not their timing; each run prints its seed. CORACLE_TEST_ROUNDS makes the test longer.
 """
 
 import base64
@@ -42,8 +41,8 @@ def peer_address(node):
 
 
 class Machines:
-    """Machines, each with its own address. A node can be started on any of them, as a founder or as a new member. With
-    `secret`, all nodes have the cluster secret, so they need no token to join."""
+    """Hosts, each with its own address. A node can be started on any of them, as an initial member or a joining node. With `secret`, all nodes have the
+    cluster secret, so they need no join token."""
 
     def __init__(self, test, count, settings=None, network=None, secret=False):
         self.directory = test.directory()
@@ -78,7 +77,7 @@ class Machines:
         return self.start(node, name, "--join=" + ",".join(map(peer_address, others)), *flags)
 
     def bootstrap(self, count):
-        """Founds a cluster of node-1 … node-N on the first machines."""
+        """Bootstraps a cluster of node-1 … node-N on the first machines."""
         initial_members = self.nodes[:count]
         path = self.write_configuration({f"node-{i + 1}": node for i, node in enumerate(initial_members)})
         for i, node in enumerate(initial_members):
@@ -95,7 +94,7 @@ class Machines:
 
 
 def members(node):
-    """Returns the members that a node reports, or none if it doesn't answer."""
+    """Returns the members that a node reports, or an empty list if it doesn't respond."""
     status = node.cluster()
     return status["members"] if status is not None else []
 
@@ -140,7 +139,7 @@ def join_flags(printed):
 
 
 def change_members(*arguments, nodes):
-    """Members count as stable after 5 s. Until then, changes are refused, and an operator tries again. Returns the output."""
+    """Retries a membership change, which is rejected until the members have been connected for 5 s. Returns the output."""
 
     def done():
         result = member_command(*arguments, nodes=nodes)
@@ -151,7 +150,7 @@ def change_members(*arguments, nodes):
 
 
 class Clients:
-    """Clients that write and read through all machines, with or without a member, and record their answers."""
+    """Clients that write and read through all machines, with or without a member, and record the responses."""
 
     def __init__(self, machines, seed, prefix="key-", value_bytes=VALUE_BYTES):
         self.keys = Keys(prefix)
@@ -177,13 +176,12 @@ class Clients:
         return sum(worker.succeeded for worker in self.workers)
 
     def wait_for_more(self, count=20):
-        """Waits until the clients were served."""
+        """Waits until `count` more requests have succeeded."""
         before = self.succeeded()
         e2e.wait_until(lambda: self.succeeded() >= before + count, "clients are served")
 
     def check_history(self, nodes):
-        """Must be called after the end. There must be one explanation for everything that clients saw, and all of these nodes
-        must return this state."""
+        """Checks that the history is linearizable, including a final read of all keys through each of these nodes. Call it after the clients have stopped."""
         self.succeeded()
         operations = [operation for worker in self.workers for operation in worker.operations]
         operations += read_everything(nodes, self.keys)
@@ -220,7 +218,7 @@ class GrowTest(e2e.TestCase):
 
 
 class Replacer:
-    """Replaces one machine after the other, while members are killed and cables are cut."""
+    """Replaces one machine after the other, while members are killed and partitioned."""
 
     def __init__(self, machines, there, rng):
         self.machines = machines
@@ -243,11 +241,11 @@ class Replacer:
     def wait_for_end(self, node):
         """If a node was removed while it ran, it must notice this and stop."""
         if node.running():
-            assert node.wait() == 0, f"{node.name} was removed, and ended otherwise"
+            assert node.wait() == 0, f"{node.name} was removed, but didn't exit with code 0"
 
     def command(self, *arguments, nodes, done=None):
-        """Repeats a command until it succeeds. If an attempt without an answer took effect, the next one fails with `done`.
-        Returns what the command printed."""
+        """Retries a command until it succeeds. If an attempt timed out but took effect, the next one fails with the text `done`. Returns the command's
+        stdout."""
 
         def taken():
             nonlocal printed
@@ -269,7 +267,7 @@ class Replacer:
     # ---- faults during the changes ----
 
     def disturb(self):
-        """Sometimes kills a member, which comes back soon, or cuts a cable."""
+        """Sometimes kills a member, which is restarted soon, or partitions one."""
         kind = self.rng.choice(("nothing", "kill", "kill", "kill all", "unplug", "cut"))
         a, b = (self.machines.nodes.index(node) for node in self.rng.sample(self.there, 2))
         self.heal()
@@ -369,7 +367,7 @@ class ReplaceTest(e2e.TestCase):
     def test_every_machine_is_replaced_again_and_again(self):
         seed = int(os.environ.get("CORACLE_TEST_SEED", random.randrange(1 << 32)))
         network = self.network(7) if e2e.namespaces_work() else None
-        print(f"seed {seed}, {ROUNDS} rounds, {'cables are cut too' if network else 'no network namespaces: no cables are cut'}")
+        print(f"seed {seed}, {ROUNDS} rounds, {'with partitions' if network else 'no network namespaces: no partitions'}")
         rng = random.Random(seed)
         # Without the strict check, members count at once, and not only after they have been connected for 5 s.
         machines = Machines(self, 7, {**STRESS_SETTINGS, "strict-reconfig-check": "false"}, network, secret=True)
@@ -389,8 +387,7 @@ class ReplaceTest(e2e.TestCase):
         wait_for_members(replacer.there)
 
     def replace_in_a_row(self, count, rounds, replace):
-        """Each machine dies as soon as the new one before it is ready. This is how orchestrators do it: they know nothing of votes,
-        and wait for /readyz only."""
+        """Each machine is killed as soon as the previous replacement is ready. Orchestrators do this: they ignore voter status, and wait only for /readyz."""
         machines = Machines(self, count + rounds, {**FAST, "snapshot-log-bytes": "256KiB"}, secret=True)
         there = machines.bootstrap(count)
         with Clients(machines, random.randrange(1 << 32)) as clients:
@@ -453,7 +450,7 @@ class LostMajorityTest(e2e.TestCase):
             node.kill()
 
         survivor.start()
-        e2e.wait_until(survivor.cluster, "it answers")
+        e2e.wait_until(survivor.cluster, "it responds")
         result = member_command("remove", "node-2", "--timeout=2000", nodes=[survivor])
         self.assertEqual(result.returncode, 4, result)  # a majority would have to agree
         self.assertEqual(survivor.stop(), 0)
@@ -490,7 +487,7 @@ class LostMajorityTest(e2e.TestCase):
 
 
 class AddressTest(e2e.TestCase):
-    """Members must find each other at new addresses. Nobody gives a command."""
+    """Members must find each other at new addresses, without a membership command."""
 
     def move(self, node):
         """Stops the machine, and gives it other ports."""
@@ -556,7 +553,7 @@ class AddressTest(e2e.TestCase):
 
 
 class OperatorTest(e2e.TestCase):
-    """Tests mistakes of an operator, and the answers to them."""
+    """Tests operator mistakes, and the errors that they cause."""
 
     def assert_rejected(self, result, exit_code, *words):
         self.assertEqual(result.returncode, exit_code, result)
@@ -573,7 +570,7 @@ class OperatorTest(e2e.TestCase):
             self.assertEqual(node.request("POST", f"/v3/auth/{call}", body).status, 200)
 
     def wait_until_rejected(self, node):
-        """Waits until the node says that the cluster rejects it, and stops it."""
+        """Waits until the node logs that the cluster rejected it, then stops and wipes it."""
         e2e.wait_until(lambda: "the cluster rejected this node" in node.log(), f"{node.name} is rejected")
         node.end()
         node.wipe()
@@ -600,12 +597,12 @@ class OperatorTest(e2e.TestCase):
         two.user = one.user
         e2e.wait_until_writable(two)
         wait_for_members([one, two])
-        machines.join(three, "node-3", [one], token)  # it was good once
+        machines.join(three, "node-3", [one], token)  # the join token has been used
         self.wait_until_rejected(three)
         wait_for_members([one, two])
 
     def test_a_wiped_initial_member_proves_that_it_belongs(self):
-        """With the cluster's secret it comes back by itself. Without one, root says that it may."""
+        """With the cluster secret, the member rejoins automatically. Without one, root must authorize it."""
         for secret in (True, False):
             machines = Machines(self, 3, {**FAST, "strict-reconfig-check": "false"}, secret=secret)
             *rest, wiped = machines.bootstrap(3)
@@ -699,7 +696,7 @@ class OperatorTest(e2e.TestCase):
         self.assertNotIn("node-2", one.request("GET", "/v1/cluster", headers=root).body.decode())
         added = one.request("POST", "/v1/cluster/members", {"peer_urls": [peer_address(two)], "force": True}, headers=root)
         self.assertEqual(added.status, 200, added)
-        two.start()  # without a token, the address counts
+        two.start()  # without a join token, the node is admitted by its address
 
         def writes():
             two.assert_alive()
@@ -752,7 +749,7 @@ class OperatorTest(e2e.TestCase):
         wait_for_members([one, new])
 
     def test_a_node_that_nobody_added(self):
-        """The node says what to do. Meanwhile it must not connect again without a pause, and fill its log with that."""
+        """The node logs what to do. It must back off between connection attempts, and not flood its log."""
         machines = Machines(self, 2)
         one, new = machines.nodes
         machines.start(one, "node-1")
@@ -785,7 +782,7 @@ class OperatorTest(e2e.TestCase):
         change_members("add", address, nodes=nodes)
 
         def remove_new():
-            """Follows the advice of a command that is repeated."""
+            """Returns the command that the error of a repeated `member add` or `member replace` suggests."""
             return "coracle member remove " + next(row["member_id"] for row in members(nodes[0]) if not row["node_id"])
 
         self.assert_rejected(member_command("add", address, nodes=nodes), 1, "in use by another member", remove_new())
@@ -909,7 +906,7 @@ class OperatorTest(e2e.TestCase):
 
 class EtcdWorkflowTest(e2e.TestCase):
     def test_a_member_that_never_starts(self):
-        """A member that loses its disk must hear from all others before it votes, but not from one that never took part."""
+        """A wiped member must contact all other members before it votes, except those that have never started."""
         machines = Machines(self, 4)
         nodes = machines.bootstrap(3)
         change_members("add", peer_address(machines.nodes[3]), nodes=nodes)

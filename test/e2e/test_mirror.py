@@ -135,7 +135,7 @@ class HistoryTest(MirrorTest):
         self.begin()
 
     def save(self, node):
-        """Returns a function that takes the node back to its present state. It keeps its cluster id, as an etcd does."""
+        """Returns a function that rolls the node back to its current state. The node keeps its cluster ID, as etcd does."""
         saved = self.directory() / "data"
         node.stop()
         shutil.copytree(node.data_dir, saved)
@@ -277,10 +277,10 @@ class HistoryTest(MirrorTest):
         assert_spares("a", self.mirror())
         mirror = self.caught_up(self.mirror("--copy-again"))
 
-        # The position moves past their write, and a compaction then calls for a full copy.
+        # The mirror's position moves past the other client's write, and a compaction then forces it to copy all keys again.
         put(self.destination, "only here", "theirs")
         put(self.source, "b")
-        e2e.wait_until(lambda: "b" in contents(self.destination), "the mirror goes on")
+        e2e.wait_until(lambda: "b" in contents(self.destination), "the mirror continues")
         mirror.end()
         self.fill("c", 3)
         compact(self.source)
@@ -321,7 +321,7 @@ class HistoryTest(MirrorTest):
 
 class SizeTest(MirrorTest):
     def store(self, key, value):
-        """Only Coracle's own interface takes the longest key together with the largest value."""
+        """Only the REST API accepts the longest key together with the largest value."""
         response = self.source.request("POST", "/v1/data", {"k": key, "v": value})
         self.assertEqual(response.status, 200, response)
 
@@ -401,7 +401,7 @@ class CredentialsTest(MirrorTest):
         password.write_text("second\n")
         put(self.source, "a", "late")
         self.caught_up(mirror)
-        e2e.wait_until(lambda: "late" in watch.output(), "the watch goes on")
+        e2e.wait_until(lambda: "late" in watch.output(), "the watch continues")
 
         change_password("third")
         for process in (mirror, watch):

@@ -1,6 +1,5 @@
-"""Makes the tables of rights in SECURITY.md, by sending every method and route of the server's tables to a real node, as each kind
-of caller. Fails if the page differs, or if a method or route has no request here. CORACLE_REWRITE=1 writes the tables into the page.
-"""
+"""Generates the permission tables of SECURITY.md, by sending every method and route in the server's tables to a real node, as each kind of caller. Fails if
+the page differs, or if a method or route has no request here. CORACLE_REWRITE=1 writes the tables into the page."""
 
 import base64
 import itertools
@@ -31,12 +30,12 @@ PERMISSIONS = {
     "backup": {"permType": READ, **ALL},
     "owner": {"permType": BOTH, **ALL},
 }
-CALLERS = ["stranger", *PERMISSIONS, "root"]
+CALLERS = ["anonymous", *PERMISSIONS, "root"]
 
-# The page's words, and the callers that get through. Any other set of callers is a failure.
+# The page's terms, and the callers that each one allows. Any other set of callers is a failure.
 NEEDS = {
     "**nothing**": set(CALLERS),
-    "a user": set(CALLERS) - {"stranger"},
+    "a user": set(CALLERS) - {"anonymous"},
     "read": {"reader", "editor", "backup", "owner", "root"},
     "write": {"writer", "editor", "owner", "root"},
     "read and write": {"editor", "owner", "root"},
@@ -44,7 +43,7 @@ NEEDS = {
     "root": {"root"},
 }
 
-# ---- what the server has ----
+# ---- the server's methods and routes ----
 
 
 def sources(pattern):
@@ -129,7 +128,7 @@ def frame(kind, flags, stream, payload):
 class PermissionsTest(e2e.TestCase):
     maxDiff = None
 
-    # ---- ways to ask. Each returns "ok", "refused" or another error, and the beginning of the answer ----
+    # ---- sending requests; each function returns "ok", "denied" or another error, and the start of the response ----
 
     def connect(self):
         return socket.create_connection((self.node.api_host, self.node.api_port), e2e.WAIT_S)
@@ -138,7 +137,8 @@ class PermissionsTest(e2e.TestCase):
         data = b"" if body is None else json.dumps(body).encode()
         token = f"Authorization: Bearer {self.tokens[caller]}\r\n" if caller in self.tokens else ""
         with self.connect() as connection, connection.makefile("rb") as reader:
-            connection.sendall(f"{method} {target} HTTP/1.1\r\nHost: localhost\r\nAccept: text/html\r\n{token}Content-Length: {len(data)}\r\n\r\n".encode() + data)
+            headers = f"Host: localhost\r\nAccept: text/html\r\n{token}Content-Length: {len(data)}\r\n"
+            connection.sendall(f"{method} {target} HTTP/1.1\r\n{headers}\r\n".encode() + data)
             status = int(reader.readline().split()[1])
             head = b"".join(iter(reader.readline, b"\r\n")).lower()
             if method == "HEAD":
@@ -148,7 +148,7 @@ class PermissionsTest(e2e.TestCase):
             else:
                 text = reader.read(int(re.search(rb"content-length: (\d+)", head)[1]))
         if status in (401, 403) or (target.startswith("/v3/") and self.is_denial(text)):
-            return "refused", text
+            return "denied", text
         return "ok" if status < 400 and not text.startswith(b'{"error"') else f"HTTP {status}", text
 
     def send_grpc(self, caller, path, message):
@@ -164,11 +164,11 @@ class PermissionsTest(e2e.TestCase):
                 if stream == 1 and kind == 1:
                     text = header_blocks.decoded(text)
                 if stream == 1 and (kind == 0 or flags & 1):  # the first message, or an error
-                    return "refused" if self.is_denial(text) else "ok" if kind == 0 else "gRPC error", text
+                    return "denied" if self.is_denial(text) else "ok" if kind == 0 else "gRPC error", text
 
     @staticmethod
     def is_denial(text):
-        """As in etcd, a stranger gets INVALID_ARGUMENT, and a watch is refused within a message. So only the text tells."""
+        """As in etcd, an unauthenticated client gets INVALID_ARGUMENT, and a watch is denied inside a message. So only the text identifies a denial."""
         return b"permission denied" in text or b"user name is empty" in text
 
     def do(self, name, fields, must=True):
@@ -178,7 +178,7 @@ class PermissionsTest(e2e.TestCase):
         self.assertTrue(outcome == "ok" or not must, (name, text))
         return json.loads(text)
 
-    # ---- what requests act on. Each call makes it anew ----
+    # ---- objects that requests act on; each call creates a fresh one ----
 
     def new_name(self):
         return f"name-{next(self.numbers)}"
@@ -221,7 +221,7 @@ class PermissionsTest(e2e.TestCase):
     def learner(self):
         return int(self.do("MemberAdd", {"peerURLs": self.free_learner_slot(), "isLearner": True})["member"]["ID"])
 
-    # ---- the requests: a row's name, and a function of the caller that makes the message or the body ----
+    # ---- the requests: a row's name, and a function that builds the message or body for a caller ----
 
     def grpc_requests(self):
         put, get = {"request_put": {"key": KEY, "value": VALUE}}, {"request_range": {"key": KEY}}
@@ -321,7 +321,7 @@ class PermissionsTest(e2e.TestCase):
         self.free_learner_slot()
         return target.replace("MEMBER", f"{self.learner():016x}") if "MEMBER" in target else target
 
-    # ---- asking everybody ----
+    # ---- sending each request as each caller ----
 
     def begin(self):
         nodes = self.cluster(1, {"bcrypt-cost": 4, "auth-token-ttl": 3600, "audit-log": self.directory() / "audit.log"}).start()
@@ -338,7 +338,7 @@ class PermissionsTest(e2e.TestCase):
 
     def log_in(self):
         self.tokens = {}
-        self.do("AuthEnable", {}, must=False)  # refused if it is on
+        self.do("AuthEnable", {}, must=False)  # fails if it is already enabled
         self.tokens = {name: self.do("Authenticate", {"name": name, "password": PASSWORD})["token"] for name in CALLERS[1:]}
 
     def state(self):
@@ -347,7 +347,7 @@ class PermissionsTest(e2e.TestCase):
         return users["header"]["revision"], users["authRevision"], members, alarms
 
     def needs(self, name, make, send):
-        """Returns the word for who gets through. `make(caller)` returns a request, and `ask(caller, request)` sends it."""
+        """Returns the term in NEEDS for the callers that are allowed. `make(caller)` builds a request, and `send(caller, request)` sends it."""
         outcomes = {}
         for caller in CALLERS:
             request = make(caller)
@@ -355,9 +355,9 @@ class PermissionsTest(e2e.TestCase):
             try:
                 outcomes[caller], text = send(caller, request)
             except OSError as error:
-                raise AssertionError(f"{name} didn't answer {caller}") from error
-            if outcomes[caller] == "refused":
-                self.assertEqual(self.state(), before, f"{name} was refused to {caller}, but had an effect")
+                raise AssertionError(f"{name} didn't respond to {caller}") from error
+            if outcomes[caller] == "denied":
+                self.assertEqual(self.state(), before, f"{name} was denied to {caller}, but had an effect")
             if caller not in NEEDS["read"]:
                 for secret in (KEY.encode(), VALUE.encode(), base64.b64encode(VALUE.encode())):
                     self.assertNotIn(secret, text, f"{name} shows a key or a value to {caller}")
@@ -366,7 +366,7 @@ class PermissionsTest(e2e.TestCase):
             self.assertEqual(outcomes["root"], "ok", (name, text))
         if re.search("AuthDisable|UserChangePassword", name):
             self.log_in()
-        allowed = {caller for caller in CALLERS if outcomes[caller] != "refused"}
+        allowed = {caller for caller in CALLERS if outcomes[caller] != "denied"}
         self.assertEqual({outcomes[caller] for caller in allowed}, {outcomes["root"]}, (name, outcomes))
         self.assertIn(allowed, NEEDS.values(), name)
         return next(word for word, callers in NEEDS.items() if callers == allowed)
@@ -411,7 +411,7 @@ class PermissionsTest(e2e.TestCase):
         fresh = page[: page.index("-->\n") + 4] + tables
         if os.environ.get("CORACLE_REWRITE"):
             PAGE.write_text(page := fresh)
-        self.assertEqual(page, fresh, "rights have changed. If that is intended: CORACLE_REWRITE=1 ./dev test e2e/permissions")
+        self.assertEqual(page, fresh, "permissions have changed. If that is intended: CORACLE_REWRITE=1 ./dev test e2e/permissions")
 
 
 if __name__ == "__main__":

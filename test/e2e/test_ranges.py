@@ -1,5 +1,4 @@
-"""Tests answers that are larger than what a node creates at a time: as JSON, to a client that reads slowly while others
-write."""
+"""Tests range responses that are larger than a node builds at once: as JSON, to a client that reads slowly while others write."""
 
 import base64
 import http.client

@@ -31,7 +31,7 @@ def tour(run):
 
 
 def check_tour(test, run, output, errors):
-    """Compares what tour(turn) printed with the README. Returns the rest of the output."""
+    """Compares the output of tour(run) with the README. Returns the rest of the output."""
     test.assertGreater(len(list(blocks())), 3)
     for number, (block, expected) in enumerate(blocks()):
         printed, _, output = output.partition(f"== {run}.{number}\n")
@@ -64,8 +64,7 @@ class Readme(e2e.TestCase):
         ran = self.dev(work_dir, "run", "--detach", f"--api-port-start={api}", f"--rpc-port-start={rpc}")
         self.assertIn(f"http://127.0.0.1:{api}/v1/data", ran)
 
-        # The shell's folder isn't that of the repository. Only the ports are changed. Each turn ends with all commands that
-        # `./dev run` prints.
+        # The shell runs outside the repository. Only the ports are changed. Each run ends with all commands that `./dev run` prints.
         suggested = re.findall(r"^  (\S.*)$", ran, re.M)
         text = "\n".join(line for line in suggested if line.startswith("export "))
         for run in range(2):

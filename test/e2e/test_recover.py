@@ -1,4 +1,4 @@
-"""`coracle recover`: majorities are lost, and the commands that it prints are pasted into a shell, on the machine that it names."""
+"""Tests `coracle recover`: the quorum is lost, and the printed commands are pasted into a shell on the host that each step names."""
 
 import contextlib
 import hashlib
@@ -13,7 +13,7 @@ import subprocess
 import cluster as e2e
 from archiver import Archiver
 
-# Stands in for systemd, for the node whose machine the shell is on. A start returns once the node says that it serves.
+# A fake systemctl for the node on the shell's host. `start` returns once the node has sent READY=1.
 SYSTEMCTL = """#!/usr/bin/env python3
 import fcntl, os, pathlib, socket, subprocess, sys
 machine = pathlib.Path(os.environ["MACHINE"])
@@ -49,7 +49,7 @@ elif action == "start":
         except TimeoutError:
             pass
 """
-# All machines share /var/tmp here, so a copy only has to name the file that is there.
+# All hosts share /var/tmp here, so the fake scp only checks that the file exists and that the arguments match.
 SCP = '#!/bin/sh\n[ -f "$1" ] && [ "$2" = "root@127.0.0.1:$1" ]\n'
 
 
@@ -136,7 +136,7 @@ class Site:
             shutil.rmtree(self.data(name) / "member")
 
     def request(self, name, method, path, body=None):
-        """Returns the answer, or None unless it is a success."""
+        """Returns the response, or None unless its status is 200."""
         try:
             with e2e.Client("127.0.0.1", self.api[name], tls=self.tls, user=self.user) as client:
                 response = client.request(method, path, body)
@@ -145,7 +145,7 @@ class Site:
         return response if response.status == 200 else None
 
     def view(self, name):
-        return e2e.wait_until(lambda: self.request(name, "GET", "/v1/cluster"), f"{name} answers").json()
+        return e2e.wait_until(lambda: self.request(name, "GET", "/v1/cluster"), f"{name} responds").json()
 
     def put(self, key, value, name="node-1"):
         e2e.wait_until(lambda: self.request(name, "POST", "/v1/data", {"k": key, "v": value}), "a write")
@@ -160,7 +160,7 @@ class Site:
         return done.stdout
 
     def wait_until_ready(self):
-        """A founder that comes late catches up before it votes."""
+        """An initial member that starts late catches up before it votes."""
         for name in self.names:
             e2e.wait_until(lambda: self.request(name, "GET", "/readyz"), f"{name} is ready")
 
@@ -172,7 +172,7 @@ class Site:
             e2e.wait_until(lambda: b"\netcd_server_has_leader 0" in self.request(name, "GET", "/metrics").body, "no leader")
 
     def paste(self, text, here):
-        """Does what the text says. Paths that are the same on all real machines differ here."""
+        """Runs the steps of a recovery plan. Paths that would be the same on all real hosts are adjusted for each."""
         token = None
         for file in set(re.findall(r"/var/tmp/\S+snap", text)):
             text = text.replace(file, f"{self.root}/saved.snap")
@@ -312,7 +312,7 @@ class MachinesTest(e2e.TestCase):
         site.assert_intact({"first": "1", "hit": "", "later": "2"})
 
     def test_all_run_with_corrupt_logs(self):
-        """Each log is damaged at another entry. A running node reports only the entries before its damage."""
+        """Each WAL is corrupt at a different entry. A running node reports only the entries before the corruption."""
         site = Site(self, 3)
         keys = {f"key-{number}": f"<value {number}>" for number in range(5)}
 
@@ -321,7 +321,7 @@ class MachinesTest(e2e.TestCase):
 
         for key, value in keys.items():
             site.put(key, value)
-            # Otherwise a slow node may write two values into one block, and the damage would take both.
+            # Otherwise a slow node may write two values into one block, and the corruption would destroy both.
             e2e.wait_until(lambda: all(segment_with(value.encode(), name) for name in site.names), "all have written it")
         site.wait_until_equal(*site.names)
         site.stop(*site.names)
@@ -388,7 +388,7 @@ class WitnessTest(e2e.TestCase):
     def fill_until_the_witness_drops_its_log(self, site):
         def has_dropped():
             site.put("filler", "x" * 500_000)
-            # Listing the directory would look like the begin of a copy, for which a node keeps its files.
+            # The node would take a directory listing for the start of a copy, and keep its old files.
             return not (site.data("node-3") / "member/log/log-0000000000000001.seg").exists()
 
         e2e.wait_until(has_dropped, "the witness drops a segment")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests nodes on systems that lack threads or open files, or that refuse system calls."""
+"""Tests nodes on systems that run out of threads or file descriptors, or that deny system calls."""
 
 import os
 import pathlib
@@ -13,9 +13,9 @@ import unittest
 import cluster as e2e
 
 DENY_SYSCALLS = pathlib.Path(__file__).with_name("deny_syscalls.py")
-ANOTHER_USER = 54321  # has no other processes, which would count
+ANOTHER_USER = 54321  # has no other processes that would count toward the limit
 
-# A node serves in all of these places.
+# A node must serve in all of these environments.
 ENVIRONMENTS = {
     "a container without io_uring": ["io_uring_setup=EPERM"],
     "an old Docker": ["clone3=EPERM", "pwritev2=EPERM"],
@@ -75,13 +75,13 @@ class ResourceLimitsTest(e2e.TestCase):
         """The first login hashes a password, and the kernel may want a thread of its own for a write."""
         work_dir = self.directory()
         prefix = []
-        if os.geteuid() == 0:  # which no limit of threads holds for
+        if os.geteuid() == 0:  # root is exempt from the thread limit
             if shutil.which("setpriv") is None:
                 self.skipTest("root has no limit of threads")
             prefix = ["setpriv", f"--reuid={ANOTHER_USER}", f"--regid={ANOTHER_USER}", "--clear-groups"]
             work_dir.chmod(0o777)
             if subprocess.run([*prefix, e2e.BINARY, "--version"], capture_output=True).returncode != 0:
-                self.skipTest("another user can't run the program here")
+                self.skipTest("another user can't run the binary here")
         node = self.node(work_dir, prefix)
         node.start()
         e2e.wait_until_writable(node)
@@ -120,7 +120,7 @@ class ResourceLimitsTest(e2e.TestCase):
             self.assertIn("too many open files, writes are blocked", node.log())
             self.assertIn(status, (200, 504))
             resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (soft, hard))
-            e2e.wait_until(lambda: client.put("last", "1").status == 200, "writes go on")
+            e2e.wait_until(lambda: client.put("last", "1").status == 200, "writes continue")
 
 
 if __name__ == "__main__":

@@ -31,10 +31,8 @@ def put_request(key, value, extra=""):
 
 
 def exchange(node, data, heads=(), finish=False):
-    """Sends raw bytes and reads until the node closes the connection. Returns (responses, True if it was closed). With `finish`,
-    closes its own side first.
-
-    Raises an exception if there is no answer for far longer than any working machine needs."""
+    """Sends raw bytes, and returns the responses until the node closes the connection. With `finish`, half-closes the connection after sending. Fails if
+    neither a response nor a close arrives within WAIT_S."""
     responses = []
     with socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S) as stream:
         try:
@@ -42,7 +40,7 @@ def exchange(node, data, heads=(), finish=False):
             if finish:
                 stream.shutdown(socket.SHUT_WR)
         except OSError:
-            pass  # the node closed early; its earlier answers are read below
+            pass  # the node closed early; its earlier responses are read below
         rest = b""
         try:
             while True:
@@ -51,7 +49,7 @@ def exchange(node, data, heads=(), finish=False):
                 responses.append(response)
         except (ConnectionError, OSError) as error:
             if isinstance(error, socket.timeout):
-                raise AssertionError(f"neither an answer nor a close after {data[:200]!r}") from error
+                raise AssertionError(f"neither a response nor a close after {data[:200]!r}") from error
     return responses
 
 
@@ -90,13 +88,13 @@ class RestTest(e2e.TestCase):
         return self.nodes[0].request(*arguments, **named)
 
     def assert_rejected(self, data, status, code, node=None):
-        """Expects one JSON error, and then the end of the connection."""
+        """Expects one JSON error, after which the connection is closed."""
         responses = exchange(node or self.nodes[0], data)
         self.assertEqual(len(responses), 1, responses)
         self.assert_json_error(responses[0], status, code)
         self.assertEqual(responses[0].headers["connection"], "close")
 
-    # ---- what is right ----
+    # ---- valid requests ----
 
     def test_put_get_delete_through_any_node(self):
         for writer in self.nodes:
@@ -261,7 +259,7 @@ class RestTest(e2e.TestCase):
             self.assertIn("ok", node.request("GET", "/readyz?verbose").body.decode())
 
     def test_newlines(self):
-        """JSON ends with a newline, so that a terminal's prompt stands on a line of its own. Like etcd, the gateway under /v3 adds none."""
+        """JSON ends with a newline, so that a terminal's prompt appears on a line of its own. Like etcd, the gateway under /v3 adds none."""
         for path in ("/v1/cluster", "/v1/data/no/such/key", "/health", "/version", "/nothing"):
             self.assertEqual(self.request("GET", path).body[-2:], b"}\n", path)
         for body in (b'{"key":"YQ=="}', b"{"):
@@ -311,7 +309,7 @@ class RestTest(e2e.TestCase):
             self.assertNotIn(0, counts.values(), counts)
             self.assertEqual(buckets[-1][1], one["etcd_disk_wal_fsync_duration_seconds_count"])
 
-    # ---- what is wrong ----
+    # ---- invalid requests ----
 
     def test_bad_bodies(self):
         bad = {
@@ -433,8 +431,7 @@ class RestTest(e2e.TestCase):
             self.assertEqual(responses[0].headers["connection"], "close")
 
     def test_smuggling(self):
-        """If a request has two contradicting lengths, it must be refused. Otherwise a part of its body could be treated as the
-        next request."""
+        """A request with two conflicting lengths must be rejected. Otherwise part of its body could be treated as the next request."""
         hidden = put_request("smuggled", "1").decode()
         ambiguous = [
             f"Content-Length: {len(hidden)}\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n{hidden}",
@@ -504,10 +501,10 @@ class RestTest(e2e.TestCase):
         for number, part in enumerate(endless):
             with self.subTest(number=number):
                 status = self.send_until_rejected(part)
-                self.assertIn(status, (400, 414, 431), "the first answer")
+                self.assertIn(status, (400, 414, 431), "the first response")
 
     def send_until_rejected(self, part):
-        """Sends part(0), part(1), … until the node closes. Returns the status of its answer, or 0 if there is none."""
+        """Sends part(0), part(1), … until the node closes the connection. Returns the response's status, or 0 if there is none."""
         with socket.create_connection((self.nodes[0].api_host, self.nodes[0].api_port), e2e.WAIT_S) as stream:
             stream.settimeout(0.02)
             received, closed = b"", False
@@ -528,7 +525,7 @@ class RestTest(e2e.TestCase):
                     closed = True
                 if closed or received:
                     break
-            self.assertTrue(closed or received, "the node took it all")
+            self.assertTrue(closed or received, "the node accepted everything")
         return int(received.split(b" ")[1]) if received else 0
 
     def test_slow_senders(self):
@@ -565,13 +562,13 @@ class RestTest(e2e.TestCase):
                     self.assertEqual(rest, b"")
                     self.assertEqual(stream.recv(1), b"")
                 except ConnectionError:  # a reset, because the client continued to send
-                    self.assertIn(stream, endless, "closed without a word")
+                    self.assertIn(stream, endless, "closed without a response")
         finally:
             stopping.set()
             dribbler.join()
 
     def test_slow_readers(self):
-        """If a client sends many requests but never reads, the node must pause it, so that its answers don't pile up."""
+        """If a client sends many requests but never reads, the node must apply backpressure, so that responses don't pile up."""
         value = "v" * (1024 * 1024)
         self.assertEqual(self.request("POST", "/v1/data", {"k": "big", "v": value}).status, 200)
         node = self.nodes[0]
@@ -584,7 +581,7 @@ class RestTest(e2e.TestCase):
             streams.append(stream)
         self.assertEqual(node.request("GET", "/v1/data/big").json()["v"], value)
         self.assert_memory(node.resident_bytes() - before, 20 * 4 * len(value))
-        # A client that starts to read again must get all answers completely.
+        # A client that resumes reading must get all responses intact.
         rest = b""
         for _ in range(200):
             response, rest = read_one(streams[0], rest)
@@ -592,7 +589,7 @@ class RestTest(e2e.TestCase):
             self.assertEqual(len(response.json()["v"]), len(value))
 
     def test_a_watch_continues_after_large_changes(self):
-        """Each change is larger than what may wait for a client, but the system accepts it at once."""
+        """Each change exceeds the limit of a client's output queue, but the kernel accepts it at once."""
         value = "x" * 350_000
         for node in self.nodes:
             with socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S) as stream:
@@ -656,13 +653,12 @@ class RestTest(e2e.TestCase):
         for _ in range(500):
             with socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S) as stream:
                 stream.sendall(complete[: rng.randrange(len(complete) + 1)])
-                if rng.random() < 0.5:  # a reset instead of an orderly end
+                if rng.random() < 0.5:  # a reset instead of an orderly close
                     stream.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\x01\0\0\0\0\0\0\0")
         e2e.wait_until(lambda: node.metrics()["coracle_client_connections"] < 10, "all are gone")
 
     def test_random_bytes(self):
-        """Sends random bytes, and good requests with a few changed bytes. Each must get answers with a known status, or a
-        close."""
+        """Sends random bytes, and valid requests with a few changed bytes. Each must get responses with a known status, or a close."""
         rng = random.Random(11)
         good = [put_request("fuzz", "value"), GET.encode(), f"{POST}Transfer-Encoding: chunked\r\n\r\n2\r\n{{}}\r\n0\r\n\r\n".encode()]
         for _ in range(400):
@@ -739,7 +735,7 @@ class WithoutQuorumTest(e2e.TestCase):
 
 class BrowserTest(e2e.TestCase):
     def test_an_event_source_continues_after_a_compaction_it_missed(self):
-        """An EventSource sends the last id that it saw. After any status except 200, it gives up for good."""
+        """An EventSource sends the last ID that it saw. After any status except 200, it never reconnects."""
         cluster = self.cluster(1, {}).start()
         (node,) = cluster.nodes
         cluster.wait_until_writable()

@@ -57,7 +57,7 @@ class RetentionTest(e2e.TestCase):
         last_index = follower.cluster()["last_index"]
         follower.kill()
         write(40000)
-        e2e.wait_until(lambda: leader.cluster()["first_index"] > last_index + 1, "the log is cut", 20 * e2e.WAIT_S)
+        e2e.wait_until(lambda: leader.cluster()["first_index"] > last_index + 1, "the log is truncated", 20 * e2e.WAIT_S)
         follower.start()
         e2e.wait_until(lambda: follower.cluster() and follower.metrics()["coracle_snapshots_installed_total"] > 0, "it is installed", 20 * e2e.WAIT_S)
         cluster.wait_until_equal()

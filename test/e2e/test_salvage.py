@@ -1,4 +1,4 @@
-"""Tests backups of a single node with damaged files: everything readable is extracted, and the files don't change."""
+"""Tests `coracle backup --damaged` on a single node with corrupt files: everything readable is saved, and the files don't change."""
 
 import base64
 import json
@@ -54,7 +54,7 @@ class SalvageTest(e2e.TestCase):
         return next((self.node.data / "snapshot").glob("*.snap"))
 
     def corrupt(self, path, marker, first=False):
-        """Changes some bytes at the last or the first occurrence of the mark."""
+        """Overwrites some bytes at the last or the first occurrence of the marker."""
         data = bytearray(path.read_bytes())
         at = data.index(marker.encode()) if first else data.rindex(marker.encode())
         data[at : at + 5] = b"XXXXX"
@@ -64,7 +64,7 @@ class SalvageTest(e2e.TestCase):
         return next(path for path in (self.node.data / "log").glob("*.seg") if marker.encode() in path.read_bytes())
 
     def salvage(self, *restore_flags):
-        """Rescues the stopped node. Returns a new node with what is left, and the report about what is missing."""
+        """Salvages the stopped node's data and restarts the node from it. Returns the report of what is missing."""
         self.node.start()
         self.node.wait()
         self.assertRegex(self.node.log(), "could not start node.*coracle backup FILE --damaged --data-dir=DIR")
@@ -96,7 +96,7 @@ class SalvageTest(e2e.TestCase):
         self.assertFalse(saved.exists())
 
     def test_data_without_a_log(self):
-        """Data that were made from a backup have none yet, so nothing is missing."""
+        """A data directory restored from a backup has no WAL yet, so nothing is missing."""
         saved, restored = (self.node.data.parent / name for name in ("saved.snap", "restored"))
         self.put(["k"])
         self.snapshot()
@@ -110,8 +110,7 @@ class SalvageTest(e2e.TestCase):
         names = [f"k{i:02}" for i in range(60)]
         self.put(names)
         revision = int(self.node.request("GET", "/v1/data/k59").headers["etag"].strip('"'))
-        # This transaction comes after the entry that will be damaged. When the rescue repeats it, its condition holds
-        # only if no revision has changed.
+        # This transaction follows the entry that will be corrupted. When the salvage replays it, its condition holds only if no revision has changed.
         compare = {"key": text("k59"), "target": "MOD", "result": "EQUAL", "mod_revision": revision}
         put = {"requestPut": {"key": text("later"), "value": text("yes")}}
         result = self.node.request("POST", "/v3/kv/txn", {"compare": [compare], "success": [put]})
@@ -126,7 +125,7 @@ class SalvageTest(e2e.TestCase):
         self.assertRegex(report["missing"][0], r'^log: entry \d+ \(revision \d+\); it seems to have put "k41"$')
 
     def test_one_record_while_users_and_an_alarm_reject_changes(self):
-        """The lost change must count as a revision all the same."""
+        """The lost change must still consume a revision."""
 
         self.put(["doomed", "counter"])
         self.enable_authentication()
@@ -206,7 +205,7 @@ class SalvageTest(e2e.TestCase):
         self.assertNotIn("lease", found)
 
     def test_some_users_of_the_snapshot(self):
-        """The keys stay, and the report says that the new cluster lets everybody in."""
+        """The keys stay, and the report warns that authentication is off in the new cluster."""
         self.post("/v3/auth/role/add", {"name": "reader"})
         for name in "one", "two", "three":  # they take several chunks
             self.post("/v3/auth/role/grant", {"name": "reader", "perm": {"key": text(f"{name}-" + 200_000 * "k")}})

@@ -1,4 +1,4 @@
-"""Tests docs/SECOND-SITE.md: a learner that serves clients far from the voters, and priorities that say who should lead."""
+"""Tests docs/SECOND-SITE.md: a learner that serves clients far from the voters, and leader priorities."""
 
 import base64
 import concurrent.futures
@@ -30,7 +30,7 @@ def local_value(node, key):
 
 
 def open_stream(node, method, path, body=None):
-    """Returns an answer that may come in parts, as a file."""
+    """Returns a streaming response, as a file."""
     connection = http.client.HTTPConnection(node.api_host, node.api_port)
     connection.request(method, path, body, {"Connection": "close"})
     return connection.getresponse()
@@ -67,7 +67,7 @@ class Watchers:
                     for line in lines:
                         self.seen[name] += keys_in(line.decode())
                 except (OSError, http.client.HTTPException):
-                    pass  # the node has ended
+                    pass  # the node has exited
 
         threading.Thread(target=run, daemon=True).start()
 
@@ -79,7 +79,7 @@ class Watchers:
 
 class LearnerTest(e2e.TestCase):
     def begin(self, *flags, settings=PATIENT):
-        """Returns a voter and a learner. They are 100 ms apart if this machine can do that."""
+        """Returns a voter and a learner. Their round-trip time is 100 ms if this host supports link delays."""
         self.links = self.network(2) if e2e.link_delay_works() else None
         if self.links is not None:
             self.links.add_link_delay(1, ROUND_TRIP_S)
@@ -109,12 +109,12 @@ class LearnerTest(e2e.TestCase):
         e2e.wait_until(lambda: [row.get("serves_clients") for row in members(voter)] == [None, True], "the voter knows")
         self.assertNotIn("member promote", voter.request("GET", "/v1/findings").body.decode())
 
-        # A linearizable read has what the voter acknowledged a moment ago, although the change is still under way.
+        # A linearizable read sees the write that the voter has just acknowledged, although the entry is still in flight to the learner.
         for value in "123":
             self.assertEqual(voter.request("PUT", "/v1/data/a", value.encode()).status, 200)
             found = learner.request("POST", "/v3/kv/range", {"key": encoded("a")}).json()
             self.assertEqual(found["kvs"][0]["value"], encoded(value))
-        # So has a serializable read that names the revision.
+        # So does a serializable read at that revision.
         revision = voter.request("PUT", "/v1/data/a", b"4").json()["revision"]
         self.assertEqual(learner.request("GET", f"/v1/data/a?serializable=true&revision={revision}").json()["v"], "4")
 
@@ -169,7 +169,7 @@ class LearnerTest(e2e.TestCase):
         self.assertIn("far", self.succeed(learner, "get", "w/09", "--consistency=s"))
         self.assertIn("serializable", self.assert_json_error(learner.request("GET", "/v1/data/a?serializable=yes"), 400))
         late = Watchers(self, learner)
-        late.seen.pop("gRPC")  # `coracle watch` asks for a member that has a leader
+        late.seen.pop("gRPC")  # `coracle watch` requires a member that has a leader
         late.wait_for(keys[:10])
         with concurrent.futures.ThreadPoolExecutor() as pool:
             rejected = pool.map(lambda arguments: learner.request(*arguments), [("GET", "/v1/data/w/09"), ("PUT", "/v1/data/a", b"x")])
@@ -210,11 +210,11 @@ class PriorityTest(e2e.TestCase):
         with concurrent.futures.ThreadPoolExecutor(len(written)) as pool:
             writers = [pool.submit(write, number) for number in range(len(written))]
             try:
-                # Only a cluster's first leader hands over in its first minute.
+                # Only a cluster's first leader transfers leadership within its first minute.
                 e2e.wait_until(lambda: cluster.leader() is preferred, "the preferred node leads", e2e.WAIT_S + 60, 0.2)
                 before = list(written)
                 e2e.wait_until(lambda: any(writer.done() for writer in writers) or
-                               all(now > then + 20 for now, then in zip(written, before)), "all clients go on")
+                               all(now > then + 20 for now, then in zip(written, before)), "all clients continue")
             finally:
                 ending.set()
         for number, writer in enumerate(writers):

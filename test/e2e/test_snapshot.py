@@ -36,7 +36,7 @@ RESIDENT_BYTES_MAX = STATE_BYTES_MAX + 160 * MIB
 
 
 class Monitor(threading.Thread):
-    """Records the most memory, and the most log on the disk, that each node ever had."""
+    """Records each node's peak memory and peak WAL size."""
 
     def __init__(self, nodes):
         super().__init__(daemon=True)
@@ -50,7 +50,7 @@ class Monitor(threading.Thread):
             for node in self.nodes:
                 try:
                     self.resident[node.name] = max(self.resident[node.name], node.resident_bytes())
-                    # A listing of the directory could be the begin of a copy, and the node would keep old files for it.
+                    # The node would take a directory listing for the start of a copy, and keep its old files.
                     self.log[node.name] = max(self.log[node.name], node.metrics()["coracle_log_bytes"])
                 except (OSError, AssertionError, KeyError, e2e.Unavailable):
                     pass  # the node is down
@@ -93,7 +93,7 @@ class SnapshotTest(e2e.TestCase):
         self.assertGreater(follower.metrics()["coracle_snapshots_made_total"], 0)
         last_index = follower.cluster()["last_index"]
         follower.kill()
-        e2e.wait_until(lambda: assert_running() or leader.cluster()["first_index"] > last_index + 1, "the log is cut", patience, 0.1)
+        e2e.wait_until(lambda: assert_running() or leader.cluster()["first_index"] > last_index + 1, "the log is truncated", patience, 0.1)
         away = leader.cluster()["last_index"]
         follower.start()
 
@@ -102,7 +102,7 @@ class SnapshotTest(e2e.TestCase):
             status = follower.cluster()
             return status is not None and status["applied_index"] > away
 
-        e2e.wait_until(caught_up, "it caught up, while writes went on", patience, 0.1)
+        e2e.wait_until(caught_up, "it caught up, while writes continued", patience, 0.1)
         self.assertGreaterEqual(follower.metrics()["coracle_snapshots_installed_total"], 1)
         self.assertIn("installed a snapshot from the leader", follower.log())
         index = follower.cluster()["applied_index"]

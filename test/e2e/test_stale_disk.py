@@ -1,5 +1,4 @@
-"""Tests disks that are older than what their member has told others: restored, copied, or running twice. Also tests
-members that have moved."""
+"""Tests stale disks, which lack state that their member has acknowledged: restored, copied, or in use twice. Also tests members whose address has changed."""
 
 import json
 import re
@@ -15,7 +14,7 @@ class StaleDiskTest(e2e.TestCase):
     def write(self, node, prefix):
         with node.client() as client:
             for number in range(KEYS):
-                e2e.wait_until(lambda: client.put(f"{prefix}-{number}", "x").status == 200, "a write is taken")
+                e2e.wait_until(lambda: client.put(f"{prefix}-{number}", "x").status == 200, "a write succeeds")
 
     def assert_all_have(self, cluster, prefix):
         def has_keys(node):
@@ -26,7 +25,7 @@ class StaleDiskTest(e2e.TestCase):
             e2e.wait_until(lambda: has_keys(node), f"{node.name} has all of {prefix}")
 
     def assert_unavailable(self, node, method, path):
-        e2e.wait_until(lambda: node.cluster() is not None, "it answers")
+        e2e.wait_until(lambda: node.cluster() is not None, "it responds")
         self.assertEqual(node.request(method, path, b"x" if method == "PUT" else None, timeout_s=60).status, 503)
 
     def put_back(self, node, copy):
@@ -34,7 +33,7 @@ class StaleDiskTest(e2e.TestCase):
         shutil.copytree(copy, node.data)
 
     def test_a_stale_disk_does_not_outvote_a_newer_log(self):
-        """Only the witness has the latest writes. The others form a quorum, but must wait for it."""
+        """Only one member has the latest writes. The others form a quorum, but must wait for it."""
         cluster = self.cluster(3).start()
         cluster.wait_until_writable()
         stale, up_to_date, third = cluster.nodes
@@ -48,7 +47,7 @@ class StaleDiskTest(e2e.TestCase):
                 if stopped:
                     stale.start()
                     cluster.wait_until_writable()
-                e2e.wait_until(lambda: all(m["reachable"] for m in third.cluster()["members"]), "all have met")
+                e2e.wait_until(lambda: all(m["reachable"] for m in third.cluster()["members"]), "all are connected")
                 third.kill()
                 self.write(up_to_date, prefix)
                 stale.kill()
@@ -87,7 +86,7 @@ class StaleDiskTest(e2e.TestCase):
         self.assert_all_have(cluster, "after")
 
     def test_all_run_on_copies(self):
-        """No member may vote, and each must say so, until an operator decides."""
+        """No member may vote, and each must log why, until an operator intervenes."""
         cluster = self.cluster(3).start()
         cluster.wait_until_writable()
         self.write(cluster.nodes[0], "before")
@@ -123,8 +122,8 @@ class MovedTest(e2e.TestCase):
             config.write_text(json.dumps(members))
             node.flags = [f"--cluster-config-path={config}"]
             node.start()
-            e2e.wait_until(lambda: node.cluster() is not None, "it answers")
-            e2e.wait_until(lambda: node.request("GET", "/readyz").status == 200, "it takes part again")
+            e2e.wait_until(lambda: node.cluster() is not None, "it responds")
+            e2e.wait_until(lambda: node.request("GET", "/readyz").status == 200, "it is ready again")
             self.assertEqual(node.request("PUT", f"/v1/data/{node.name}", b"x").status, 200)
 
     def test_an_emptied_member_with_another_token(self):
@@ -137,7 +136,7 @@ class MovedTest(e2e.TestCase):
         node.flags.append("--initial-cluster-token=two")
         node.start()
         others = cluster.nodes[1:]
-        e2e.wait_until(lambda: any("a different cluster token" in other.log() for other in others), "it is refused")
+        e2e.wait_until(lambda: any("a different cluster token" in other.log() for other in others), "it is rejected")
         self.assertNotIn("disk was wiped", node.log())
         node.kill()
         node.flags = given

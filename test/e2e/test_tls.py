@@ -106,14 +106,14 @@ class Test(e2e.TestCase):
             self.assertAlmostEqual(metrics[f'coracle_certificate_days_left{{port="{port}"}}'], 365, delta=2)
             self.assertEqual(metrics[f'coracle_unencrypted_port{{port="{port}"}}'], 0)
 
-        # Nodes log only the first of several refusals in a row.
+        # Nodes log only the first of several consecutive rejections.
         for flags, message in (
             ([bob[0], f"--cert={others}/bob.crt", f"--key={others}/bob.key"], "the server doesn't trust the CA"),
             ([f"--cacert={others}/ca.crt", *bob[1:]], "add that CA, or use a certificate from a trusted CA"),
             ([bob[0]], "the server requires a client certificate; specify --cert and --key"),
             ([bob[0], bob[1], f"--key={others}/bob.key"], "doesn't match the certificate"),
         ):
-            # Refusals don't pass with time, so commands don't wait for their timeout.
+            # These errors are permanent, so commands fail without waiting for their timeout.
             for command in (
                 "get k --timeout=3600000",
                 "status --timeout=3600000",
@@ -194,7 +194,7 @@ class Test(e2e.TestCase):
                 temporary.rename(node.directory / "tls" / name)
         for node, count in zip(cluster.nodes, before):
             # There is one line for each of the two ports.
-            e2e.wait_until(lambda: node.log().count("certificates were reloaded") >= count + 2, f"{node.name} takes its new files")
+            e2e.wait_until(lambda: node.log().count("certificates were reloaded") >= count + 2, f"{node.name} reloads its certificates")
 
     def test_a_ca_is_replaced_under_load(self):
         old, new = self.make_certificates("old"), self.make_certificates("new")
@@ -217,7 +217,7 @@ class Test(e2e.TestCase):
         writer.wait_for_more()
         writer.finish()
 
-        # Existing connections weren't interrupted, new ones use the new authority, and the old authority is no longer accepted.
+        # Existing connections weren't interrupted, new ones use the new CA, and the old CA is no longer trusted.
         self.assertEqual(writer.failed, 0)
         self.assertEqual(processes, [node.process.pid for node in cluster.nodes])
         for node in cluster.nodes:
@@ -258,7 +258,7 @@ class Test(e2e.TestCase):
 
         # A connected member stays connected, but can't reconnect.
         installed.write_bytes(wrong)
-        e2e.wait_until(lambda: "certificates were reloaded" in third.log(), "the third node takes the certificate")
+        e2e.wait_until(lambda: "certificates were reloaded" in third.log(), "the third node reloads the certificate")
         cluster.wait_until_writable()
         self.assertEqual(third.stop(), 0)
         third.start()
@@ -280,7 +280,7 @@ class Test(e2e.TestCase):
         cluster.wait_until_equal()
 
     def test_another_certificate_for_connecting(self):
-        """If an authority issues certificates for only one purpose, a node has two. This one contains no host name."""
+        """If a CA issues only single-purpose certificates, a node has two. The one for outgoing connections contains no host name."""
         certificates = self.make_certificates()
         done = e2e.coracle("cert", "client", "nodes", f"--cert-dir={certificates}")
         self.assertEqual(done.returncode, 0, done.stderr)
@@ -298,7 +298,7 @@ class Test(e2e.TestCase):
         cluster.wait_until_equal()
 
     def test_a_flood_of_handshakes(self):
-        """Thousands of connections start a handshake and never finish it, some with a real message. Existing clients and new
+        """Thousands of connections start a handshake and never finish it, some with a real ClientHello. Existing clients and new
         ones must be served."""
         certificates = self.make_certificates()
         cluster = self.secured_cluster(certificates)

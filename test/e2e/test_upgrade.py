@@ -21,7 +21,7 @@ class UpgradeTest(e2e.TestCase):
         self.rng = random.Random(self.seed)
 
     def set_binary(self, node, binary):
-        """Stops or kills the node, and starts the other program with its data."""
+        """Stops or kills the node, and restarts it with this binary."""
         if self.rng.random() < 0.5:
             node.kill()
         else:
@@ -30,7 +30,7 @@ class UpgradeTest(e2e.TestCase):
         node.start()
 
     def roll(self, nodes, binary, clients):
-        """Switches all nodes to this program, in random order. The other nodes are sometimes killed."""
+        """Switches all nodes to this binary, in random order. The other nodes are sometimes killed."""
         for node in self.rng.sample(nodes, len(nodes)):
             self.set_binary(node, binary)
             e2e.wait_until_writable(node)
@@ -45,7 +45,7 @@ class UpgradeTest(e2e.TestCase):
         return e2e.coracle("upgrade", "finish", f"--endpoints={nodes[0].endpoint()}", "--timeout=5000", binary=e2e.BINARY_NEXT)
 
     def assert_rejects(self, node, binary, *texts):
-        """The program must not change the data, and must say what to do."""
+        """The binary must fail to start, and must log what to do."""
         self.assertEqual(node.stop(), 0)
         node.binary = binary
         node.start()
@@ -88,7 +88,7 @@ class UpgradeTest(e2e.TestCase):
             self.assertEqual(node.cluster()["cluster_release"], THIS_RELEASE)
 
     def test_a_new_cluster_of_two_releases(self):
-        """The cluster begins with the old format. Once the last node is upgraded, it takes the new one by itself."""
+        """The cluster begins with the old format. Once the last node is upgraded, it switches to the new one automatically."""
         old, new = e2e.BINARY, e2e.BINARY_NEXT
         machines = Machines(self, 3)
         for node in machines.nodes:
@@ -103,7 +103,7 @@ class UpgradeTest(e2e.TestCase):
         e2e.wait_until(lambda: all(node.cluster()["cluster_release"] == NEXT_RELEASE for node in nodes), "the upgrade is finished")
 
     def test_the_wait_outlasts_restarts(self):
-        """No process lives for as long as the wait."""
+        """Every process is killed before the wait has elapsed."""
         machines = Machines(self, 3)
         nodes = machines.bootstrap(3)
         for node in nodes:

@@ -1,4 +1,4 @@
-"""Tests `coracle usage`, GET /v1/usage, and the metrics of the largest folders."""
+"""Tests `coracle usage`, GET /v1/usage, and the metrics of the largest prefixes."""
 
 import base64
 import json
@@ -53,7 +53,7 @@ class UsageTest(test_cli.CommandLine):
         self.fill(**{"listen-metrics-urls": f"http://127.0.0.1:{port}"})
 
         def metrics(path="/metrics", port=self.node.api_port, user=None):
-            """Returns the status and the lines about folders. An earlier request on the connection has the user, too."""
+            """Returns the status and the per-prefix metrics. An earlier request on the connection has the user's credentials, too."""
             with e2e.Client("127.0.0.1", port) as client:
                 headers = {"Authorization": "Basic " + base64.b64encode(f"{user}:sesame".encode()).decode()} if user else {}
                 client.request("GET", "/v1/data/motto", headers=headers)
@@ -92,7 +92,7 @@ class UsageTest(test_cli.CommandLine):
         self.assertEqual(names, [f'coracle_folder_keys{{folder="/registry/kind-{i}/"}}' for i in range(10, 20)])
 
     def test_many_keys(self):
-        """Scans take many turns. Their clients may leave meanwhile, and that of the metrics goes on by itself."""
+        """A scan takes many loop iterations. Its client may disconnect meanwhile, and the scan for the metrics continues in the background."""
         self.begin(1)
         node = self.nodes.nodes[0]
         node.request("PUT", "/v1/data/last/x", b"x")

@@ -27,7 +27,7 @@ def command(nodes, *arguments, **named):
 
 
 def wait_for_doctor(nodes, text):
-    """Waits until the doctor says this. Returns all that it says."""
+    """Waits until the output of `coracle doctor` contains this text. Returns the output."""
     return e2e.wait_until(lambda: text in (output := command(nodes, "doctor").stdout) and output, f"the doctor says {text!r}")
 
 
@@ -144,7 +144,7 @@ class FailuresTest(TwoAndOne):
         self.assertEqual(self.leader.stop(), 0)
         self.assert_complete(self.other)
         self.assertEqual(self.other.cluster()["term"], term + 1)
-        self.assertEqual(self.other.stop(), 0)  # there is nobody to hand over to
+        self.assertEqual(self.other.stop(), 0)  # no member is left that could take over leadership
         self.assertNotIn("became leader", self.witness.log())
 
     def test_a_lock_is_kept_while_the_witness_leads(self):
@@ -232,10 +232,10 @@ class ClientsTest(TwoAndOne):
         self.assertNotRegex(json.dumps(status), "revision|apply_hash|alarms|data_bytes")
 
         machines = Machines(self, 1)
-        uninvited = machines.join(machines.nodes[0], "stranger", [self.witness])
+        uninvited = machines.join(machines.nodes[0], "mallory", [self.witness])
         uninvited.exit_expected = True
-        e2e.wait_until(lambda: "neither a join token nor the cluster secret" in uninvited.log(), "the stranger is rejected")
-        self.witness.kill()  # now it hasn't heard yet that the cluster is closed
+        e2e.wait_until(lambda: "neither a join token nor the cluster secret" in uninvited.log(), "the uninvited node is rejected")
+        self.witness.kill()  # after the restart, it doesn't know yet that the cluster requires credentials
         uninvited.wait()
         uninvited.start()
         uninvited.exit_expected = True

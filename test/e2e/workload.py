@@ -1,4 +1,4 @@
-"""Clients for tests with faults. Each records its requests and their answers, which history.py checks."""
+"""Clients for fault injection tests. Each records its requests and their responses, which history.py checks."""
 
 import collections
 import itertools
@@ -11,12 +11,11 @@ import cluster as e2e
 from history import ABSENT, DELETE, GET, PUT, Operation
 
 KEYS_IN_USE = 24
-# A key is no longer used when it has this many operations, or writes of unknown outcome. This keeps the search for an
-# explanation short.
+# A key is retired after this many operations, or writes of unknown outcome. This bounds the linearizability search.
 KEY_OPERATIONS_MAX = 150
 KEY_UNKNOWN_MAX = 6
 VALUE_BYTES = (0, 0, 100, 2000)
-PAUSE_S = 0.012  # pause between a client's requests, so that the nodes and not this program limit the speed
+PAUSE_S = 0.012  # pause between a client's requests, so that the nodes and not the test limit the throughput
 CLIENT_TIMEOUT_S = 1.0
 # Errors that guarantee that nothing was done. After any other error, the write may have happened.
 DEFINITE_FAILURES = ("no_leader", "too_many_requests", "not_ready", "shutting_down", "no_space")
@@ -103,7 +102,7 @@ class Worker(threading.Thread):
             else:
                 response = client.get(key) if kind == GET else client.delete(key)
         except e2e.Unavailable as error:
-            self.failures["no answer" if error.sent else "no connection"] += 1
+            self.failures["no response" if error.sent else "no connection"] += 1
             if error.sent:
                 self.unknown(kind, key, value, begin, where)
             return

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Makes the fixtures of test/e2e/test_upgrade_from_0_4.py with a binary of release 0.4 (commit 359bd893):
+"""Generates the fixtures of test/e2e/test_upgrade_from_0_4.py with a binary of release 0.4 (commit 359bd893):
 
     CORACLE_BINARY=PATH python3 -B test/e2e/data/0.4/make.py
 

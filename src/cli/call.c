@@ -2,9 +2,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 
-#include "base/check.h"
 #include "base/mem.h"
 #include "cli/cli.h"
 #include "client/response_text.h"

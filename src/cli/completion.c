@@ -4,10 +4,6 @@
 #include "cli/cli.h"
 #include "cli/commands.h"
 
-#include <stdio.h>
-#include <string.h>
-
-#include "base/types.h"
 #include "cli/completion.h" /* made of the scripts */
 
 int completion_command(int argument_count, char **arguments)

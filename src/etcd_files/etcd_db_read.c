@@ -7,7 +7,6 @@
 #include "base/hex.h"
 #include "base/mem.h"
 #include "base/sort.h"
-#include "codec/protobuf_message.h"
 #include "etcd_files/bolt.h"
 #include "etcd_files/etcd_db.h"
 #include "etcd_files/etcd_wal.h"

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "base/arena.h"
-#include "base/check.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/sort.h"

@@ -1,8 +1,5 @@
 #include "etcd_files/etcd_wal.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "proto/binary.h"

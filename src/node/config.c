@@ -14,7 +14,6 @@
 #include "base/mem.h"
 #include "base/options.h"
 #include "os/bcrypt.h"
-#include "replog/cluster/configuration.h"
 #include "replog/files/disk_tools.h"
 #include "replog/log/entry.h"
 

@@ -2,11 +2,9 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/check.h"
 #include "base/mem.h"
 #include "base/options.h"
 #include "base/types.h"
@@ -14,7 +12,6 @@
 #include "node/config.h"
 #include "node/credentials.h"
 #include "node/data_dir.h"
-#include "node/join.h"
 #include "node/tls_config.h"
 #include "replog/files/disk_tools.h"
 #include "server/server_config.h"

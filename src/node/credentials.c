@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "base/check.h"
 #include "base/mem.h"
 #include "node/config.h"
 #include "os/crypto.h"

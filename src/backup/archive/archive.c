@@ -1,7 +1,6 @@
 #include "backup/archive/archive.h"
 
 #include <dirent.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <sys/param.h>
 

@@ -11,7 +11,6 @@
 #include "backup/archive/change_feed.h"
 #include "backup/archive/jobs.h"
 #include "backup/snapshot_download.h"
-#include "backup/storage/storage.h"
 #include "backup/storage/target.h"
 #include "base/check.h"
 #include "base/logger.h"

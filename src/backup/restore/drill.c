@@ -18,7 +18,6 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "backup/archive/archive.h"
@@ -26,7 +25,6 @@
 #include "backup/restore/drill_budget.h"
 #include "backup/restore/node_data.h"
 #include "backup/restore/restore.h"
-#include "backup/restore/snapshot_file.h"
 #include "backup/storage/target.h"
 #include "base/mem.h"
 #include "kv/kv_snapshot.h"
@@ -34,7 +32,6 @@
 #include "node/join.h"
 #include "os/limits.h"
 #include "os/loop.h"
-#include "port/disk.h"
 #include "replog/files/disk_tools.h"
 #include "replog/snapshot/snapshot_format.h"
 #include "session/session.h"

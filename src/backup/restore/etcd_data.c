@@ -16,7 +16,6 @@
 #include "base/mem.h"
 #include "base/random.h"
 #include "codec/base64.h"
-#include "codec/protobuf_message.h"
 #include "etcd_files/bolt.h"
 #include "etcd_files/etcd_wal.h"
 #include "proto/binary.h"

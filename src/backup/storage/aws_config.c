@@ -9,8 +9,6 @@
 #include <strings.h>
 #include <unistd.h>
 
-#include "backup/storage/storage.h"
-
 #define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 
 struct aws_section {

@@ -3,7 +3,6 @@
 #include <dlfcn.h>
 #include <pthread.h>
 
-#include "backup/storage/storage.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/release.h"

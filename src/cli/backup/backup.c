@@ -5,7 +5,6 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <sys/file.h>
 #include <unistd.h>
 
@@ -24,7 +23,6 @@
 #include "etcd_files/etcd_db.h"
 #include "kv/kv_snapshot.h"
 #include "node/config.h"
-#include "replog/files/disk_tools.h"
 
 struct snapshot_saver {
     struct session *session;

@@ -12,7 +12,6 @@
 #include "backup/restore/snapshot_file.h"
 #include "base/arena.h"
 #include "base/calendar.h"
-#include "base/mem.h"
 #include "base/options.h"
 #include "base/types.h"
 #include "cli/backup/debug.h"

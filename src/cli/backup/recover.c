@@ -9,11 +9,9 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "backup/archive/archive.h"
 #include "base/mem.h"
 #include "cli/backup/recover_plan.h"
 #include "codec/json.h"

@@ -10,7 +10,6 @@
 #include "base/mem.h"
 #include "base/types.h"
 #include "cli/cluster/node_view.h"
-#include "cli/terminal.h"
 #include "codec/json.h"
 #include "session/response_check.h"
 

@@ -4,7 +4,6 @@
 #include "cli/call.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
 

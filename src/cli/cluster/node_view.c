@@ -4,7 +4,6 @@
 
 #include "base/mem.h"
 #include "cli/remote.h"
-#include "cli/terminal.h"
 #include "codec/json.h"
 #include "codec/utf8.h"
 #include "session/response_check.h"

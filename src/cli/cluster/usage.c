@@ -4,7 +4,6 @@
 #include "cli/call.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "cli/cli.h"
 #include "codec/base64.h"

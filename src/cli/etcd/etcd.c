@@ -19,7 +19,6 @@
 
 #include "backup/restore/etcd_data.h"
 #include "backup/restore/restore.h"
-#include "backup/restore/snapshot_file.h"
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "base/options.h"
@@ -34,7 +33,6 @@
 #include "node/join.h"
 #include "node/tls_config.h"
 #include "os/dns_srv.h"
-#include "os/log_output.h"
 #include "replog/files/disk_tools.h"
 
 /* ==== flag values ==== */

@@ -1,6 +1,5 @@
 #include "cli/etcd/etcd_config_file.h"
 
-#include <stdio.h>
 #include <string.h>
 #include <yaml.h>
 

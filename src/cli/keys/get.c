@@ -1,7 +1,6 @@
 /* get.c - `coracle get`: prints keys and values, from the cluster or from an archive. */
 #define _GNU_SOURCE 1
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "cli/call.h"
 #include "cli/cli.h"

@@ -3,7 +3,6 @@
  * long as its lease is kept alive.
  */
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "base/mem.h"
 #include "base/types.h"

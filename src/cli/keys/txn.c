@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/mem.h"
 #include "base/types.h"
 #include "cli/call.h"
 #include "cli/cli.h"

@@ -4,7 +4,6 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "base/types.h"
 #include "cli/cli.h"
 #include "os/disk.h"
 

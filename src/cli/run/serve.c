@@ -8,7 +8,6 @@
 #include "node/config.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <unistd.h>
 
 #include "base/release.h"

@@ -1,11 +1,8 @@
 /*
  * role.c - `coracle role`: manages roles, which are named sets of permissions.
  */
-#include <inttypes.h>
-#include <stdio.h>
 #include <strings.h>
 
-#include "base/types.h"
 #include "cli/call.h"
 #include "cli/cli.h"
 #include "cli/keys/key_requests.h"

@@ -26,7 +26,7 @@ WORKDIR /var/lib/coracle
 VOLUME /var/lib/coracle
 # 7777 is for clients, and 6666 for the other nodes.
 EXPOSE 7777 6666
-# On SIGTERM, the node hands leadership over and shuts down cleanly.
+# On SIGTERM, the node transfers leadership and shuts down cleanly.
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["coracle"]
 CMD ["help"]

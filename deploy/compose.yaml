@@ -1,5 +1,5 @@
 # Three nodes on one machine: docker compose -f deploy/compose.yaml up --build
-# The nodes answer at 127.0.0.1:7777, :7778 and :7779. Use this for tests only: if the machine fails, all nodes fail.
+# The nodes listen on 127.0.0.1:7777, :7778 and :7779. Use this for tests only: if the machine fails, all nodes fail.
 name: coracle
 
 x-node: &node

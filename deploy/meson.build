@@ -37,7 +37,7 @@ foreach shell, path : {
     )
 endforeach
 
-# The manual pages are made from the output of --help.
+# The manual pages are generated from the output of --help.
 if meson.can_run_host_binaries()
     meson.add_install_script('../tools/manual.py', coracle.full_path(), get_option('mandir') / 'man1', install_tag: 'man')
 endif

@@ -1,8 +1,8 @@
 /*
- * static_program.c - keeps the static program (tools/static.sh) from loading the libraries of the machine that it runs on.
+ * static_program.c - keeps the static binary (tools/static.sh) from loading the libraries of the host that it runs on.
  *
- * glibc and OpenSSL load modules if the machine's settings name them. Those modules are made for the machine's own C
- * library, and would crash this program. Only the static program has this file. The linker's --wrap (meson.build) sends
+ * glibc and OpenSSL load modules if the host's settings name them. Those modules are built for the host's own C
+ * library, and would crash this process. Only the static binary links this file. The linker's --wrap (meson.build) sends
  * the libraries' calls here.
  */
 #include <nss.h>
@@ -29,7 +29,7 @@ void *__wrap_dlopen(const char *path, int flags)
     return NULL;
 }
 
-/* Returns the machine's list of authorities. OpenSSL asks for it unless SSL_CERT_FILE is set, and itself knows only
+/* Returns the path of the host's CA bundle. OpenSSL calls this unless SSL_CERT_FILE is set, and itself knows only
    Debian's place. */
 const char *__wrap_X509_get_default_cert_file(void)
 {

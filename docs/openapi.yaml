@@ -1,4 +1,4 @@
-# The REST interface of api_port. test/compat/openapi compares this file with a running server.
+# The REST API of api_port. test/compat/openapi compares this file with a running server.
 openapi: 3.1.0
 info:
   title: Coracle
@@ -9,22 +9,22 @@ info:
   description: |
     A replicated key-value store. You can send any request to any member. If a request needs the leader, the member forwards it.
 
-    A witness answers only `/v1/cluster`, `/version`, `/metrics` and the checks of health, and `/v1/findings` while there is no leader. It refuses all other requests with 409 and `is_a_witness`.
+    A witness serves only `/v1/cluster`, `/version`, `/metrics` and the health checks, and `/v1/findings` while there is no leader. It rejects all other requests with 409 and `is_a_witness`.
 
     Every change has a revision. The ETag of a key is the revision of its last change. So a put with `If-Match` is a compare-and-set, and a put
-    with `If-None-Match: *` only creates the key. HEAD works wherever GET does. In requests and answers, a key or value that isn't UTF-8 is encoded
+    with `If-None-Match: *` only creates the key. HEAD works wherever GET does. In requests and responses, a key or value that isn't UTF-8 is encoded
     as `k_base64` or `v_base64`.
 
-    If a browser sends a request for a page of another origin, only GET, HEAD and OPTIONS are accepted. Other methods are refused with 403.
+    If a browser sends a request for a page of another origin, only GET, HEAD and OPTIONS are accepted. Other methods are rejected with 403.
 
-    JSON ends with a newline, except in answers under `/v3/`.
+    JSON ends with a newline, except in responses under `/v3/`.
 
-    A request is refused with 400 if it has an unknown parameter, or the same parameter twice. So you notice typing errors.
+    A request is rejected with 400 if it has an unknown parameter, or the same parameter twice. So you notice typing errors.
     A JSON body may have at most 131,072 values, and no name twice in an object. Numbers are read exactly, or rejected.
 
-    Clients of etcd use the same port, with gRPC or with POST of JSON under `/v3/`.
+    etcd clients use the same port, with gRPC or with POST of JSON under `/v3/`.
 
-    With authentication on, a request needs a user and password (HTTP Basic) or a token (Bearer) from `POST /v3/auth/authenticate`. If the user lacks the permission, the request is refused with 403.
+    With authentication on, a request needs a user and password (HTTP Basic) or a token (Bearer) from `POST /v3/auth/authenticate`. If the user lacks the permission, the request is denied with 403.
 servers:
   - url: http://localhost:7777
 security:
@@ -42,7 +42,7 @@ paths:
         - {name: after, in: query, description: Only keys after this one, schema: {type: string}}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
         - {name: keys_only, in: query, description: Without the values, schema: {type: boolean, default: false}}
-        - {name: separator, in: query, description: 'Lists one level of a tree, for example with "/". Keys that have the separator after the prefix are shown as one folder', schema: {type: string}}
+        - {name: separator, in: query, description: 'Lists one level of a tree, for example with "/". Keys that have the separator after the prefix are shown as one sub-prefix (`folder`)', schema: {type: string}}
         - $ref: '#/components/parameters/revision'
         - $ref: '#/components/parameters/at'
         - $ref: '#/components/parameters/serializable'
@@ -126,7 +126,7 @@ paths:
     get:
       operationId: getKey
       summary: Returns a key's latest value
-      description: If the client accepts only `application/octet-stream`, the answer is the bare value. Caches store neither form. A client that has a value can use If-None-Match to ask whether it has changed.
+      description: If the client accepts only `application/octet-stream`, the response is the raw value. Caches store neither form. A client that has a value can use If-None-Match to ask whether it has changed.
       parameters:
         - $ref: '#/components/parameters/revision'
         - $ref: '#/components/parameters/at'
@@ -197,12 +197,12 @@ paths:
     get:
       operationId: listChanges
       summary: Lists the versions of a key, or the changes below a prefix, newest first, in pages
-      description: Takes `key` or `prefix`, and needs the right to read it. Without them, it lists all changes. The list begins with the state that `revision` or `at` names.
+      description: Takes `key` or `prefix`, and needs permission to read it. Without them, it lists all changes. The list begins with the state that `revision` or `at` names.
       parameters:
         - {name: key, in: query, schema: {type: string, minLength: 1}}
         - {name: prefix, in: query, description: May be empty, schema: {type: string}}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
-        - {name: skip, in: query, description: Leaves out this many of the newest changes in the whole store. For `next`, schema: {type: integer, minimum: 1, maximum: 9223372036854775807}}
+        - {name: skip, in: query, description: Skips this many of the newest changes in the whole store. For `next`, schema: {type: integer, minimum: 1, maximum: 9223372036854775807}}
         - $ref: '#/components/parameters/revision'
         - $ref: '#/components/parameters/at'
       responses:
@@ -302,7 +302,7 @@ paths:
         stream. Then read the keys again, and continue from the event's id.
 
         While there are no changes, the stream sends an id every 15 s. So a quiet watch can be resumed later, even if there are many writes to other keys. An EventSource that has lost
-        its connection continues where it was. An EventSource would give up for good after any status but 200. So a client that accepts only `text/event-stream` gets a stream that ends at
+        its connection resumes where it left off. An EventSource would stop reconnecting after any status but 200. So a client that accepts only `text/event-stream` gets a stream that ends at
         once where other clients get 429 or 503.
       parameters:
         - {name: prefix, in: query, schema: {type: string}}
@@ -334,7 +334,7 @@ paths:
                   cluster_id: {$ref: '#/components/schemas/Id'}
                   node_id: {type: string}
                   member_id: {$ref: '#/components/schemas/Id'}
-                  version: {type: string, description: Version of this member's program}
+                  version: {type: string, description: Version of this member's binary}
                   cluster_release: {$ref: '#/components/schemas/Release'}
                   leader: {type: [string, 'null']}
                   role: {enum: [leader, follower, candidate, pre-candidate]}
@@ -349,7 +349,7 @@ paths:
                     items: {type: string, enum: [api_port]}
                     description: Other machines can connect to these ports without TLS.
                   alarms:
-                    description: Alarms of the cluster, which last until somebody disarms them. NOSPACE means that the quota was exceeded
+                    description: Alarms of the cluster, which last until someone disarms them. NOSPACE means that the quota was exceeded
                     type: array
                     items: {enum: [NOSPACE, CORRUPT]}
                   members: {$ref: '#/components/schemas/Members'}
@@ -361,15 +361,15 @@ paths:
   /v1/usage:
     get:
       operationId: showUsage
-      summary: Says what fills the store, for the folders and keys right below a prefix
-      description: Needs the right to read the prefix. Writes go on meanwhile, and each key counts as it was when its turn came.
+      summary: Returns the storage usage of the sub-prefixes and keys directly below a prefix
+      description: Needs permission to read the prefix. Writes continue meanwhile, and each key is counted in the state in which the scan finds it.
       parameters:
         - {name: prefix, in: query, schema: {type: string}}
-        - {name: separator, in: query, description: 'Ends the name of a folder. If it is empty, there are no folders', schema: {type: string, default: /}}
+        - {name: separator, in: query, description: 'The separator that ends a sub-prefix. If it is empty, keys are not grouped', schema: {type: string, default: /}}
         - {name: limit, in: query, description: 'The length of `largest`. It is shorter if the names exceed 256 KiB', schema: {type: integer, minimum: 1, maximum: 1000, default: 20}}
       responses:
         '200':
-          description: The figures of the whole prefix, and of its largest folders and keys
+          description: The stats of the entire prefix, and of its largest sub-prefixes and keys
           content:
             application/json:
               schema:
@@ -377,7 +377,7 @@ paths:
                 required: [changes_seconds, items, largest]
                 properties:
                   changes_seconds: {type: integer, minimum: 0, description: 'How far back `changes` reach: five minutes, or less if the history is shorter'}
-                  items: {type: integer, minimum: 0, description: 'The number of folders and keys right below the prefix, with deleted ones that have history'}
+                  items: {type: integer, minimum: 0, description: 'The number of sub-prefixes and keys directly below the prefix, with deleted ones that have history'}
                   largest:
                     description: Ordered by `bytes_with_history`
                     type: array
@@ -395,10 +395,10 @@ paths:
   /v1/findings:
     get:
       operationId: showFindings
-      summary: Says how the cluster is, and what to do
+      summary: Returns diagnostics of the cluster's health, with suggested actions
       responses:
         '200':
-          description: One sentence, and what was found, the worst first
+          description: A one-sentence summary and the diagnostics, most severe first
           content:
             application/json:
               schema:
@@ -418,7 +418,7 @@ paths:
                         level: {$ref: '#/components/schemas/Level'}
                         what: {type: string}
                         why: {type: string, description: What it means, and what to do}
-                        command: {type: string, description: The command that helps}
+                        command: {type: string, description: The suggested command}
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Error'}
@@ -427,7 +427,7 @@ paths:
   /v1/backups:
     get:
       operationId: listBackups
-      summary: Lists the archives and the last backup that the cluster remembers
+      summary: Lists the archives and the last backup that the cluster tracks
       responses:
         '200': {$ref: '#/components/responses/Backups'}
         '400': {$ref: '#/components/responses/Error'}
@@ -436,7 +436,7 @@ paths:
         5XX: {$ref: '#/components/responses/Error'}
     delete:
       operationId: forgetBackup
-      summary: Forgets an archive or the last backup, which ends its alarms. No file is deleted
+      summary: Forgets an archive or the last backup, which clears its alarms. No file is deleted
       description: Give exactly one of the parameters. With authentication, the user needs the role root.
       parameters:
         - {name: target, in: query, description: The name of an archive, schema: {type: string}}
@@ -455,8 +455,8 @@ paths:
       operationId: finishUpgrade
       summary: Lets the cluster use the new features of this member's release
       description: |
-        Members write only what the cluster's release can read. So each member can go back to the previous release until you call this. Afterwards, a node of the previous release is refused.
-        All members must be up and run the new release. Otherwise the answer is 409 with `old_members`. If the cluster is at this release or a later one already, nothing changes.
+        Members write only what the cluster's release can read. So each member can roll back to the previous release until you call this. Afterwards, a node of the previous release is rejected.
+        All members must be up and run the new release. Otherwise the response is 409 with `old_members`. If the cluster is at this release or a later one already, nothing changes.
       requestBody:
         content:
           application/json:
@@ -490,7 +490,7 @@ paths:
       operationId: addMember
       summary: Adds a member. Start its node afterwards
       description: |
-        A node that is started with `--join` and the cluster secret adds itself. Call this for any other node, or if the new member takes the place of another one.
+        A node that is started with `--join` and the cluster secret adds itself. Call this for any other node, or if the new member replaces another one.
         Without `token_key`, the first node that the cluster finds at `peer_urls` becomes the member.
         The new member votes once it has caught up. Then the member that it replaces leaves.
       requestBody:
@@ -509,8 +509,8 @@ paths:
                 learner: {type: boolean, default: false, description: The member has no vote until it is promoted}
                 witness: {type: boolean, default: false, description: 'The member votes, but has no data. It can''t be a learner'}
                 force: {type: boolean, default: false, description: Adds the member even if too few members are connected}
-                token_key: {type: string, format: byte, minLength: 44, maxLength: 44, description: 'The public key that `coracle member add` makes from a token. Only a node that is started with this token becomes the member'}
-                token_ends: {type: integer, format: int64, minimum: 0, default: 0, description: 'When the token ends, in seconds since 1970. 0 means never'}
+                token_key: {type: string, format: byte, minLength: 44, maxLength: 44, description: 'The public key that `coracle member add` derives from a join token. Only a node that is started with this token becomes the member'}
+                token_ends: {type: integer, format: int64, minimum: 0, default: 0, description: 'When the join token expires, in seconds since 1970. 0 means never'}
             examples:
               new: {value: {peer_urls: ['http://10.0.0.4:6666']}}
       responses:
@@ -550,9 +550,9 @@ paths:
         5XX: {$ref: '#/components/responses/Error'}
     delete:
       operationId: removeMember
-      summary: Removes a member for good. Its node stops
+      summary: Removes a member permanently. Its node stops
       parameters:
-        - {name: force, in: query, description: Removes the member even if the others can't go on by themselves, schema: {type: boolean, default: false}}
+        - {name: force, in: query, description: Removes the member even if the others would not form a working quorum, schema: {type: boolean, default: false}}
       responses:
         '200': {$ref: '#/components/responses/Members'}
         '400': {$ref: '#/components/responses/Error'}
@@ -567,7 +567,7 @@ paths:
       - $ref: '#/components/parameters/member'
     post:
       operationId: promoteMember
-      summary: Gives a learner a vote
+      summary: Promotes a learner to a voter
       responses:
         '200': {$ref: '#/components/responses/Members'}
         '400': {$ref: '#/components/responses/Error'}
@@ -580,8 +580,8 @@ paths:
   /v1/audit:
     get:
       operationId: recentWriters
-      summary: Says who made the newest revisions that were requested through this member. Only for root
-      description: A member with an audit log remembers up to 65,536 revisions since its start. Ask all members.
+      summary: Returns the clients that created the newest revisions that were requested through this member. Only for root
+      description: A member with an audit log remembers up to 65,536 revisions since its start. Query all members.
       parameters:
         - {name: from_revision, in: query, schema: {type: integer, format: int64, minimum: 1}}
         - {name: to_revision, in: query, description: The last revision to show, schema: {type: integer, format: int64, minimum: 1}}
@@ -597,7 +597,7 @@ paths:
                   cluster_id: {type: string}
                   node: {type: string}
                   enabled: {type: boolean, description: Whether the member has an audit log}
-                  next_revision: {type: integer, description: 'If there are more: the from_revision to go on with'}
+                  next_revision: {type: integer, description: 'If there are more: the from_revision to continue with'}
                   changes:
                     type: array
                     items:
@@ -619,10 +619,10 @@ paths:
   /v1/snapshot:
     post:
       operationId: makeSnapshot
-      summary: Makes a snapshot on this member, and answers once it is complete
+      summary: Takes a snapshot on this member, and responds once it is complete
       responses:
         '200':
-          description: The snapshot has everything that was acknowledged before
+          description: The snapshot contains everything that was acknowledged before the request
           content:
             application/json:
               schema:
@@ -639,9 +639,9 @@ paths:
   /health:
     get:
       operationId: health
-      summary: Says whether this member can serve, in etcd's format
+      summary: Reports whether this member can serve, in etcd's format
       parameters:
-        - {name: serializable, in: query, description: 'If "true", the member answers without asking the others', schema: {type: string}}
+        - {name: serializable, in: query, description: 'If "true", the member responds without contacting the others', schema: {type: string}}
         - {name: exclude, in: query, description: 'An alarm to ignore, NOSPACE or CORRUPT. May be given more than once', schema: {type: string}}
       responses:
         '200': {$ref: '#/components/responses/Health'}
@@ -650,18 +650,18 @@ paths:
   /livez:
     get:
       operationId: live
-      summary: Says whether the process works. Restart it if not
+      summary: Reports whether the process is live. Restart it if not
       parameters:
         - $ref: '#/components/parameters/verbose'
         - $ref: '#/components/parameters/exclude'
       responses:
-        '200': {description: The process works, content: {text/plain: {}}}
+        '200': {description: The process is live, content: {text/plain: {}}}
         '400': {$ref: '#/components/responses/Error'}
         '503': {description: The process should be restarted, content: {text/plain: {}}}
   /readyz:
     get:
       operationId: ready
-      summary: Says whether this member should get requests, and whether its vote counts. Wait for 200 before you replace the next member
+      summary: Reports whether this member should get requests, and whether its vote counts. Wait for 200 before you replace the next member
       parameters:
         - $ref: '#/components/parameters/verbose'
         - $ref: '#/components/parameters/exclude'
@@ -672,7 +672,7 @@ paths:
   /version:
     get:
       operationId: version
-      summary: Returns Coracle's version, and the version of etcd whose interface it has
+      summary: Returns Coracle's version, and the version of etcd whose API it implements
       responses:
         '200':
           description: The versions
@@ -688,7 +688,7 @@ paths:
       operationId: metrics
       summary: Returns metrics in Prometheus' text format
       parameters:
-        - {name: folders, in: query, description: 'Needed for the metrics of the largest folders if there are users. The caller must be allowed to read all keys. The value is ignored', allowEmptyValue: true, schema: {type: string}}
+        - {name: folders, in: query, description: 'Needed for the metrics of the largest prefixes if authentication is on. The caller must be allowed to read all keys. The value is ignored', allowEmptyValue: true, schema: {type: string}}
       responses:
         '200': {description: The metrics, content: {text/plain: {}}}
         '400': {$ref: '#/components/responses/Error'}
@@ -709,7 +709,7 @@ components:
     serializable:
       name: serializable
       in: query
-      description: Answers from this node's copy, without asking the leader. The answer may lack the newest changes, and also comes without a majority
+      description: Reads from this node's local state, without contacting the leader. The response may be stale, and needs no quorum
       schema: {type: boolean, default: false}
     revision:
       name: revision
@@ -719,7 +719,7 @@ components:
     at:
       name: at
       in: query
-      description: Reads the state at the begin of this second, by the leader's clock. A time of RFC 3339, or one before now, such as `-10m` or `-1h30m`. Not together with `revision`. Rejected if a leader's clock was behind or ahead then, so that the time may mean several revisions
+      description: Reads the state at the start of this second, by the leader's clock. An RFC 3339 timestamp, or a relative time, such as `-10m` or `-1h30m`. Not together with `revision`. Rejected if a leader's clock was behind or ahead then, so that the time may mean several revisions
       schema: {type: string}
     verbose:
       name: verbose
@@ -734,7 +734,7 @@ components:
     ttl:
       name: ttl
       in: query
-      description: Time to live in seconds. Then the key is deleted, unless it is put again. Each put has a lease of its own. `/v3/lease/keepalive` renews the lease, and the lease ends with the key or with its next put.
+      description: Time to live in seconds. Then the key is deleted, unless it is put again. Each put has a lease of its own. `/v3/lease/keepalive` renews the lease, and the lease is revoked when the key is deleted or put again.
       schema: {type: integer, minimum: 1, maximum: 9000000000}
     ifMatch:
       name: If-Match
@@ -753,7 +753,7 @@ components:
   schemas:
     Id: {type: string, pattern: '^[0-9a-f]{16}$'}
     Revision: {type: integer, minimum: 1}
-    Level: {enum: [note, warning, bad], description: Nobody has to do anything about a note}
+    Level: {enum: [note, warning, bad], description: A note requires no action}
     Tag:
       anyOf:
         - {const: '*'}
@@ -781,7 +781,7 @@ components:
         v: {type: string}
         v_base64: {$ref: '#/components/schemas/Base64'}
     Record:
-      description: A key, its value if that was asked for, and the revision of its last change. The result of a put has only the revision
+      description: A key, its value if that was requested, and the revision of its last change. The result of a put has only the revision
       type: object
       required: [revision]
       additionalProperties: false
@@ -799,7 +799,7 @@ components:
         keys: {type: integer, minimum: 0}
         bytes: {type: integer, minimum: 0, description: Of keys and values}
         bytes_with_history: {type: integer, minimum: 0, description: With the old versions and deletions that aren't compacted}
-        changes: {type: integer, minimum: 0, description: Puts and deletions of the last minutes}
+        changes: {type: integer, minimum: 0, description: Puts and deletions in the last `changes_seconds`}
     Folder:
       description: Stands for all keys with this prefix
       type: object
@@ -886,7 +886,7 @@ components:
           api_address: {type: string}
           api_tls: {const: true, description: Clients have to use TLS at this address}
           key_id: {type: string, pattern: '^[0-9a-f]{32}$', description: 'The first half of the member''s public key, by which a join token names it. Missing until it is known'}
-          version: {type: string, description: Version of the member's program. Missing until it is known}
+          version: {type: string, description: Version of the member's binary. Missing until it is known}
           reachable: {type: boolean}
           is_leader: {type: boolean}
           learner: {type: boolean, description: The member has no vote until it is promoted}
@@ -900,7 +900,7 @@ components:
           match_index: {type: integer, minimum: 0, description: The last log entry that the member is known to have}
           log_sync_us: {type: integer, minimum: 0, description: How long a write of the member's log took on average in the last three minutes. 0 if there was none}
           data_bytes: {type: integer, minimum: 0, description: 'Memory of the member''s keys, values and history'}
-          disk_free_bytes: {type: integer, minimum: 0, description: 'Free on the member''s disk. If log and snapshots are on two disks, on the one with less to spare'}
+          disk_free_bytes: {type: integer, minimum: 0, description: 'Free space on the member''s disk. If log and snapshots are on two disks, on the one with less to spare'}
           disk_needed_bytes: {type: integer, minimum: 0, description: How much of that the log and two snapshots of the present state need}
           needs_snapshot: {type: boolean}
     Error:
@@ -917,7 +917,7 @@ components:
             message: {type: string, minLength: 1}
   responses:
     Backups:
-      description: What the cluster remembers. An age is null if its record is dated in the future
+      description: The archives and the backup that the cluster tracks. An age is null if its record is dated in the future
       content:
         application/json:
           schema:
@@ -966,7 +966,7 @@ components:
             additionalProperties: false
             properties:
               revision: {$ref: '#/components/schemas/Revision'}
-              ttl: {type: integer, description: 'The granted time in seconds. Very short ones are made longer'}
+              ttl: {type: integer, description: 'The granted TTL in seconds. Very short TTLs are raised to the minimum'}
               lease: {type: string, pattern: '^[0-9]+$', description: 'Id of the lease in decimal, as `/v3/lease/keepalive` and `coracle lease` take it'}
     Members:
       description: The members
@@ -983,8 +983,8 @@ components:
               members: {$ref: '#/components/schemas/Members'}
     MemberConflict:
       description: |
-        This change of the members isn't possible. The code is `url_taken`, `name_taken`, `member_exists`, `too_many_members`, `too_many_learners`, `too_many_witnesses`, `not_a_learner`, `learner_behind` or `last_voter`.
-        While too few members are connected, the answer is 503 with `unhealthy_cluster`.
+        This membership change isn't possible. The code is `url_taken`, `name_taken`, `member_exists`, `too_many_members`, `too_many_learners`, `too_many_witnesses`, `not_a_learner`, `learner_behind` or `last_voter`.
+        While too few members are connected, the response is 503 with `unhealthy_cluster`.
       content:
         application/json:
           schema: {$ref: '#/components/schemas/Error'}

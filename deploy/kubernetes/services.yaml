@@ -7,7 +7,7 @@ metadata:
     app: coracle
 spec:
   clusterIP: None
-  # Nodes must find each other before they are ready, since they become ready only after they have founded the cluster.
+  # Nodes must find each other before they are ready, since they become ready only after they have bootstrapped the cluster.
   publishNotReadyAddresses: true
   selector:
     app: coracle

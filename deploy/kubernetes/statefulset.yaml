@@ -8,7 +8,7 @@ spec:
   serviceName: coracle-peers
   replicas: 3
   # All pods must start at the same time, since a node is ready only when a quorum runs.
-  # Upgrades still replace one pod after the other.
+  # Upgrades still replace one pod at a time.
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
@@ -64,7 +64,7 @@ spec:
               containerPort: 7777
             - name: rpc
               containerPort: 6666
-          # A node answers only after it has loaded its data. This may take up to an hour.
+          # A node responds only after it has loaded its data. This may take up to an hour.
           startupProbe:
             httpGet:
               path: /livez
@@ -129,7 +129,7 @@ spec:
         labels:
           app: coracle
       spec:
-        # This uses the cluster's default storage class. Local SSDs are best, since each write waits for a sync.
+        # This uses the cluster's default storage class. Local SSDs are best, since each write waits for an fsync.
         accessModes: [ReadWriteOnce]
         resources:
           requests:

@@ -1,4 +1,4 @@
-# Alerts for Prometheus. Each one says what to look at first. test/compat/clients/test_prometheus.py makes the cause of each alert, and checks that it fires.
+# Alerts for Prometheus. Each one says what to look at first. test/compat/clients/test_prometheus.py provokes each alert, and checks that it fires.
 # The alerts find the nodes by the name of their job, which must contain "coracle", as in prometheus.yaml.
 groups:
   - name: coracle
@@ -8,7 +8,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} doesn't answer."
+          summary: "{{ $labels.instance }} is down or unreachable."
           description: "The cluster serves as long as a majority of its members is up. Look at the node's process and the end of its log."
 
       - alert: CoracleMajorityLost
@@ -16,15 +16,15 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Only {{ $value }} members of {{ $labels.job }} answer: nothing can be written."
-          description: "Start the other members again, with their data. If their data are lost, run `coracle recover` on a survivor."
+          summary: "Only {{ $value }} members of {{ $labels.job }} are up: quorum is lost, and writes fail."
+          description: "Start the other members again, with their data. If their data is lost, run `coracle recover` on a survivor."
 
       - alert: CoracleNoLeader
         expr: etcd_server_has_leader == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} knows no leader: it serves no writes."
+          summary: "{{ $labels.instance }} has no leader, and can't serve writes."
           description: "Either a majority of the members is down, or this member can't reach the others. `coracle status` shows which."
 
       - alert: CoraclePeerUnreachable
@@ -39,7 +39,7 @@ groups:
         expr: increase(etcd_server_leader_changes_seen_total[15m]) > 3
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} saw {{ $value | humanize }} changes of the leader in 15 minutes."
+          summary: "{{ $labels.instance }} saw {{ $value | humanize }} leader changes in 15 minutes."
           description: "Slow disks, busy CPUs and bad networks cause this. Other alerts that fire show which one it is. Each change delays requests."
 
       - alert: CoracleRequestsFail
@@ -58,7 +58,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "One in 100 calls of {{ $labels.grpc_method }} takes {{ $value | humanizeDuration }} on {{ $labels.instance }}."
+          summary: "The p99 latency of {{ $labels.grpc_method }} is {{ $value | humanizeDuration }} on {{ $labels.instance }}."
           description: "Look for slow disks and networks first, then for large ranges and transactions."
 
       - alert: CoraclePeersSlow
@@ -66,7 +66,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} waits {{ $value | humanizeDuration }} for answers from the member {{ $labels.To }}."
+          summary: "{{ $labels.instance }} waits {{ $value | humanizeDuration }} for responses from the member {{ $labels.To }}."
           description: "The network between them is slow, or that member is busy."
 
       - alert: CoracleDiskSlow
@@ -75,7 +75,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Writing to the log takes {{ $value | humanizeDuration }} on {{ $labels.instance }}."
-          description: "Every write waits for the disks of a majority. If this time gets close to the election timeout, the leader changes."
+          description: "Every write waits for the disks of a majority. If this time gets close to the election timeout, it causes leader elections."
 
       - alert: CoracleQuotaNearlyReached
         expr: etcd_mvcc_db_total_size_in_bytes - coracle_store_history_bytes > 0.8 * etcd_server_quota_backend_bytes
@@ -83,7 +83,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The live keys of {{ $labels.instance }} take {{ $value | humanize1024 }}B, more than 80 % of its quota."
-          description: "At the quota, puts are refused. Delete keys, or raise --quota-bytes if there is memory."
+          description: "At the quota, puts are rejected. Delete keys, or raise --quota-bytes if there is memory."
 
       - alert: CoracleQuotaReachedSoon
         expr: >
@@ -91,7 +91,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "At this pace {{ $labels.instance }} reaches its quota within four hours."
+          summary: "At the current rate, {{ $labels.instance }} will reach its quota within four hours."
           description: "Find out which client adds the keys. History that can be compacted doesn't count."
 
       - alert: CoracleAlarm
@@ -100,7 +100,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} reports the alarm {{ $labels.type }}."
-          description: "NOSPACE: the quota was exceeded or a disk is full, and puts are refused. CORRUPT: members differ, and all changes are refused. See 'Troubleshooting' in docs/OPERATIONS.md."
+          description: "NOSPACE: the quota was exceeded or a disk is full, and puts are rejected. CORRUPT: members differ, and all changes are rejected. See 'Troubleshooting' in docs/OPERATIONS.md."
 
       - alert: CoracleMemberUncertain
         expr: coracle_raft_recovering == 1
@@ -108,25 +108,25 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has lost some or all of its data, and hasn't caught up."
-          description: "This member counts for no majority until it has got the missing data from the others. Its log names the members that it waits for."
+          description: "This member doesn't count toward a quorum until it has received the missing data from the others. Its log names the members that it waits for."
 
       - alert: CoracleCertificateEnds
         expr: coracle_certificate_days_left < 14
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.port }} on {{ $labels.instance }} ends in {{ $value | humanize }} days."
-          description: "Replace the certificate and its key. No restart is needed. If you have done that, the node's log says why it refused the new files."
+          summary: "The certificate of {{ $labels.port }} on {{ $labels.instance }} expires in {{ $value | humanize }} days."
+          description: "Replace the certificate and its key. No restart is needed. If you have done that, the node's log says why it rejected the new files."
 
       - alert: CoracleDamage
         expr: sum without (file) (coracle_damage_found_total) > coracle_damage_repaired_total
         for: 15m
         labels: {severity: critical}
         annotations:
-          summary: "Files of {{ $labels.instance }} are damaged, and haven't been repaired."
+          summary: "Files of {{ $labels.instance }} are corrupt, and haven't been repaired."
           description: "The other members have the missing data: make sure that this member can reach them. Then check the disk, which may be failing."
 
-      # Every member reports on archives and backups, and the worst report counts. The cluster remembers them until
+      # Every member reports on archives and backups, and the worst report counts. The cluster tracks them until
       # `coracle archive forget`.
       - alert: CoracleArchiveBehind
         expr: max by (job, target) (coracle_archive_target_behind) == 1
@@ -142,14 +142,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "An archiver reports a problem with the archive {{ $labels.target }}: a restore may fail."
-          description: "`coracle archive list` shows what the archiver has said."
+          description: "`coracle archive list` shows what the archiver reported."
 
       - alert: CoracleArchiveNotMonitored
         expr: max by (job) (coracle_archive_targets_overflowed) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }} has more archives than it can remember."
+          summary: "{{ $labels.job }} has more archives than it can track."
           description: "Run `coracle archive forget` for those in `coracle archive list` that are no longer in use."
 
       - alert: CoracleRestoreDrillFailed
@@ -158,7 +158,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The last restore drill of the archive {{ $labels.target }} failed."
-          description: "`coracle archive list` shows why. The alert ends when `coracle archive check --restore` passes."
+          description: "`coracle archive list` shows why. The alert resolves when `coracle archive check --restore` passes."
 
       - alert: CoracleRestoreDrillOverdue
         expr: max by (job, target) (coracle_archive_drill_age_seconds) >= 15 * 86400

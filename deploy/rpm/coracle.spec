@@ -1,7 +1,7 @@
-# tools/package.sh defines `coracle_version`, `licenses` and `installed`: a directory with the static program and its files below usr/local.
+# tools/package.sh defines `coracle_version`, `licenses` and `installed`: a directory with the static binary and its files below usr/local.
 
 %global units coracle-archive-drill.timer coracle-archive-drill.service coracle-backup.timer coracle-backup.service coracle-archive.service coracle.service
-# The files are ready, and may be for another architecture.
+# The files are prebuilt, and may be for another architecture.
 %global __os_install_post %{nil}
 %global _build_id_links none
 # The same input gives the same package.
@@ -21,16 +21,16 @@ Requires(pre): /usr/sbin/useradd
 %description
 Three, five or seven machines keep one consistent state with the Raft
 consensus algorithm: for configuration, service discovery, leader election
-and locks. Clients use REST or the interface of etcd.
+and locks. Clients use REST or the etcd API.
 
 %package etcd
-Summary: Coracle under the names of etcd's programs
+Summary: etcd-compatible command names for Coracle
 License: Apache-2.0
 Requires: coracle = %{version}-%{release}
 Conflicts: etcd
 
 %description etcd
-The programs etcd, etcdctl and etcdutl are links to coracle.
+The commands etcd, etcdctl and etcdutl are links to coracle.
 
 %install
 mkdir -p %{buildroot}/etc/coracle

@@ -17,7 +17,7 @@ const char *__wrap_X509_get_default_cert_file(void);
 
 __attribute__((constructor)) static void static_program_prepare(void)
 {
-    /* These two sources are part of glibc itself. The program looks up nothing but hosts. */
+    /* These two sources are part of glibc itself. Coracle looks up nothing but hosts. */
     CHECK(__nss_configure_lookup("hosts", "files dns") == 0);
     CHECK(OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG | OPENSSL_INIT_NO_ATEXIT, NULL) == 1);
 }
@@ -30,7 +30,7 @@ void *__wrap_dlopen(const char *path, int flags)
 }
 
 /* Returns the path of the host's CA bundle. OpenSSL calls this unless SSL_CERT_FILE is set, and itself knows only
-   Debian's place. */
+   Debian's path. */
 const char *__wrap_X509_get_default_cert_file(void)
 {
     static const char *const paths[] = {

@@ -597,7 +597,7 @@ paths:
                   cluster_id: {type: string}
                   node: {type: string}
                   enabled: {type: boolean, description: Whether the member has an audit log}
-                  next_revision: {type: integer, description: 'If there are more: the from_revision to continue with'}
+                  next_revision: {type: integer, description: 'If there are more: the from_revision of the next page'}
                   changes:
                     type: array
                     items:

@@ -21,7 +21,7 @@ type text struct {
 }
 
 // The same requests in every form that JSON for protobuf allows, and in many that it doesn't allow. Values are base64: "YQ==" is
-// a, "Yg==" is b. OPTIONS isn't among the methods (row 'pages of other websites').
+// a, "Yg==" is b. OPTIONS isn't among the methods (row 'cross-origin requests').
 var texts = []text{
 	{"POST", "/v3/kv/put", `{"key":"YQ==","value":"Yg=="}`},
 	{"POST", "/v3/kv/put", `{"key":"YQ==","value":"Yg==","prev_kv":true}`},

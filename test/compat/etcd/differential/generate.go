@@ -203,7 +203,7 @@ func (g *generator) key() []byte {
 func (g *generator) keyRange() (key, end []byte) {
 	key, end = g.anyRange()
 	if g.users != nil && len(end) > 0 && !bytes.Equal(end, []byte{0}) && bytes.Compare(end, key) <= 0 {
-		end = nil // row 'ranges that hold nothing'
+		end = nil // row 'empty ranges'
 	}
 	return key, end
 }
@@ -433,7 +433,7 @@ func (g *generator) txn(depth int) *pb.TxnRequest {
 	return request
 }
 
-// spareEtcd removes what crashes a real etcd (docs/ETCD.md, row 'transactions that stop etcd'). Such an etcd doesn't notice that
+// spareEtcd removes what crashes a real etcd (docs/ETCD.md, row 'transactions that crash etcd'). Such an etcd doesn't notice that
 // a delete of all keys from a given key onward overlaps a put. Then it misses the key whose value or lease the put wants to keep, or,
 // after a compaction at that revision, the key itself.
 func spareEtcd(request *pb.TxnRequest) {

@@ -23,7 +23,7 @@ const thisMember = 1
 const newMember = 2
 
 // stableSortMost is the largest number of keys for which etcd's sort keeps the order of equal ones. Above it, their order is
-// random (docs/ETCD.md, row 'order of equals').
+// random (docs/ETCD.md, row 'order of ties').
 const stableSortMost = 12
 
 // Go's protobuf writes one or two spaces between fields, which depends on the build.

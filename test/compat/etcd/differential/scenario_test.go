@@ -69,7 +69,7 @@ func (s *sequence) calls(t *testing.T) {
 		status := grpcstatus.Convert(err)
 		return status.Code(), status.Message()
 	}
-	// Groups are left out (row 'protobuf that nobody writes').
+	// Groups are left out (row 'unusual protobuf').
 	for _, one := range []struct {
 		name    string
 		request string

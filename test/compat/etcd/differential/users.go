@@ -237,7 +237,7 @@ func (a *authGenerator) learn(c *call) {
 	}
 }
 
-// forget drops the JSON web tokens of a deleted user (row 'tokens of users who are gone').
+// forget drops the JSON web tokens of a deleted user (row 'tokens of deleted users').
 func (a *authGenerator) forget(user string) {
 	if a.expiring {
 		a.tokens = slices.DeleteFunc(a.tokens, func(name string) bool { return strings.HasPrefix(name, user+"'s token ") })

@@ -449,7 +449,7 @@ func (s *sequence) tokens(expiring bool) {
 			for _, as := range []string{"bearer", "bearer's second", "bearer's third"} {
 				s.one(&call{method: rangeKeys, request: &pb.RangeRequest{Key: []byte("a")}, as: as, node: node})
 				s.one(&call{method: put, request: &pb.PutRequest{Key: []byte("a")}, as: as, node: node})
-				if !expiring || !gone { // row 'tokens of users who are gone'
+				if !expiring || !gone { // row 'tokens of deleted users'
 					s.one(&call{method: status, request: &pb.StatusRequest{}, as: as, node: node})
 				}
 			}

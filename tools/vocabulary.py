@@ -54,6 +54,8 @@ ALLOWED = [
     r"--damaged|\.damaged-|/v1/findings|findings\.json|\.findings\b",
     r"coracle_(?:damage_found|damage_repaired|certificates_refused|logins_refused|audit_refusals_left_out)_total",
     r"bad_change_of_rights|refusals_left_out|full_copies|founding_nonce|room_bytes|damaged_blocks|refused_(?:from|by)|damage=",
+    # An alert's name, and an operation and a field in docs/openapi.yaml.
+    r"CoracleDamage|showFindings|level, findings\]|^ +findings:$",
     # Our JSON fields and values, if they stand alone in quotes.
     r"""["'`](?:answers|authority|damaged?|findings|refused)\\?["'`]""",
 ]

@@ -97,7 +97,7 @@ class SafetyTest(archiver.TestCase):
                 shutil.copy(file, mixed)
                 self.assertIn("another archive", self.failed_restore(mixed, flag))
         done = e2e.coracle("undo", "whose", f"--rev={revision}", "--yes", f"--archive={self.target}", flag, f"--endpoints={other.endpoint()}")
-        self.assertIn("has the keys of cluster", done.stderr)
+        self.assertIn("contains the keys of cluster", done.stderr)
 
     def test_stray_files_hide_nothing(self):
         self.archiver().wait_for_base_backups(1).stop()

@@ -501,7 +501,7 @@ class WritingTest(Audited):
             self.put(f"lost{i}")
         e2e.wait_until(lambda: self.missing() == 5, "five missing lines")
         e2e.wait_until(lambda: "the audit log can't keep up" in self.node.log(), "a warning")
-        self.assertIn("The audit log of node-1 lacks 5 lines", e2e.coracle("doctor", environment=self.environment).stdout)
+        self.assertIn("The audit log of node-1 is missing 5 lines", e2e.coracle("doctor", environment=self.environment).stdout)
         resource.prlimit(self.node.process.pid, resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY,) * 2)
         self.line(revision=self.put("after"))
         gap, after = self.lines()[-2:]

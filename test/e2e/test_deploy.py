@@ -85,7 +85,7 @@ class KubernetesTest(e2e.TestCase):
         (volume,) = [volume for volume in self.pod["volumes"] if volume["name"] == mount["name"]]
         files = {item["path"]: item["fieldRef"]["fieldPath"] for item in volume["downwardAPI"]["items"]}
         self.assertEqual(files, {"labels": "metadata.labels", "k8s-ns": "metadata.namespace"})
-        self.assertEqual(set(files), set(constant("src/node/join_k8s.c", r'path_in\(path, "([^"]+)"\)')))
+        self.assertEqual(set(files), set(constant("src/node/join_k8s.c", r'downward_api_path\(path, "([^"]+)"\)')))
 
     def test_the_secret_is_the_one_that_the_readme_creates(self):
         file = pathlib.PurePath(self.flags["--cluster-secret-file"])

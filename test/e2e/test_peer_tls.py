@@ -122,7 +122,7 @@ class Test(e2e.TestCase):
         for protocols in (), ("h2",):
             self.assert_rejected(node, peer_tls.context(protocols=protocols), "didn't negotiate ALPN coracle-peer")
         done = e2e.coracle("get", "k", f"--endpoints=https://{node.rpc_host}:{node.rpc_port}", "--insecure-skip-verify")
-        self.assertIn("clients must use api_port", done.stderr)
+        self.assertIn("clients use api_port", done.stderr)
 
     def test_an_eavesdropper_sees_no_data(self):
         cluster = self.cluster(3, FAST)

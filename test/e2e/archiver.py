@@ -14,7 +14,7 @@ import time
 
 import cluster as e2e
 
-UNSEEN_S_MAX = 10  # ARCHIVE_UNSEEN_MS_MAX
+UNOBSERVED_S_MAX = 10  # ARCHIVE_UNOBSERVED_MS_MAX
 
 
 def encoded(text):

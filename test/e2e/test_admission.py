@@ -113,7 +113,7 @@ class AttackTest(AdmissionCase):
             link.send(link.authenticate(self.attacker.key))
             self.assertEqual(link.receive_until(), ["authenticate", "reject"])
         self.assertEqual(set(peer.fields(link.received[0][1])), {1, 2, 3}, "the versions and the member key")
-        self.assertEqual(peer.fields(link.received[1][1]), {1: error_number("ERR_UNPROVEN")})
+        self.assertEqual(peer.fields(link.received[1][1]), {1: error_number("ERR_PEER_UNAUTHENTICATED")})
         self.wait_for_log(node, "unknown key, and no join token or cluster secret")
 
         with self.attacker.dial(node) as link:

@@ -177,7 +177,7 @@ class SafetyTest(archiver.TestCase):
 
         clock.set(-400 * DAY_S)
         writer.wait_for_base_backups(2)
-        time.sleep(archiver.UNSEEN_S_MAX)
+        time.sleep(archiver.UNOBSERVED_S_MAX)
         writer.wait_until(lambda: "clock was stepped" in e2e.coracle("doctor", "--json", f"--endpoints={self.node.endpoint()}").stdout, "the doctor warns")
         before_the_mistake = next_second()
         mistake = self.save(writer, "key", "mistake")

@@ -65,7 +65,8 @@ class Maker(e2e.TestCase):
 
         write("early")
         earlier = read()
-        archiver = Archiver(self, out / "archive", cluster.endpoints(), *login, *encryption).wait_for_base_backups(1)
+        archiver = Archiver(self, out / "archive", cluster.endpoints(), *login, *encryption)
+        archiver.wait_until(lambda: "made a full copy" in archiver.log(), "a base backup")  # the log line of release 0.4
         for node in cluster.nodes:
             self.assertEqual(node.request("POST", "/v1/snapshot").status, 200)
         write("late")

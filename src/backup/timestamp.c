@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1 /* for tm_gmtoff */
 #include "backup/timestamp.h"
 
 #include <limits.h>

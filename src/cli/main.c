@@ -2,7 +2,6 @@
  * main.c - the table of commands. Dispatches on the executable's name (coracle, etcd, etcdctl, etcdutl) and on the
  * first argument.
  */
-#define _GNU_SOURCE 1
 #include <fcntl.h>
 #include <stdio.h>
 #include <sys/random.h>

@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1
 #include "node/context.h"
 
 #include <errno.h>

@@ -2,7 +2,6 @@
  * doctor.c - `coracle doctor`: prints the cluster's problems and how to fix them. The nodes evaluate the rules in
  * api/diagnostics.h, so this command and the console always agree.
  */
-#define _GNU_SOURCE 1
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

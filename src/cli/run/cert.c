@@ -2,7 +2,6 @@
  * cert.c - `coracle cert init`, `node`, `client` and `show`: creates and inspects a cluster's TLS certificates.
  * cert_files.c manages the files.
  */
-#define _GNU_SOURCE 1
 #include <inttypes.h>
 
 #include <stdio.h>

@@ -2,7 +2,6 @@
  * cluster.c - `coracle cluster init`, `up`, `kill`, `cut`, `start`, `down` and `status`: a local cluster for
  * experiments and tests. local_cluster.c manages its files and processes.
  */
-#define _GNU_SOURCE 1
 #include "cli/cli.h"
 #include "cli/commands.h"
 

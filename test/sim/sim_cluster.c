@@ -54,11 +54,12 @@ static void node_log(struct logger *logger, enum logger_level level, const char 
             hooks->logged(node->cluster->hooks_user, node->number, level, event, fields);
         }
     }
-    if (level >= LOGGER_LEVEL_WARN && (names_a_file(fields) || strstr(fields, "damage") != NULL)) {
+    bool names_corruption = strstr(fields, "damage") != NULL || strstr(fields, "corrupt") != NULL;
+    if (level >= LOGGER_LEVEL_WARN && (names_a_file(fields) || names_corruption)) {
         save_log_line(node->corruption_log, event, fields);
     }
-    bool waits = strstr(fields, "missing=\"node-") != NULL || strstr(event, "asked to be added") != NULL ||
-                 strstr(event, "looking for a member") != NULL || strstr(event, "rejects this node") != NULL;
+    bool waits = strstr(fields, "missing=\"node-") != NULL || strstr(event, "waiting to be added") != NULL ||
+                 strstr(event, "waiting to connect to a member") != NULL || strstr(event, "rejected this node") != NULL;
     if (level >= LOGGER_LEVEL_WARN && strstr(fields, "`coracle member replace") != NULL) node->locked_out = true;
     if (waits) save_log_line(node->waiting_log, event, fields);
     const char *prefix = level == LOGGER_LEVEL_ERROR ? "ERROR: " : level == LOGGER_LEVEL_WARN ? "warning: " : "";

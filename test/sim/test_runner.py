@@ -34,24 +34,24 @@ class ExitCodes(unittest.TestCase):
 
     def test_usage(self):
         for options, message in [
-            (["--frobnicate"], "--frobnicate: there is no such flag"),
+            (["--frobnicate"], "--frobnicate: unknown flag"),
             (["--sede=3"], "did you mean --seed"),
-            (["--seed=x"], "--seed: is not a whole number"),
-            (["--seed=-1"], "--seed: is not a whole number"),
-            (["--seeds=0"], "--seeds: is out of range"),
+            (["--seed=x"], "--seed: invalid number"),
+            (["--seed=-1"], "--seed: invalid number"),
+            (["--seeds=0"], "--seeds: 0 is out of range"),
             (["--nodes=8"], '--nodes: is neither a number from 1 to 7 nor "drawn"'),
             (["--nodes=0"], "--nodes: is neither"),
             (["--load=fast"], "--load: is neither a number"),
             (["--faults=crashes,gremlins"], '--faults: "gremlins" is neither a fault'),
             (["--mutant=KIND"], "--mutant: unknown mutant"),
-            (["--jobs=100000"], "--jobs: is out of range"),
+            (["--jobs=100000"], "--jobs: 100000 is out of range"),
             (["--trace"], "--trace: needs a single seed"),
             (["--seed=1", "--seeds=2"], "--seed: can't be used with --seeds"),
             (["--seed=1", "--trace", "--json"], "--trace: can't be used with --json"),
             (["--once", "--twice"], "--once: can't be used with --twice"),
             (["--seed-file=nowhere.seeds"], "nowhere.seeds: No such file"),
             (["--seed-file=x", "--seeds=3"], "--seed-file: can't be used with --seeds"),
-            (["extra"], "there is one too many"),
+            (["extra"], "unexpected argument"),
         ]:
             with self.subTest(options=options):
                 outcome = sim(*options)
@@ -143,7 +143,7 @@ class ExitCodes(unittest.TestCase):
         self.assertIn("neither probes nor mutants", outcome.out)
         texts = pathlib.Path(simulator.RELEASE).read_bytes()
         with_them = pathlib.Path(simulator.SIMULATOR).read_bytes()
-        for text in [b"a leader commits an entry of an earlier term", b"COMMIT_EARLIER_TERM", b"a leader lost touch with"]:
+        for text in [b"a leader commits an entry of an earlier term", b"COMMIT_EARLIER_TERM", b"a leader lost contact with"]:
             self.assertNotIn(text, texts)
             self.assertIn(text, with_them)
 

@@ -582,7 +582,7 @@ static store_revision linearize_operation(const struct known_order *order, const
                                           store_revision least)
 {
     if (has_own_revision(operation)) return operation->revision > least ? operation->revision : 0;
-    /* If a get's response contains the revision of the state that it saw, this is the only possible one. */
+    /* If the response to a get contains the revision of the state that it saw, this is the only possible one. */
     if (operation->kind == SIM_GET && operation->revision != 0) {
         if (operation->revision < least) return 0;
         least = operation->revision;

@@ -9,19 +9,20 @@
 
 static const char *const trigger_events[] = {
     /* Must be first: see sim_crash_points_arm_recovery. */
-    "the log is damaged; taking what is missing from the other members",
-    "snapshot begins",
-    "snapshot counts",
-    "made a snapshot",
-    "snapshot of the leader arrives",
-    "log begins anew",
-    "installed a leader's snapshot",
-    "cut a conflicting end of the log",
-    "cut a conflicting end of the log", /* twice as likely: the truncated entries' write may be in flight */
+    "the WAL is corrupt; recovering the missing entries from the other members",
+    "creating snapshot",
+    "snapshot saved",
+    "created a snapshot",
+    "receiving snapshot from the leader",
+    "resetting the WAL after a snapshot",
+    "installed a snapshot from the leader",
+    "truncated conflicting entries at the end of the log",
+    /* Twice as likely: the truncated entries' write may be in flight. */
+    "truncated conflicting entries at the end of the log",
     "became leader",
-    "log segment begins",
-    "log recovered",
-    "log is complete again",
+    "started a new WAL segment",
+    "WAL recovery finished",
+    "recovery finished: the log has caught up with the leader",
 };
 _Static_assert(ARRAY_COUNT(trigger_events) <= 32, "`armed` has one bit per event");
 

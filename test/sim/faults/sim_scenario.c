@@ -133,7 +133,8 @@ static void churn_on_log(struct sim_scenario *scenario, unsigned number, const c
 {
     struct random *random = &scenario->random;
     struct sim_node *node = &scenario->cluster->nodes[number];
-    if (strcmp(event, "cut a conflicting end of the log") != 0 || !random_chance(random, 300)) return;
+    if (strcmp(event, "truncated conflicting entries at the end of the log") != 0 || !random_chance(random, 300))
+        return;
     node->crash_is_kill = random_chance(random, 400);
     node->disk.crash_at = node->disk.counters.operations + random_between(random, 1, OPERATIONS_AHEAD_MAX);
 }
@@ -227,7 +228,7 @@ static void race_on_log(struct sim_scenario *scenario, unsigned node, const char
     switch (scenario->stage) {
     case SIM_RACE_AWAIT_SNAPSHOT:
         if (node != scenario->from || node != sim_cluster_leader(scenario->cluster)) return;
-        if (strcmp(event, "snapshot begins") != 0 || !parse_log_field(fields, "index=", &scenario->index)) return;
+        if (strcmp(event, "creating snapshot") != 0 || !parse_log_field(fields, "index=", &scenario->index)) return;
         scenario->stage = SIM_RACE_AWAIT_DURABLE;
         sim_world_cancel(scenario->cluster->world, &scenario->step);
         isolate_spare_voters(scenario);
@@ -237,12 +238,12 @@ static void race_on_log(struct sim_scenario *scenario, unsigned node, const char
         }
         return;
     case SIM_RACE_AWAIT_DURABLE:
-        if (node != scenario->from || strcmp(event, "made a snapshot") != 0) return;
+        if (node != scenario->from || strcmp(event, "created a snapshot") != 0) return;
         scenario->stage = SIM_RACE_AWAIT_TRANSFER;
         keep_behind(scenario, false);
         return;
     case SIM_RACE_AWAIT_TRANSFER:
-        if (node != scenario->to || strcmp(event, "snapshot of the leader arrives") != 0) return;
+        if (node != scenario->to || strcmp(event, "receiving snapshot from the leader") != 0) return;
         scenario->stage = SIM_RACE_AWAIT_LOG;
         schedule_step(scenario, sim_up_to(&scenario->random, KILL_NS_MAX));
         return;

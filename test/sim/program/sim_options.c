@@ -101,7 +101,7 @@ static uint64_t read_seed(const char *text, struct buffer *problems)
     uint64_t seed = 0;
     if (text[0] >= '0' && text[0] <= '9' && strlen(text) < 20) seed = strtoull(text, &end, 10);
     if (end == NULL || *end != '\0')
-        buffer_append_format(problems, "--seed: is not a whole number (\"%s\"); give digits only\n", text);
+        buffer_append_format(problems, "--seed: invalid number \"%s\"; expected digits only\n", text);
     return seed;
 }
 

@@ -37,7 +37,7 @@ void sim_script_config(struct server_config *config)
 static void sim_script_logged(void *user, unsigned node, enum logger_level level, const char *event, const char *fields)
 {
     struct sim_script *script = user;
-    if (strcmp(event, "cut the torn end of the log") == 0) {
+    if (strcmp(event, "truncated a torn write at the end of the WAL") == 0) {
         snprintf(script->cut_text[node], sizeof script->cut_text[node], "%s", fields);
     }
     if (level >= LOGGER_LEVEL_WARN) buffer_append_format(&script->said[node], "%s %s\n", event, fields);

@@ -106,8 +106,8 @@ static void invalid_flags_are_reported(void **state)
     static const struct {
         const char *line, *problem;
     } cases[] = {
-        {"--seed=", "--seed: is not a whole number (\"\"); give digits only\n"},
-        {"--seed=3x", "--seed: is not a whole number (\"3x\"); give digits only\n"},
+        {"--seed=", "--seed: invalid number \"\"; expected digits only\n"},
+        {"--seed=3x", "--seed: invalid number \"3x\"; expected digits only\n"},
         {"--seed=3 --fresh", "--seed: can't be used with --seeds, --first, --fresh or --seed-file\n"},
         {"--seed=3 --seed-file=f", "--seed: can't be used with --seeds, --first, --fresh or --seed-file\n"},
         {"--seed-file=f --first=3", "--seed-file: can't be used with --seeds, --first or --fresh\n"},

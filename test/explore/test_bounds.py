@@ -19,7 +19,7 @@ SMALLER = [
     "--terms=2 --reads=1 --transfers --messages=1",
     "--terms=1 --proposals=1 --reads=1 --transfers --messages=1 --repeats",
     "--terms=1 --proposals=1 --crashes=1 --slow-disks=3 --messages=1",
-    "--witness --terms=1 --crashes=1 --damages=1 --messages=1",
+    "--witness --terms=1 --crashes=1 --corruptions=1 --messages=1",
 ]
 
 

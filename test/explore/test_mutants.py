@@ -29,9 +29,9 @@ BUGS = [
     ("durable-ack", "LATE_COMPLETION_COUNTS", "--terms=2 --slow-disks=1", 15),
     ("durable-commit", "LEADER_COUNTS_ITSELF_EARLY", "--terms=1 --slow-disks=1", 9),
     ("durable-commit", "LEARNERS_COUNT", "--learners=1 --terms=1", 7),
-    ("recovering", "RECOVERING_COUNTS", "--terms=1 --crashes=1 --damages=1", 9),
-    ("recovering", "WIPED_VOTES", "--terms=1 --crashes=1 --damages=1", 6),
-    ("recovering", "RESOLVED_WITHOUT_BARRIER", "--terms=1 --proposals=1 --crashes=1 --damages=1 --single-entries", 14),
+    ("recovering", "RECOVERING_COUNTS", "--terms=1 --crashes=1 --corruptions=1", 9),
+    ("recovering", "WIPED_VOTES", "--terms=1 --crashes=1 --corruptions=1", 6),
+    ("recovering", "RESOLVED_WITHOUT_BARRIER", "--terms=1 --proposals=1 --crashes=1 --corruptions=1 --single-entries", 14),
     ("fresh-read", "READ_BEFORE_OWN_COMMIT", "--terms=2 --reads=1", 15),
     ("no-error", "VOTES_TWICE", "--terms=1 --messages=2", 11),
 ]
@@ -79,7 +79,7 @@ class Mutants(unittest.TestCase):
     def test_wrong_flags_are_explained(self):
         for flags, text in [
             ("--crashes=1", "need --terms"),
-            ("--terms=1 --damages=1", "raise --crashes"),
+            ("--terms=1 --corruptions=1", "raise --crashes"),
             ("--terms=1 --nodes=2 --learners=1 --witness", "no voter with data"),
             ("--terms=1 --rule=x", "unknown rule"),
             ("--terms=1 --mutant=X", "unknown planted bug"),

@@ -10,7 +10,6 @@
 #define CORACLE_API_API_H
 
 #include "api/backup_status.h"
-#include "api/member_report.h"
 #include "base/duration_histogram.h"
 #include "base/shares.h"
 #include "http/http1.h"

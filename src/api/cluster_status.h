@@ -6,7 +6,6 @@
 #define CORACLE_API_CLUSTER_STATUS_H
 
 #include "api/api.h"
-#include "api/member_report.h"
 
 /* Appends this member's encoded report for its peers (member_handler.report). api->kv must be set. */
 void api_report_member(struct api *api, struct buffer *out);

@@ -10,7 +10,6 @@
 
 #include "api/backup_status.h"
 #include "api/member_report.h"
-#include "base/bytes.h"
 #include "replog/running_member.h"
 
 enum diagnostic_level {

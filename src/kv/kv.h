@@ -15,7 +15,6 @@
 #include "kv/revision_times.h"
 #include "replog/replog.h"
 #include "store/store.h"
-#include "store/store_leases.h"
 #include "store/txn_evaluation.h"
 #include "store/watch_registry.h"
 

@@ -18,7 +18,6 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "base/random.h"
 #include "base/shares.h"
 #include "kv/kv.h"
 #include "kv/lease_queue.h"

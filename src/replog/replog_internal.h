@@ -20,7 +20,6 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "base/random.h"
 #include "base/shares.h"
 #include "replog/command_sessions.h"
 #include "replog/replog.h"

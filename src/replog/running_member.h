@@ -19,7 +19,6 @@
 #define CORACLE_REPLOG_RUNNING_MEMBER_H
 
 #include "base/duration_histogram.h"
-#include "replog/cluster/membership_change.h"
 #include "replog/member_config.h"
 #include "replog/peers/peer_connections.h"
 #include "replog/recovery/corruption.h"

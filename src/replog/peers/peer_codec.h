@@ -16,7 +16,6 @@
 #ifndef CORACLE_REPLOG_PEERS_PEER_CODEC_H
 #define CORACLE_REPLOG_PEERS_PEER_CODEC_H
 
-#include "base/types.h"
 #include "replog/peers/peer_message.h"
 
 #define PEER_FRAME_HEADER_BYTES 16u

@@ -25,7 +25,7 @@ def needed_files():
         path = ROOT / name
         found = [path] if path.is_file() else path.rglob("*")
         for file in found:
-            if file.is_file() and (name != "test" or file.suffix in {".c", ".h"} or file.name == "meson.build"):
+            if file.is_file() and (name != "test" or file.suffix in {".c", ".h", ".in"} or file.name == "meson.build"):
                 yield file.relative_to(ROOT)
 
 

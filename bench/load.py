@@ -82,7 +82,7 @@ def grpc_call(s, path, message):
         if kind in (0, 1) and flags & 1:
             return total
         if kind in (3, 7):
-            raise SystemExit(f"bench/run.py: {path.decode()} was ended by the server")
+            raise SystemExit(f"bench/run.py: {path.decode()} was reset by the server")
 
 
 def make_text():

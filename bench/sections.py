@@ -197,7 +197,7 @@ class Bench:
             ("1,000 watchers that all see each put, 60 puts in flight",
              ["--watchers=1000", "--keys=1", "--connections=10", "--outstanding=6"], None),
             (f"{many:,} watchers of a key each, 500 puts/s", [*crowd, "--rate=500"], None),
-            (f"1 watcher, 500 puts/s, while {many:,} others come and catch up with an event each", one, [*crowd, "--fill", "--rate=1"]),
+            (f"1 watcher, 500 puts/s, while {many:,} others connect and catch up with an event each", one, [*crowd, "--fill", "--rate=1"]),
         ]
         self.say("\n| watchers | store | events/s | p50, p99 ms | CPU µs an event | s until all are created, caught up | MB more |")
         self.say("| --- | --- | --- | --- | --- | --- | --- |")
@@ -348,7 +348,8 @@ class Bench:
         self.say(f"\n| {keys:,} keys, killed and started | first linearizable read after s | CPU s of its core thread | MB that it read | resident MB |")
         self.say("| --- | --- | --- | --- | --- |")
         for what, rows in samples.items():
-            columns = ([f"{row[name]:{form}}" for row in rows] for name, form in (("seconds", ".2f"), ("cpu_seconds", ".2f"), ("read_mb", ".0f"), ("resident_mb", ".0f")))
+            formats = {"seconds": ".2f", "cpu_seconds": ".2f", "read_mb": ".0f", "resident_mb": ".0f"}
+            columns = ([f"{row[name]:{form}}" for row in rows] for name, form in formats.items())
             self.say(f"| {what} | {' | '.join(', '.join(column) for column in columns)} |")
         cluster.stop()
         self.results["restart of three"] = samples

@@ -122,7 +122,7 @@ func keptLease() (session *concurrency.Session, release func()) {
 	released, cancel := context.WithCancel(context.Background())
 	go func() {
 		if <-session.Done(); released.Err() == nil {
-			log.Fatal("the lease has ended")
+			log.Fatal("the lease has expired")
 		}
 	}()
 	return session, func() {
@@ -168,7 +168,7 @@ func lineUp(name string, lease etcd.LeaseID) iter.Seq2[int, int] {
 		for line := range follow(name + "/") {
 			ahead := slices.IndexFunc(line, func(kv *mvccpb.KeyValue) bool { return string(kv.Key) == key })
 			if ahead < 0 {
-				log.Fatal("the place in the line is lost")
+				log.Fatal("the position in the queue is lost")
 			}
 			if !yield(ahead, len(line)) {
 				return

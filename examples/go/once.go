@@ -14,6 +14,6 @@ func once(arguments []string) {
 	if string(get(key).GetValue()) == me { // the value identifies the winner, even if a response was lost
 		work("sending")
 	} else {
-		fmt.Println("somebody else sends it")
+		fmt.Println("another process sends it")
 	}
 }

@@ -78,7 +78,7 @@ async def kept_lease():
                     await asyncio.sleep(TTL / 4)
                     asked_at = now()
                     if (await retry(db.refresh_lease, lease.id)).TTL <= 0:
-                        give_up("the lease has ended")
+                        give_up("the lease has expired")
         except Exception as error:
             give_up(f"the lease can't be renewed: {error!r}")
 
@@ -103,7 +103,7 @@ async def line_up(name, lease, value=b""):
     async for line in follow(name + b"/"):
         keys = [kv.key for kv in line]
         if key not in keys:
-            give_up("the place in the line is lost")
+            give_up("the position in the queue is lost")
         yield line[keys.index(key)], keys.index(key), len(line)
 
 

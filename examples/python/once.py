@@ -11,7 +11,7 @@ async def main(day):
     if (await retry(db.get, key)).value == me:  # the value identifies the winner, even if a response was lost
         await work("sending")
     else:
-        print("somebody else sends it")
+        print("another process sends it")
 
 
 run(main)

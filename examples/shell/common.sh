@@ -79,7 +79,7 @@ line_up() {
 
 # ahead: prints the number of keys in $found that are ahead of ours.
 ahead() {
-    jq -e --arg me "$CORACLE_LOCK_KEY" 'map(.key) | index($me)' <<<"$found" || give_up "the place in the line is lost"
+    jq -e --arg me "$CORACLE_LOCK_KEY" 'map(.key) | index($me)' <<<"$found" || give_up "the position in the queue is lost"
 }
 
 # put_if_held KEY VALUE: writes a key, or exits the script if the lock is lost.

@@ -9,4 +9,4 @@ create($(quote "$key")) = "0"
 put $(quote "$key") $me
 END
 winner=$(value "$key") # the value identifies the winner, even if a response was lost
-if [ "$winner" = "$me" ]; then work sending; else echo "somebody else sends it"; fi
+if [ "$winner" = "$me" ]; then work sending; else echo "another process sends it"; fi

@@ -14,13 +14,13 @@ FAULTS = {
     "kill": "kill -9 for one node, for the leader, or for all at once",
     "loss": "killed nodes lose their unsynced data: all of it, or a random part, with torn sectors",
     "pause": "SIGSTOP, SIGCONT",
-    "partition": "cables between nodes are cut: all of a node's, one pair's, one way only, or everything towards a node",
+    "partition": "network partitions: of one node, of one pair, in one direction only, or of all traffic to a node",
     "slow": "syncs take up to 200 ms; some unsynced sectors become durable early; short writes",
     "full": "a disk is full for a while",
-    "error": "a write, a sync or a rename fails: the node must end by itself, name the file, and rejoin",
+    "error": "a write, a sync or a rename fails: the node must exit, name the file, and rejoin",
     "flip": "bits of log, snapshot or raft state of one node flip while it is down, or can't be read when it starts",
     "wipe": "one node's disk is empty",
-    "away": "with --witness: a data member is away, another one's disk is lost, and the first one returns",
+    "away": "with --witness: a data member is down, another one's disk is lost, and the first one returns",
 }
 
 SETTINGS = {
@@ -279,7 +279,7 @@ class Nemesis:
             if node.disk.stats()[f"failed_{call}"] == before:
                 node.exit_expected = False
                 node.assert_alive()
-                self.done["errors nobody met"] += 1
+                self.done["errors never hit"] += 1
                 return
         self.count(f"failed {call}", f"{node.name}{part}")
         self.assert_ended_over_error(node, call, log_bytes)
@@ -290,12 +290,12 @@ class Nemesis:
         try:
             code = node.wait()
         except subprocess.TimeoutExpired:
-            raise Broken(f"{node.name} goes on after a failed {call}\n{node.tail()}") from None
+            raise Broken(f"{node.name} keeps running after a failed {call}\n{node.tail()}") from None
         said = node.log().encode()[log_bytes:].decode(errors="replace")
         if code != 1:
             raise e2e.UnexpectedExit(f"{node.name} exited with code {code}, not 1, after a failed {call}\n{node.tail()}")
         if "Input/output error" not in said or str(node.disk.mount) not in said:
-            raise Broken(f"{node.name} doesn't say which file's {call} failed\n{node.tail()}")
+            raise Broken(f"{node.name} doesn't report which file's {call} failed\n{node.tail()}")
 
     def heal(self):
         self.tell("heal")
@@ -362,10 +362,10 @@ class Nemesis:
         more responses."""
         self.wait_until_certain()
         away, lost = self.rng.sample(self.cluster.data_nodes, 2)
-        self.kill([away], "killed to stay away")
+        self.kill([away], "killed and kept down")
         serve(self.rng.choice(MISSED_REQUESTS))
         self.lose_disk(lost)
-        self.count("wiped while another was away", f"{lost.name}, without {away.name}")
+        self.count("wiped while another was down", f"{lost.name}, without {away.name}")
         if self.rng.random() < 0.5:
             self.kill([self.cluster.witness], "witness killed with the only copy")
             self.cluster.witness.start()
@@ -447,7 +447,7 @@ def disk_totals(cluster):
 def log_counts(cluster):
     """Counts these events in the nodes' logs."""
     marks = {
-        "snapshots made": "created a snapshot",
+        "snapshots created": "created a snapshot",
         "snapshots installed": "installed a snapshot from the leader",
     }
     text = "\n".join(node.log() for node in cluster.nodes)

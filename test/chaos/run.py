@@ -147,7 +147,7 @@ class Run:
             status = witness.cluster()
             return status and not status["recovering"] and status["commit_index"] >= self.status["applied_index"]
 
-        e2e.wait_until(caught_up, "the witness has the whole log")
+        e2e.wait_until(caught_up, "the witness has the complete log")
         response = witness.request("GET", "/v1/data/are-you-there")
         if response.status in (200, 404):
             raise chaos.Broken(f"the witness served a read: {response}")
@@ -446,7 +446,7 @@ def main():
     if options.list_faults:
         print("\n".join(list_of_faults()))
         return CLEAN
-    reason = lossy.why_not() or (None if e2e.namespaces_work() else "network namespaces and bridges can't be made here (it takes root and iproute2)")
+    reason = lossy.why_not() or (None if e2e.namespaces_work() else "network namespaces and bridges can't be created here (this needs root and iproute2)")
     if reason:
         print(f"chaos can't run: {reason}", file=sys.stderr)
         return CANT_RUN

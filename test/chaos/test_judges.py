@@ -30,7 +30,7 @@ class JudgesTest(unittest.TestCase):
             verdicts[verdict] += 1
         self.assertGreater(min(verdicts[judges.RIGHT], verdicts[judges.VIOLATED]), HISTORIES // 10, verdicts)
 
-    def test_says_what_is_wrong(self):
+    def test_reports_the_violation(self):
         good = [Operation(PUT, "k", "a", 0, 1, 2), Operation(GET, "k", "a", 2, 3)]
         self.assertIsNone(judges.problem(good))
         lost = [*good, Operation(GET, "k", None, 4, 5)]

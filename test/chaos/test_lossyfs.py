@@ -82,7 +82,7 @@ class LossyTest(unittest.TestCase):
         self.disk.drop()
         self.assertEqual(path.read_bytes(), b"x" * 10000)
 
-    def test_cutting_a_file_lasts_with_its_sync(self):
+    def test_truncation_is_durable_after_a_sync(self):
         path = self.durable_file("a", b"x" * 10000)
         os.truncate(path, 3000)
         os.truncate(path, 6000)
@@ -154,14 +154,14 @@ class LossyTest(unittest.TestCase):
 
     # ---- names ----
 
-    def test_a_name_lasts_with_its_directory(self):
+    def test_a_name_is_durable_after_a_directory_sync(self):
         write(self.root / "a", b"data")
         sync(self.root / "a")
         self.assertEqual(self.disk.pending(), (0, 1))
         self.disk.drop()
         self.assertEqual(self.names(), [], "its contents were synced, and its name wasn't")
 
-    def test_a_rename_without_the_directory_is_undone(self):
+    def test_a_rename_without_a_directory_sync_is_undone(self):
         self.durable_file("a", b"old")
         write(self.root / "a.new", b"new")
         sync(self.root / "a.new")
@@ -172,7 +172,7 @@ class LossyTest(unittest.TestCase):
         self.assertEqual(self.names(), ["a"])
         self.assertEqual((self.root / "a").read_bytes(), b"old")
 
-    def test_a_rename_with_the_directory_lasts(self):
+    def test_a_rename_is_durable_after_a_directory_sync(self):
         self.durable_file("a", b"old")
         write(self.root / "a.new", b"new")
         sync(self.root / "a.new")
@@ -182,7 +182,7 @@ class LossyTest(unittest.TestCase):
         self.assertEqual(self.names(), ["a"])
         self.assertEqual((self.root / "a").read_bytes(), b"new")
 
-    def test_a_rename_is_whole_and_may_come_before_its_contents(self):
+    def test_a_rename_is_atomic_and_may_persist_before_its_contents(self):
         """The classic mistake: the file is renamed and the directory synced, but the file isn't synced."""
         for seed in range(30):
             self.durable_file("a", b"old")
@@ -200,7 +200,7 @@ class LossyTest(unittest.TestCase):
         self.disk.drop()
         self.assertEqual((self.root / "a").read_bytes(), b"")
 
-    def test_a_removal_without_the_directory_is_undone(self):
+    def test_a_removal_without_a_directory_sync_is_undone(self):
         self.durable_file("a", b"data")
         os.unlink(self.root / "a")
         self.assertEqual(self.names(), [])
@@ -211,7 +211,7 @@ class LossyTest(unittest.TestCase):
         self.disk.drop()
         self.assertEqual(self.names(), [])
 
-    def test_a_removed_file_is_the_new_one_of_its_name_only_after_a_sync(self):
+    def test_a_recreated_file_replaces_the_old_one_only_after_a_sync(self):
         self.durable_file("a", b"first")
         os.unlink(self.root / "a")
         write(self.root / "a", b"second")
@@ -219,7 +219,7 @@ class LossyTest(unittest.TestCase):
         self.disk.drop()
         self.assertEqual((self.root / "a").read_bytes(), b"first")
 
-    def test_a_directory_lasts_with_its_parent(self):
+    def test_a_directory_is_durable_after_a_sync_of_its_parent(self):
         os.makedirs(self.root / "d/e")
         write(self.root / "d/e/a", b"data")
         for path in ("d/e/a", "d/e", "d"):
@@ -277,7 +277,7 @@ class LossyTest(unittest.TestCase):
         self.disk.drop()
         self.assertEqual(path.read_bytes(), truth)
 
-    def test_errors_come_as_often_as_asked_and_where(self):
+    def test_injected_errors_match_count_and_path(self):
         a, b = self.durable_file("a", b"x"), self.durable_file("b", b"x")
         self.disk.command("fail", "write", 2, "/b")
         self.assertEqual(write(a, b"y"), 1)
@@ -301,7 +301,7 @@ class LossyTest(unittest.TestCase):
         stats = self.disk.stats()
         self.assertEqual([stats[f"failed_{call}"] for call in ("write", "read", "syncdir", "name", "short")], [2, 1, 1, 3, 1])
 
-    def test_full_and_not_any_more(self):
+    def test_disk_fills_and_recovers(self):
         path = self.durable_file("a", b"x" * 8 * PAGE)
         self.disk.command("limit", 10 * PAGE)
         self.assertEqual(os.statvfs(self.root).f_bavail, 2)
@@ -311,7 +311,7 @@ class LossyTest(unittest.TestCase):
         self.disk.command("limit", 0)
         self.assertEqual(write(path, b"y" * 30 * PAGE), 30 * PAGE)
 
-    def test_a_slow_sync_that_the_power_overtakes(self):
+    def test_power_loss_during_a_slow_sync(self):
         path = self.durable_file("a", b"x" * PAGE)
         write(path, b"y" * PAGE)
         self.disk.command("slow", 60000)
@@ -325,7 +325,7 @@ class LossyTest(unittest.TestCase):
         self.disk.drop()
         self.assertEqual(path.read_bytes(), b"x" * PAGE)
 
-    def test_write_back_makes_versions_between_durable(self):
+    def test_write_back_makes_intermediate_versions_durable(self):
         """With write-back, a sector may also survive in a version from between the writes."""
         self.disk.command("writeback", 500)
         middle = 0
@@ -361,7 +361,7 @@ class LossyTest(unittest.TestCase):
 
     # ---- lifecycle ----
 
-    def test_its_own_death_is_a_loss_and_leaves_nothing_in_the_way(self):
+    def test_a_crash_of_lossyfs_is_a_power_loss_and_allows_a_remount(self):
         path = self.durable_file("a", b"old")
         write(path, b"new")
         self.disk.kill()
@@ -369,7 +369,7 @@ class LossyTest(unittest.TestCase):
         self.disk.start()
         self.assertEqual(path.read_bytes(), b"old")
 
-    def test_ending_unmounts(self):
+    def test_exit_unmounts(self):
         self.durable_file("a", b"data")
         self.disk.close()
         self.assertFalse(os.path.ismount(self.root))
@@ -381,7 +381,7 @@ class LossyTest(unittest.TestCase):
         lossy.remove_stale_mounts(str(self.directory))
         self.assertEqual(self.names(), [])
 
-    def test_unsynced_memory_is_given_back(self):
+    def test_unsynced_memory_is_freed(self):
         """The backing directory has no files of inodes that nothing refers to any more."""
         for i in range(50):
             self.durable_file("a", b"x" * i)

@@ -45,12 +45,12 @@ class RunTest(unittest.TestCase):
         if found["rounds"] >= 8:  # a slow machine may not reach more
             self.assertGreater(found["disks"]["drops"], 0, found)
             self.assertGreater(found["disks"]["dropped_sectors"], 0, found)
-            self.assertGreater(found["logs"]["snapshots made"], 0, found)
+            self.assertGreater(found["logs"]["snapshots created"], 0, found)
 
     def test_two_data_members_and_a_witness(self):
         code, found = report("--witness", "--rounds", 4 if e2e.QUICK else 64)
         self.assertEqual(code, 0, found)
-        self.assertGreater(found["faults"]["wiped while another was away"], 0, found)
+        self.assertGreater(found["faults"]["wiped while another was down"], 0, found)
         self.assertGreater(found["logs"]["witness led"], 0, found)
 
     def test_a_server_that_does_not_sync_is_caught(self):

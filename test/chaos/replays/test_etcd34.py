@@ -125,7 +125,7 @@ class Etcd34(Replay):
             for node, year in zip(nodes, years):
                 e2e.wait_until(lambda: shows_year(node, year), f"the clock of {node.name} jumps", interval=0.3)
                 self.assertEqual([get(one, "year") for one in nodes], [str(year)] * 3)
-            e2e.wait_until(lambda: get(nodes[0], "brief") is None, "the short lease ends")
+            e2e.wait_until(lambda: get(nodes[0], "brief") is None, "the short lease expires")
             self.assert_hold(nodes, {"long": "stays"})
 
 

@@ -77,7 +77,7 @@ class Redis(Replay):
         with concurrent.futures.ThreadPoolExecutor() as pool:
             self.assertEqual(list(pool.map(write, nodes)), [{200}] * 5)
         for node in nodes:
-            e2e.wait_until(lambda: node.metrics()["coracle_snapshots_made_total"] > 0, f"{node.name} has made a snapshot")
+            e2e.wait_until(lambda: node.metrics()["coracle_snapshots_made_total"] > 0, f"{node.name} has created a snapshot")
         self.assertEqual({one["term"] for one in self.members.wait_until_equal()}, {term})
 
     def test_errors_tell_the_truth(self):

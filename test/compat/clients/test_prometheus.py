@@ -169,7 +169,7 @@ class AlertsTest(e2e.TestCase):
             recording.minute()
         self.assert_quiet(recording)
 
-    def test_members_that_are_away(self):
+    def test_members_that_are_down(self):
         cluster = self.started(3)
         recording = Recording(cluster.nodes)
         first, second = cluster.followers()
@@ -297,7 +297,7 @@ class AlertsTest(e2e.TestCase):
             recording.minute()
         self.assert_fire(recording, "CoraclePeersSlow")
 
-    def test_a_certificate_that_ends(self):
+    def test_a_certificate_that_expires(self):
         directory = self.directory()
         for command in (["init"], ["node", "n1", "--days=13"]):
             self.assertEqual(e2e.coracle("cert", *command, f"--cert-dir={directory}").returncode, 0)

@@ -89,7 +89,7 @@ class ArchiveTest(archiver.TestCase):
         for target, endpoint in zip(targets, (self.etcd.endpoint, self.node.endpoint())):
             self.assertIn("restore drill passed", self.succeeds("archive", "check", target, "--restore", f"--endpoints={endpoint}"))
 
-    def test_a_restore_with_a_small_bump_is_told_from_a_compaction(self):
+    def test_a_restore_with_a_small_bump_is_distinguished_from_a_compaction(self):
         target, etcd = self.directory() / "archive", self.etcd
         put(etcd, "before")
         Archiver(self, target, etcd.endpoint).wait_until_safe().stop()

@@ -208,7 +208,7 @@ class Beside(e2e.TestCase):
         self.mirror(re.search(r"--accept-source=\w+", mirror.said())[0])
         self.assert_same_contents()
 
-    def test_the_night_is_silent_unless_something_is_wrong(self):
+    def test_the_nightly_check_is_silent_unless_something_is_wrong(self):
         self.write(put("a", "1"), put("b", "1"))
         before = self.calls()
         mirror = self.mirror()
@@ -248,7 +248,7 @@ class Beside(e2e.TestCase):
         self.mirror("--copy-again")
         self.assert_same_contents()
 
-    def test_an_etcd_takes_less_than_it_can_store(self):
+    def test_an_etcd_accepts_less_than_it_can_store(self):
         """Its request limit is too small for the largest value plus a condition."""
         etcd = self.new_etcd(self.home / "second")
         largest = "head -c 1572825 /dev/zero | coracle put large"
@@ -262,7 +262,7 @@ class Beside(e2e.TestCase):
         undo = self.shell(f"{there} coracle del l --prefix; coracle undo l --rev={written} --yes")
         self.assertEqual(undo.returncode, 1)
         self.assertRegex(undo.stdout, r"leave +large  \(too large")
-        self.assertIn("Done: 1 put back", undo.stdout)
+        self.assertIn("Done: 1 recreated", undo.stdout)
 
     def test_large_values_are_read_in_small_pages(self):
         """etcd builds an entire page in memory, and keeps doing so after the mirror's request has timed out."""
@@ -285,7 +285,7 @@ class Beside(e2e.TestCase):
             self.assertIn(reason, rejected.stderr)
         self.assertEqual(self.write(), revision)
 
-    def test_the_archive_makes_an_etcd_and_leaving_leaves_nothing(self):
+    def test_the_archive_restores_to_an_etcd_and_cleanup_is_complete(self):
         self.write(put("early", "1"))
         rejected = self.start(ARCHIVE.replace("=root-", "=").replace("=root", "=coracle-trial"), "base backup failed")
         self.assertIn("etcd requires the root role", rejected.said())

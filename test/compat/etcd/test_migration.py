@@ -50,7 +50,7 @@ class Etcd:
         return self
 
     def serves(self):
-        assert self.process.poll() is None, "the etcd ended by itself"
+        assert self.process.poll() is None, "the etcd exited unexpectedly"
         try:
             with e2e.Client(self.api_host, self.api_port) as client:
                 return client.request("GET", "/health").status == 200

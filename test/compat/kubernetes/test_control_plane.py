@@ -417,7 +417,7 @@ class ControlPlane(tour.TestCase):
         self.join(creators)
         self.enough = True
         self.join(changers)
-        self.say(f"{sum(OBJECTS.values())} objects are made")
+        self.say(f"{sum(OBJECTS.values())} objects are created")
 
         self.change_deployments(api)
         api.delete(f"{CORE}/namespaces/{DROPPED}")
@@ -426,7 +426,7 @@ class ControlPlane(tour.TestCase):
         self.check(api, cluster, follower)
 
         for server in self.servers:
-            self.assertEqual(server.starts, 2, f"{server.name} ended by itself: {server.log_file.read_text(errors='replace')[-5000:]}")
+            self.assertEqual(server.starts, 2, f"{server.name} exited unexpectedly: {server.log_file.read_text(errors='replace')[-5000:]}")
         for program in (*self.managers, *self.servers):
             self.assertGreaterEqual(program.starts, 2)
             program.close()
@@ -455,7 +455,7 @@ class ControlPlane(tour.TestCase):
             for i in range(DEPLOYMENTS):
                 api.create(f"{APPS}/namespaces/{namespace}/deployments", deployment(f"app-{i}"))
         for server in self.servers:
-            self.wait(lambda: api.send(server, "GET", f"{OURS}/boats")[0] == 200, f"{server.name} to know boats")
+            self.wait(lambda: api.send(server, "GET", f"{OURS}/boats")[0] == 200, f"{server.name} to serve the resource boats")
         self.wait(lambda: self.pods(api) == {f"app-{i}": REPLICAS for i in range(DEPLOYMENTS)}, "the deployments' pods")
         self.say("deployments have their pods")
 

@@ -32,7 +32,7 @@ def schemathesis():
 
 
 class OpenApi(e2e.TestCase):
-    def test_a_node_does_what_the_file_says(self):
+    def test_a_node_conforms_to_the_specification(self):
         cluster = self.cluster(1, {}).start()
         cluster.wait_for_leader()
         done = subprocess.run(

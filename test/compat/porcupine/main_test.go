@@ -194,10 +194,10 @@ func TestVerdictsAreEqual(t *testing.T) {
 		}
 		good := judge(h)
 		if h.Undecided != 0 {
-			t.Errorf("seed %d: the simulator's checker gave up", h.Seed)
+			t.Errorf("seed %d: the simulator's checker reached no verdict", h.Seed)
 		}
 		if good != h.Right {
-			t.Errorf("seed %d: Porcupine says right: %t; the simulator's checker: %t\n%s", h.Seed, good, h.Right,
+			t.Errorf("seed %d: linearizable according to Porcupine: %t; the simulator's checker: %t\n%s", h.Seed, good, h.Right,
 				lines.Text())
 		}
 		if !good && !h.Mistake {
@@ -214,7 +214,7 @@ func TestVerdictsAreEqual(t *testing.T) {
 	}
 	// A checker that always gives the same verdict would also agree often, so both verdicts must occur.
 	if right < 100 || wrong < 100 {
-		t.Errorf("too few to tell: %d right and %d wrong histories", right, wrong)
+		t.Errorf("too few to be conclusive: %d right and %d wrong histories", right, wrong)
 	}
 	t.Logf("%d right and %d wrong histories", right, wrong)
 }

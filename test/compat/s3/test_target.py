@@ -52,7 +52,7 @@ class Target(s3_servers.TargetTest):
         self.assertEqual(self.call("list", "b-", "a-0009").split()[::2], names[1100:])
         self.assertEqual(self.call("list", "a-", "b-0009"), "")
 
-    def test_passing_faults_are_overcome(self):
+    def test_transient_faults_are_retried(self):
         self.key_file = self.file(b"5a" * 32)
         content = b"readable " * 30_000
         for number, fault in enumerate(s3_servers.TRANSIENT_FAULTS):
@@ -72,12 +72,12 @@ class Target(s3_servers.TargetTest):
         self.front.plan("lost response", part="/one")
         self.create("one", b"the same", fails="^exists")
 
-    def test_a_silent_server_is_left(self):
+    def test_a_silent_server_times_out(self):
         left = self.front.plan("silent", part="/one")
         self.create("one", b"1")
         self.assertEqual(left, [])
 
-    def test_lasting_faults_are_explained(self):
+    def test_persistent_faults_are_explained(self):
         for fault, text in (
             ("500", "^network: can't create one in the archive s3://.* responded with 500 InternalError"),
             ("cut upload", "^network"),
@@ -88,7 +88,7 @@ class Target(s3_servers.TargetTest):
             self.create("one", b"12345678", fails=text)
             self.assertEqual(self.call("list", "", ""), "")
 
-    def test_large_files_go_in_parts(self):
+    def test_large_files_use_multipart_uploads(self):
         content = random.randbytes(1 << 20) * 65 + b"end"
         faults = {"partNumber=2": ["cut upload"], "large?uploadId": ["late error", "lost response"]}
         checksums = []
@@ -119,7 +119,7 @@ class Target(s3_servers.TargetTest):
         self.assertEqual(self.call("read_all", "file-", "").split(), [str(number) for number in range(64)])
         self.assertEqual(len(self.front.client_ports), 16)
 
-    def test_a_batch_gives_up_on_a_failing_server(self):
+    def test_a_batch_aborts_on_a_failing_server(self):
         self.objects.mkdir(parents=True)
         for number in range(64):
             (self.objects / f"file-{number:02}").touch()

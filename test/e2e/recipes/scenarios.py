@@ -161,7 +161,7 @@ class Program:
         self.process.kill()
         self.process.wait()
         alive = ["pgrep", "--runstates=D,R,S,T", f"--session={self.process.pid}"]
-        e2e.wait_until(lambda: subprocess.run(alive, capture_output=True).returncode == 1, "all processes have ended", interval=0.1)
+        e2e.wait_until(lambda: subprocess.run(alive, capture_output=True).returncode == 1, "all processes have exited", interval=0.1)
 
     def signal_all(self, number):
         subprocess.run(["pkill", f"-{number}", "--session", str(self.process.pid)])
@@ -409,11 +409,11 @@ class All(Together):
     def test_once(self):
         machines = [self.start("once", "monday").type() for _ in range(3)]
         self.kill_leader()
-        self.assertCountEqual([machine.ends() for machine in machines], [["sending"], *[["somebody else sends it"]] * 2])
+        self.assertCountEqual([machine.ends() for machine in machines], [["sending"], *[["another process sends it"]] * 2])
         killed = self.start("once", "tuesday")
         killed.says("sending")
         killed.kill()
-        self.assertEqual(self.start("once", "tuesday").ends(), ["somebody else sends it"])
+        self.assertEqual(self.start("once", "tuesday").ends(), ["another process sends it"])
 
     def test_shards(self):
         killed = self.start("shards")

@@ -45,7 +45,7 @@ class Cases:
 
     @classmethod
     def setUpClass(cls):
-        assert os.getuid() == 0, "only root can make a root directory, and mount file systems there"
+        assert os.getuid() == 0, "only root can create a root directory, and mount file systems there"
         directory = tempfile.mkdtemp(prefix="coracle-fresh-")
         cls.addClassCleanup(shutil.rmtree, directory)
         cls.root = pathlib.Path(directory, "root")

@@ -137,7 +137,7 @@ class PackageTest(e2e.TestCase):
         cls.system = booted.make_root(cls, "bookworm", needed | {"systemd"})
 
     @unittest.skipUnless(booted.can_boot(), "needs namespaces and a control group for systemd")
-    def test_life_under_systemd(self):
+    def test_lifecycle_under_systemd(self):
         booted.live_through_debs(self, self.system, self.packages)
 
     def test_install_without_systemd(self):

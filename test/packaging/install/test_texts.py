@@ -73,7 +73,7 @@ class ManualTest(e2e.TestCase):
         self.assertIn("listen-client-urls", self.read("etcd.1"))
         for name in ("etcdctl", "etcdutl"):
             self.assertIn("coracle", self.read(f"{name}.1"))
-        self.assertRegex(self.read("etcdctl.1"), r"EXIT STATUS\n +0 +success\n(.*\n)+ +128 +wrong arguments")
+        self.assertRegex(self.read("etcdctl.1"), r"EXIT STATUS\n +0 +success\n(.*\n)+ +128 +usage error")
 
 
 class Terminal:
@@ -176,7 +176,7 @@ class CompletionTest(e2e.TestCase):
     def test_other_shells(self):
         result = e2e.coracle("completion", "tcsh")
         self.assertEqual((result.returncode, result.stdout), (2, ""))
-        self.assertIn("\"tcsh\" isn't one of bash, zsh, fish", result.stderr)
+        self.assertIn('unsupported shell "tcsh"; use bash, zsh or fish', result.stderr)
 
 
 if __name__ == "__main__":

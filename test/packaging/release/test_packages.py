@@ -26,7 +26,7 @@ class FilesTest(e2e.TestCase):
         self.assertIn("\n- ", changes)
         self.assertIn(changes, (dist.REPOSITORY / "CHANGELOG.md").read_text())
 
-    def test_the_sbom_describes_the_program_of_each_package(self):
+    def test_the_sbom_describes_the_binary_of_each_package(self):
         for architecture, cpu in dist.CPUS.items():
             program, place = dist.unpack(self, architecture), self.directory()
             sbom = json.loads(dist.file(f"*-{architecture}.cdx.json").read_text())

@@ -12,7 +12,7 @@ import cluster as e2e
 
 
 class ReproducibleTest(e2e.TestCase):
-    def test_another_folder_and_another_day(self):
+    def test_another_directory_and_another_day(self):
         clone = self.directory() / "in/another/folder"
         e2e.run("git", "clone", "--quiet", dist.REPOSITORY, clone)
         e2e.run("chmod", "-R", "g+w", clone)

@@ -18,7 +18,7 @@ class Repo(unittest.TestCase):
         directories = {layers.folder_of(path, ROOT) for path in layers.source_files(ROOT)}
         self.assertLessEqual({"base", "replog", "store", "port"}, directories)
 
-    def test_every_source_folder_has_a_row(self):
+    def test_every_source_directory_has_a_row(self):
         directories = {path.name for path in (ROOT / "src").iterdir() if path.is_dir()}
         self.assertLessEqual(directories, set(layers.MAY_INCLUDE))
 

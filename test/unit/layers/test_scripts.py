@@ -73,7 +73,7 @@ class Dependencies(unittest.TestCase):
             {"checked": ["coracle", "test/compat/s3/target_tool"], "binary": ["coracle", "coracle-next"]},
         )
 
-    def test_who_runs_the_next_release_says_so(self):
+    def test_tests_that_run_the_next_release_declare_it(self):
         paths = [path for path in ROOT.glob("test/**/test_*.py") if re.search(r"e2e\.BINARY_NEXT\b", path.read_text())]
         self.assertTrue(paths)
         for path in paths:

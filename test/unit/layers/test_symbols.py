@@ -21,7 +21,7 @@ class Repo(unittest.TestCase):
         archives = layers.archives_of(BUILD_DIR)
         self.assertEqual(layers.symbol_violations(archives, layers.impure_objects(ROOT)), [])
 
-    def test_every_pure_folder_with_sources_has_its_library(self):
+    def test_every_pure_directory_with_sources_has_its_library(self):
         archives = layers.archives_of(BUILD_DIR)
         expected = {directory for directory in layers.PURE if any((ROOT / "src" / directory).rglob("*.c"))}
         self.assertLessEqual(expected | {"base"}, set(archives))
@@ -90,7 +90,7 @@ class Checker(unittest.TestCase):
         self.assert_caught("replog", "char *f(int a) { return strerror(a); }", "strerror")
         self.assert_caught("replog", "long f(void) { return time(0); }", "time", "-fsanitize=address,undefined")
 
-    def test_a_folder_that_it_may_not_use(self):
+    def test_a_directory_that_it_may_not_use(self):
         self.assert_caught("replog", "int f(int a) { return store_apply(a); }", "store_apply")
         self.assert_caught("http", "int f(int a) { return raft_step(a); }", "raft_step")
         self.assert_caught("store", "int f(int a) { return raft_step(a); }", "raft_step")
@@ -107,7 +107,7 @@ class Checker(unittest.TestCase):
         self.assert_caught("replog", "static int seed = 7; int f(void) { return seed++; }", "seed")
         self.assert_caught("replog", "int count; int f(void) { return count++; }", "count", "-fsanitize=address")
 
-    def test_impure_folders_are_left_alone(self):
+    def test_impure_directories_are_not_checked(self):
         self.assertEqual(self.violations("os", "long f(void) { return time(0) + getpid(); }"), [])
 
 

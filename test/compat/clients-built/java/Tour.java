@@ -150,7 +150,7 @@ public class Tour {
     static List<String> take(BlockingQueue<String> told, int count) throws Exception {
         List<String> taken = new ArrayList<>();
         while (taken.size() < count) {
-            taken.add(Objects.requireNonNull(told.poll(PATIENCE_S, TimeUnit.SECONDS), "nothing came"));
+            taken.add(Objects.requireNonNull(told.poll(PATIENCE_S, TimeUnit.SECONDS), "timed out"));
         }
         return taken;
     }
@@ -242,7 +242,7 @@ public class Tour {
         get(client.getLockClient().unlock(held));
         get(waiting);
         get(client.getLeaseClient().revoke(other));
-        equal("left when the lease has ended", get(kv.get(bytes("locks/a/"), GetOption.builder().isPrefix(true).build())).getCount(), 0L);
+        equal("left after the lease expired", get(kv.get(bytes("locks/a/"), GetOption.builder().isPrefix(true).build())).getCount(), 0L);
     }
 
     void elections() throws Exception {

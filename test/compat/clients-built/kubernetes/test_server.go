@@ -108,7 +108,7 @@ func start(t testing.TB, config *embed.Config) (endpoints []string) {
 			node.Process.Kill()
 			node.Wait()
 			if t.Failed() {
-				t.Logf("%s said:\n%s", name, log)
+				t.Logf("output of %s:\n%s", name, log)
 			}
 		})
 	}

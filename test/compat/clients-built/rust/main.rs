@@ -36,7 +36,7 @@ fn revision(header: Option<&ResponseHeader>) -> i64 {
 async fn take(stream: &mut WatchStream, count: usize) -> Result<Vec<String>> {
     let mut events = Vec::new();
     while events.len() < count {
-        let response = stream.message().await?.expect("a watch goes on");
+        let response = stream.message().await?.expect("a watch continues");
         assert!(!response.canceled(), "{}", response.cancel_reason());
         for event in response.events() {
             let before = event.prev_kv().map_or(String::new(), |kv| format!(" before: {}", kv.value_str().unwrap()));

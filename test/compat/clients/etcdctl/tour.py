@@ -40,7 +40,7 @@ def ask(*arguments, typed="", **named):
 def ctl(*arguments, **named):
     """Runs a command that must succeed. Returns its output."""
     code, output, complaints = ask(*arguments, **named)
-    assert code == 0, f"etcdctl {arguments} ended with {code}: {complaints}"
+    assert code == 0, f"etcdctl {arguments} exited with {code}: {complaints}"
     return output
 
 

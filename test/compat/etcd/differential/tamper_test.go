@@ -47,7 +47,7 @@ func TestFindsDifferences(t *testing.T) {
 			s.endWatches()
 		}
 		if !*changed {
-			t.Fatal("nothing was changed: the sequence never came to it")
+			t.Fatal("nothing was changed: the sequence never reached it")
 		}
 		if heard.reports == 0 {
 			t.Fatal("a change of one response wasn't found")

@@ -347,7 +347,7 @@ func (stream *watchStream) losePermission(id int64, reason string) {
 		cancel := &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: id}}
 		stream.send(&pb.WatchRequest{RequestUnion: cancel})
 	}
-	stream.await("the end of a watch whose client lost the right to it", func() bool { return stream.watchers[id] == nil })
+	stream.await("the end of a watch whose client lost the permission", func() bool { return stream.watchers[id] == nil })
 	stream.lock.Lock()
 	defer stream.lock.Unlock()
 	told := stream.told[id]

@@ -140,7 +140,7 @@ func (stream *watchStream) take(response *pb.WatchResponse) {
 		stream.target.broke("Watch: events of revision %d after those of %d: %s", first, watcher.lastRevision, show(response))
 	}
 	if response.Fragment && !watcher.request.Fragment {
-		stream.target.broke("Watch: a fragment that nobody asked for: %s", show(response))
+		stream.target.broke("Watch: an unrequested fragment: %s", show(response))
 	}
 	if watcher.request.Fragment && size > fragmentBytes && len(response.Events) > 1 {
 		stream.target.broke("Watch: %d bytes with %d events in one fragment", size, len(response.Events))
@@ -186,7 +186,7 @@ func (stream *watchStream) await(what string, so func() bool) {
 	defer stream.lock.Unlock()
 	for !so() {
 		if stream.ended || time.Since(started) > responseTimeout {
-			stream.target.broke("Watch: never came: %s (stream ended: %t, %s)", what, stream.ended, stream.status)
+			stream.target.broke("Watch: timed out waiting for: %s (stream ended: %t, %s)", what, stream.ended, stream.status)
 			return
 		}
 		stream.changed.Wait()
@@ -487,7 +487,7 @@ func (s *sequence) compareTold(stream int, id int64, expected, got []proto.Messa
 				lines += "    " + shortenTo(line(), 600) + "\n"
 			}
 			s.differ(fmt.Sprintf("Watch: %T and %T", there, here), fmt.Sprintf(
-				"  stream %d, watch id %d, number %d of %d and %d that it was told\n  %-10s %s\n  %-10s %s\n  the last writes:\n%s",
+				"  stream %d, watch id %d, number %d of %d and %d that it received\n  %-10s %s\n  %-10s %s\n  the last writes:\n%s",
 				stream, id, i, len(expected), len(got), s.reference.name+":", text(there), s.candidate.name+":", text(here), lines))
 			return
 		}

@@ -132,7 +132,7 @@ func receive[T any](t *testing.T, what string, from <-chan T) T {
 		}
 		return value
 	case <-time.After(patience):
-		t.Fatalf("%s: never came", what)
+		t.Fatalf("%s: timed out", what)
 	}
 	panic("unreachable")
 }

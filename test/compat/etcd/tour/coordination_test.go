@@ -304,7 +304,7 @@ func (held *heldLock) check(t *testing.T) {
 	ctx := limited(t)
 	equal(t, "the owner of the lock", must(held.client.Txn(ctx).If(held.mutex.IsOwner()).Then(clientv3.OpGet("dies/lock")).Commit())(t).Succeeded, true)
 	if err := concurrency.NewMutex(session(t, held.client), "dies/lock").TryLock(ctx); !errors.Is(err, concurrency.ErrLocked) {
-		t.Fatalf("somebody else's attempt: %v", err)
+		t.Fatalf("another client's attempt: %v", err)
 	}
 }
 

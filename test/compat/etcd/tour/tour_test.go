@@ -71,7 +71,7 @@ func keys(t *testing.T, cluster *cluster) {
 	equal(t, "a limit", fmt.Sprintf("%s %t %d", pairs(limitedTo), limitedTo.More, limitedTo.Count), "keys/a=one keys/b=2 true 4")
 	equal(t, "by revision, the last first", pairs(get("keys/", clientv3.WithPrefix(),
 		clientv3.WithSort(clientv3.SortByModRevision, clientv3.SortDescend), clientv3.WithLimit(2))), "keys/a=one keys/d=4")
-	equal(t, "the key made last", pairs(get("keys/", clientv3.WithLastCreate()...)), "keys/d=4")
+	equal(t, "the key created last", pairs(get("keys/", clientv3.WithLastCreate()...)), "keys/d=4")
 	equal(t, "keys only", pairs(get("keys/", clientv3.WithPrefix(), clientv3.WithKeysOnly())), "keys/a= keys/b= keys/c= keys/d=")
 	equal(t, "an old revision", pairs(get("keys/a", clientv3.WithRev(first.Header.Revision))), "keys/a=1")
 	equal(t, "a lower bound of revisions", pairs(get("keys/", clientv3.WithPrefix(), clientv3.WithMinModRev(replaced.Header.Revision))), "keys/a=one")

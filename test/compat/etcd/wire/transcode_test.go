@@ -138,7 +138,7 @@ func sameMessage(kind protoreflect.MessageType, encoded string, expected proto.M
 		return err
 	}
 	if !proto.Equal(message, expected) {
-		return fmt.Errorf("it means %v, and Go says %v", message, expected)
+		return fmt.Errorf("it means %v, but Go gives %v", message, expected)
 	}
 	return nil
 }
@@ -189,7 +189,7 @@ func fromJSON(kind protoreflect.MessageType, text []byte, counts map[string]int)
 			}
 			return fmt.Errorf("rejected: %s", result)
 		}
-		counts["taken"]++
+		counts["accepted"]++
 		return sameMessage(kind, result, expected)
 	}}
 }
@@ -227,7 +227,7 @@ func TestRandomMessages(t *testing.T) {
 			}
 			questions = append(questions, question{what: "TO", name: name, input: encoded, check: func(good bool, result string) error {
 				if !good || result != text {
-					return fmt.Errorf("%s, and Go says %s", result, text)
+					return fmt.Errorf("%s, but Go gives %s", result, text)
 				}
 				return nil
 			}})
@@ -295,8 +295,8 @@ func TestMutatedJSON(t *testing.T) {
 		}
 	}
 	ask(t, questions)
-	if counts["taken"] < len(questions)/10 || counts["rejected"] < len(questions)/10 {
-		t.Errorf("too few to tell: %v", counts)
+	if counts["accepted"] < len(questions)/10 || counts["rejected"] < len(questions)/10 {
+		t.Errorf("too few to be conclusive: %v", counts)
 	}
 	t.Logf("%v", counts)
 }
@@ -376,12 +376,12 @@ func TestMutatedProtobuf(t *testing.T) {
 						}
 						return fmt.Errorf("rejected: %s", result)
 					}
-					counts["taken"]++
+					counts["accepted"]++
 					if what == "UNPACK" {
 						return sameMessage(kind, result, message)
 					}
 					if result != text {
-						return fmt.Errorf("%s, and Go says %s", result, text)
+						return fmt.Errorf("%s, but Go gives %s", result, text)
 					}
 					return nil
 				}})
@@ -389,8 +389,8 @@ func TestMutatedProtobuf(t *testing.T) {
 		}
 	}
 	ask(t, questions)
-	if counts["taken"] < len(questions)/10 || counts["rejected"] < len(questions)/10 {
-		t.Errorf("too few to tell: %v", counts)
+	if counts["accepted"] < len(questions)/10 || counts["rejected"] < len(questions)/10 {
+		t.Errorf("too few to be conclusive: %v", counts)
 	}
 	t.Logf("%v", counts)
 }
@@ -445,8 +445,8 @@ func TestForms(t *testing.T) {
 		}
 	}
 	ask(t, questions)
-	if counts["taken"] < 40 || counts["rejected"] < 40 {
-		t.Errorf("too few to tell: %v", counts)
+	if counts["accepted"] < 40 || counts["rejected"] < 40 {
+		t.Errorf("too few to be conclusive: %v", counts)
 	}
 	t.Logf("%v", counts)
 }

@@ -275,7 +275,7 @@ func (w *writer) keys() []string {
 
 func (w *writer) waitForMore(count int) {
 	before := len(w.keys())
-	waitUntil(w.t, "writes are taken", func() bool { return len(w.keys()) >= before+count })
+	waitUntil(w.t, "writes are accepted", func() bool { return len(w.keys()) >= before+count })
 }
 
 func waitUntil(t *testing.T, what string, condition func() bool) {
@@ -422,7 +422,7 @@ func TestKubeadm(t *testing.T) {
 	_, err = connect(t, third, second.endpoint(), third.endpoint()).Put(ctx, "without the first", "x")
 	cancel()
 	if err == nil {
-		t.Fatal("a write was taken by members that may have forgotten others")
+		t.Fatal("a write was accepted by members that may have lost earlier writes")
 	}
 	first.kubelet.start()
 	for _, m := range machines {

@@ -111,7 +111,7 @@ func (k *kubelet) end(component string) {
 	select {
 	case <-k.ended:
 	case <-time.After(gracePeriod):
-		k.t.Errorf("%s: etcd doesn't end", k.node)
+		k.t.Errorf("%s: etcd doesn't exit", k.node)
 		k.etcd.Process.Kill()
 		<-k.ended
 	}

@@ -123,7 +123,7 @@ static void test_one_of_the_first_pages_suffices(void **state)
     file.data[40] ^= 1;
     file.data[BOLT_PAGE_BYTES + 40] ^= 1;
     assert_int_equal(bolt_open(&bolt, buffer_bytes(&file)), ERR_CORRUPT_FILE);
-    assert_non_null(strstr(bolt.corruption, "first two pages"));
+    assert_non_null(strstr(bolt.corruption, "both meta pages"));
     buffer_free(&file);
 }
 
@@ -139,7 +139,7 @@ static void test_no_root(void **state)
         put_u64(meta + 72, bolt_checksum(meta));
     }
     assert_int_equal(bolt_open(&bolt, buffer_bytes(&file)), ERR_CORRUPT_FILE);
-    assert_non_null(strstr(bolt.corruption, "there is no root page"));
+    assert_non_null(strstr(bolt.corruption, "the root page is missing"));
     buffer_free(&file);
 }
 

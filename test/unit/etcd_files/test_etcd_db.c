@@ -358,7 +358,7 @@ static void expect_rejection(struct bytes db, const char *why)
 {
     char text[ERROR_TEXT_BYTES];
     assert_int_equal(etcd_db_read(db, take_anything, NULL, text), ERR_CORRUPT_FILE);
-    if (strstr(text, why) == NULL) fail_msg("\"%s\" doesn't say \"%s\"", text, why);
+    if (strstr(text, why) == NULL) fail_msg("\"%s\" doesn't contain \"%s\"", text, why);
 }
 
 static void test_what_is_rejected(void **state)
@@ -367,26 +367,26 @@ static void test_what_is_rejected(void **state)
     static const struct change gap[] = {{2, 0, false, KEY("a", "\x02", "\x02", "\x01")},
                                         {4, 0, false, KEY("b", "\x04", "\x04", "\x01")}};
     struct buffer db = db_of(gap, 2, 0);
-    expect_rejection(buffer_bytes(&db), "contradict each other");
+    expect_rejection(buffer_bytes(&db), "the key history is inconsistent");
     buffer_free(&db);
 
     /* Each of these gaps alone would be accepted. */
     static const struct change many_gaps[] = {{3, 1000000, false, KEY("a", "\x03", "\x03", "\x01")},
                                               {3, 2000000, false, KEY("b", "\x03", "\x03", "\x01")}};
     db = db_of(many_gaps, 2, 3);
-    expect_rejection(buffer_bytes(&db), "Compact a later one");
+    expect_rejection(buffer_bytes(&db), "compact to a later revision");
     buffer_free(&db);
 
     static const struct change senseless[] = {{2, 0, false, MESSAGE("\xff\xff")}};
     db = db_of(senseless, 1, 0);
-    expect_rejection(buffer_bytes(&db), "version 0 of the keys is invalid");
+    expect_rejection(buffer_bytes(&db), "record 0 of the key bucket is invalid");
 
     /* A backup ends with a SHA-256. This one doesn't match. */
     for (unsigned i = 0; i < 32; i++) buffer_append_byte(&db, (uint8_t)i);
     expect_rejection(buffer_bytes(&db), "expected sha256 0001");
     expect_rejection(bytes_of(db.data, db.size - 1), "31 bytes follow the last page");
     buffer_free(&db);
-    expect_rejection(TEXT("something else that somebody wrote"), "the database of an etcd");
+    expect_rejection(TEXT("something else that somebody wrote"), "not an etcd database");
 }
 
 static void test_corrupt_snapshots(void **state)

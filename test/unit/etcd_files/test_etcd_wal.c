@@ -83,7 +83,7 @@ static void test_two_files(void **state)
     wal = (struct etcd_wal){.count = 0};
     assert_int_equal(etcd_wal_read(&wal, buffer_bytes(&second), text), ERR_OK); /* older files may have been deleted */
     assert_int_equal(etcd_wal_read(&wal, buffer_bytes(&first), text), ERR_CORRUPT_FILE);
-    assert_string_equal(text, "offset 0: this file doesn't follow the one before it");
+    assert_string_equal(text, "offset 0: checksum mismatch with the previous WAL file");
     etcd_wal_free(&wal);
     buffer_free(&first);
     buffer_free(&second);
@@ -169,14 +169,14 @@ static void test_corruption(void **state)
         struct etcd_wal wal = {.count = 0};
         enum error error = etcd_wal_read(&wal, buffer_bytes(&file), text);
         assert_int_equal(error, ERR_CORRUPT_FILE); /* also for the last entry, which was acknowledged */
-        assert_string_equal(strchr(text, ':'), ": this record is corrupt");
+        assert_string_equal(strchr(text, ':'), ": corrupt record");
         etcd_wal_free(&wal);
         file.data[at] ^= 0x20;
     }
     struct etcd_wal wal = {.count = 0};
     append_entry(&file, 1, 5, "five without four");
     assert_int_equal(etcd_wal_read(&wal, buffer_bytes(&file), text), ERR_CORRUPT_FILE);
-    assert_non_null(strstr(text, "entries are missing"));
+    assert_non_null(strstr(text, "gap in the log"));
     etcd_wal_free(&wal);
     buffer_free(&file);
 }

@@ -156,7 +156,7 @@ static void test_nothing_is_known(void **unused)
     meet(2, 0, 0);
     meet(3, 3, 0);
     assert_decides(0, false);
-    assert_missing("node-2 (lost its raft state)");
+    assert_missing("node-2 (lost its Raft state)");
 }
 
 static void test_two_clusters(void **unused)

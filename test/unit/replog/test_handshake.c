@@ -345,7 +345,7 @@ static void test_a_proof_cannot_be_reflected_or_relayed(void **unused)
         send_handshake(fake, message);
         assert_null(fake->stream);
         assert_int_equal(fake_frame_count(fake), !relays);
-        assert_non_null(strstr(fixture.logged, "a wrong signature"));
+        assert_non_null(strstr(fixture.logged, "invalid signature"));
         assert_nothing_reached_the_member();
         peer_fixture_free(&fixture);
     }

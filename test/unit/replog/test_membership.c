@@ -115,12 +115,12 @@ static void test_initial_members_must_agree(void **unused)
     begin();
     struct peer_identity empty = peer_of(2, 0);
     assert_verdict(&empty, HANDSHAKE_BOOTSTRAPPING);
-    assert_false(disk_fixture_logged(&fixture, "a member was configured with other members, or another cluster token"));
+    assert_false(disk_fixture_logged(&fixture, "a peer has different initial members, a different cluster token"));
     config.members.items[2].witness = true;
     assert_verdict(&empty, HANDSHAKE_CLOSED);
     set_member(&config.members.items[2], 4, 3);
     assert_verdict(&empty, HANDSHAKE_CLOSED);
-    assert_true(disk_fixture_logged(&fixture, "a member was configured with other members, or another cluster token"));
+    assert_true(disk_fixture_logged(&fixture, "a peer has different initial members, a different cluster token"));
 
     configure(&config, 1);
     config.secret = &(const struct private_key){"only this node has a secret"};
@@ -355,7 +355,7 @@ static void test_a_rejected_joiner_retries_and_then_says_why(void **unused)
     static const struct {
         enum error reason;
         const char *text;
-    } cases[] = {{ERR_NAME_IN_USE, "give this one another name"},
+    } cases[] = {{ERR_NAME_IN_USE, "give this one a different name"},
                  {ERR_JOIN_TOKEN_EXPIRED, "run `coracle member add 10.0.0.1:6666`"},
                  {ERR_PEER_UNAUTHENTICATED, "it has neither a join token nor the cluster secret"}};
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
@@ -392,7 +392,7 @@ static void test_no_id_is_used_again(void **unused)
         assert_int_equal(state.member == name_hash("node-1"), may_join == 0);
         assert_int_equal(membership.joins, may_join == 1);
         membership_log_bootstrap_status(&membership, MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL);
-        assert_int_equal(disk_fixture_logged(&fixture, "`coracle member add` prints"), may_join == 0);
+        assert_int_equal(disk_fixture_logged(&fixture, "run `coracle member add`, and start"), may_join == 0);
         end();
     }
 }

@@ -183,7 +183,7 @@ static void invalid_payloads_are_corruption(void **state)
         struct raft_state out;
         uint64_t generation;
         assert_int_equal(decode(&out, &generation), ERR_CORRUPT_FILE);
-        assert_string_equal(corruption, "the raft state at offset 24 makes no sense");
+        assert_string_equal(corruption, "malformed raft state at offset 24");
     }
     struct raft_state out;
     uint64_t generation;

@@ -107,7 +107,7 @@ static void with_both_slots_corrupt_nothing_is_taken(void **state)
         file[at] ^= flip;
         file[other] ^= flip;
         assert_int_equal(choose(&content), ERR_CORRUPT_FILE);
-        assert_string_equal(corruption, "slot 0 at offset 0 is damaged; slot 1 at offset 8192 is damaged");
+        assert_string_equal(corruption, "slot 0 at offset 0 is corrupt; slot 1 at offset 8192 is corrupt");
         assert_true(content.payload.size == 0);
         file[at] ^= flip;
         file[other] ^= flip;
@@ -127,7 +127,7 @@ static void a_file_cut_short_has_the_slots_that_it_has(void **state)
     for (size_t size = 1; size < sizeof file; size += 13) {
         enum error error = slot_choose(MAGIC, 1, bytes_of(file, size), &content, corruption);
         assert_int_equal(error, size < SLOT_BYTES ? ERR_CORRUPT_FILE : ERR_OK);
-        assert_non_null(strstr(corruption, "cut short"));
+        assert_non_null(strstr(corruption, "truncated"));
     }
 }
 
@@ -138,14 +138,14 @@ static void another_kind_or_version_is_rejected(void **state)
     save(0, 8, "same");
     save(1, 8, "same");
     assert_int_equal(slot_choose(MAGIC + 1, 1, bytes_of(file, sizeof file), &content, corruption), ERR_CORRUPT_FILE);
-    assert_non_null(strstr(corruption, "of another kind"));
+    assert_non_null(strstr(corruption, "from another type of file"));
     slot_encode(MAGIC, 2, 9, bytes_of_string("newer"), file);
     assert_int_equal(choose(&content), ERR_BAD_VERSION);
     assert_non_null(strstr(corruption, "version 2"));
     assert_int_equal(slot_choose(MAGIC, 2, bytes_of(file, sizeof file), &content, corruption), ERR_OK);
     assert_int_equal(content.version, 2);
     assert_int_equal(slot_choose(MAGIC, 3, bytes_of(file, sizeof file), &content, corruption), ERR_BAD_VERSION);
-    assert_non_null(strstr(corruption, "version 2, this program reads 3"));
+    assert_non_null(strstr(corruption, "version 2, but this binary reads version 3"));
     slot_encode(MAGIC, 0, 9, bytes_of_string("none"), file);
     expect(8, "same", false, true);
 }

@@ -324,14 +324,15 @@ static void test_corrupt_metadata(void **state)
     node_restart(&a, true);
     assert_int_equal(recover(&a), ERR_OK);
     assert_int_equal(applied(&a), 5);
-    assert_true(disk_fixture_logged(&a.disk_fixture, "snapshot metadata slot is damaged or older: file=" DIRECTORY
-                                                     "/metadata offset=0 "));
+    assert_true(disk_fixture_logged(&a.disk_fixture,
+                                    "one slot of the snapshot metadata is corrupt or outdated: file=" DIRECTORY
+                                    "/metadata offset=0 "));
     /* The slot is repaired at once, so the other one may then be lost. */
     disk_fixture_flip(&a.disk_fixture, DIRECTORY "/metadata", SLOT_BYTES + 30, 1);
     node_restart(&a, true);
     assert_int_equal(recover(&a), ERR_OK);
     assert_int_equal(applied(&a), 5);
-    assert_false(disk_fixture_logged(&a.disk_fixture, "snapshot metadata are damaged"));
+    assert_false(disk_fixture_logged(&a.disk_fixture, "snapshot metadata is corrupt: "));
     make(&a, 6, 1000);
     /* If both slots are corrupt, a valid snapshot is still used. */
     disk_fixture_flip(&a.disk_fixture, DIRECTORY "/metadata", 30, 1);
@@ -347,7 +348,7 @@ static void test_corrupt_metadata(void **state)
     node_restart(&a, true);
     assert_int_equal(recover(&a), ERR_OK);
     assert_int_equal(applied(&a), 6);
-    assert_true(disk_fixture_logged(&a.disk_fixture, "snapshot metadata are missing"));
+    assert_true(disk_fixture_logged(&a.disk_fixture, "snapshot metadata is missing"));
     /* Both slots are corrupt, and there is no valid snapshot. The metadata prove that there was one. */
     disk_fixture_flip(&a.disk_fixture, DIRECTORY "/metadata", 30, 1);
     disk_fixture_flip(&a.disk_fixture, DIRECTORY "/metadata", SLOT_BYTES + 30, 1);

@@ -478,7 +478,7 @@ static void test_the_leaders_file_is_corrupt(void **state)
     assert_int_equal(a.rejected_count, 1);
     assert_int_equal(a.sent_count, 0);
     assert_int_equal(b.received_count, 0);
-    assert_true(disk_fixture_logged(&a.disk_fixture, "refuses the snapshot"));
+    assert_true(disk_fixture_logged(&a.disk_fixture, "peer rejected the snapshot"));
     /* The file is too short, or missing. */
     struct disk_file *file;
     assert_int_equal(disk_open(&a.disk_fixture.disk.disk, current_path(&a), DISK_WRITE, &file), ERR_OK);

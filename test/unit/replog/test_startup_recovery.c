@@ -319,7 +319,7 @@ static void test_a_lost_state_leaves_the_log(void **unused)
         lose(STATE, loss);
         assert_int_equal(load_state(), ERR_OK);
         assert_kept(&before);
-        assert_true(disk_fixture_logged(&m.disk_fixture, "the raft state is lost"));
+        assert_true(disk_fixture_logged(&m.disk_fixture, "the raft state is missing or corrupt"));
         assert_true(disk_fixture_logged(&m.disk_fixture, STATE));
         /* The corrupt file is kept, so that an operator can examine it. */
         assert_int_equal(disk_fixture_count(&m.disk_fixture, "/data", "state.damaged-1"), loss != LOSS_REMOVED);
@@ -565,7 +565,7 @@ static void test_single_node_data_with_three_configured_members(void **unused)
     restart();
     m.config.names_initial_members = true;
     assert_int_equal(load_state(), ERR_CONFIG);
-    assert_non_null(strstr(m.text, "names 3 members"));
+    assert_non_null(strstr(m.text, "lists 3 members"));
     restart();
     m.config.members.count = 1;
     assert_int_equal(load_state(), ERR_OK);
@@ -631,7 +631,7 @@ static void test_the_operator_forces_it(void **unused)
             restart();
         }
         force_start();
-        assert_true(disk_fixture_logged(&m.disk_fixture, "as the operator forced"));
+        assert_true(disk_fixture_logged(&m.disk_fixture, "forced start: voting"));
         assert_int_equal(status().raft.last_index, ENTRIES);
         tear_down();
     }

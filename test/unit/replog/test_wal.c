@@ -286,7 +286,7 @@ static void test_reads_only_what_no_snapshot_covers(void **state)
     assert_int_equal(wal_fixture_recover(&fixture), ERR_OK);
     assert_int_equal(fixture.result.outcome, WAL_UNCERTAIN);
     assert_in_range(fixture.result.last_index, 1, last - 1);
-    assert_true(disk_fixture_logged(&fixture.disk_fixture, "log segment is damaged"));
+    assert_true(disk_fixture_logged(&fixture.disk_fixture, "WAL segment is corrupt"));
     wal_fixture_free(&fixture);
 }
 
@@ -470,7 +470,7 @@ static void test_a_segment_that_cannot_be_opened_is_not_corrupt(void **state)
     for (unsigned i = 0; i < 8; i++) wal_fixture_append(&fixture, 1, 100);
     fixture.disk_fixture.disk.fail_read_at = fixture.disk_fixture.disk.counters.reads + 1;
     assert_int_equal(wal_fixture_read(&fixture, 1, 8, UINT64_MAX), 0);
-    assert_true(disk_fixture_logged(&fixture.disk_fixture, "log segment can't be opened"));
+    assert_true(disk_fixture_logged(&fixture.disk_fixture, "cannot open WAL segment"));
     assert_int_equal(fixture.corrupt_count, 0);
     assert_int_equal(wal_fixture_read(&fixture, 1, 8, UINT64_MAX), 8);
     wal_fixture_free(&fixture);
@@ -498,7 +498,7 @@ static void test_a_corrupt_batch(void **state)
     assert_true(fixture.result.extent_known);
     /* The file and the offset are in a log line of their own, and in the recovery's result. */
     char place[200];
-    snprintf(place, sizeof place, "log segment is damaged: file=%s offset=24576", wal_fixture_segment(1));
+    snprintf(place, sizeof place, "WAL segment is corrupt: file=%s offset=24576", wal_fixture_segment(1));
     assert_true(disk_fixture_logged(&fixture.disk_fixture, place));
     snprintf(place, sizeof place, "%s at offset 24576: ", wal_fixture_segment(1));
     assert_ptr_equal(strstr(fixture.result.corruption, place), fixture.result.corruption);
@@ -639,7 +639,7 @@ static void test_lost_metadata(void **state)
         for (unsigned i = 0; i < 30; i++) wal_fixture_append(&fixture, 1, 3000);
         lose_metadata(corruption);
         restart(WAL_CLEAN);
-        assert_true(disk_fixture_logged(&fixture.disk_fixture, "log metadata are lost"));
+        assert_true(disk_fixture_logged(&fixture.disk_fixture, "WAL metadata is missing or corrupt"));
         assert_true(disk_fixture_logged(&fixture.disk_fixture, LOG_METADATA));
         for (unsigned i = 0; i < 30; i++) wal_fixture_append(&fixture, 1, 3000);
         restart(WAL_CLEAN);
@@ -684,8 +684,9 @@ static void test_other_files(void **state)
         disk_fixture_flip(&fixture.disk_fixture, LOG_METADATA, slot * SLOT_BYTES + 40, 1);
         restart(WAL_CLEAN);
         assert_true(disk_fixture_logged(
-            &fixture.disk_fixture, slot == 0 ? "log metadata slot is damaged or older: file=" LOG_METADATA " offset=0 "
-                                             : "damaged or older: file=" LOG_METADATA " offset=8192 "));
+            &fixture.disk_fixture, slot == 0 ? "one slot of the WAL metadata is corrupt or outdated: file=" LOG_METADATA
+                                               " offset=0 "
+                                             : "corrupt or outdated: file=" LOG_METADATA " offset=8192 "));
         assert_int_equal(metadata().last_segment, 2);
     }
     /* Files of an incomplete removal are deleted. Foreign files are kept. */
@@ -754,7 +755,7 @@ static void test_what_cannot_be_read(void **state)
     restart(WAL_CLEAN);
     disk_fixture_unreadable(&fixture.disk_fixture, LOG_METADATA, 0, 2 * SLOT_BYTES);
     restart(WAL_CLEAN);
-    assert_true(disk_fixture_logged(&fixture.disk_fixture, "log metadata are lost"));
+    assert_true(disk_fixture_logged(&fixture.disk_fixture, "WAL metadata is missing or corrupt"));
     wal_fixture_free(&fixture);
 }
 
@@ -896,7 +897,7 @@ static void test_the_metadata_are_saved_again(void **state)
             }
             disk_fixture_drop(&fixture.disk_fixture);
             restart(WAL_CLEAN);
-            assert_false(disk_fixture_logged(&fixture.disk_fixture, "log metadata are lost"));
+            assert_false(disk_fixture_logged(&fixture.disk_fixture, "WAL metadata is missing or corrupt"));
             wal_fixture_append(&fixture, 1, 100);
             wal_fixture_free(&fixture);
         }

@@ -275,7 +275,7 @@ static void what_cannot_be_read_is_corruption(void **state)
     wal_scan_finish(scan, 1, &result);
     assert_int_equal(result.outcome, WAL_UNCERTAIN);
     assert_false(result.extent_known);
-    assert_non_null(strstr(result.corruption, "at offset 4096: the rest of the segment can't be read"));
+    assert_non_null(strstr(result.corruption, "at offset 4096: cannot read the rest of the segment"));
     wal_scan_free(scan);
     fixture_free(&fixture);
 }
@@ -312,7 +312,7 @@ static void a_misplaced_or_foreign_segment_is_corruption(void **state)
         }
     }
     result = fixture_expect(&fixture, WAL_UNCERTAIN, before);
-    assert_non_null(strstr(result.corruption, "belongs to another log"));
+    assert_non_null(strstr(result.corruption, "belongs to another WAL"));
     fixture_free(&fixture);
 }
 
@@ -374,7 +374,7 @@ static void a_batch_that_breaks_the_chain_is_corruption(void **state)
     write_one_more(&fixture, fixture.next_number, fixture_chain(&before, before.count) ^ 1);
     struct wal_scan_result result = fixture_expect(&fixture, WAL_UNCERTAIN, &before);
     assert_true(result.known_last_index == before.count + 1 && result.extent_known);
-    assert_non_null(strstr(result.corruption, "doesn't continue the chain"));
+    assert_non_null(strstr(result.corruption, "chain checksum doesn't match"));
     fixture_log_free(&before);
     fixture_free(&fixture);
 }
@@ -391,7 +391,7 @@ static void a_batch_that_changes_committed_entries_is_corruption(void **state)
     struct fixture_log before = fixture_log_copy(&fixture.log, fixture.log.count);
     fixture_write_batch(&fixture, 3, 6, 100);
     struct wal_scan_result result = fixture_expect(&fixture, WAL_UNCERTAIN, &before);
-    assert_non_null(strstr(result.corruption, "changes committed entries"));
+    assert_non_null(strstr(result.corruption, "conflicts with committed entries"));
     fixture_log_free(&before);
     fixture_free(&fixture);
 }

@@ -185,7 +185,7 @@ static void test_new_segments_are_missing(void **state)
     end();
 }
 
-/* A copy doesn't explain any of these. The member refuses to start, and no file changes. */
+/* A copy doesn't explain any of these. The start fails, and no file changes. */
 static void test_corruption_that_a_copy_cannot_explain(void **state)
 {
     (void)state;
@@ -222,7 +222,7 @@ static void test_corruption_that_a_copy_cannot_explain(void **state)
         sim_disk_sync_all(&copy);
         assert_int_equal(start_copy(true), ERR_OK);
         assert_int_equal(fixture.result.outcome, WAL_UNCERTAIN);
-        static const char *const causes[] = {"the block is damaged", "entries before it are missing", "used again"};
+        static const char *const causes[] = {"the block is corrupt", "preceding entries are missing", "recycled"};
         assert_non_null(strstr(fixture.result.corruption, causes[wrong]));
         assert_int_equal(files_aside(), 0);
         end();

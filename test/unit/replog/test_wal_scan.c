@@ -397,7 +397,7 @@ static void a_snapshot_that_the_log_contradicts(void **state)
         assert_int_equal(found.result.outcome, base == fixture.log.count ? WAL_TORN : WAL_UNCERTAIN);
         assert_true(found.result.last_index == base);
         assert_true(found.result.known_last_index == fixture.log.count && found.result.extent_known);
-        assert_non_null(strstr(found.result.corruption, "differs from the snapshot"));
+        assert_non_null(strstr(found.result.corruption, "conflicts with the snapshot"));
         fixture_found_free(&found);
         /* With another term, the log had continued differently, and wasn't committed. The install crashed before the
            reset. */

@@ -17,6 +17,7 @@ api_sources = files(
     'etcd/lease_service.c',
     'etcd/lock_election_service.c',
     'etcd/maintenance_service.c',
+    'etcd/method_table.c',
     'etcd/range_stream.c',
     'etcd/stream.c',
     'etcd/watch_service.c',

@@ -10,5 +10,6 @@ server_sources = files(
     'jwt.c',
     'scheduler.c',
     'server.c',
+    'server_config.c',
     'snapshot_download.c',
 )

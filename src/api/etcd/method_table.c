@@ -1,0 +1,113 @@
+/* method_table.c - the list of the etcd services, and the lookup of a method by its gRPC path or its JSON path. */
+#include "api/etcd/etcd.h"
+#include "base/check.h"
+#include "codec/json.h"
+
+/* Searched linearly, so the most frequently called methods come first. */
+static const struct etcd_service *const services[] = {
+    &etcd_kv_service,          &etcd_watch_service, &etcd_lease_service, &etcd_cluster_service,
+    &etcd_maintenance_service, &etcd_auth_service,  &etcd_lock_service,  &etcd_health_service,
+};
+
+size_t etcd_method_number(const struct etcd_method *method)
+{
+    size_t first = 0;
+    for (size_t i = 0; i < ARRAY_COUNT(services); i++) {
+        /* If the method precedes this table in memory, the subtraction wraps around to a huge index. */
+        size_t index = ((uintptr_t)method - (uintptr_t)services[i]->methods) / sizeof *method;
+        if (index < services[i]->count) return first + index;
+        first += services[i]->count;
+    }
+    CHECK(false);
+}
+
+const struct etcd_method *etcd_method_at(size_t number)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(services); i++) {
+        if (number < services[i]->count) return &services[i]->methods[number];
+        number -= services[i]->count;
+    }
+    return NULL;
+}
+
+static const struct etcd_method *find_etcd_method(bool (*is_meant)(const struct etcd_method *method, struct bytes path),
+                                                  struct bytes path)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(services); i++) {
+        for (size_t j = 0; j < services[i]->count; j++) {
+            if (is_meant(&services[i]->methods[j], path)) return &services[i]->methods[j];
+        }
+    }
+    return NULL;
+}
+
+/* Paths that etcd's gateway accepts in addition to those in the table. */
+static const struct {
+    const char *path, *meant;
+} json_aliases[] = {
+    {"/v3/kv/lease/revoke", "/v3/lease/revoke"},
+    {"/v3/kv/lease/timetolive", "/v3/lease/timetolive"},
+    {"/v3/kv/lease/leases", "/v3/lease/leases"},
+};
+
+bool etcd_is_json_path(struct bytes path)
+{
+    size_t size = strlen(ETCD_JSON_ROOT);
+    return path.size >= size && memcmp(path.data, ETCD_JSON_ROOT, size) == 0;
+}
+
+static bool has_path(const struct etcd_method *method, struct bytes path)
+{
+    return bytes_equal(path, bytes_of_string(method->path));
+}
+
+const struct etcd_method *etcd_method_of(struct bytes path)
+{
+    return find_etcd_method(has_path, path);
+}
+
+static bool has_json_path(const struct etcd_method *method, struct bytes path)
+{
+    return method->json_path != NULL && bytes_equal(path, bytes_of_string(method->json_path));
+}
+
+const struct etcd_method *etcd_method_of_json(struct bytes path)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(json_aliases); i++) {
+        if (bytes_equal(path, bytes_of_string(json_aliases[i].path))) path = bytes_of_string(json_aliases[i].meant);
+    }
+    return find_etcd_method(has_json_path, path);
+}
+
+/* Returns the position of the last slash in "/package.Service/Method", or 0 if there is only the first one. */
+static size_t last_slash(struct bytes path)
+{
+    size_t at = path.size;
+    while (at > 0 && path.data[at - 1] != '/') at--;
+    return at > 0 ? at - 1 : 0;
+}
+
+static bool is_in_service(const struct etcd_method *method, struct bytes service)
+{
+    struct bytes path = bytes_of_string(method->path);
+    return bytes_equal(service, bytes_of(path.data, last_slash(path)));
+}
+
+void etcd_describe_unknown(struct bytes path, struct buffer *out)
+{
+    size_t slash = last_slash(path);
+    if (slash == 0) {
+        buffer_append_string(out, "malformed method name: ");
+        json_write_string(out, path);
+        return;
+    }
+    struct bytes service = bytes_of(path.data + 1, slash - 1);
+    if (find_etcd_method(is_in_service, bytes_of(path.data, slash)) != NULL) {
+        buffer_append_string(out, "unknown method ");
+        buffer_append(out, path.data + slash + 1, path.size - slash - 1);
+        buffer_append_string(out, " for service ");
+    } else {
+        buffer_append_string(out, "unknown service ");
+    }
+    buffer_append(out, service.data, service.size);
+}

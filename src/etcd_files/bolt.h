@@ -62,10 +62,10 @@ static inline uint64_t bolt_checksum(const uint8_t *page)
 struct bolt {
     struct bytes file;
     uint32_t page_bytes;
-    uint64_t page_count; /* in use */
+    uint64_t page_count; /* the number of pages in use */
     uint64_t root;
     uint64_t bad_page;      /* after ERR_CORRUPT_FILE, the corrupt page */
-    const char *corruption; /* after ERR_CORRUPT_FILE, what is wrong with it */
+    const char *corruption; /* after ERR_CORRUPT_FILE, what is wrong with bad_page */
 };
 
 /* Returns true if the file starts with bbolt's magic number. Needs the first 24 bytes. */
@@ -98,7 +98,7 @@ struct bolt_item {
     struct bolt_bucket bucket;
 };
 void bolt_cursor_open(struct bolt_cursor *cursor, struct bolt *bolt, const struct bolt_bucket *bucket);
-/* Returns ERR_NOT_FOUND if there are no more items, or ERR_CORRUPT_FILE. */
+/* Reads the next item into *out. Errors: ERR_NOT_FOUND if there are no more items; ERR_CORRUPT_FILE. */
 enum error bolt_cursor_next(struct bolt_cursor *cursor, struct bolt_item *out);
 /* Returns the key and value of an element that a cursor has validated. This lets a caller store one pointer per
    item. */
@@ -120,13 +120,14 @@ struct bolt_writer {
     struct buffer elements, data;
     uint64_t data_bytes;
     struct buffer first_key;
-    struct buffer pages;   /* the current bucket's pages that still need a parent: first key and page id */
+    struct buffer pages; /* The first key and page id of each page of the current bucket that has no parent page yet. */
     struct buffer buckets; /* finished buckets: name and root page */
 };
 
 /* Starts the second pass. A zero-initialized writer is in the first pass. */
 void bolt_writer_begin_writing(struct bolt_writer *writer, struct buffer *out);
-/* Adds a key. Returns where the caller must write its value before the next call, or NULL during the first pass. */
+/* Adds a key to the current bucket. Returns the address at which the caller must write the value before using the
+   writer again, or NULL during the first pass. */
 uint8_t *bolt_writer_put(struct bolt_writer *writer, struct bytes key, size_t value_bytes);
 /* Creates a bucket from all keys that were put since the previous bucket. */
 void bolt_writer_end_bucket(struct bolt_writer *writer, const char *name);

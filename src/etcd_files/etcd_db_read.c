@@ -24,7 +24,7 @@
 /* The size of a key in the bucket "key": revision, '_', sub revision. A tombstone has an additional 't'. */
 #define REVISION_BYTES 17u
 
-/* The maximum number of missing sub revisions; see `gaps`. */
+/* The maximum number of sub revisions that may be missing at the compaction revision; see etcd_db_importer.gaps. */
 #define GAPS_MAX (1u << 20)
 
 /* The sort key of one version. Its value stays in the file until the version is emitted. */
@@ -43,10 +43,10 @@ struct etcd_db_importer {
     char *text; /* receives the error message */
     struct snapshot_header *header;
     uint64_t chunk_count;
-    struct buffer payload; /* of the next chunk */
+    struct buffer payload; /* the payload of the next chunk */
 
-    /* A scratch store that loads the data before it is emitted, so that nothing is imported that a node couldn't start
-       from. */
+    /* The data is loaded into this scratch store before it is emitted. That proves that a node can start from the
+       imported snapshot. */
     struct store *store;
     struct store_loader *loader;
 
@@ -56,8 +56,9 @@ struct etcd_db_importer {
     size_t version_count, version_capacity;
     struct arena version_arena;
 
-    /* The sub revisions missing from the compacted revision, up to its last remaining change. etcd may have dropped
-       tombstones there, but the store requires contiguous sub revisions, so placeholders are emitted. */
+    /* The sub revisions that are missing at the compaction revision, before the last change that etcd kept there.
+       etcd's compaction may have dropped tombstones from that revision. The store requires contiguous sub revisions, so
+       a placeholder is emitted for each missing one. */
     struct buffer gaps;
     struct reader gaps_left; /* the gaps that haven't been emitted yet */
     uint32_t next_at_floor;
@@ -103,7 +104,8 @@ static bool bolt_key_equals(struct bytes key, const char *name)
     return bytes_equal(key, bytes_of_string(name));
 }
 
-/* Returns the unpacked message, which is valid until the next call, or NULL if it is invalid. */
+/* Unpacks a protobuf message. Returns NULL if it is malformed. The result is valid until another message is
+   unpacked. */
 static const void *import_unpack(struct etcd_db_importer *importer, const ProtobufCMessageDescriptor *type,
                                  struct bytes message)
 {
@@ -129,7 +131,8 @@ static enum error import_emit_payload(struct etcd_db_importer *importer, uint8_t
 
 /* ---- versions of keys ---- */
 
-/* Returns false if the element is invalid. *out is valid until the next message is unpacked. */
+/* Decodes one version of a key from the bucket "key". Returns false if the element is malformed. *out is valid until
+   another protobuf message is unpacked. */
 static bool import_read_version(struct etcd_db_importer *importer, const uint8_t *element, struct snapshot_item *out)
 {
     struct bytes revision, message;
@@ -170,7 +173,8 @@ static int compare_imported_versions(const void *a, const void *b, const void *u
     return left->sub_revision > right->sub_revision ? -1 : 1;
 }
 
-/* Records a change in the compacted revision. Any sub revisions skipped since the previous change are gaps. */
+/* Call it for each change whose revision is the compaction revision, in order. Adds to importer->gaps every sub
+   revision that is missing between the previous change and this one. */
 static enum error import_record_gaps(struct etcd_db_importer *importer, uint32_t sub_revision)
 {
     if (sub_revision - importer->next_at_floor > GAPS_MAX - importer->gaps.size / sizeof(uint32_t)) {
@@ -224,7 +228,8 @@ static enum error import_emit_if_full(struct etcd_db_importer *importer)
     return importer->payload.size < SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET ? ERR_OK : import_emit_collected(importer);
 }
 
-/* Emits the placeholders that sort before the key of `next`, or all of them if it is NULL. */
+/* Emits the placeholders for missing sub revisions whose keys sort before the key of `next`. If `next` is NULL, emits
+   all remaining placeholders. */
 static enum error import_emit_gaps(struct etcd_db_importer *importer, const struct snapshot_item *next)
 {
     enum error error = ERR_OK;
@@ -237,7 +242,7 @@ static enum error import_emit_gaps(struct etcd_db_importer *importer, const stru
     return error;
 }
 
-/* Skips compacted versions, which etcd may not have deleted yet. */
+/* Emits all versions in key order. Skips compacted versions that etcd hasn't deleted from its database yet. */
 static enum error import_emit_versions(struct etcd_db_importer *importer)
 {
     store_revision floor = importer->header->floor;
@@ -258,8 +263,8 @@ static enum error import_emit_versions(struct etcd_db_importer *importer)
         if (is_other) {
             error = import_emit_gaps(importer, &item);
             if (error != ERR_OK) break;
-            /* Detach the key from a missing lease. Otherwise a later lease with that id would own the key, but only on
-               members that load a snapshot. */
+            /* If the key's lease doesn't exist, detach the key from it. Otherwise a lease granted later with the same
+               id would own the key on members that load a snapshot, but not on the other members. */
             if (store_lease_find(importer->store, item.lease) == NULL) item.lease = 0;
         } else {
             item.same_key = true;
@@ -317,7 +322,7 @@ static enum error import_meta(struct etcd_db_importer *importer, const struct bo
     bool compacts =
         bolt_key_equals(item->key, "scheduledCompactRev") || bolt_key_equals(item->key, "finishedCompactRev");
     if (compacts && item->value.size >= 8) {
-        /* A scheduled compaction counts, even if it hasn't finished. */
+        /* Use the revision of a scheduled compaction, too, even if etcd hadn't finished that compaction. */
         store_revision revision = (store_revision)get_big_endian(item->value.data);
         if (revision > header->floor) header->floor = revision;
     }
@@ -427,8 +432,8 @@ static enum error import_emit_users(struct etcd_db_importer *importer)
         error = import_users_change(importer, &(struct users_change){.kind = USERS_ENABLE});
     }
     if (error != ERR_OK || importer->users->revision <= 1) return error;
-    /* Keep etcd's auth revision if it is higher, since clients may have seen it. It also counts changes that were later
-       undone. */
+    /* Keep etcd's auth revision if it is higher, since clients may have seen it. It can be higher because etcd also
+       counted changes to users and roles that were later undone. */
     if (importer->users->revision < importer->users_revision) importer->users->revision = importer->users_revision;
     struct buffer payload = {0};
     users_encode(importer->users, &payload);

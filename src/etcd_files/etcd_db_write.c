@@ -26,9 +26,9 @@ struct exported_version {
     store_revision revision;
     uint32_t sub_revision;
     uint32_t item_bytes, key_bytes;
-    uint32_t checksum; /* of the item and its key, to verify them when they are reread */
+    uint32_t checksum; /* CRC-32C of the item and its key, to verify them when they are reread */
     uint64_t item_at, key_at;
-    uint64_t message_bytes; /* of its mvccpb.KeyValue */
+    uint64_t message_bytes; /* the encoded size of the version as an mvccpb.KeyValue */
     bool is_deletion;
 };
 
@@ -46,9 +46,10 @@ struct etcd_db_writer {
     struct alarms alarms;
 
     struct arena arena;
-    /* The last version that carried a key, which the following versions share. */
+    /* The last version whose snapshot item included the key. Later items with same_key set omit the key and use this
+       one. */
     const struct exported_version *last_key;
-    struct buffer key; /* a copy of that key */
+    struct buffer key; /* a copy of the key of last_key */
     struct pointer_array {
         const void **items, **scratch;
         size_t count, capacity;
@@ -116,7 +117,8 @@ static enum error export_set_corrupt(const struct etcd_db_writer *writer, uint64
 
 /* ---- reading the snapshot ---- */
 
-/* The result points into the item and the key. For a tombstone, only the key is set. */
+/* Converts a snapshot item to etcd's KeyValue, which points into `item` and `key`. For a tombstone, only the key is
+   set. */
 static Mvccpb__KeyValue export_key_value(const struct snapshot_item *item, struct bytes key)
 {
     Mvccpb__KeyValue message = MVCCPB__KEY_VALUE__INIT;
@@ -432,7 +434,8 @@ static enum error export_version(struct etcd_db_writer *writer, const struct exp
     return ERR_OK;
 }
 
-/* Puts the next batch of versions, plus the buckets that come before the first version and after the last. */
+/* Passes the next batch of versions to the bbolt writer. The first batch is preceded by the buckets that sort before
+   "key", and the last batch is followed by the remaining buckets. */
 static enum error export_versions_step(struct etcd_db_writer *writer, struct disk *disk, struct disk_file *file,
                                        char *text)
 {

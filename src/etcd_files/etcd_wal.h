@@ -39,9 +39,9 @@ struct etcd_wal {
     struct etcd_wal_entry *entries; /* in index order, without gaps */
     size_t count, capacity;
     struct arena data;       /* owns the entries' data */
-    uint64_t snapshot_index; /* of the last snapshot; the database has the entries up to this one */
+    uint64_t snapshot_index; /* the index of the last snapshot; etcd's database includes all entries up to it */
     uint32_t checksum;
-    bool torn; /* only the last file may be torn */
+    bool torn; /* a torn record was found, which is allowed only in the last file */
 };
 
 /* Unpacks a message from etcd's WAL or database into `arena`. Returns NULL if it is malformed. */

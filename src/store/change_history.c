@@ -5,7 +5,8 @@
 
 /* Tag bit of a lazy slot, which points to an index leaf instead of a record. */
 #define SLOT_LAZY 1u
-/* Prefetch distance in slots. The record this far ahead is read in order to prefetch the version that it superseded. */
+/* How many slots ahead history_prefetch reads a record, in order to prefetch the previous version of the record's
+   key. */
 #define SLOTS_AHEAD 8u
 
 struct history_block {
@@ -17,7 +18,7 @@ static uint64_t record_cost(const struct store_record *record)
 {
     uint64_t cost = store_record_is_tombstone(record) ? store_record_bytes(record) : 0;
     const struct store_record *previous = store_record_previous(record);
-    /* A tombstone is charged to its own slot, not to the slot that supersedes it. */
+    /* A tombstone's size counts toward the cost of its own slot, not toward the slot of the key's next version. */
     if (previous && !store_record_is_tombstone(previous)) cost += store_record_bytes(previous);
     return cost;
 }
@@ -139,9 +140,10 @@ uint64_t history_after(const struct history *history, store_revision revision)
     return low;
 }
 
-/* Returns the slot at which to start summing costs within the block of `sequence`, and sets *cost to the total before
-   that slot. This is the start of the block, or `compacted` if it is in the same block, because the records of earlier
-   slots may have been freed. */
+/* Prepares for summing the costs of the slots in the block that contains `sequence`. Returns the slot at which to
+   start, and sets *cost to the total cost of all earlier slots. That slot is normally the block's first. If
+   history->compacted is in the same block, it is returned instead, because the records before it may have been
+   freed. */
 static uint64_t cost_scan_start(const struct history *history, uint64_t sequence, uint64_t *cost)
 {
     uint64_t start = sequence - sequence % HISTORY_BLOCK_SLOTS;
@@ -164,7 +166,7 @@ uint64_t history_first_within_budget(const struct history *history, uint64_t byt
 {
     if (history_cost(history) <= bytes) return history->compacted;
     uint64_t wanted = history->cost_end - bytes; /* compacting must release at least this total cost */
-    /* Binary search for the last block that starts below that total. */
+    /* Binary search for the last block whose cost_before is below `wanted`. */
     uint64_t low = history->compacted / HISTORY_BLOCK_SLOTS, high = (history->end - 1) / HISTORY_BLOCK_SLOTS;
     while (low < high) {
         uint64_t middle = low + (high - low + 1) / 2;

@@ -50,19 +50,19 @@ void history_append_lazy(struct history *history, struct index_leaf *leaf, uint3
 /* Replaces a lazy slot with its tombstone. *cost is the total cost of all earlier slots, and is increased by this
    slot's cost. */
 void history_fill_lazy(struct history *history, uint64_t sequence, struct store_record *record, uint64_t *cost);
-/* Returns the record of a slot. begin <= sequence < end. */
+/* Returns the record in slot `sequence`, which must be in [begin, end). */
 struct store_record *history_record(const struct history *history, uint64_t sequence);
 /* Prefetches the records of the next slots to be popped, and the versions that they superseded. */
 void history_prefetch(const struct history *history);
-/* Returns the first slot whose record is above `revision`, or `end` if there is none. O(log n). */
+/* Returns the first slot whose record's revision is above `revision`, or history->end if there is none. O(log n). */
 uint64_t history_after(const struct history *history, store_revision revision);
 /* Moves `compacted` up to the first slot above `revision`. */
 void history_compact(struct history *history, store_revision revision);
 /* Returns the total cost of all slots before `sequence`, including freed ones. `sequence` must not be below
    `compacted`. Visits the records of at most one block. */
 uint64_t history_cost_before(const struct history *history, uint64_t sequence);
-/* Returns the first slot at or after `compacted` such that the slots from there to `end` cost at most `bytes`. Takes
-   O(log n), and visits the records of one block. */
+/* Returns the earliest slot, at or after history->compacted, from which the rest of the history costs at most `bytes`.
+   Takes O(log n), and visits the records of one block. */
 uint64_t history_first_within_budget(const struct history *history, uint64_t bytes);
 /* Removes the slot at `begin`, which must be below `compacted`. */
 void history_pop(struct history *history);

@@ -47,8 +47,8 @@ struct index_inner {
 
 /* ---- key hints ---- */
 
-/* Returns the four bytes after the first `skip` as a big-endian number, padded with zeros. Among keys that share their
-   first `skip` bytes, a smaller key never has a larger hint. */
+/* Returns a key's hint: the four bytes that follow its first `skip` bytes, as a big-endian number, padded with zeros.
+   Among keys that share their first `skip` bytes, a smaller key never has a larger hint. */
 static int32_t key_hint(struct bytes key, uint32_t skip)
 {
     uint32_t hint = 0;
@@ -264,8 +264,8 @@ static uint32_t prefix_of_child(const struct index_path *path, unsigned depth, u
 
 /* ---- moving slots between siblings: the basis of splitting, merging and rebalancing ---- */
 
-/* Moves slots between the arrays of two siblings: `moved` slots from the start of the right one if it is positive, or
-   -`moved` slots from the end of the left one if it is negative. */
+/* Moves slots between the arrays of two sibling nodes. If `moved` is positive, that many slots move from the start of
+   `right` to `left`. If it is negative, -`moved` slots move from the end of `left` to `right`. */
 #define SHIFT(left, right, array, moved)                                                                               \
     do {                                                                                                               \
         size_t one = sizeof(left)->array[0];                                                                           \
@@ -434,16 +434,17 @@ static bool leaf_spill_to_sibling(struct index *index, struct index_path *path)
     return false;
 }
 
-/* Performs one spill or split toward freeing a slot in the path's leaf. Invalidates the path. */
+/* Takes one step toward freeing a slot in the path's full leaf: moves slots to a sibling, splits a node, or adds a
+   root. Invalidates the path. */
 static void index_split_step(struct index *index, struct index_path *path)
 {
     bool right_edge = path_is_right_edge(index, path);
-    /* Don't spill when appending at the right edge: ascending inserts would only fill a sibling that gets no more
-       keys. */
+    /* Don't move slots to a sibling when the new key is the largest in the tree. With ascending inserts, that would
+       only fill a sibling that gets no more keys. */
     if (!right_edge && leaf_spill_to_sibling(index, path)) return;
 
-    /* Split top-down: start with the highest of the consecutive full nodes above the leaf, whose parent has a free
-       slot. */
+    /* Split top-down. Ascend from the leaf while the parent is full, and split the node that is reached, because its
+       parent has a free slot. */
     unsigned depth = index->height;
     while (depth > 0 && path->levels[depth - 1].inner->count == INDEX_INNER_SLOTS) depth--;
     if (depth == 0) {
@@ -791,7 +792,8 @@ void index_path_prefetch(const struct index_path *path)
     __builtin_prefetch(record + CACHE_LINE_BYTES);
 }
 
-/* Enough for a small record. For a larger one, the hardware prefetcher takes over. */
+/* How many bytes of a record a scan prefetches. This covers a small record. For a larger one, the hardware prefetcher
+   takes over. */
 #define PREFETCH_VALUE_BYTES (6 * CACHE_LINE_BYTES)
 
 void index_path_prefetch_value(const struct index_path *path)

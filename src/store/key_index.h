@@ -51,7 +51,8 @@ struct leaf_deletion;
 
 /* Callback that materializes the tombstones of a lazily deleted leaf. */
 struct tombstone_factory {
-    /* Returns a new tombstone for the record, and advances `deletion` to the next record. */
+    /* Returns a new tombstone for `record`, and advances the sub revision, sequence and cost in `deletion` for the next
+       tombstone. */
     struct store_record *(*create)(struct leaf_deletion *deletion, struct store_record *record);
 };
 
@@ -90,7 +91,8 @@ void index_free(struct index *index);
 /* Returns the key's record, or NULL. */
 struct store_record *index_find(const struct index *index, struct bytes key);
 
-/* See store_prefetch. At most INDEX_PREFETCH_MAX keys. */
+/* Prefetches the nodes and records that lookups of `keys` will touch (see store_prefetch). `count` must not exceed
+   INDEX_PREFETCH_MAX. */
 #define INDEX_PREFETCH_MAX 16u
 void index_prefetch(const struct index *index, const struct bytes *keys, unsigned count);
 
@@ -104,8 +106,8 @@ void index_path_next(struct index_path *path);
    there is none. A subtree without live keys is skipped in one step, regardless of its number of tombstones. */
 struct store_record *index_path_seek_live(const struct index *index, struct index_path *path);
 
-/* Returns the totals of the path's leaf if all its live keys are between the path and `end` (exclusive; empty means
-   unbounded). Otherwise returns a count of 0. */
+/* Returns the totals of the path's leaf if all its live keys are at or after the path's position and below `end`. An
+   empty `end` means no upper bound. Otherwise returns totals with a count of 0. */
 struct leaf_sum index_path_leaf_sum(const struct index_path *path, struct bytes end);
 /* Deletes all live keys of the path's leaf. The path stays valid. */
 void index_delete_leaf(struct index *index, const struct index_path *path, const struct leaf_deletion *deletion);
@@ -128,7 +130,8 @@ void index_append(struct index *index, struct store_record *record);
 /* Removes the record at the path. */
 void index_remove(struct index *index, struct index_path *path);
 
-/* Stores pointers to the first `max` records, in key order, in `out`. Returns how many there were. */
+/* Stores pointers to the first `max` records, in key order, in `out`. Returns the number stored, which is less than
+   `max` if the index has fewer records. */
 uint32_t index_first(const struct index *index, const struct store_record **out, uint32_t max);
 
 /* Returns the number of live keys below `key`. */

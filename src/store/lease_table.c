@@ -55,8 +55,8 @@ static void lease_attach(struct lease *lease, struct store_record *record)
     lease->key_count++;
 }
 
-/* Replaces `before` by `after`, which has the same key, or removes it if `after` is NULL. Returns false if `before`
-   isn't attached. */
+/* Replaces the lease's record `before` by `after`, a newer version of the same key. If `after` is NULL, detaches the
+   key instead. Returns false if `before` isn't attached to the lease. */
 static bool lease_replace_key(struct lease *lease, const struct store_record *before, struct store_record *after)
 {
     if (lease->key_tree != NULL) {
@@ -168,7 +168,8 @@ struct lease *lease_table_find(const struct lease_table *table, uint64_t id)
     return table->capacity == 0 ? NULL : table->slots[lease_slot(table, id)];
 }
 
-/* Returns the slot for an ID that isn't in the table, without dereferencing any lease. */
+/* Returns the free hash slot at which to insert `id`, which must not be in the table. Unlike lease_slot, it
+   dereferences no lease. */
 static size_t lease_free_slot(const struct lease_table *table, uint64_t id)
 {
     size_t mask = table->capacity - 1, slot = lease_home_slot(table, id);
@@ -248,7 +249,8 @@ void lease_table_key_changed(struct lease_table *table, struct store_record *bef
     /* Fast path for a key that is overwritten under the same lease, as heartbeats do: replace the record in its
        slot. */
     if (old != NULL && new == old && lease_table_update_key(table, old, before, after)) return;
-    if (old != NULL) lease_table_update_key(table, old, before, NULL); /* does nothing if the key predates the lease */
+    /* Does nothing if the key was written before the lease was granted. */
+    if (old != NULL) lease_table_update_key(table, old, before, NULL);
     if (old != NULL && old->is_key_bound && old->key_count == 0) buffer_append_u64(&table->keyless, old->id);
     if (new != NULL) lease_table_update_key(table, new, NULL, after);
 }

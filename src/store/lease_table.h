@@ -19,8 +19,8 @@ struct lease {
     int64_t ttl_s; /* as granted */
     /* Remaining TTL at the last checkpoint. 0 if there has been none since the grant or the last renewal. */
     int64_t remaining_s;
-    struct store_record **keys; /* up to LEASE_ARRAY_KEYS_MAX, unordered */
-    struct index *key_tree;     /* replaces `keys` once that overflows; otherwise NULL */
+    struct store_record **keys; /* the keys' newest records, unordered; at most LEASE_ARRAY_KEYS_MAX */
+    struct index *key_tree;     /* replaces the array `keys` once it overflows; NULL until then */
     uint32_t key_count;
     uint32_t key_capacity; /* capacity of `keys` */
     uint32_t position;     /* index in lease_table.leases */
@@ -29,13 +29,15 @@ struct lease {
     time_ns deadline;
     uint32_t heap_slot; /* position in the lessor's heap; 0 if not queued */
     bool revoke_proposed;
-    bool checkpointed;  /* a checkpoint below the full TTL is proposed or applied */
-    bool renewed : 1;   /* renewed under this leader */
-    bool inherited : 1; /* from an earlier leader and not renewed since; `deadline` includes a grace period */
+    bool checkpointed; /* a checkpoint with less than the full TTL has been proposed or applied */
+    bool renewed : 1;  /* renewed since this member became leader */
+    /* The lease predates this member's leadership, and hasn't been renewed since. `deadline` includes a grace
+       period. */
+    bool inherited : 1;
     /* The next two fields are replicated. */
     bool is_key_bound; /* revoked automatically when its last key is detached */
     bool is_revoking;  /* revoked, but not all of its keys are deleted yet */
-    uint32_t owner;    /* key in kv.lease_shares; not replicated */
+    uint32_t owner;    /* hashed owner, for kv.lease_shares; not replicated */
 };
 
 #define LEASE_ARRAY_KEYS_MAX 16u
@@ -75,8 +77,9 @@ void lease_table_remove(struct lease_table *table, struct lease *lease);
 void lease_table_detach_all(struct lease_table *table, struct lease *lease);
 
 /*
- * Updates the attachments when a key's newest version changes from `before` to `after`. `before` is NULL if the key is
- * created, and `after` if it is deleted. The key is attached to the lease of `after` only if that lease exists.
+ * Updates which lease a key is attached to, when the key's newest version changes from `before` to `after`. `before` is
+ * NULL if the key is created, and `after` is NULL if it is deleted. The key is attached to the lease that `after` names
+ * only if that lease exists.
  */
 void lease_table_key_changed(struct lease_table *table, struct store_record *before, struct store_record *after);
 

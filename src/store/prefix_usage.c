@@ -10,7 +10,8 @@ struct bytes usage_child_prefix(struct bytes key, size_t prefix_bytes, struct by
     if (separator.size == 0 || key.size < prefix_bytes) return bytes_of(NULL, 0);
     const uint8_t *found = memmem(key.data + prefix_bytes, key.size - prefix_bytes, separator.data, separator.size);
 
-    /* In the worst case, memmem compares the separator at every offset. Above 256 bytes, glibc's search is linear. */
+    /* Charge for memmem's worst case, which compares the separator at every offset. The factor is capped at 256,
+       because glibc uses a linear-time algorithm for longer separators. */
     size_t searched_bytes = (found != NULL ? (size_t)(found - key.data) : key.size) - prefix_bytes;
     work_add(searched_bytes * ((separator.size < 256 ? separator.size : 256) / WORK_BYTES_PER_UNIT));
     if (found == NULL) return bytes_of(NULL, 0);
@@ -77,8 +78,8 @@ static void usage_enter_item(struct usage_scan *scan, struct bytes key)
     buffer_append(&item->name, key.data, item->is_prefix ? child.size : key.size);
 }
 
-/* Counts a key's changes from `version` backward, with the same rules as store_history_bytes. Returns 0 when done, or
-   the revision to resume at if work_done() reaches `work_end` first. */
+/* Counts a key's changes from `version` back to the oldest uncompacted one, with the same rules as store_history_bytes.
+   Returns 0 when done. If work_done() reaches `work_end` first, returns the revision at which to resume. */
 static store_revision usage_count_changes(struct usage_scan *scan, const struct store *store,
                                           const struct store_record *version, uint64_t work_end)
 {
@@ -89,14 +90,15 @@ static store_revision usage_count_changes(struct usage_scan *scan, const struct 
         if (store_record_is_tombstone(version)) usage->history_bytes += store_payload_bytes(version);
         if (older == NULL) break;
         if (!store_record_is_tombstone(older)) usage->history_bytes += store_payload_bytes(older);
-        work_add_key_visits(3); /* weighted, because a version chain can't be prefetched */
+        work_add_key_visits(3); /* counts as 3 visits, because a version chain can't be prefetched */
         if (work_done() >= work_end && older->mod_revision < version->mod_revision) return older->mod_revision;
         version = older;
     }
     return 0;
 }
 
-/* Counts a key, or resumes counting it. Returns false if work_done() reaches `work_end` before the oldest version. */
+/* Adds a key and its old versions to the current item, or resumes doing so. Returns false if work_done() reaches
+   `work_end` before all versions are counted. */
 static bool usage_count_key(struct usage_scan *scan, const struct store *store, struct store_record *record,
                             uint64_t work_end)
 {
@@ -123,7 +125,7 @@ bool usage_scan_step(struct usage_scan *scan, const struct store *store)
         if (!usage_key_has_prefix(key, &scan->prefix)) break;
         index_path_prefetch(&path);
         work_add_key_visits(2);
-        /* Charge for materializing the tombstone, which may just have copied the key. */
+        /* Reading a tombstone may just have created it (key_index.h), which copies the key. Charge for that work. */
         if (store_record_is_tombstone(record)) work_add(2 * WORK_KEY_VISIT + key.size);
         if (work_done() >= work_end || !usage_count_key(scan, store, record, work_end)) {
             buffer_set(&scan->next, key);

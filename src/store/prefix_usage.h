@@ -18,7 +18,7 @@
 
 /* Sizes count only keys and values, without per-record overhead. */
 struct usage_counts {
-    uint64_t keys, bytes;   /* live keys */
+    uint64_t keys, bytes;   /* the number and total size of the live keys */
     uint64_t history_bytes; /* uncompacted old versions and tombstones */
     uint64_t changes;       /* uncompacted puts and deletes after usage_scan.since */
 };
@@ -42,10 +42,11 @@ struct usage_scan {
     struct usage_item *largest;
     uint32_t largest_count;
 
-    struct usage_item item;    /* the item being counted; its name is empty if there is none */
-    struct buffer next;        /* the key to continue from; empty at the start */
-    store_revision next_older; /* if not 0: resume within that key, at this revision */
-    uint64_t too_small_bytes;  /* size of the last item evicted from `largest` */
+    struct usage_item item; /* the item being counted; its name is empty if there is none */
+    struct buffer next;     /* the key to continue from; empty at the start */
+    /* If not 0, the versions of key `next` at or below this revision are still to be counted. */
+    store_revision next_older;
+    uint64_t too_small_bytes; /* size of the last item evicted from `largest` */
     size_t names_bytes;
 };
 

@@ -10,7 +10,8 @@
 
 /* The number of records that are read from a cursor at a time. */
 #define BATCH_RECORDS 256u
-/* With more changes than this since the requested revision, keys are counted by scanning the range. */
+/* To count keys at an old revision, the changes since then are inspected. If there are more changes than this, the
+   range is scanned instead. */
 #define COUNT_CHANGES_MAX 8192u
 /* The maximum number of batches in one step of range_scan_prepare. */
 #define SCAN_STEP_BATCHES 32u
@@ -46,8 +47,8 @@ bool range_is_plain(const struct range_request *request)
     return range_is_in_key_order(request) && !range_has_bounds(request);
 }
 
-/* Returns true if the limit applies before sorting. As in etcd 3.7, this is so if no order is given, even if a target
-   implies one. */
+/* Returns true if the request's limit is applied before sorting. As in etcd 3.7, that is the case if the request has no
+   filters and no explicit sort order, even if its sort target implies an order. */
 static bool range_limits_before_sort(const struct range_request *request)
 {
     bool in_key_order = request->order == RANGE_ORDER_NONE || range_is_in_key_order(request);
@@ -95,7 +96,8 @@ static int range_compare_records(const void *a, const void *b, const void *user)
     return range_effective_order(request) == RANGE_DESCENDING ? -order : order;
 }
 
-/* Moves the minimum to the front, without sorting. This is the common request of clients that wait for a lock. */
+/* Copies the record that sorts first to the front, without sorting the rest. Clients that wait for a lock often request
+   only that record. */
 static void range_select_first(const struct range_request *request, struct range_result *result)
 {
     for (size_t i = 1; i < result->record_count; i++) {
@@ -272,7 +274,7 @@ void range_result_free(struct range_result *result)
 static void range_scan_start_reading(struct range_scan *scan)
 {
     store_cursor_close(&scan->cursor);
-    /* The number of records is known, so the cursor needs no end key to compare with. */
+    /* The number of records to read is known, so the cursor needs no end key. */
     store_cursor_open(&scan->cursor, scan->span.first, bytes_of(NULL, 0), scan->request.revision);
     scan->at = 0;
 }

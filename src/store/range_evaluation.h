@@ -30,9 +30,9 @@ static inline bool range_span_is_empty(const struct range_span *span)
 }
 
 struct range_result {
-    /* Freed by range_result_free. The records are borrowed until the next change. */
+    /* The array is freed by range_result_free. The records are borrowed until the store changes. */
     const struct store_record **records;
-    /* `records` points here if only one key was requested, so this struct must not be copied. */
+    /* If a single key was requested, `records` points to this field. So this struct must not be copied. */
     const struct store_record *one;
     size_t record_count;
     uint64_t count;
@@ -43,8 +43,8 @@ bool range_has_bounds(const struct range_request *request);
 /* Returns ERR_COMPACTED or ERR_FUTURE_REVISION if the revision can't be read. */
 enum error range_check_revision(const struct store *store, store_revision revision);
 
-/* Returns how many changes must be inspected to count keys at the revision. Returns UINT64_MAX if there are so many
-   that the range is scanned instead. */
+/* Returns how many later changes must be inspected to count the keys of a range at `revision`. Returns UINT64_MAX if
+   there are so many that the range is scanned instead. */
 uint64_t range_count_changes(const struct store *store, store_revision revision);
 
 /* Returns true if the request is *plain*: in key order and unfiltered, so that its response can be streamed from a
@@ -82,18 +82,19 @@ struct range_scan {
     bool more;
     bool counted, gathers, prepared;
     struct store_cursor cursor;
-    struct sort_steps sort; /* holds the records if `gathers` is set */
+    struct sort_steps sort; /* if `gathers` is set, the matching records are collected and sorted here */
     size_t capacity;
     uint64_t at; /* number of records read so far */
 };
 
-/* Begins a scan. The request's views are borrowed until range_scan_end. Its revision must be readable, or 0 or less for
-   the current one. No transaction may be open. */
+/* Begins a scan. The request's key and range_end are borrowed until range_scan_end. Its revision must be readable, or 0
+   or less for the current revision. No transaction may be open. */
 void range_scan_begin(struct range_scan *scan, const struct store *store, const struct range_request *request);
 /* Begins a scan of the lease's current keys, in key order. */
 void range_scan_begin_lease(struct range_scan *scan, const struct store *store, const struct lease *lease);
-/* Does about WORK_STEP_MAX units of work. Returns true once the scan is prepared, which is immediately for a plain
-   request at the current revision. */
+/* Runs one step of counting, filtering and sorting, which is about WORK_STEP_MAX units of work. Returns true once
+   the scan is ready for range_scan_next. An unfiltered request in key order at the current revision is ready
+   immediately. */
 bool range_scan_prepare(struct range_scan *scan, const struct store *store);
 /* Stores up to `max` (at least 1) further records in `records`, and returns their number. They stay valid while the
    revision is pinned. A result of 0 doesn't mean the end; use range_scan_done. */

@@ -16,7 +16,7 @@
 
 struct skip_index {
     uint64_t seed;
-    struct hash_table keys; /* of struct skip_key; keys are borrowed from the records */
+    struct hash_table keys; /* entries are struct skip_key, whose key bytes are borrowed from the records */
     uint64_t count;
     uint64_t memory_bytes; /* excluding the buckets of `keys` */
 };
@@ -25,10 +25,10 @@ void skip_index_free(struct skip_index *skip_index);
 
 /* Returns true if the record is one of the sampled changes. */
 bool skip_index_selects(const struct skip_index *skip_index, const struct store_record *record);
-/* Adds the record if it is sampled. It must be the key's newest version so far or, while a snapshot is loaded, its
-   oldest. */
+/* Adds the record if skip_index_selects it. The record must be newer than all versions of its key that were added so
+   far or, while a snapshot is loaded, older than all of them. */
 void skip_index_add(struct skip_index *skip_index, struct store_record *record);
-/* Removes the record if it is sampled. It must be the key's oldest version in the history. */
+/* Removes the record if skip_index_selects it. The record must be its key's oldest version in the history. */
 void skip_index_remove(struct skip_index *skip_index, const struct store_record *record);
 /* Returns the key's oldest indexed version after `revision`, or NULL if there is none. O(log n). */
 struct store_record *skip_index_above(const struct skip_index *skip_index, struct bytes key, store_revision revision);

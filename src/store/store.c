@@ -9,7 +9,8 @@
 #include "base/work.h"
 #include "store/store_internal.h"
 
-/* How many keys a cursor may visit per requested record. Keys that don't exist at its revision yield no record. */
+/* How many keys store_cursor_next may visit per requested record. A visited key yields no record if it doesn't exist at
+   the cursor's revision. */
 #define CURSOR_KEYS_PER_RECORD 8u
 /* The cost of lazily deleting a leaf, in key visits (base/work.h). */
 #define LEAF_DELETION_VISITS 8u
@@ -214,8 +215,8 @@ static void store_detach_leaf_leases(struct store *store, struct index_path path
     }
 }
 
-/* Lazily deletes all live keys of the path's leaf, if they are all in the range. Returns their number, or 0 if they
-   aren't. */
+/* Deletes all live keys of the path's leaf at once, and defers creating their tombstones (key_index.h). Returns the
+   number of deleted keys. Does nothing and returns 0 if some of the keys are outside the range. */
 static uint32_t store_delete_leaf(struct store *store, const struct index_path *path, struct bytes end)
 {
     struct leaf_sum keys = index_path_leaf_sum(path, end);
@@ -396,7 +397,8 @@ static store_revision compaction_limit(const struct store *store)
     return limit;
 }
 
-/* Slots below the limit are popped. Slots at the limit stay, and only release the versions that they superseded. */
+/* Returns true if the oldest history slot can be removed, because its revision is below `limit`. Slots at exactly
+   `limit` stay in the history; only the versions that they superseded are freed. */
 static bool compaction_can_pop(const struct store *store, store_revision limit)
 {
     const struct history *history = &store->history;
@@ -426,10 +428,12 @@ static void compaction_pop_slot(struct store *store)
     struct store_record *record = history_record(&store->history, store->history.begin);
     history_pop(&store->history);
     skip_index_remove(&store->skip_index, record);
-    /* The superseded version's own slot was popped earlier, so nothing else in the store refers to that version. */
+    /* The history slot of the superseded version was removed earlier, so nothing else in the store refers to that
+       version. */
     release_superseded(store, record, INT64_MAX);
     if (!store_record_is_tombstone(record)) return;
-    /* A tombstone that is the key's newest record is freed now. Any other is freed with the slot that superseded it. */
+    /* If the tombstone is the key's newest record, free it now. Otherwise it is freed when the history slot of the
+       key's next version is removed. #fcd8x - */
     struct index_path path;
     index_seek(&store->index, store_record_key(record), &path);
     CHECK(path.found);

@@ -30,7 +30,7 @@ struct store;
 /* Creates an empty store at revision 1. `seed` keys the hash functions against collision attacks, and affects no
    result. */
 struct store *store_new_seeded(uint64_t seed);
-/* For tools and tests, which face no collision attacks. */
+/* Creates a store with a fixed hash seed. For tools and tests, which face no collision attacks. */
 static inline struct store *store_new(void)
 {
     return store_new_seeded(0);
@@ -66,7 +66,7 @@ void store_prefetch(const struct store *store, const struct bytes *keys, unsigne
 
 /*
  * Finds the key's version at `revision`. A revision of 0 or less reads the current state, including the open
- * transaction's changes. *out is borrowed until the next change or compaction step.
+ * transaction's changes. *out is borrowed until the next write to the store or the next store_compact_step.
  *
  * Errors: ERR_NOT_FOUND, ERR_COMPACTED (the revision is below the compacted one), ERR_FUTURE_REVISION.
  */
@@ -89,9 +89,10 @@ struct store_cursor {
 };
 void store_cursor_open(struct store_cursor *cursor, struct bytes key, struct bytes end, store_revision revision);
 void store_cursor_close(struct store_cursor *cursor);
-/* Stores up to `max` (at least 1) records in `records`, borrowed until the next change, and returns their number. Sets
-   cursor->done at the end. A call visits at most 8 × max keys, so it may return fewer records, even 0, before the end.
-   At the current revision, deleted keys don't count toward that limit. */
+/* Stores up to `max` (at least 1) records in `records`, and returns their number. The records are borrowed until the
+   store changes. Sets cursor->done at the end of the range. Each call visits at most 8 × `max` keys, including deleted
+   ones, so it may return fewer than `max` records, even 0, before the end. At the current revision, deleted keys are
+   skipped without being visited. */
 size_t store_cursor_next(const struct store *store, struct store_cursor *cursor, const struct store_record **records,
                          size_t max);
 
@@ -104,9 +105,9 @@ size_t store_cursor_next(const struct store *store, struct store_cursor *cursor,
 size_t store_history_next(const struct store *store, store_revision revision, uint64_t *position,
                           const struct store_record **records, size_t max);
 
-/* Backward iteration. store_history_end returns the position after the last change at or before `revision`.
-   store_history_before returns the change before a position, borrowed, or NULL if it is compacted. Decrement the
-   position to continue. */
+/* These iterate over the history backward. store_history_end returns the position after the last change at or before
+   `revision`. store_history_before returns the change before a position (borrowed), or NULL if that change is
+   compacted. Decrement the position to continue. */
 uint64_t store_history_end(const struct store *store, store_revision revision);
 const struct store_record *store_history_before(const struct store *store, uint64_t position);
 /* Returns the key's last change at or before `revision`, which must be readable. The record is borrowed, and may be a
@@ -123,12 +124,14 @@ const struct store_record *store_last_change(const struct store *store, struct b
  * current one.
  */
 enum error store_compact(struct store *store, store_revision revision);
-/* Frees the memory of up to `max` compacted history slots. Returns true if there is more to do. Pinned versions are
-   neither freed nor reported as more to do, so call it again after store_unpin. No transaction may be open. */
+/* Frees the memory of up to `max` compacted changes. Returns true if more can be freed now. Pinned versions are not
+   freed and don't affect the return value, so call this function again after store_unpin. No transaction may be
+   open. */
 bool store_compact_step(struct store *store, size_t max);
 
-/* Pins a revision between the compacted and the current one, and returns a handle for store_unpin. Until then,
-   compaction frees neither the versions that are visible at `revision` or later, nor the history from `revision` on. */
+/* Pins `revision`, which must be between the compacted and the current revision, and returns a handle for store_unpin.
+   While the pin is held, compaction frees neither the versions that are visible at `revision` or later, nor the history
+   from `revision` on. */
 uint32_t store_pin(struct store *store, store_revision revision);
 void store_unpin(struct store *store, uint32_t pin);
 
@@ -169,16 +172,16 @@ uint64_t store_used_bytes(const struct store *store);
 /* ---- digests ---- */
 
 /*
- * Returns a digest of a run of live keys, for comparison between members (kv/content_scrub.h).
+ * Returns a digest of a sequence of consecutive live keys, for comparison between members (kv/content_scrub.h).
  *
  * The digest covers each key's newest version with all its fields, and the key's lease. It excludes superseded versions
  * and tombstones, which each member frees at its own pace. It is therefore the same on all members at the same applied
  * index.
  *
- * The run starts at *next_key (empty: the first key). It ends after `keys_max` keys, or with the key that brings the
- * size of keys and values to at least `bytes_max`. Both limits must be at least 1. *next_key is set to the key to
- * continue from, or cleared at the end of the store. No transaction may be open. Takes O(keys_max + log n) plus the
- * time to read the bytes, regardless of the number of tombstones.
+ * The sequence starts at *next_key, or at the first key if that is empty. It ends after `keys_max` keys, or with the
+ * key that brings the size of keys and values to at least `bytes_max`. Both limits must be at least 1. *next_key is set
+ * to the key to continue from, or cleared at the end of the store. No transaction may be open. Takes O(keys_max + log
+ * n) plus the time to read the bytes, regardless of the number of tombstones.
  */
 uint64_t store_digest(const struct store *store, struct buffer *next_key, uint32_t keys_max, uint64_t bytes_max);
 

@@ -20,7 +20,8 @@ struct store {
     struct lease_table leases;
     store_revision revision;
     store_revision compacted_revision;
-    /* Slots before max(released, history.begin) have already freed the versions that they superseded. */
+    /* A history sequence number. For all slots before max(released, history.begin), the versions that their records
+       superseded have already been freed. */
     uint64_t released;
     bool in_transaction;   /* between store_begin and store_end */
     uint32_t sub_revision; /* sub revision of the transaction's next change */

@@ -4,7 +4,8 @@
 #include "base/mem.h"
 #include "store/store_internal.h"
 
-/* Snapshot flags, stored in the top bit of the TTL and of the remaining TTL, respectively. */
+/* In a snapshot, is_key_bound is stored in the top bit of the TTL, and is_revoking in the top bit of the remaining
+   TTL. */
 #define KEY_BOUND_BIT (1ull << 63)
 #define REVOKING_BIT (1ull << 63)
 

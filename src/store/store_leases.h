@@ -19,10 +19,10 @@
 
 /* Creates a lease. `id` must not be 0. Returns ERR_LEASE_EXISTS if it is in use. */
 enum error store_lease_grant(struct store *store, uint64_t id, int64_t ttl_s);
-/* Makes a lease that was just granted key-bound. */
+/* Marks a newly granted lease as key-bound: it must be revoked when its last key is detached. */
 void store_lease_bind(struct store *store, uint64_t id);
-/* Returns the id of a key-bound lease that has lost its last key and must be revoked, or 0. Call this after each
-   command, until it returns 0. */
+/* Returns the ID of a key-bound lease that has lost its last key and must be revoked, or 0 if there is none. After
+   applying each log command, call this function until it returns 0. */
 uint64_t store_lease_next_keyless(struct store *store);
 /* Deletes the lease and its keys, in key order, in one revision. If it has more than LEASE_REVOKED_KEYS_MAX keys,
    deletes only that many and sets lease->is_revoking: the lease accepts no new keys, and must be revoked again until it
@@ -32,7 +32,7 @@ enum error store_lease_revoke(struct store *store, uint64_t id, uint64_t *delete
 /* Records the lease's remaining TTL in seconds; 0 means the full TTL. Does nothing if the lease doesn't exist. */
 void store_lease_checkpoint(struct store *store, uint64_t id, int64_t remaining_s);
 
-/* Returns NULL if there is none. The lease is borrowed until it is revoked. */
+/* Returns the lease with this ID, or NULL if there is none. The lease is borrowed until it is revoked. */
 struct lease *store_lease_find(const struct store *store, uint64_t id);
 uint64_t store_lease_count(const struct store *store);
 /* Returns the number of keys on all leases. */

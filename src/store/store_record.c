@@ -8,8 +8,8 @@
 _Static_assert(sizeof(struct store_record) == 24, "the record header must stay 24 bytes");
 _Static_assert(_Alignof(max_align_t) >= STORE_RECORD_ALIGNMENT, "malloc must align records to STORE_RECORD_ALIGNMENT");
 
-/* Chooses which optional fields the record needs. A key's first version needs no origin: its version is 1, and its
-   create revision is its mod revision. */
+/* Chooses which optional fields the record needs. A key's first version stores neither its version number nor its
+   create revision: they are 1 and its mod revision. */
 static void record_choose_layout(struct store_record *record, const struct store_record_numbers *numbers)
 {
     record->is_tombstone = numbers->version == 0;

@@ -24,14 +24,15 @@
 #define STORE_RECORD_ALIGNMENT 16u
 
 /*
- * The accounted overhead of a record, in the history budget and in transaction limits. It approximates the header, the
- * optional fields and the allocator's overhead. It is a constant rather than a sizeof, because members of all releases
- * must compute the same totals.
+ * The fixed size that is charged for each record, in addition to its key and value, in the history budget and in
+ * transaction limits. It approximates the header, the optional fields and the allocator's overhead. It is a constant
+ * rather than a sizeof, because members of all releases must compute the same totals.
  */
 #define STORE_RECORD_COST_BYTES 56u
 
 struct store_record {
-    uint64_t previous_address : 47; /* the address / STORE_RECORD_ALIGNMENT; see store_record_previous */
+    /* The previous version's address / STORE_RECORD_ALIGNMENT; see store_record_previous. */
+    uint64_t previous_address : 47;
     uint64_t key_bytes : 17;
     store_revision mod_revision;
     uint32_t value_bytes;
@@ -39,10 +40,11 @@ struct store_record {
     uint32_t number_words : 3; /* number of 4-byte words before the key */
     uint32_t is_tombstone : 1;
     uint32_t has_sub_revision : 1; /* otherwise the sub revision is 0 */
-    /* The tail has a u32 version and a u32 mod_revision - create_revision. Without this flag or has_long_origin, the
-       record is a first version or a tombstone. */
+    /* If set, `tail` stores the version number and the difference mod_revision - create_revision, as 32 bits each. If
+       neither this flag nor has_long_origin is set, the record is a key's first version or a tombstone. */
     uint32_t has_origin : 1;
-    /* The tail has a 64-bit version and create_revision, because 32 bits aren't enough. */
+    /* If set, `tail` stores the version number and create_revision as 64 bits each. This replaces has_origin for a
+       record whose values don't fit into that flag's 32-bit fields. */
     uint32_t has_long_origin : 1;
     uint32_t has_lease : 1;
     uint8_t tail[]; /* optional fields, key, value */
@@ -80,7 +82,7 @@ static inline int64_t store_record_version(const struct store_record *record)
     return record->is_tombstone ? 0 : 1;
 }
 
-/* Returns 0 for a tombstone. */
+/* Returns the revision at which the key was created, or 0 for a tombstone. */
 static inline store_revision store_record_create_revision(const struct store_record *record)
 {
     const uint8_t *origin = record->tail + 4u * record->has_sub_revision;
@@ -89,7 +91,7 @@ static inline store_revision store_record_create_revision(const struct store_rec
     return record->is_tombstone ? 0 : record->mod_revision;
 }
 
-/* Returns 0 if there is none. */
+/* Returns the ID of the record's lease, or 0 if it has none. */
 static inline uint64_t store_record_lease(const struct store_record *record)
 {
     return record->has_lease ? get_u64(record->tail + 4u * record->number_words - 8) : 0;

@@ -47,7 +47,7 @@ enum range_target {
 struct range_request {
     struct bytes key, range_end;
     store_revision revision; /* 0 for the current revision */
-    int64_t limit;           /* 0 or less if there is none */
+    int64_t limit;           /* the maximum number of records to return; 0 or less for no limit */
     enum range_order order;
     enum range_target target;
     bool keys_only, count_only;

@@ -4,8 +4,8 @@
 #include "base/mem.h"
 #include "store/store_internal.h"
 
-/* Some keys yield no item, so a step also limits the keys that it visits: KEYS_MIN, plus one per TARGET_BYTES_PER_KEY
-   of its target size. */
+/* A key that is visited may produce no output, so store_snapshot_next also limits how many keys it visits: KEYS_MIN,
+   plus one for every TARGET_BYTES_PER_KEY of its `target_bytes`. */
 #define TARGET_BYTES_PER_KEY 64u
 #define KEYS_MIN 64u
 
@@ -69,8 +69,8 @@ void snapshot_item_append(struct buffer *chunk, const struct snapshot_item *item
     buffer_append(chunk, item->value.data, item->value.size);
 }
 
-/* Builds the placeholder key with this number. It is big-endian, so that keys sort by number, and short, because a
-   snapshot may have a million of them. */
+/* Builds the placeholder key with this number (see snapshot_absent_key_is_next). The number is big-endian, so that the
+   keys sort by number. The key is short, because a snapshot may have a million placeholders. */
 static struct bytes absent_key(uint32_t number, uint8_t key[static ABSENT_KEY_BYTES])
 {
     key[0] = 0;
@@ -135,21 +135,22 @@ static void snapshot_append_record(struct buffer *out, const struct store_record
     snapshot_item_append(out, &item);
 }
 
-/* Returns false for a tombstone below the compacted revision, which leaves nothing readable. */
+/* Returns true unless the record is a tombstone below the compacted revision. No reader or watcher can see such a
+   tombstone, so the snapshot omits it. */
 static bool snapshot_includes(const struct store_snapshot_writer *writer, const struct store_record *record)
 {
     return !store_record_is_tombstone(record) || record->mod_revision >= writer->compacted_revision;
 }
 
-/* Returns the version to write after `record`, or NULL. Skips the end of the chain that is compacted but not freed
-   yet. */
+/* Returns the older version to write after `record`, or NULL if there is none. Omits old versions that are compacted
+   but not freed yet. */
 static const struct store_record *snapshot_next_version(const struct store_snapshot_writer *writer,
                                                         const struct store_record *record)
 {
     const struct store_record *previous = store_record_previous(record);
     if (!previous) return NULL;
-    /* A version that was superseded at or before the compacted revision is included only if it belongs to that
-       revision. */
+    /* If the previous version was superseded at or before the compacted revision, it is included only if it was also
+       written at the compacted revision. */
     if (record->mod_revision <= writer->compacted_revision && previous->mod_revision < writer->compacted_revision) {
         return NULL;
     }
@@ -205,7 +206,7 @@ struct store_loader {
     struct store *store;
     store_revision revision;
     store_revision compacted_revision;
-    struct store_record *last; /* the previous item's record, which is the tail of its chain so far; or NULL */
+    struct store_record *last; /* the record of the previous item, which is its key's oldest version so far; or NULL */
     uint64_t slots;            /* number of loaded records that need a history slot */
     bool failed;
 };
@@ -273,8 +274,8 @@ static bool loader_add_item(struct store_loader *loader, const struct snapshot_i
                                            .sub_revision = item->sub_revision};
     struct store_record *record = store_record_new(store, key, item->value, &numbers);
     if (item->same_key) {
-        /* A version that was superseded at or before the compacted revision is valid only if it belongs to that
-           revision. */
+        /* If this version was superseded at or before the compacted revision, it is valid only if it was also written
+           at the compacted revision. */
         bool is_retained =
             last->mod_revision > loader->compacted_revision || record->mod_revision >= loader->compacted_revision;
         store_record_set_previous(last, record); /* link it first, so that store_free frees it on error */
@@ -334,7 +335,7 @@ static uint32_t change_iterator_next(struct change_iterator *changes, struct sto
     return count;
 }
 
-/* Counts the changes of revision `first` + i in ends[i + 1]. */
+/* For each i, adds the number of changes in revision `first` + i to ends[i + 1]. */
 static void loader_count_changes(const struct store *store, store_revision first, uint64_t *ends)
 {
     struct store_record *group[CHANGES_GROUP];

@@ -63,8 +63,9 @@ void snapshot_item_append(struct buffer *chunk, const struct snapshot_item *item
 
 /*
  * The loader rejects gaps in the history. Tools that build a snapshot therefore represent a lost change as the deletion
- * of a placeholder key: a zero byte followed by *number, which starts at 0. snapshot_absent_key_is_next returns true if
- * the placeholder sorts before `next`, the next real key. If the two collide, it increments *number and returns false.
+ * of a placeholder key: a zero byte followed by a counter, *number, which starts at 0. snapshot_absent_key_is_next
+ * returns true if the placeholder sorts before `next`, the next real key. If the placeholder equals that key, it
+ * increments *number and returns false.
  */
 bool snapshot_absent_key_is_next(uint32_t *number, struct bytes next);
 void snapshot_append_absent_key(struct buffer *chunk, uint32_t number, store_revision revision, uint32_t sub_revision);
@@ -75,9 +76,9 @@ struct store_snapshot_writer {
     store_revision revision;
     store_revision compacted_revision; /* as of store_snapshot_begin */
     uint32_t pin;
-    /* The key to continue with, once the rest of `version`'s chain is written. */
+    /* The key to continue with, after `version` and the older versions of its key are written. */
     struct buffer next_key;
-    /* The next version of a chain that the last step didn't finish, or NULL. */
+    /* If the last step stopped within a key's versions, the next one of them to write. Otherwise NULL. */
     const struct store_record *version;
     bool done;
 };

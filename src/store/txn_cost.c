@@ -11,7 +11,8 @@
 #define DELETED_KEYS_PER_VISIT 8u
 #define LEASED_KEY_VISITS 4u
 
-/* The puts in both branches of the transaction. Its ranges may return them, although they aren't in the store yet. */
+/* All puts in both branches of a transaction. The transaction's range operations may return the keys that these puts
+   write, although they aren't in the store yet when the cost is estimated. */
 struct own_puts {
     const struct put_request **puts; /* sorted by key */
     struct own_sum {
@@ -28,7 +29,8 @@ struct txn_cost {
     uint64_t visits; /* key visits so far */
 };
 
-/* Charges the cost of sorting by value. It depends on the values' common prefixes, so it is measured by a trial run. */
+/* Adds the cost of sorting a range by value to cost->visits. That cost depends on how long the values' common prefixes
+   are, so it is measured by running the request. */
 static void charge_sort_by_value(struct txn_cost *cost, const struct range_request *request)
 {
     if (cost->visits > TXN_VISITS_MAX) return;
@@ -57,7 +59,8 @@ static uint64_t response_record_bytes(const struct store_record *record, bool wi
            (with_value ? txn_response_value_bytes(record->value_bytes) : 0);
 }
 
-/* Estimates the size of a range's response, and charges its key visits. Stops early once a limit is exceeded. */
+/* Estimates the size of a range's response, and adds the keys that it visits to cost->visits. Stops early once
+   TXN_RESPONSE_BYTES_MAX or TXN_VISITS_MAX is exceeded. */
 static uint64_t range_response_bytes(struct txn_cost *cost, const struct range_request *request)
 {
     const struct store *store = cost->store;
@@ -221,7 +224,8 @@ bool txn_exceeds_limits(const struct store *store, const struct txn *txn)
 
 /* ---- execution cost ---- */
 
-/* A range is deleted a leaf at a time (key_index.h), which is cheap, but leased keys are detached one by one. */
+/* Estimates the key visits of a delete. A range is deleted a leaf at a time (key_index.h), which is cheap, but keys
+   with a lease are detached from it one by one. */
 static uint64_t deletion_visits(const struct store *store, const struct delete_request *request)
 {
     uint64_t keys = span_visits(store, request->key, request->range_end), leased = store_leased_key_count(store);

@@ -12,26 +12,27 @@
 /* A transaction blocks the event loop, and its response is held in memory at once, so both its cost and its response
    size are limited. */
 #define TXN_RESPONSE_BYTES_MAX (16u * 1024 * 1024)
-/* A larger value counts as only this many bytes, so that a response can hold one or two values of the maximum size.
-   Such values exist only if --max-request-bytes was raised. */
+/* When a response is checked against TXN_RESPONSE_BYTES_MAX, each value counts as at most this many bytes. A response
+   can therefore hold one or two values of any size. Larger values exist only if --max-request-bytes was raised. */
 #define TXN_RESPONSE_VALUE_BYTES_COUNTED (7u * 1024 * 1024)
 static inline uint64_t txn_response_value_bytes(uint64_t value_bytes)
 {
     return value_bytes < TXN_RESPONSE_VALUE_BYTES_COUNTED ? value_bytes : TXN_RESPONSE_VALUE_BYTES_COUNTED;
 }
-/* A transaction whose compares exceed this many key visits (txn_compare_visits) is rejected when it is applied. All
-   members must agree on that, so changing this value changes the log format. */
+/* A transaction whose compares need more than this many key visits (txn_compare_visits) is rejected when it is applied.
+   All members must reach the same decision, so changing this value changes the log format. */
 #define TXN_VISITS_MAX 200000u
-/* The work limit for a transaction's ranges. It affects only the response, so it isn't part of the log format. */
+/* The limit on the work (base/work.h) that a transaction's range operations may do. Exceeding it affects only the
+   response, not the store, so this value isn't part of the log format. */
 #define TXN_WORK_MAX ((uint64_t)TXN_VISITS_MAX * WORK_KEY_VISIT)
 
 /*
- * Returns true if the transaction would exceed one of these limits in the store's current state, and so must be
- * rejected before it is proposed.
+ * Returns true if, in the store's current state, the transaction would exceed TXN_RESPONSE_BYTES_MAX or TXN_VISITS_MAX.
+ * It must then be rejected before it is proposed.
  *
  * Key visits are summed over both branches. The response size is that of the larger branch, and excludes values that
- * weren't requested. A sorted or filtered range with a limit is charged for all its keys but no values, because any
- * record may end up in the result. The transaction's own puts count in every range that may return them.
+ * weren't requested. A sorted or filtered range with a limit is charged for all its keys, because any of them may end
+ * up in the result, but not for their values. The transaction's own puts count in every range that may return them.
  */
 bool txn_exceeds_limits(const struct store *store, const struct txn *txn);
 /* Estimates the cost of executing the transaction, in key visits. Takes O(log n) per range. */

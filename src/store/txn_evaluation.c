@@ -10,7 +10,7 @@ struct txn_evaluation {
     struct store *writable;  /* NULL for a read-only transaction */
     struct arena *arena;     /* NULL if no response is built */
     uint64_t response_bytes; /* bytes collected so far, counted as in txn_exceeds_limits */
-    uint64_t work_end;       /* limit on work_done(); a range that exceeds it makes the response too large */
+    uint64_t work_end; /* if a range operation passes this value of work_done(), the response counts as too large */
 };
 
 /* The branch that each transaction in the tree selected, in preorder. */
@@ -165,8 +165,8 @@ static store_revision txn_visible_revision(const struct store *store)
     return store->revision + (store->in_transaction && store->sub_revision > 0 ? 1 : 0);
 }
 
-/* Returns true while records are added to the response. Only the proposing member builds a response, so this must never
-   affect what the transaction writes. */
+/* Returns true if records are still being added to the response. Only the member that proposed the transaction builds a
+   response, so the result must never affect what the transaction writes. */
 static bool txn_is_collecting(const struct txn_evaluation *evaluation)
 {
     return evaluation->arena != NULL && evaluation->response_bytes <= TXN_RESPONSE_BYTES_MAX;
@@ -201,7 +201,7 @@ struct txn_response txn_response_of_range(const struct range_request *request, c
 static void txn_execute_range(struct txn_evaluation *evaluation, const struct range_request *range,
                               struct txn_response *response)
 {
-    if (!txn_is_collecting(evaluation)) return; /* a range changes nothing */
+    if (!txn_is_collecting(evaluation)) return; /* a range operation only contributes to the response, so skip it */
     struct range_result result;
     uint64_t now = work_done(), work_left = now < evaluation->work_end ? evaluation->work_end - now : 0;
     enum error error = range_collect_limited(evaluation->store, range, work_left, &result);
@@ -225,7 +225,7 @@ static void txn_execute_put(struct txn_evaluation *evaluation, const struct put_
     uint64_t lease = put->lease;
     const struct store_record *previous = NULL;
     if (put->keep_value || put->keep_lease) {
-        /* The key was checked, but an earlier operation of the same transaction may have deleted it. */
+        /* txn_check_put found the key, but an earlier operation of the same transaction may have deleted it since. */
         bool found = store_get(store, put->key, 0, &previous) == ERR_OK;
         if (put->keep_value && found) value = store_record_value(previous);
         if (put->keep_lease && found) lease = store_record_lease(previous);

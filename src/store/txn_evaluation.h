@@ -24,8 +24,8 @@ struct txn_response {
     bool more;               /* range: the limit dropped at least one record */
     bool keys_only;          /* range: values weren't requested */
     bool succeeded;          /* nested: its compares held */
-    /* Outermost response only: records are missing, because they exceed TXN_RESPONSE_BYTES_MAX or TXN_WORK_MAX. All
-       writes were still applied. */
+    /* Set only in the outermost response: records are missing, because collecting them would exceed
+       TXN_RESPONSE_BYTES_MAX or TXN_WORK_MAX. All writes were still applied. */
     bool too_large;
     /* range: the requested records; put: the previous version, if there is one; delete: the deleted records */
     const struct store_record **records;
@@ -57,7 +57,8 @@ bool txn_is_read_only(const struct txn *txn);
 bool txn_may_put(const struct txn *txn);
 enum error txn_read(const struct store *store, const struct txn *txn, struct arena *arena, struct txn_response *out);
 
-/* Take and drop a reference to every record in the response tree, so that it can outlive changes of the store. */
+/* These take and drop a reference to every record in the response tree, so that the response stays valid when the store
+   changes. */
 void txn_response_ref(struct txn_response *response);
 void txn_response_unref(struct txn_response *response);
 

@@ -69,7 +69,8 @@ void watch_cursor_unlink(struct watch_registry *registry, struct watch_cursor *c
 
 /* ---- batches ---- */
 
-/* Arrays of up to twice the batch limits are reused. Larger ones, which only a huge revision needs, are freed. */
+/* A batch's arrays are kept for the next batch up to these capacities. Larger arrays, which only a huge revision needs,
+   are freed. */
 #define KEPT_EVENTS (2 * WATCH_BATCH_EVENTS_MAX)
 #define KEPT_MATCHES (2 * WATCH_BATCH_MATCHES_MAX)
 
@@ -159,7 +160,8 @@ static bool watch_batch_is_full(const struct watch_batch *batch)
            batch->bytes >= WATCH_BATCH_BYTES_MAX;
 }
 
-/* Fills in `numbers`. Nothing may be added after this. */
+/* Completes the batch by filling in batch->numbers, the event numbers of each group. No event may be added
+   afterward. */
 static void watch_batch_seal(struct watch_batch *batch)
 {
     if (batch->match_count > batch->number_capacity) {
@@ -192,7 +194,8 @@ uint64_t watch_batch_memory_bytes(const struct watch_batch *batch)
 /* The cost of each match between an event and a target, in units of work (base/work.h). */
 #define MATCH_WORK 16u
 
-/* Adds the record to the batch, for those matched targets that have a watcher in this batch. */
+/* Adds the record to the batch as an event for the targets in registry->matches. Skips targets none of whose watchers
+   receive this batch. */
 static void watch_add_matches(struct watch_registry *registry, struct store_record *record)
 {
     struct watch_matches *matches = &registry->matches;
@@ -235,8 +238,8 @@ void watch_batch_begin(struct watch_registry *registry, enum watch_phase phase, 
     registry->delivery_group = UINT32_MAX;
 }
 
-/* Gathers the records of batch_revision, starting at batch_sequence. Returns false if it stops after WORK_STEP_MAX, and
-   must be resumed. */
+/* Adds the changes of registry->batch_revision to the batch, starting at history slot batch_sequence. Returns false if
+   it stops after WORK_STEP_MAX units of work; it must then be called again. */
 static bool watch_gather_revision(struct watch_registry *registry)
 {
     const struct history *history = &registry->store->history;
@@ -278,7 +281,8 @@ void watch_gather_end(struct watch_registry *registry)
 void watch_gather_live(struct watch_registry *registry)
 {
     watch_batch_begin(registry, WATCH_PHASE_LIVE, NULL);
-    /* End the batch before the next future cursor, because its watchers can go live only between batches. */
+    /* If watchers are waiting for a future revision, end the batch before that revision, because they can become live
+       only between batches. */
     store_revision last = store_current_revision(registry->store);
     const struct watch_cursor *future = watch_cursor_from(registry, registry->live_revision + 1);
     if (future && future->revision <= last) last = future->revision - 1;
@@ -297,8 +301,8 @@ void watch_gather_live(struct watch_registry *registry)
     watch_gather_end(registry);
 }
 
-/* Links the cursor's watchers into their targets' rings, so that they receive the events gathered from now on. Returns
-   their number. */
+/* Adds each of the cursor's watchers to its target's catch_up_ring, so that it receives the events gathered from now
+   on. Returns the number of watchers. */
 static uint64_t watch_attach_cursor(struct watch_registry *registry, struct watch_cursor *cursor)
 {
     struct few_targets *few = &registry->targets;
@@ -327,7 +331,7 @@ static uint64_t catch_up_records_max(uint64_t watchers)
     return MIN(records, WATCH_CATCH_UP_RECORDS_MAX);
 }
 
-/* Merges a cursor that the batch has reached into the batch's cursor. */
+/* Merges `next`, a cursor whose revision the catch-up batch has reached, into the batch's own cursor. */
 static void watch_merge_cursor(struct watch_registry *registry, struct watch_cursor *next)
 {
     watch_cursor_unlink(registry, next);

@@ -20,7 +20,7 @@
 
 /* ---- batches ---- */
 
-/* A batch grows by complete revisions until it reaches one of these limits. It has at least one revision. */
+/* Whole revisions are added to a batch until it reaches one of these limits. A batch has at least one revision. */
 #define WATCH_BATCH_EVENTS_MAX 1024u
 #define WATCH_BATCH_BYTES_MAX ((uint64_t)1 << 20) /* keys and values of events, each counted once */
 #define WATCH_BATCH_MATCHES_MAX 65536u            /* pairs of an event and a watched key or range */
@@ -64,7 +64,8 @@ uint64_t watch_batch_memory_bytes(const struct watch_batch *batch);
 
 /* ---- the state of the registry ---- */
 
-/* A cursor with at most this many targets matches records against them directly, instead of searching the index. */
+/* If a cursor's watchers have at most this many distinct targets, each change is compared with those targets directly,
+   instead of being looked up in the index of watched ranges. */
 #define FEW_TARGETS 4u
 
 #define SEQUENCE_UNKNOWN UINT64_MAX
@@ -84,17 +85,19 @@ struct watcher {
     struct watch_target *target;
     union {
         struct watch_owner *owner;
-        struct watcher *next_removed; /* WATCHER_REMOVED: replaces the owner, which may be freed */
+        struct watcher *next_removed; /* in WATCHER_REMOVED, replaces `owner`, which may already be freed */
     };
     void *user;
     union {
-        struct watch_cursor *cursor; /* WATCHER_BEHIND, WATCHER_FUTURE; not during its cursor's batch */
-        /* During its cursor's catch-up batch: the next watcher of the same target, in a circular list whose tail is
-           target->catch_up_ring. */
+        /* In WATCHER_BEHIND and WATCHER_FUTURE, except while a catch-up batch for that cursor is in progress. */
+        struct watch_cursor *cursor;
+        /* While a catch-up batch for the watcher's cursor is in progress: the next watcher of the same target, in a
+           circular list whose tail is target->catch_up_ring. */
         struct watcher *next_in_ring;
         store_revision next_revision; /* if parked */
     };
-    /* During its cursor's catch-up batch: how many of its group's events precede the watcher's start revision. */
+    /* During a catch-up batch: how many events of the target's group this watcher skips, because they precede the
+       revision that it needs next. */
     uint32_t skipped;
     uint8_t state;
     uint8_t state_before; /* WATCHER_REMOVED: the previous state */
@@ -147,11 +150,11 @@ struct watch_registry {
     enum watch_phase phase;
     struct watch_batch batch;
     uint64_t batch_number;
-    bool gathering;                 /* the batch isn't complete yet */
-    struct few_targets targets;     /* used while gathering */
-    bool has_previous;              /* the versions that the current revision superseded are readable */
-    uint64_t gathering_watchers;    /* number of watchers in the catch-up batch */
-    uint32_t gathering_pin;         /* held while a catch-up batch is gathered over several iterations */
+    bool gathering;              /* the batch isn't complete yet */
+    struct few_targets targets;  /* used while gathering */
+    bool has_previous;           /* the versions that batch_revision superseded are still readable */
+    uint64_t gathering_watchers; /* number of watchers in the catch-up batch */
+    uint32_t gathering_pin;      /* a store pin, held while gathering a catch-up batch spans several loop iterations */
     store_revision batch_revision;  /* the last revision of the batch */
     uint64_t batch_sequence;        /* the history slot after the batch */
     struct watch_cursor *cursor;    /* the batch's cursor, which is in neither the tree nor the queue */
@@ -159,9 +162,9 @@ struct watch_registry {
     bool group_begun;               /* false until the group's first watcher is visited */
     struct watcher *next_live;      /* the group's next watcher, in a live batch */
     struct watcher *next_in_ring;   /* the group's next watcher, in a catch-up batch; NULL at the end */
-    uint32_t group_skipped;         /* `skipped` of the previous watcher */
+    uint32_t group_skipped;         /* watcher.skipped of the previously visited watcher */
     struct watch_delivery delivery; /* the delivery that is being split into pieces */
-    uint32_t delivered_count;       /* its events delivered so far; equals event_count when it is complete */
+    uint32_t delivered_count;       /* how many events of `delivery` have been returned so far */
     /* The group number reported to the caller. Watchers of one target get different numbers if they skip different
        events. */
     uint32_t delivery_group;
@@ -182,26 +185,29 @@ void watch_cursor_unlink(struct watch_registry *registry, struct watch_cursor *c
 /* Frees an empty, unlinked cursor. */
 void watch_cursor_free(struct watch_registry *registry, struct watch_cursor *cursor);
 
-/* The number of history records in a catch-up batch, before it is extended to the end of a revision. Starting a
-   batch takes time per watcher, so the size grows by one record per WATCH_WATCHERS_PER_RECORD watchers, within these
-   bounds. */
+/* The minimum and maximum number of history records that a catch-up batch scans, not counting the rest of its last
+   revision. Starting a batch takes time for each watcher, so between these bounds a batch scans one record per
+   WATCH_WATCHERS_PER_RECORD watchers. */
 #define WATCH_CATCH_UP_RECORDS_MIN 256u
 #define WATCH_CATCH_UP_RECORDS_MAX 16384u
 #define WATCH_WATCHERS_PER_RECORD 4u
 
 /* Begins a batch. `cursor` must be unlinked, and is NULL in WATCH_PHASE_LIVE. */
 void watch_batch_begin(struct watch_registry *registry, enum watch_phase phase, struct watch_cursor *cursor);
-/* Begin a batch and gather its events, either for the live watchers, or for a cursor and all cursors that it overtakes.
-   If a revision has too many changes for one loop iteration, registry->gathering stays set. */
+/* These begin a batch and gather its events: watch_gather_live for the live watchers, and watch_gather_catch_up for a
+   cursor and all other cursors whose revisions the batch reaches. If a revision has too many changes for one loop
+   iteration, registry->gathering stays set; continue with watch_gather_resume. */
 void watch_gather_live(struct watch_registry *registry);
 void watch_gather_catch_up(struct watch_registry *registry, struct watch_cursor *cursor);
 /* Resumes gathering. Returns true once the batch is complete. */
 bool watch_gather_resume(struct watch_registry *registry);
-/* Seals the batch, and charges it to the iteration's budget. Also call it to abort gathering. */
+/* Completes the batch that is being gathered. A catch-up batch is deducted from the loop iteration's budget. Also call
+   this function to abort gathering. */
 void watch_gather_end(struct watch_registry *registry);
 
-/* Returns the last revision that a newly scheduled watcher can no longer receive as a live watcher. It includes a live
-   batch in progress, whose recipients are already fixed. */
+/* Returns the last revision that a new or resumed watcher can receive only by catching up from the history. That is the
+   live revision or, while a live batch is in progress, that batch's last revision, because its recipients are already
+   fixed. */
 static inline store_revision watch_live_boundary(const struct watch_registry *registry)
 {
     return registry->phase == WATCH_PHASE_LIVE ? registry->batch_revision : registry->live_revision;

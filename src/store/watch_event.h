@@ -15,7 +15,7 @@ TAILQ_HEAD(watcher_list, watcher);
 /* The owner of a set of watchers, usually a client's stream. The caller allocates it, and must not move it. Other
    modules may only read `paused`. */
 struct watch_owner {
-    struct watcher_list parked; /* watchers that missed events while paused */
+    struct watcher_list parked; /* watchers that missed events while the owner was paused */
     uint32_t watcher_count;
     uint32_t behind_count; /* watchers that are behind or parked */
     bool paused;
@@ -37,8 +37,8 @@ struct watch_event {
 
 struct watch_delivery {
     struct watcher *watcher;
-    /* If not 0, the watcher is canceled, because the history that it needs was compacted at this revision. The delivery
-       has no events, and the caller must remove the watcher. */
+    /* If not 0, the watcher is canceled because the history that it needs is compacted, and this is the store's
+       compacted revision. The delivery has no events, and the caller must remove the watcher. */
     store_revision compact_revision;
     /* The watcher's events are watch_event(registry, events[i]), in order. They are borrowed until the next call of
        watch_next. Consecutive deliveries with the same `batch` and `group` have the same events and classes, so the
@@ -48,9 +48,9 @@ struct watch_delivery {
     uint32_t group;
     uint32_t event_count;
     const uint32_t *events;
-    /* For a delivery that is split into pieces: the number of events in earlier pieces, and whether this is the last
-       piece. If the next piece is for another watcher, this delivery was interrupted, and will be repeated from its
-       start. */
+    /* A large delivery is returned in several pieces. These fields give the number of events in earlier pieces, and
+       whether this is the last piece. If watch_next moves on to another watcher before the last piece, the delivery was
+       interrupted, and will be repeated from its start. */
     uint32_t events_before;
     bool is_last;
 };

@@ -89,8 +89,8 @@ static void watcher_go_live(struct watch_registry *registry, struct watcher *wat
 
 static void watch_skip_to_current(struct watch_registry *registry);
 
-/* Reinserts an unlinked cursor. Its watchers go live if they have caught up, or merge into another cursor at the same
-   revision. In both cases the cursor is freed. */
+/* Reinserts an unlinked cursor into the registry. If its watchers have caught up, they become live instead. If another
+   cursor is at the same revision, they move to that cursor. In both of these cases, `cursor` is freed. */
 static void cursor_reinsert(struct watch_registry *registry, struct watch_cursor *cursor)
 {
     watch_skip_to_current(registry);
@@ -140,8 +140,8 @@ static void watcher_schedule(struct watch_registry *registry, struct watcher *wa
     cursor_reinsert(registry, cursor);
 }
 
-/* Called after the live revision has advanced. Future cursors that it reached go live, and those that it passed are now
-   behind. */
+/* Call it after the live revision has advanced. Watchers that were waiting for the next revision become live. Watchers
+   that were waiting for a revision that has now passed must catch up. */
 static void watch_activate_future_cursors(struct watch_registry *registry, store_revision live_revision_before)
 {
     CHECK(registry->phase != WATCH_PHASE_LIVE);
@@ -157,8 +157,8 @@ static void watch_activate_future_cursors(struct watch_registry *registry, store
     }
 }
 
-/* Without live watchers there is nothing to deliver or pin, so this advances the live revision directly to the current
-   one. */
+/* If there are no live watchers, advances the live revision directly to the store's current revision, because nothing
+   has to be delivered. */
 static void watch_skip_to_current(struct watch_registry *registry)
 {
     if (registry->live_count > 0 || registry->phase == WATCH_PHASE_LIVE) return;
@@ -276,9 +276,9 @@ static void watch_free_removed(struct watch_registry *registry)
 
 /* ---- batches ---- */
 
-/* Called after a batch's last delivery. Dissolves the rings of a catch-up batch and restores watcher->cursor, and then
-   frees the removed watchers. The first two share one pass, because passes over watchers dominate the cost of catching
-   up. */
+/* Called after a batch's last delivery. For a catch-up batch, clears each target's catch_up_ring and restores
+   watcher->cursor. One loop does both, because iterating over the watchers dominates the cost of catching up. Then
+   frees the watchers that were removed during the batch. */
 static void watch_release_batch_watchers(struct watch_registry *registry)
 {
     if (registry->phase == WATCH_PHASE_CATCH_UP) {
@@ -323,7 +323,8 @@ static void watcher_park(struct watch_registry *registry, struct watcher *watche
     struct watcher_list *from =
         registry->phase == WATCH_PHASE_LIVE ? &watcher->target->live : &registry->cursor->watchers;
     TAILQ_REMOVE(from, watcher, in_list);
-    watcher->target->catch_up_ring = NULL; /* the target may have no watcher left in the cursor to clear this */
+    /* Clear it now, because watch_release_batch_watchers visits only the watchers left in the cursor. */
+    watcher->target->catch_up_ring = NULL;
     watcher_set_state(registry, watcher, WATCHER_PARKED);
     watcher->next_revision = next_revision;
     TAILQ_INSERT_TAIL(parked, watcher, in_list);
@@ -344,7 +345,7 @@ static struct watcher *watch_next_in_group(struct watch_registry *registry, cons
     return watcher;
 }
 
-/* Returns the delivery for the batch's next watcher, even if its owner is paused. Returns false at the end of the
+/* Sets *delivery for the batch's next watcher, even if that watcher's owner is paused. Returns false at the end of the
    batch. */
 static bool watch_next_in_batch(struct watch_registry *registry, struct watch_delivery *delivery)
 {

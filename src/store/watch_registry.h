@@ -3,7 +3,7 @@
  *
  * The registry implements the guarantees of etcd's Watch API: a watcher receives every matching change from its start
  * revision on, in revision order, exactly once, or else is canceled because of a compaction. It doesn't encode, queue
- * or send events; api/etcd/watch.c and api/rest/watch.c do. It is deterministic: no result depends on a clock, an
+ * or send events; api/etcd/watch_service.c does. It is deterministic: no result depends on a clock, an
  * address or hash order. Watchers are local to a member, and aren't replicated.
  *
  * ---- Terms ----
@@ -91,18 +91,18 @@
 /* A delivery with more events than this is split into pieces. */
 #define WATCH_PIECE_EVENTS_MAX 8192u
 
-/* The catch-up budget of one loop iteration. No further catch-up batch begins once this many records have been scanned,
-   or this many bytes gathered. */
+/* The limits on catching up in one loop iteration. No further catch-up batch begins once this many history records have
+   been scanned, or this many bytes of events gathered. */
 #define WATCH_ITERATION_RECORDS_MAX 4096u
 #define WATCH_ITERATION_BYTES_MAX ((uint64_t)4 << 20)
 
 struct watch_registry;
 
 struct watch_options {
-    struct bytes key; /* borrowed; empty means one zero byte */
+    struct bytes key; /* borrowed; an empty key stands for the key "\0" */
     /* Borrowed. As in etcd, an empty range_end means only `key`, and one zero byte means every key from `key` on. */
     struct bytes range_end;
-    store_revision start_revision; /* 0: from the next change on; otherwise at least 1 */
+    store_revision start_revision; /* the first revision to deliver; 0 to start with the next change */
     unsigned classes;              /* a bit mask of enum watch_class */
     struct watch_owner *owner;
     void *user; /* opaque to the registry */
@@ -161,10 +161,10 @@ void watch_registry_store_replaced(struct watch_registry *registry, struct store
 uint32_t watch_watcher_count(const struct watch_registry *registry);
 /* Returns the number of watchers that are behind or parked. etcd calls them slow watchers. */
 uint32_t watch_behind_count(const struct watch_registry *registry);
-/* Returns true if one of the registry's pins retains compacted data. Once it no longer does, store_compact_step has
-   more to free. */
+/* Returns true if the registry has pinned a revision that is now compacted, which keeps that data from being freed.
+   Call store_compact_step again once this function returns false. */
 bool watch_holds_compacted(const struct watch_registry *registry);
-/* Returns an estimate of the memory that the hub has allocated. */
+/* Returns an estimate of the memory that the registry has allocated. */
 uint64_t watch_memory_bytes(const struct watch_registry *registry);
 
 #endif

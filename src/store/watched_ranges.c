@@ -140,7 +140,8 @@ static void target_match_keys(const struct watch_index *index, struct bytes key,
                               struct watch_matches *matches)
 {
     if (index->keys.count == 0) return;
-    /* Order the matches by class, because the order of a hash chain depends on the table's history. */
+    /* Order the matches by class, to be deterministic. The order of a hash chain depends on earlier insertions and
+       removals. */
     struct watch_target *found[WATCH_CLASS_COUNT] = {NULL};
     bool any = false;
     for (struct hash_link *link = hash_table_chain(&index->keys, bytes_hash(key, index->seed)); link;
@@ -246,7 +247,7 @@ void watch_index_match(const struct watch_index *index, struct bytes key, unsign
 
 /* ---- verifying ---- */
 
-/* Returns the number of links. */
+/* Verifies a subtree of the interval tree, and returns its number of nodes. */
 static size_t target_verify_ranges(struct treap_link *link)
 {
     if (!link) return 0;

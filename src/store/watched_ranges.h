@@ -35,7 +35,7 @@ struct watch_target {
     struct hash_link in_keys;           /* unused for ranges */
     /* During a catch-up batch: the tail of the circular list of this target's watchers in that batch. */
     struct watcher *catch_up_ring;
-    uint32_t watcher_count; /* in any state */
+    uint32_t watcher_count; /* watchers of this target, in any state */
     /* While a batch is gathered: the index of the target's group in it. Otherwise WATCH_GROUP_NONE. */
     uint32_t group;
     uint32_t key_bytes;
@@ -43,7 +43,8 @@ struct watch_target {
     uint8_t classes;
     bool is_range;
     bool is_unbounded; /* a range without an end */
-    /* The bytes of key and end follow this struct, or struct watch_range_target for a range. */
+    /* The bytes of the key and of the range end are stored directly after this struct or, for a range, after the
+       enclosing struct watch_range_target. */
 };
 
 struct watch_range_target {
@@ -54,7 +55,7 @@ struct watch_range_target {
 
 struct watch_index {
     uint64_t seed;
-    uint64_t drawn;         /* number of priorities drawn so far */
+    uint64_t drawn;         /* the number of random treap priorities generated so far */
     struct hash_table keys; /* targets with one key */
     struct treap_link *ranges;
     TAILQ_HEAD(, watch_target) targets;
@@ -85,10 +86,11 @@ void watch_target_range(const struct watch_target *target, struct bytes *key, st
 /* Returns true if no key can be in the range. */
 bool watch_range_is_empty(struct bytes key, struct bytes range_end);
 
-/* Appends the targets that contain `key`, except those with a class in `unwanted`. */
+/* Appends to `matches` the targets that contain `key`. Skips targets that have one of the watch_class bits in
+   `unwanted`. */
 void watch_index_match(const struct watch_index *index, struct bytes key, unsigned unwanted,
                        struct watch_matches *matches);
-/* Returns true if the target contains `key`, and has no class in `unwanted`. */
+/* Returns true if the target contains `key`, and has none of the watch_class bits in `unwanted`. */
 bool watch_target_matches(const struct watch_target *target, struct bytes key, unsigned unwanted);
 
 /* CHECKs the tree's order and subtree data, the counts, and that every target can be found. O(n). */

@@ -7,8 +7,8 @@
 
 #include "port/disk.h"
 
-/* Large background writes are synced every this many bytes. Without O_DIRECT, one long fsync would stall WAL
-   appends. */
+/* A large background write is synced each time this many bytes have been written. Without O_DIRECT, one long fsync at
+   the end would stall WAL appends. */
 #define DISK_UNSYNCED_BYTES_MAX (2u * 1024 * 1024)
 
 /* Returns "directory/name", owned by the caller (mem_free). */

@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "replog/files/fixed_text.h"
 
-#define FIXED_BYTES 73u /* includes the length byte of the node ID */
+#define FIXED_BYTES 73u /* the payload's fixed-size fields, up to and including the node ID's length byte */
 #define BASE_BYTES 20u
 #define PEER_RECORD_BYTES (5 * sizeof(uint64_t))
 #define MEMBER_BYTES_MAX                                                                                               \

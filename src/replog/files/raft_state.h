@@ -32,7 +32,7 @@
  * - u64 incarnation below which all of this member's own incarnations are handled, u8 count of its past incarnations,
  *   and a u64 for each, newest first.
  * - The member's private key (port/crypto.h).
- * - Only for a witness that has discarded entries, its base (replog/witness_files.h): u64 index, u64 term, u32 chain.
+ * - Only for a witness that has discarded entries, the last discarded entry: u64 index, u64 term, u32 chain.
  */
 #ifndef CORACLE_REPLOG_FILES_RAFT_STATE_H
 #define CORACLE_REPLOG_FILES_RAFT_STATE_H
@@ -71,10 +71,12 @@ struct raft_state {
     bool stopped;
     bool removed;
     uint8_t spent_settings;    /* SPENT_… bits */
-    uint32_t upgrade_waited_s; /* below RAFT_STATE_UPGRADE_SECONDS */
-    uint32_t upgrade_release;  /* modulo RAFT_STATE_UPGRADE_RELEASES; a different release restarts the wait */
+    uint32_t upgrade_waited_s; /* seconds waited to finish an upgrade; below RAFT_STATE_UPGRADE_SECONDS */
+    /* The release that the cluster is upgrading to, modulo RAFT_STATE_UPGRADE_RELEASES. If it changes, upgrade_waited_s
+       restarts at 0. */
+    uint32_t upgrade_release;
     char node_id[NODE_ID_BYTES_MAX + 1];
-    struct configuration members; /* empty before bootstrap; only the first peer URL of each is saved */
+    struct configuration members; /* empty before bootstrap; only each member's first peer URL is saved */
     struct peer_incarnation {
         member_id member;
         struct incarnation_record record; /* the latest known incarnation of that member */
@@ -93,12 +95,12 @@ struct raft_state {
    of a node that isn't in the configuration is evicted. Returns NULL if none can be evicted. */
 struct incarnation_record *raft_state_peer_record(struct raft_state *state, member_id member);
 
-/* These encode and decode the bare payload, for its copy in the WAL metadata (wal_format.h). Decoding returns false if
-   the payload is malformed. */
+/* These encode and decode the payload without a slot header, for the copy of the raft state in the WAL metadata
+   (wal_format.h). Decoding returns false if the payload is malformed. */
 void raft_state_append_payload(const struct raft_state *state, struct buffer *out);
 bool raft_state_decode_payload(struct bytes payload, struct raft_state *out);
-/* Returns true if both states have the same cluster, member, log ID, key, configuration and spent settings. Ignores the
-   term, the vote, and other fields that change in normal operation. */
+/* Returns true if both states have the same cluster, member, log ID, private key, configuration and spent_settings.
+   Ignores the term, the vote, and other fields that change in normal operation. */
 bool raft_state_same_identity(const struct raft_state *a, const struct raft_state *b);
 
 /* Encodes the state into the SLOT_BYTES at `slot`. */

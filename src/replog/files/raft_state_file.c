@@ -20,7 +20,8 @@ struct state_file {
     struct raft_state last;    /* the most recently submitted state, which may not be durable yet */
     struct raft_state written; /* the state that the save in flight is writing */
     struct raft_state saved;   /* the last durable state */
-    /* Set if `last` is queued behind a repair. waiting_number is its save number. */
+    /* Set if the save of `last` is queued behind a repair. waiting_number is the number that state_file_save was given
+       for it. */
     bool waiting;
     uint64_t waiting_number;
     struct slot_save save;       /* the job's input */

@@ -30,7 +30,7 @@ struct slot_file {
     bool name_is_durable; /* this process has synced the file's directory entry */
     unsigned first_slot;  /* the slot that the next save writes first */
     bool slots_differ;    /* one slot was corrupt or outdated when the file was loaded */
-    bool slot_corrupt;    /* that slot was corrupt, not merely outdated */
+    bool slot_corrupt;    /* one slot was corrupt, not merely outdated, when the file was loaded */
 };
 
 void slot_file_init(struct slot_file *file, const char *path, uint32_t magic, uint32_t version);
@@ -54,7 +54,7 @@ void slot_file_warn(const struct slot_file *file, struct logger *logger, const c
 
 /* A self-contained save request, which the writer thread can execute without accessing the slot_file. */
 struct slot_save {
-    const char *path; /* borrowed, as is directory */
+    const char *path; /* path and directory are borrowed */
     const char *directory;
     unsigned first_slot;
     bool create, sync_directory;
@@ -67,7 +67,7 @@ uint64_t slot_file_begin(struct slot_file *file, struct slot_save *save);
 /* Writes and syncs both slots. It blocks, so call it on the writer thread or at startup. Errors, such as ERR_NO_SPACE
    and ERR_IO, are described in disk->error_text. */
 enum error slot_save_run(const struct slot_save *save, struct disk *disk);
-/* Call it after slot_save_run has succeeded. */
+/* Records that a save is durable. Call it after slot_save_run has succeeded. */
 void slot_file_saved(struct slot_file *file);
 
 #endif

@@ -30,9 +30,9 @@
 #include "base/types.h"
 
 #define ENTRY_HEADER_BYTES 32
-/* The largest configurable request (64 MiB), plus headroom for the key and the command's encoding. Members always
-   accept entries of this size from each other. The limit for clients is a per-node setting, which is checked before a
-   command is proposed. */
+/* The largest request size that can be configured (64 MiB), plus headroom for the key and the command's encoding.
+   Members always accept entries up to this size from each other. The size limit for client requests is a separate,
+   per-node setting, which is checked before a command is proposed. */
 #define ENTRY_PAYLOAD_BYTES_MAX (65u * 1024 * 1024)
 
 enum entry_type {
@@ -77,11 +77,11 @@ static inline struct bytes entry_payload_bytes(const struct entry *entry)
     return bytes_of(entry->record + ENTRY_HEADER_BYTES, entry->record_bytes - ENTRY_HEADER_BYTES);
 }
 
-/* The payload of every entry except an ENTRY_EMPTY begins with these bytes: three u64. */
+/* The encoded size of struct entry_identity: three u64. Every payload except that of an ENTRY_EMPTY begins with one. */
 #define ENTRY_IDENTITY_BYTES 24u
 
-/* Identifies a command by its proposer and sequence number. The triple is unique, so duplicates can be detected and
-   each command is applied at most once. */
+/* Identifies a command by its proposer, the proposer's incarnation and a sequence number. The triple is unique, so
+   duplicates can be detected and each command is applied at most once. */
 struct entry_identity {
     member_id origin;
     uint64_t incarnation; /* the proposer's incarnation (replog/cluster/incarnation.h) */

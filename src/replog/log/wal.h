@@ -66,7 +66,7 @@
 struct wal;
 
 struct wal_config {
-    const char *directory; /* borrowed for the lifetime of the WAL, like all pointers here */
+    const char *directory; /* borrowed for the lifetime of the WAL, like every pointer in this struct */
     const char *metadata_file;
     /* The member's current raft state, of which the metadata keeps a copy; NULL for no copy. If it shows that the
        member is the sole voter, recovery leaves an uncertain WAL unchanged. */
@@ -79,7 +79,7 @@ struct wal_config {
 };
 
 struct wal_callbacks {
-    /* The append with this number is durable. `file_bytes` is how much it wrote to disk. */
+    /* The append identified by `number` is durable. `file_bytes` is how much it wrote to disk. */
     void (*written)(void *user, uint64_t number, uint64_t file_bytes);
     void (*full)(void *user, bool full);
     void (*failed)(void *user, const char *text);
@@ -88,22 +88,22 @@ struct wal_callbacks {
 };
 
 /* Receives the entries that recovery replays, and owns them. After each batch, `commit` reports the commit index
-   known so far and the batch's on-disk size. An entry at or below a reported commit index is never replayed again.
-   +*wal_new( Creates a WAL object without touching the disk. Copies `config` and `callbacks`. Call wal_recover
-   before appending. */
+   known so far and the batch's on-disk size. An entry at or below a reported commit index is never replayed again. */
 struct wal_replay_sink {
     void (*entry)(void *user, struct entry *entry);
     void (*commit)(void *user, raft_index commit, uint64_t file_bytes);
 };
 
+/* Creates a WAL object without touching the disk. Copies `config` and `callbacks`. Call wal_recover before
+   appending. */
 struct wal *wal_new(const struct wal_config *config, const struct wal_callbacks *callbacks, void *user);
 /* Closes the files through config.disk. No job may be in flight (wal_idle), unless the writer thread has exited. */
 void wal_free(struct wal *wal);
 
 /*
- * Reads the copy of the raft state from the metadata. Its identity is valid, but its term and vote are stale. Call it
- * before wal_recover if the raft state is lost. Changes no file. Errors: ERR_NO_FILE if there is no metadata file;
- * ERR_CORRUPT_FILE, ERR_BAD_VERSION or ERR_IO, described in `text`.
+ * Reads the copy of the raft state from the WAL metadata. The member's identity in that copy is valid, but the term and
+ * vote are stale. If the raft state file is lost, call this function before wal_recover. Changes no file. Errors:
+ * ERR_NO_FILE if there is no metadata file; ERR_CORRUPT_FILE, ERR_BAD_VERSION or ERR_IO, described in `text`.
  */
 enum error wal_load_identity(struct wal *wal, struct raft_state *out, char text[static ERROR_TEXT_BYTES]);
 
@@ -124,12 +124,12 @@ enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index 
                        uint32_t base_chain, const struct wal_replay_sink *sink, void *sink_user,
                        struct wal_scan_result *result, char text[static ERROR_TEXT_BYTES]);
 
-/* Declares, before wal_recover, that the files are a live copy and that this member is the sole voter. The WAL may then
-   be truncated at a gap (see LIVE COPIES). */
+/* Declares that this member is the sole voter, and that its files were copied while a member was running on them.
+   wal_recover may then truncate the WAL at a gap (see LIVE COPIES). Call it before wal_recover. */
 void wal_expect_gap(struct wal *wal);
 
-/* Reports that the member is no longer recovering. If the WAL was uncertain, the next append starts a segment whose
-   header clears that flag. */
+/* Reports that this member has finished recovering. If the WAL was marked uncertain (possibly missing entries), the
+   next append starts a segment whose header doesn't have that mark. */
 void wal_clear_uncertainty(struct wal *wal);
 
 /* Starts an append and takes ownership of its entries, unless the WAL has failed. Only one append may be in flight. An
@@ -138,15 +138,16 @@ void wal_clear_uncertainty(struct wal *wal);
 void wal_append(struct wal *wal, struct raft_write *write);
 
 /* Reads entries from first_index up to last_index asynchronously, limited to about bytes_max bytes. `done` borrows the
-   entries. Their count is 0 if first_index has been removed, its file can't be opened, or its batch is corrupt or
-   unreadable; the last case marks the segment corrupt. Several reads may be in flight. */
+   entries. It receives none if the entry at first_index has been removed, if that entry's segment can't be opened, or
+   if its batch is corrupt or unreadable. A bad batch also marks the segment corrupt. Several reads may be in flight. */
 void wal_read(struct wal *wal, raft_index first_index, raft_index last_index, uint64_t bytes_max,
               void (*done)(void *user, uint64_t request_id, struct entry *const *entries, uint32_t count), void *user,
               uint64_t request_id);
 
-/* Discards the WAL and restarts it after (index, term, chain), the last entry of an installed snapshot that the log
-   doesn't match. `done` fires once the new segment is durable. No append may be in flight. If no spare is ready, all
-   old segments but the last are removed first, and the reset waits for free space. */
+/* Discards all entries and restarts the WAL after (index, term, chain), the last entry of an installed snapshot. This
+   is needed if the log doesn't match that snapshot. `done` fires once the new segment is durable. No append may be in
+   flight. If no spare segment is ready, all old segments but the last are removed first, and the reset waits for free
+   space. */
 void wal_reset(struct wal *wal, raft_index index, raft_term term, uint32_t chain, void (*done)(void *user), void *user);
 
 /* Removes segments whose entries are all at or below `index`, oldest first, but retains at least `tail_bytes` of log. A
@@ -154,8 +155,8 @@ void wal_reset(struct wal *wal, raft_index index, raft_term term, uint32_t chain
    file is deleted. Returns the first index that remains, or 0 if a reset is in progress. */
 raft_index wal_remove_before(struct wal *wal, raft_index index, uint64_t tail_bytes);
 
-/* Returns the lowest index for which wal_remove_before, with no tail, would remove the oldest segment. Returns 0 if
-   that segment can't be removed now, for example because it is the only one. */
+/* Returns the lowest index for which wal_remove_before, with `tail_bytes` 0, would remove the oldest segment. Returns 0
+   if that segment can't be removed now, for example because it is the only one. */
 raft_index wal_oldest_segment_end(const struct wal *wal);
 
 /* Deletes the files kept for recycling, to free disk space for something else. */
@@ -187,7 +188,7 @@ struct wal_segment_view {
     uint64_t used_bytes; /* written and synced; a multiple of WAL_BATCH_ALIGNMENT */
     bool corrupt;        /* already known to be corrupt */
     bool headless;       /* a crash left the header unwritten or partial */
-    bool unread;         /* recovery skipped it, so used_bytes is the file size */
+    bool unread;         /* recovery didn't read the segment, so used_bytes is the file size */
 };
 /* Finds the oldest live segment whose number is above `after`. Returns false if there is none. */
 bool wal_next_segment(const struct wal *wal, uint64_t after, struct wal_segment_view *out);
@@ -218,12 +219,13 @@ uint64_t wal_bytes(const struct wal *wal); /* total file size of the live segmen
  * the earlier segments might hold entries that its writer had lost track of.
  */
 
-/* Checks the first two conditions, and decodes the header block into *out. `base` is the snapshot's last entry. */
+/* Checks the first two conditions for starting the scan at a segment (see above), and decodes the header block into
+   *out. `base` is the snapshot's last entry. */
 bool wal_header_allows_scan_start(uint64_t log_id, struct wal_file file, struct log_position base, const uint8_t *block,
                                   struct wal_segment_header *out);
 
-/* Checks the third condition. `data` holds the segment from offset WAL_SEGMENT_HEADER_BYTES on, and must include the
-   whole batch. */
+/* Checks that the segment's first batch is valid and matches `header`: the third condition above. `data` holds the
+   segment from offset WAL_SEGMENT_HEADER_BYTES on, and must include the whole batch. */
 bool wal_first_batch_matches_header(const struct wal_segment_header *header, const uint8_t *data, size_t size);
 
 #endif

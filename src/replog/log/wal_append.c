@@ -31,8 +31,8 @@ void wal_write_free(struct wal *wal)
     mem_free(write->buffer);
 }
 
-/* Allocates the buffer on the core thread. The writer thread avoids allocating, because the allocator would keep its
-   freed memory unavailable to other threads. */
+/* Allocates the write buffer on the core thread. The writer thread avoids allocating, because malloc wouldn't reuse
+   that thread's freed memory for other threads. */
 static void reserve_buffer(struct wal_write *write)
 {
     size_t needed = WAL_SEGMENT_HEADER_BYTES + write->batch_bytes;
@@ -216,7 +216,8 @@ void wal_clear_uncertainty(struct wal *wal)
     if (!wal->uncertain) return;
     wal->uncertain = false;
     wal->roll = true;
-    /* A header that is in flight is still marked uncertain, so another segment must follow it. */
+    /* If a segment header is being written right now, it is still marked uncertain. Another segment must then be
+       started after that one. */
     enum wal_maintenance_kind kind = wal->task.kind;
     bool begins = wal->task.active && (kind == WAL_RESET || kind == WAL_SWITCH_SEGMENT);
     wal->roll_again = begins || (wal->write.submitted && wal->write.begins_segment);

@@ -18,8 +18,8 @@ _Static_assert(WAL_BLOCK_CONTENT_OFFSET + WAL_BLOCK_CONTENT_BYTES == END_MARKER_
 
 /* ---- Tags and end markers ---- */
 
-/* Returns the tag for a slot in [0, WAL_TAGS). Multiples of 8 are skipped, because their end markers contain a zero
-   byte. */
+/* Returns the tag with the given ordinal in [0, WAL_TAGS). No tag is a multiple of 8, because its end marker would
+   contain a zero byte. */
 static uint8_t tag_at(uint32_t slot)
 {
     return (uint8_t)(1 + slot + slot / 7);
@@ -45,8 +45,8 @@ bool wal_block_is_partial(uint64_t segment_number, const uint8_t *block)
 {
     uint8_t tag = tag_of(segment_number);
     uint16_t marker = get_u16(block + END_MARKER_OFFSET), own = end_marker(tag);
-    /* A write that stopped one byte short leaves the first byte of the new marker, or a zero if the block is
-       padding. */
+    /* If a write stopped one byte before the end of the block, only the first byte of the end marker is new. That byte
+       comes from this segment's marker, or is zero if the block is padding. */
     bool half = (marker & 0xff) == (own & 0xff) || (block[0] == 0 && (marker & 0xff) == 0);
     if (marker == 0 || (half && marker >> 8 == 0)) return true;
     if (marker == own || (block[0] != tag && block[0] != 0)) return false;

@@ -131,8 +131,8 @@ struct wal_file {
     uint64_t created_as; /* the first segment that the file held; equals `number` unless it was recycled */
 };
 
-/* The number of distinct tags, which limits how often a file can be recycled. It is prime, so a file that is recycled
-   for every K-th segment cycles through all tags before one repeats. */
+/* The number of distinct tags, which limits how often a file can be recycled. It is prime, so a file that is reused at
+   a fixed interval of segment numbers gets every tag before one repeats. */
 #define WAL_TAGS 23u
 
 struct wal_segment_header {
@@ -143,7 +143,7 @@ struct wal_segment_header {
     raft_term previous_term;
     uint32_t previous_chain;
     uint64_t first_batch_number;
-    bool uncertain; /* see SEGMENT HEADER; if false, the fields below are zero */
+    bool uncertain; /* entries may be missing (see SEGMENT HEADER); if false, the fields below are zero */
     bool extent_known;
     raft_index known_last_index;
     raft_term known_last_term;
@@ -196,7 +196,8 @@ bool wal_block_is_zero(const uint8_t *block);
 /* Returns true if the block has a tag and the matching end marker. */
 bool wal_block_has_end_marker(const uint8_t *block);
 
-/* Writes the tag, the end marker and the checksum into the `count` otherwise complete blocks of a batch. */
+/* Finishes the `count` blocks of a batch by writing the tag, the end marker and the checksum into each. All other bytes
+   must already be in place. */
 void wal_blocks_seal(const struct wal_batch_location *location, uint8_t *blocks, size_t count);
 /* Verifies the checksum of a batch's block and classifies the block. `block_number` is its file offset divided by
    WAL_BLOCK_BYTES. *out is valid only if the result is WAL_BLOCK_GOOD. */
@@ -268,7 +269,7 @@ struct wal_metadata {
     uint64_t log_id;
     uint64_t first_segment;
     uint64_t last_segment;
-    struct raft_state identity; /* identity.member is 0 if there is no copy */
+    struct raft_state identity; /* a copy of the raft state; identity.member is 0 if there is no copy */
 };
 
 void wal_metadata_encode(const struct wal_metadata *metadata, uint64_t generation, uint8_t *slot);
@@ -299,7 +300,7 @@ void wal_scrub_begin(struct wal_scrub *verify, uint64_t log_id, struct wal_file 
    *bad_offset; nothing more may be fed after that. */
 enum error wal_scrub_feed(struct wal_scrub *verify, const uint8_t *data, size_t size, uint64_t *bad_offset);
 
-/* Returns true if none of these blocks, read from file offset `offset`, is corrupt or partial. */
+/* Returns true if no block in `data` is corrupt or partially written. `data` was read from file offset `offset`. */
 bool wal_blocks_are_recyclable(uint64_t log_id, struct wal_file file, uint64_t offset, const uint8_t *data,
                                size_t size);
 

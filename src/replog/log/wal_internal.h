@@ -28,22 +28,23 @@ _Static_assert(sizeof(struct wal_batch_ref) == 16, "the index of the log is comp
 /* A live segment. The list is sorted by segment number, and appends go to the last one. */
 struct wal_segment {
     struct wal_file file;
-    /* Bit set of the tags that the file has had. 0 means unknown, in which case the file isn't recycled. */
+    /* Bit set of the block tags (wal_format.h) that the file has been written with. 0 means unknown, in which case the
+       file isn't recycled. */
     uint32_t tags;
     uint64_t size_bytes;
     uint64_t used_bytes;
     bool corrupt;  /* quarantined instead of deleted once a snapshot covers it */
     bool headless; /* a crash left the header unwritten or partial */
     bool unread;   /* recovery skipped it because a snapshot covers it; its content is unknown */
-    /* First indexes increase across all segments. An entry is stored in the last batch that starts at or before its
-       index. */
+    /* The segment's batches. Their first indexes increase, also from one segment to the next. An entry is stored in the
+       last batch that starts at or before its index. */
     struct wal_batch_ref *batches;
     uint32_t batch_count, batch_capacity;
 };
 
 /* The next segment, which is being prepared or is ready for use. */
 struct wal_spare {
-    struct wal_file file; /* the number is 0 if there is none */
+    struct wal_file file; /* file.number is 0 if there is no spare */
     uint32_t tags;
     uint64_t filled_bytes; /* bytes preallocated so far; durable once `ready` is set */
     uint64_t target_bytes; /* 0 if preallocation hasn't started */
@@ -57,7 +58,7 @@ struct wal_retired {
     uint64_t size_bytes;
     uint64_t checked_bytes; /* bytes verified so far in preparation for recycling */
     bool corrupt;
-    bool kept; /* reserved for recycling, until the next segments are retired */
+    bool kept; /* the file is kept for recycling until more segments become obsolete */
 };
 
 enum wal_maintenance_kind {
@@ -90,7 +91,8 @@ struct wal_maintenance {
     bool begins; /* first preallocation step */
     bool ends;   /* last preallocation step, which also syncs the directory */
     bool syncs;  /* sync the file after this step */
-    /* If not 0, the spare was already usable at this size, and is shrunk back to it if the disk fills up. */
+    /* If not 0, the job is growing a spare that was already usable at this size. If the disk fills up, the spare is
+       truncated back to this size. */
     uint64_t ready_bytes;
     bool out_of_space;
     uint8_t header[WAL_BLOCK_BYTES];
@@ -106,7 +108,7 @@ struct wal_write {
     bool waiting; /* blocked until a large enough spare is ready */
     uint64_t number;
     raft_index commit;
-    struct entry **entries; /* owned, as is the array */
+    struct entry **entries; /* the entries and the array are owned */
     uint32_t entry_count, entry_capacity;
     uint64_t file_bytes;     /* written so far */
     raft_term previous_term; /* term of the entry that precedes the next batch */
@@ -119,10 +121,10 @@ struct wal_write {
     struct wal_batch_location location;
     bool begins_segment;
     struct wal_segment_header header;
-    uint32_t tags;            /* tags of the segment that this batch starts */
+    uint32_t tags;            /* wal_segment.tags for the segment that this batch starts */
     uint64_t file_number;     /* the segment whose file is open or will be opened */
     char *path;               /* set if the job must open the segment's file first, else NULL */
-    struct disk_write target; /* the file stays open after the first batch */
+    struct disk_write target; /* target.file stays open from one batch to the next */
     uint8_t *buffer;          /* aligned; a segment header followed by a batch */
     size_t buffer_bytes;
 };
@@ -136,7 +138,7 @@ struct wal {
     uint64_t log_id;
     bool expects_gap; /* see wal_expect_gap */
     bool failed;
-    bool full;  /* there is no space for a spare, and the owner has been notified */
+    bool full;  /* there is no disk space for a spare, and callbacks.full has been called */
     bool retry; /* try to preallocate even though the disk was full */
     struct slot_file metadata_file;
     struct wal_metadata metadata; /* as last saved */
@@ -150,7 +152,7 @@ struct wal {
     uint32_t last_chain;
     uint64_t next_batch_number;
     uint64_t next_number;         /* the next unused segment number */
-    bool uncertain, extent_known; /* these and the next two fields go into new segment headers */
+    bool uncertain, extent_known; /* these two fields and known_last_* are copied into new segment headers */
     raft_index known_last_index;
     raft_term known_last_term;
 
@@ -172,7 +174,7 @@ struct wal {
 
 /* ---- wal_segments.c ---- */
 
-/* Appends an empty segment to the list. The returned pointer is valid until the next call. */
+/* Appends an empty segment to the list. The returned pointer is valid until another segment is added or removed. */
 struct wal_segment *wal_add_segment(struct wal *wal, struct wal_file file);
 /* Returns the bit in wal_segment.tags that stands for the tag of segment `number`. */
 static inline uint32_t wal_tag_bit(uint64_t number)
@@ -183,9 +185,9 @@ static inline uint32_t wal_tag_bit(uint64_t number)
 struct wal_segment_header wal_next_header(const struct wal *wal, struct wal_file file, uint64_t size_bytes);
 /* Writes and syncs an encoded header block at the start of an existing file. Blocks the calling thread. */
 enum error wal_write_segment_header(struct disk *disk, const char *path, const uint8_t *block);
-/* Adds a batch to the index. */
+/* Adds a batch to the segment's in-memory batch index. */
 void wal_index_add(struct wal_segment *segment, raft_index first_index, uint64_t offset, uint64_t file_bytes);
-/* Removes all batches that start at or after `first_index` from the index. */
+/* Removes all batches that start at or after `first_index` from the in-memory batch index. */
 void wal_index_truncate(struct wal *wal, raft_index first_index);
 
 /* Starts the next maintenance job, if one is due and none is in flight. Call it after every relevant state change. */
@@ -197,10 +199,10 @@ uint64_t wal_spare_size(const struct wal *wal);
 bool wal_spare_suffices(const struct wal *wal);
 /* Copies the member's current identity into `metadata`. */
 void wal_copy_identity(const struct wal *wal, struct wal_metadata *metadata);
-/* Permanently stops all writes. The first call notifies the owner. */
+/* Permanently stops all writes to the WAL. Calls callbacks.failed, unless the WAL has already failed. */
 void wal_fail(struct wal *wal, const char *text);
 
-/* Marks the segment corrupt. The first call for a segment logs an error and notifies the owner. */
+/* Marks the segment corrupt. Unless it was already marked, logs an error and calls callbacks.corrupt. */
 void wal_segment_mark_corrupt(struct wal *wal, struct wal_segment *segment, uint64_t offset, const char *why);
 
 /* ---- wal_read.c ---- */

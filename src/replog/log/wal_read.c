@@ -44,7 +44,8 @@ static const struct wal_batch_ref *batch_at(const struct wal *wal, struct batch_
     return &wal->segments[position.segment].batches[position.batch];
 }
 
-/* Returns the last valid index of the batch. A later batch has replaced any entries after it. */
+/* Returns the index of the batch's last entry that is still part of the log. If the batch has entries after that one, a
+   later batch has replaced them. */
 static raft_index batch_last(const struct wal *wal, struct batch_position position)
 {
     return advance_to_next_batch(wal, &position) ? batch_at(wal, position)->first_index - 1 : wal->last_index;

@@ -25,7 +25,7 @@ struct wal_recovery {
     struct disk *disk;
     struct found_file *files; /* sorted by segment number */
     uint32_t file_count, file_capacity;
-    uint32_t first_needed;     /* index into `files`; the snapshot covers the earlier ones, so they aren't read */
+    uint32_t first_needed;     /* index into `files`; the snapshot covers the earlier files, so they aren't read */
     struct wal_file duplicate; /* a second file with the same segment number; number 0 if there is none */
     bool fresh;
     bool metadata_lost; /* missing or corrupt */
@@ -109,7 +109,7 @@ static enum error load_wal_metadata(struct wal_recovery *recovery, uint64_t log_
     if (error == ERR_OK) {
         slot_file_warn(&wal->metadata_file, wal->config.logger, "one slot of the WAL metadata is corrupt or outdated");
     }
-    /* A live copy may lack the newest segments. Continue without them. */
+    /* If the files were copied from a running member, the newest segments may be missing. Continue without them. */
     uint64_t last = last_file_number(recovery);
     if (wal->expects_gap && wal->metadata.last_segment > last) wal->metadata.last_segment = last;
     return error;
@@ -129,7 +129,8 @@ static void replay_batches(struct wal_recovery *recovery)
         segment->used_bytes = batch.offset + batch.file_bytes;
         recovery->last_index = batch.first_index + batch.entry_count - 1;
         for (uint32_t i = 0; i < batch.entry_count; i++) {
-            /* A repair may have rewritten committed entries. The copies are identical, so skip them. */
+            /* Repairing the log from the leader may have written committed entries a second time. The copies are
+               identical, so skip them. */
             if (entry_index(batch.entries[i]) <= recovery->committed) {
                 entry_unref(batch.entries[i]);
             } else {
@@ -160,8 +161,8 @@ static void report_unreadable(const struct wal_recovery *recovery, const char *p
                  what->text);
 }
 
-/* Records the file's size, and passes its content to `slice` buffer by buffer unless `slice` is NULL. Unreadable
-   sectors appear as corrupt blocks. */
+/* Records the file's size. Unless the callback `slice` is NULL, also reads the file and passes each buffer to it.
+   Unreadable sectors appear as corrupt blocks. */
 static enum error read_segment_file(struct wal_recovery *recovery, struct found_file *found,
                                     void (*slice)(struct wal_recovery *recovery, struct found_file *found,
                                                   uint64_t offset, const uint8_t *data, size_t size))
@@ -256,8 +257,8 @@ static enum error scan_files(struct wal_recovery *recovery)
 {
     recovery->first_needed = first_needed(recovery);
     if (recovery->first_needed > 0) PROBE(LOG_COVERED_UNREAD);
-    /* In a live copy, the metadata may be newer than the snapshot, and no longer list segments that this snapshot
-       needs. */
+    /* If the files were copied from a running member, the metadata may be newer than the copied snapshot. It may then
+       no longer list segments that must be replayed after that snapshot. */
     struct wal_metadata *metadata = &recovery->wal->metadata;
     if (recovery->wal->expects_gap && recovery->file_count > 0) {
         uint64_t needed = recovery->files[recovery->first_needed].file.number;
@@ -360,8 +361,8 @@ static const struct found_file *last_written_file(const struct wal_recovery *rec
 }
 
 /*
- * Returns the number of a missing segment that may have been in use, or else that of the last segment known to have
- * existed.
+ * Returns the segment number that wal_scan_finish should expect. If a segment that may have held entries is missing,
+ * this is its number. Otherwise it is the number of the last segment known to have existed.
  *
  * A spare is created only after the segment before it is in use. So even without the metadata, a spare directly after
  * the last used segment proves that there was no later one, and a spare with number 1 proves that the WAL was never
@@ -436,7 +437,8 @@ static enum error wal_truncate_copied_segment(struct disk *disk, const char *pat
     return error;
 }
 
-/* Returns true if the gap is near enough to the end for a live copy to explain it. Otherwise the WAL is corrupt. */
+/* Returns true if the gap is so near the end of the WAL that copying the files of a running member can explain it.
+   Otherwise the WAL is corrupt. */
 static bool is_gap_of_copy(const struct wal_recovery *recovery, const struct wal_gap *gap)
 {
     const struct found_file *last = &recovery->files[recovery->file_count - 1];
@@ -444,7 +446,8 @@ static bool is_gap_of_copy(const struct wal_recovery *recovery, const struct wal
     return gap->segment_number >= (gap->offset == 0 ? last : before_last)->file.number;
 }
 
-/* Quarantines everything after the gap. It goes newest file first, so that a crash in between creates no new gap. */
+/* Quarantines everything after the gap. The newest file is handled first, so that a crash in between creates no new
+   gap. */
 static enum error truncate_at_gap(struct wal_recovery *recovery, const struct wal_gap *gap)
 {
     struct wal *wal = recovery->wal;
@@ -514,8 +517,8 @@ static enum error save_wal_metadata(struct wal_recovery *recovery, const struct 
     return ERR_OK;
 }
 
-/* Removes the unused files after the last used segment from the segment list. One becomes the spare, and later ones are
-   deleted. */
+/* Takes the unused files that follow the last used segment off the segment list. One of them becomes the spare, and the
+   files after that one are deleted. */
 static enum error select_spare(struct wal_recovery *recovery, const struct wal_scan_result *result)
 {
     struct wal *wal = recovery->wal;
@@ -617,14 +620,14 @@ static enum error prepare_for_appends(struct wal_recovery *recovery, const struc
     wal->roll = !continues;
     if (continues && last->used_bytes < result->end_offset) last->used_bytes = result->end_offset;
 
-    /* If the uncertainty comes from lost metadata, rewriting the metadata erases the evidence. So record it in a
-       segment header first. */
+    /* If the WAL is uncertain because its metadata was lost, rewriting the metadata would erase the evidence. So first
+       record the uncertainty in a segment header. */
     bool begin_now = recovery->metadata_lost && result->outcome == WAL_UNCERTAIN;
     if (wal->spare.filled_bytes < WAL_SEGMENT_BYTES_MIN && (begin_now || wal->segment_count == 0)) {
         error = create_first_spare(recovery);
         if (error != ERR_OK) return error;
     } else if (recovery->metadata_lost && wal->spare.file.number != 0) {
-        wal->spare.filled_bytes = 0; /* its preallocation may not have finished */
+        wal->spare.filled_bytes = 0; /* the spare's preallocation may not have finished */
         wal->spare.ready = false;
     }
     if (begin_now) {
@@ -700,8 +703,8 @@ static enum error recover_segments(struct wal_recovery *recovery, struct wal_sca
         }
     }
     if (error == ERR_OK && result->corrupt_blocks > 0) error = mark_corrupt_segments(recovery);
-    /* A sole voter can't recover an uncertain WAL and is about to exit. Change nothing, so that an operator can repair
-       the file. */
+    /* A sole voter has no peer from which to repair an uncertain WAL, so it is about to exit. Change no file, so that
+       an operator can repair the WAL. */
     const struct raft_state *identity = wal->config.identity;
     bool alone =
         wal->expects_gap || (identity != NULL && configuration_is_sole_voter(&identity->members, identity->member));

@@ -68,7 +68,7 @@ static void clear_salvaged(struct wal_salvaged *item)
     *item = (struct wal_salvaged){0};
 }
 
-/* Limits the allocation that a corrupt index can cause. */
+/* The maximum number of entries in the table. It bounds the allocation that a corrupt entry index can cause. */
 #define INDEXES_MAX ((raft_index)1 << 28)
 
 /* Extends or truncates the table for a batch with the entries `first` to `last`. Returns false if the snapshot covers
@@ -240,8 +240,8 @@ static void join_batch_content(const struct salvage_segment *segment, uint32_t s
     }
 }
 
-/* Decodes the unverified header of block `start`, for a batch without any good block. `limit` is the first block of the
-   next batch. Returns false if the header is implausible. */
+/* For a batch without any good block, decodes the header of block `start` without verifying it. `limit` is the first
+   block of the next batch. Returns false if the header is implausible. */
 static bool guess_header(const struct wal_salvage *salvage, const struct salvage_segment *segment, uint32_t start,
                          uint32_t limit, struct wal_block_header *out)
 {

@@ -16,7 +16,7 @@
 
 struct wal_salvage;
 
-/* Creates a salvage that ignores entries up to `base_index`, which a snapshot covers. */
+/* Starts salvaging a WAL. Entries up to `base_index` are ignored, because a snapshot covers them. */
 struct wal_salvage *wal_salvage_new(uint64_t log_id, raft_index base_index);
 void wal_salvage_free(struct wal_salvage *salvage);
 
@@ -25,20 +25,20 @@ void wal_salvage_free(struct wal_salvage *salvage);
 void wal_salvage_segment(struct wal_salvage *salvage, struct wal_file name, struct bytes file);
 
 struct wal_salvaged {
-    struct entry *entry; /* owned by the salvage; NULL if nothing was found */
+    struct entry *entry; /* owned by struct wal_salvage; NULL if nothing was found */
     bool whole;          /* true if `entry` is intact, false if it is a fragment */
 };
 
-/* These return the range of indexes above the base that the WAL is known to have contained. If it is empty, last is
-   below first. */
+/* These return the first and the last index after `base_index` that the WAL is known to have contained. If there are no
+   such entries, the last index is below the first. */
 raft_index wal_salvage_first_index(const struct wal_salvage *salvage);
 raft_index wal_salvage_last_index(const struct wal_salvage *salvage);
-/* Returns what was salvaged at `index`, which must be in that range. */
+/* Returns what was salvaged at `index`, which must be between wal_salvage_first_index and wal_salvage_last_index. */
 const struct wal_salvaged *wal_salvage_entry(const struct wal_salvage *salvage, raft_index index);
 /* Returns the highest index known to be committed. Later entries may never have been acknowledged to a client. */
 raft_index wal_salvage_commit(const struct wal_salvage *salvage);
-/* Returns how many unreadable blocks after the last readable batch could each be the start of a batch. If this isn't 0,
-   the WAL may have had entries after the last index. */
+/* Counts the unreadable blocks that follow the last readable batch and are aligned like the start of a batch. If the
+   count isn't 0, the WAL may have had entries after wal_salvage_last_index. */
 uint64_t wal_salvage_lost_tail_blocks(const struct wal_salvage *salvage);
 
 #endif

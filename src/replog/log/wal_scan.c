@@ -48,7 +48,7 @@ struct wal_chain {
     struct log_position anchor;
     struct log_position last;
     enum wal_chain_branch branch;
-    struct log_position side;     /* the end of the side branch, if `branch` is one */
+    struct log_position side;     /* the last entry of the side branch; unused if `branch` is BRANCH_VERIFIED */
     struct wal_chain_link *links; /* one for each entry in (anchor, last], starting at links[links_begin] */
     size_t links_begin;
     size_t links_end;
@@ -58,7 +58,7 @@ struct wal_chain {
 enum wal_chain_verdict {
     CHAIN_APPENDS,     /* follows the last verified entry */
     CHAIN_TRUNCATES,   /* follows an earlier verified entry, and replaces the later ones */
-    CHAIN_SIDE_BRANCH, /* below the anchor or superseded: verifies nothing, but implies no loss */
+    CHAIN_SIDE_BRANCH, /* precedes the anchor, or a snapshot superseded it; neither verified nor a sign of loss */
     CHAIN_REJECTED,
 };
 
@@ -233,7 +233,7 @@ struct extent {
 /* Whether acknowledged entries may be missing beyond the verified log. */
 struct uncertainty {
     bool any;
-    bool stated;         /* comes from a segment header, and is resolved once the log reaches `known_last` */
+    bool stated;         /* a segment header recorded the uncertainty, which ends once the log reaches `known_last` */
     bool extent_unknown; /* the missing entries may extend beyond `known_last` */
     struct extent known_last;
 };
@@ -241,11 +241,12 @@ struct uncertainty {
 /* The blocks after the last accepted batch. */
 struct block_group {
     uint32_t location; /* the block at which the next batch is expected */
-    bool good;         /* a good block was seen; `batch` is its header, and `start` the first block of its batch */
+    /* The group has a good block. `batch` is that block's header, and `start` is the first block of its batch. */
+    bool good;
     bool number_fits;
     bool complete; /* all blocks of `batch` were good, but the batch was rejected */
     bool corrupt;
-    bool open_ended_before; /* wal_scan.open_ended before the group's first good block */
+    bool open_ended_before; /* the value of wal_scan.open_ended before the group's first good block was seen */
     struct wal_block_header batch;
     uint32_t start;
     bool partial;
@@ -260,16 +261,16 @@ struct wal_scan {
     struct wal_gap gap;
 
     struct uncertainty uncertainty;
-    struct extent claim; /* the highest extent in any block or header since the last verified batch */
-    bool open_ended;     /* a bad block follows the last good one, so the extent is unknown */
+    struct extent claim; /* the highest (term, index) named by any block or header since the last verified batch */
+    bool open_ended;     /* a bad block follows the last good one, so it is unknown how far the log reached */
     bool torn;
 
     bool number_known;
     uint64_t next_number;
-    uint64_t number_slack; /* batch numbers from next_number on that unreadable blocks may have used */
+    uint64_t number_slack; /* how many batch numbers, starting at next_number, unreadable blocks may have used */
 
     uint64_t corrupt_blocks;
-    bool corruption_harmless; /* later blocks showed that the problem described in `corruption` lost nothing */
+    bool corruption_harmless; /* later blocks showed that no entry was lost to the problem described in `corruption` */
     char corruption[256];
     struct buffer text;
     bool other_version;
@@ -282,11 +283,12 @@ struct wal_scan {
     enum header_state header_state;
     struct wal_segment_header header;
     enum wal_chain_verdict header_verdict;
-    struct uncertainty segment_uncertainty; /* as recorded in its header */
+    struct uncertainty segment_uncertainty; /* the uncertainty recorded in the segment's header */
     bool touched;                           /* the header or a later block has been written */
     uint32_t accepted_batches;              /* in this segment */
     uint32_t padding_end;                   /* blocks before this one are padding of the previous batch */
-    bool location_unwritten; /* the next batch's first block is left over from an earlier use; see scan_block */
+    /* The block where the next batch would start is left over from an earlier use of the file; see scan_block. */
+    bool location_unwritten;
     struct block_group group;
     uint32_t end_block; /* one past the last written block */
 
@@ -387,15 +389,15 @@ static void make_uncertain(struct wal_scan *scan)
     scan->uncertainty.stated = false;
 }
 
-/* Marks the WAL uncertain, with an unknown extent. */
+/* Marks the WAL uncertain, and records that it is unknown how far the log reached. */
 static void lose_extent(struct wal_scan *scan)
 {
     make_uncertain(scan);
     scan->uncertainty.extent_unknown = true;
 }
 
-/* Returns true if entries may be missing. The result isn't cached, because a later batch of a repair may truncate the
-   log below `known_last` again. */
+/* Returns true if entries may be missing. The result isn't cached: the log may reach `known_last`, and a later batch
+   may then truncate it below `known_last` again. */
 static bool is_uncertain(const struct wal_scan *scan)
 {
     const struct uncertainty *uncertainty = &scan->uncertainty;
@@ -404,8 +406,8 @@ static bool is_uncertain(const struct wal_scan *scan)
     return uncertainty->any && !repaired;
 }
 
-/* Ends the WAL of a live copy at the batch that is missing. Returns false if no gap is allowed here, in which case the
-   caller marks the WAL uncertain. */
+/* Handles a missing batch in files that were copied from a running member, by ending the WAL before that batch. Returns
+   false if no gap is expected or the WAL is already uncertain. The caller then marks the WAL uncertain. */
 static bool end_at_gap(struct wal_scan *scan)
 {
     if (!scan->expects_gap || is_uncertain(scan)) return false;
@@ -416,8 +418,8 @@ static bool end_at_gap(struct wal_scan *scan)
     return true;
 }
 
-/* Replaces the uncertainty derived from older segments with that in this segment's header. The header's writer had
-   already taken the older segments into account. */
+/* Replaces the uncertainty derived from older segments with the uncertainty recorded in this segment's header. The
+   process that wrote the header had already taken the older segments into account. */
 static void adopt_header_uncertainty(struct wal_scan *scan)
 {
     scan->uncertainty = scan->segment_uncertainty;
@@ -496,8 +498,8 @@ static void scan_segment_header(struct wal_scan *scan, const uint8_t *block)
         DIAGNOSE(scan, 0,
                  "the segment starts at entry %" PRIu64 ", and the log before it ends at entry %" PRIu64 ": %s",
                  header->first_index, scan->log_chain.last.index, reason);
-        /* A live copy may lack the tail of the previous segment. If it lacks the whole file, acknowledged entries are
-           lost. */
+        /* Files copied from a running member may lack the tail of the previous segment, which is tolerated. But if that
+           whole file is missing, acknowledged entries are lost. */
         bool misses = header->first_index > scan->log_chain.last.index + 1;
         if (misses && was_fed(scan, scan->file.number - 1) && end_at_gap(scan)) return;
         make_uncertain(scan);
@@ -509,8 +511,9 @@ static void scan_segment_header(struct wal_scan *scan, const uint8_t *block)
     }
     scan->good_file = scan->file;
     /* A header can clear uncertainty only once the segment's first batch is accepted, because the header's fsync may
-       never have completed. There are two exceptions. A reset after a snapshot install writes a header without a batch,
-       and a header below the anchor can't belong to the last write. */
+       never have completed. There are two exceptions. After a snapshot is installed, wal_reset writes a header without
+       a batch. And a header that starts at or below the anchor (the last committed entry) can't be part of the last
+       write before a crash. */
     bool is_reset = scan->header_verdict == CHAIN_APPENDS && header->first_index == scan->log_chain.base.index + 1;
     bool old = scan->header_verdict == CHAIN_SIDE_BRANCH && scan->log_chain.branch == BRANCH_BELOW_ANCHOR;
     if (is_reset || old) {
@@ -543,14 +546,16 @@ static void close_segment(struct wal_scan *scan)
 
     struct block_group *group = &scan->group;
     if (scan->header_state == HEADER_UNWRITTEN || scan->header_state == HEADER_PARTIAL) scan->torn = true;
-    /* A torn batch doesn't prove that the corrupt blocks before it were replaced. */
+    /* If corrupt blocks precede a torn batch, that batch doesn't prove that their entries were replaced. It remains
+       unknown how far the log reached. */
     if (group->good && !group->complete && !group->corrupt && group->open_ended_before) scan->open_ended = true;
     if (group->good || group->partial) {
         scan->torn = true;
         DIAGNOSE(scan, group->location, "the batch is incomplete");
     } else if (scan->header_state == HEADER_GOOD && scan->accepted_batches == 0 &&
                scan->header_verdict == CHAIN_TRUNCATES) {
-        /* The batch that would have cut the log is missing, so the log is not as the header says. */
+        /* The header says that the segment's first batch truncates the log, but that batch is missing. So the
+           truncation never took effect. */
         scan->torn = true;
         DIAGNOSE(scan, group->location, "the segment's first batch is missing");
     }
@@ -675,8 +680,8 @@ static void scan_good_block(struct wal_scan *scan, uint32_t block, const struct 
     uint32_t start = block - header->number;
     raise_extent(&scan->claim, (struct extent){header->last_term, header->last_index});
     if (!group->good) group->open_ended_before = scan->open_ended;
-    /* A lost header may have said that the extent is unknown. The segment would then be repairing an older loss, and
-       its blocks wouldn't show how far the log once reached. */
+    /* A good block shows how far the log reached only if the segment header is good, too. A lost header may have
+       recorded that an unknown number of entries were already missing before this segment was started. */
     if (scan->header_state == HEADER_GOOD) scan->open_ended = false;
 
     if (in_group(group, block, header)) return;
@@ -779,8 +784,8 @@ static bool scan_block(struct wal_scan *scan, uint32_t block, const uint8_t *dat
     enum wal_block_state state = wal_block_verify(scan->log_id, scan->file, block, data, &header);
     if (state != WAL_BLOCK_GOOD || !in_group(&scan->group, block, &header)) scan->collecting = false;
     if (state == WAL_BLOCK_UNWRITTEN) {
-        /* Corruption can produce zeros, but not an intact block from an earlier use. So no write to this location ever
-           completed, and nothing later in the segment was acknowledged. */
+        /* Corruption can produce zeros, but not an intact block from an earlier use of the file. Such a block proves
+           that no write to this location ever completed, so nothing later in the segment was acknowledged. */
         if (block == scan->group.location && !wal_block_is_zero(data)) scan->location_unwritten = true;
         if (scan->expects_gap) detect_recycling_during_copy(scan, block, data);
         return false;
@@ -866,8 +871,8 @@ bool wal_scan_next_batch(struct wal_scan *scan, struct wal_scan_batch *out)
 void wal_scan_finish(struct wal_scan *scan, uint64_t expected_last_segment, struct wal_scan_result *out)
 {
     close_segment(scan);
-    /* If the log continues in a later segment, the metadata is merely out of date, and the segment that it lists was
-       superseded. */
+    /* The last segment that the metadata lists must exist, unless the log continues in a later segment. In that case
+       the metadata is merely out of date. */
     bool is_missing = expected_last_segment > scan->good_file.number && !was_fed(scan, expected_last_segment);
     if (is_missing) {
         struct wal_file missing = {.number = expected_last_segment, .created_as = expected_last_segment};

@@ -82,7 +82,8 @@
 
 enum wal_outcome { WAL_CLEAN, WAL_TORN, WAL_UNCERTAIN };
 
-/* The location of the first gap in a live copy (wal.h), where its WAL ends. */
+/* Where data is first missing from a WAL that was copied from a running member (wal.h, LIVE COPIES). The WAL is
+   truncated there. */
 struct wal_gap {
     uint64_t segment_number; /* 0 if there is no gap */
     uint64_t offset;         /* file offset; 0 if the whole segment is discarded */
@@ -90,13 +91,14 @@ struct wal_gap {
 
 struct wal_scan_result {
     enum wal_outcome outcome;
-    /* The last verified entry. If the WAL is uncertain, entries may be missing from last_index + 1 on. If the lost
-       batch had truncated the log after a conflict, the truncated entries reappear, so this may be an older version of
-       the member's log. As always, only entries up to a batch's commit index are known to be committed. */
+    /* The last verified entry. If the WAL is uncertain, entries may be missing from last_index + 1 on. If a lost batch
+       had replaced conflicting entries, the replaced entries reappear, so the result may be an older version of the
+       member's log. As always, only entries up to a batch's commit index are known to be committed. */
     raft_index last_index;
     raft_term last_term;
     uint32_t last_chain;
-    /* If uncertain, the last entry that the member is known to have had. Otherwise the last verified entry. */
+    /* If the WAL is uncertain, the last entry that the member is known to have had. Otherwise the last verified
+       entry. */
     raft_index known_last_index;
     raft_term known_last_term;
     bool extent_known;  /* false if entries after known_last_index may have been acknowledged */
@@ -109,8 +111,8 @@ struct wal_scan_result {
     uint64_t end_offset;
     uint64_t corrupt_blocks; /* includes partial blocks */
     struct wal_gap gap;
-    /* A diagnostic with file name and offset. It describes the first problem that mattered, or else a harmless one, and
-       is empty if there was none. */
+    /* A diagnostic with file name and offset. It describes the first problem that affected the outcome or, if none did,
+       a harmless problem. It is empty if the scan found no problem. */
     char corruption[320];
 };
 
@@ -123,8 +125,8 @@ struct wal_scan;
 struct wal_scan *wal_scan_new(uint64_t log_id, raft_index base_index, raft_term base_term, uint32_t base_chain);
 void wal_scan_free(struct wal_scan *scan);
 
-/* Declares that the files are a sole voter's live copy (wal.h). The WAL then ends at its first gap, and the outcome is
-   torn instead of uncertain. */
+/* Declares that the files were copied from a running sole voter (wal.h, LIVE COPIES). The WAL then ends at its first
+   gap, and the outcome is WAL_TORN instead of WAL_UNCERTAIN. */
 void wal_scan_expect_gap(struct wal_scan *scan);
 
 /* Starts the next segment, whose number must exceed the previous one's. Any of its `size_bytes` that aren't fed count
@@ -149,14 +151,15 @@ struct wal_scan_batch {
     uint64_t segment_number;
     uint64_t offset; /* file offset of the batch */
     uint64_t file_bytes;
-    /* The entries are owned by the caller. The array belongs to the scan, and is valid until the next call. */
+    /* The entries are owned by the caller. The array belongs to the scan, and is valid until wal_scan_next_batch is
+       called again. */
     struct entry **entries;
     uint32_t entry_count;
 };
 
-/* Returns the next valid batch in *out, or false if the input is exhausted. Entries at or below the base are omitted,
-   and batches with no other entries are skipped. A batch may repeat earlier entries, even committed ones, in which case
-   only their location in the WAL is new. */
+/* Stores the next valid batch in *out. Returns false if the input is exhausted. Entries that the snapshot covers are
+   omitted, and a batch that has only such entries is skipped. A batch may repeat earlier entries, even committed ones,
+   in which case only their location in the WAL is new. */
 bool wal_scan_next_batch(struct wal_scan *scan, struct wal_scan_batch *out);
 
 /* Finishes the scan after all segments were fed. `expected_last_segment` is the last segment according to the metadata,

@@ -198,8 +198,8 @@ static enum error remove_retired(struct wal_maintenance *task, struct disk *disk
     return error == ERR_OK ? disk_sync_directory(disk, task->directory) : error;
 }
 
-/* Verifies part of a file before it is recycled. After the rename, recovery would mistake an old corrupt block for lost
-   entries of the new segment. */
+/* Verifies the next part of a file that is about to be recycled. A file with a corrupt block must not be reused,
+   because recovery would mistake that block for lost entries of the new segment. */
 static void verify_retired_step(struct wal_maintenance *task, struct disk *disk)
 {
     struct disk_file *file;
@@ -276,14 +276,16 @@ static bool drop_kept_files(struct wal *wal)
     return any;
 }
 
-/* Removes the first `count` segments from the WAL. With `keep`, their files are kept for recycling if eligible. All
-   other retired files are scheduled for deletion, including those kept by an earlier call. */
+/* Removes the first `count` segments from the WAL. If `keep` is set, their files are kept for recycling where possible.
+   All other obsolete files are scheduled for deletion, including files that were kept when earlier segments were
+   removed. */
 static void retire_segments(struct wal *wal, uint32_t count, bool keep)
 {
     drop_kept_files(wal);
     for (uint32_t i = 0; i < count; i++) {
         const struct wal_segment *segment = &wal->segments[i];
-        if (segment->corrupt) drop_kept_files(wal); /* kept segments must be contiguous; see submit_spare */
+        /* The files kept for recycling must be consecutive segments; see submit_spare. */
+        if (segment->corrupt) drop_kept_files(wal);
         MEM_GROW(wal->retired, wal->retired_count, wal->retired_capacity);
         wal->retired[wal->retired_count++] = (struct wal_retired){
             .file = segment->file,
@@ -382,7 +384,9 @@ static void maintenance_done(struct disk_job *job)
     }
     free_maintenance_buffers(task);
     if (task->saves && (task->out_of_space || task->gone)) {
-        wal->resave = true; /* the generation advanced without a write, which the scrub would report */
+        /* The metadata's generation was incremented, but the file wasn't written. Save it again, or the scrub would
+           report a lost write. */
+        wal->resave = true;
     } else if (task->saves) {
         slot_file_saved(&wal->metadata_file);
         wal->metadata = task->metadata;
@@ -451,8 +455,8 @@ static bool must_keep_files(const struct wal *wal)
     return !wal->full && disk_is_being_copied(wal->config.disk, wal->config.directory);
 }
 
-/* Saves the metadata if necessary. With `outdated`, also deletes one obsolete file. Files are deleted one at a time
-   because appends have to wait for the job. */
+/* Submits a job that saves the metadata if necessary. If `outdated` is set, the job also deletes one obsolete file.
+   Files are deleted one at a time, because appends have to wait for the job. */
 static void submit_clean_up(struct wal *wal, bool outdated)
 {
     struct wal_maintenance *task = &wal->task;
@@ -474,7 +478,8 @@ static void submit_clean_up(struct wal *wal, bool outdated)
     submit_maintenance(wal, WAL_CLEAN_UP);
 }
 
-/* A small segment size, such as a witness's, implies a small host, so use a smaller buffer there. */
+/* Returns the bytes to preallocate or verify per step while an append is waiting. A small segment size, such as a
+   witness's, suggests a host with little memory, so the steps are smaller there. */
 static size_t urgent_step_bytes(const struct wal *wal)
 {
     return wal->config.segment_bytes > URGENT_STEP_BYTES ? URGENT_STEP_BYTES : VERIFY_STEP_BYTES;
@@ -555,8 +560,9 @@ static void submit_preallocate(struct wal *wal)
     submit_maintenance(wal, WAL_PREALLOCATE);
 }
 
-/* Prepares the next spare, by recycling the oldest kept file if possible. If that file is unsuitable, it is deleted
-   first to free its space. Going oldest first keeps the remaining files contiguous with the WAL's first segment. */
+/* Prepares the next spare segment, if possible by recycling the oldest file that was kept for that purpose. If that
+   file is unsuitable, it is deleted first to free its space. Using the oldest file ensures that the remaining files and
+   the WAL's segments have consecutive numbers. */
 static void submit_spare(struct wal *wal)
 {
     struct wal_retired *oldest = wal->retired_count > 0 && wal->retired[0].kept ? &wal->retired[0] : NULL;
@@ -672,8 +678,8 @@ void wal_reset(struct wal *wal, raft_index index, raft_term term, uint32_t chain
     wal_schedule_maintenance(wal);
 }
 
-/* Returns true if recovery found the WAL uncertain and no new segment header records that yet. Until then the old
-   segments are the only evidence, and must not be removed. */
+/* Returns true if recovery found that entries may be missing, and no new segment header records that yet. Until one
+   does, the old segments are the only evidence, and must not be removed. */
 static bool uncertainty_is_unrecorded(const struct wal *wal)
 {
     return wal->uncertain && wal->roll;
@@ -749,7 +755,7 @@ void wal_segment_mark_corrupt(struct wal *wal, struct wal_segment *segment, uint
     logger_error(wal->config.logger, "WAL segment is corrupt", "file=%s offset=%" PRIu64 " cause=\"%s\"", path, offset,
                  why);
     mem_free(path);
-    /* Direct later appends to a new segment. An append that is in flight still goes to this one. */
+    /* Direct later appends to a new segment. An append that is in flight still goes to the corrupt one. */
     if (segment == &wal->segments[wal->segment_count - 1] && !wal->resetting) wal->roll = true;
     wal->callbacks.corrupt(wal->user);
     wal_schedule_maintenance(wal);

@@ -22,7 +22,7 @@ enum corrupt_file {
 
 struct corruption_counts {
     uint64_t found[CORRUPT_FILE_COUNT]; /* corrupt slots, segments and snapshots detected */
-    uint64_t open;                      /* found at startup, and unrepaired until the member has recovered */
+    uint64_t open; /* corrupt files found at startup; they count as repaired once the member has caught up */
     uint64_t repaired;
 };
 
@@ -46,8 +46,9 @@ struct corruption_counts {
  */
 
 #define SCRUB_READ_BYTES (256u * 1024)
-/* The first pass starts after `interval` divided by this, capped at the maximum below. The time of the last pass isn't
-   persisted, so a node that restarts often would otherwise never scrub. */
+/* The delay before the first scrub pass is the scrub interval divided by this number, but at most
+   SCRUB_FIRST_PASS_DELAY_MAX. The delay is short because the time of the last pass isn't persisted: a node that
+   restarts often would otherwise never scrub. */
 #define SCRUB_FIRST_PASS_DIVISOR 24
 #define SCRUB_FIRST_PASS_DELAY_MAX (120 * TIME_NS_PER_S)
 /* The minimum time between two on-demand scrubs of the snapshot. */
@@ -56,7 +57,7 @@ struct corruption_counts {
 struct scrub_config {
     time_ns interval; /* 0 disables periodic passes */
     uint64_t bytes_per_second;
-    struct disk_queue *queue; /* borrowed for the lifetime of the scrub, like all pointers here */
+    struct disk_queue *queue; /* borrowed for the lifetime of the scrub, like every pointer in this struct */
     struct logger *logger;
     const struct state_file *state_file;
     const struct wal *wal;
@@ -86,8 +87,8 @@ void scrub_free(struct scrub *scrub);
 void scrub_start(struct scrub *scrub, time_ns now);
 /* Stops the scrub. No further job is submitted. */
 void scrub_stop(struct scrub *scrub);
-/* Scrubs the current snapshot immediately and at full speed, even during a pass. Ignored within
-   SCRUB_ON_DEMAND_INTERVAL of the last request. */
+/* Scrubs the current snapshot immediately and without a rate limit, interrupting a periodic pass if necessary. The
+   request is ignored within SCRUB_ON_DEMAND_INTERVAL of the last accepted one. */
 void scrub_suspect_snapshot(struct scrub *scrub, time_ns now);
 
 void scrub_tick(struct scrub *scrub, time_ns now);
@@ -117,7 +118,8 @@ struct scrub_status scrub_status(const struct scrub *scrub);
 #define REPAIR_RETRY_MIN (1 * TIME_NS_PER_S)
 #define REPAIR_RETRY_MAX (60 * TIME_NS_PER_S)
 
-/* The caller sets the first group of fields, which are borrowed, and zeroes the rest. */
+/* The state of the repairs in progress. The caller sets the pointers, which are borrowed, and zeroes the other
+   fields. */
 struct repair {
     struct logger *logger;
     struct wal *wal;
@@ -126,7 +128,7 @@ struct repair {
     struct corruption_counts *counts;
 
     uint32_t segments; /* corrupt segments at the last check */
-    uint32_t renewals; /* corruptions that the next snapshot will repair */
+    uint32_t renewals; /* problems found in the snapshot or its metadata, which the next snapshot will repair */
     bool resaving;     /* the WAL metadata is being rewritten */
     time_ns retry_at, retry_wait;
 };
@@ -136,8 +138,8 @@ void repair_bad_slot(struct repair *repair, struct replog *replog, enum corrupt_
                      const char *text);
 void repair_bad_snapshot(struct repair *repair, struct replog *replog, uint64_t epoch, const char *text);
 
-/* Events that the member reports, in order: a segment was marked corrupt; the raft state was rewritten; creating a
-   snapshot failed; the member has finished recovering. */
+/* The member calls these four functions when, respectively, a WAL segment was marked corrupt, the raft state was
+   rewritten, creating a snapshot failed, and the member has finished recovering. */
 void repair_segment_corrupt(struct repair *repair);
 void repair_state_saved(struct repair *repair);
 void repair_snapshot_failed(struct repair *repair, time_ns now);

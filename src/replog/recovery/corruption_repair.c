@@ -74,7 +74,7 @@ void repair_member_recovered(struct repair *repair)
     repair->counts->open = 0;
 }
 
-/* Counts the repairs that have completed since the last call. */
+/* Updates the counters for the repairs that have completed since repair_next last ran. */
 static void count_finished_repairs(struct repair *repair, uint32_t segments, bool renewing)
 {
     if (segments < repair->segments) count_repaired(repair, repair->segments - segments, "WAL");

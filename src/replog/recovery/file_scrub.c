@@ -204,8 +204,8 @@ static const struct slot_file *slots_of(const struct scrub *scrub, enum corrupt_
     }
 }
 
-/* Submits a check of a two-slot file. Every save started so far completes first, because this job has low priority and
-   jobs run in order. */
+/* Submits a job that verifies a two-slot file. Every save of that file that has already started completes before the
+   job reads it, because the job has low priority and jobs run in order. */
 static void submit_slots_scrub(struct scrub *scrub, const struct slot_file *slots)
 {
     struct scrub_job *job = &scrub->job;
@@ -231,7 +231,7 @@ static bool submit_wal_scrub(struct scrub *scrub)
     while (scrub->segment == 0 || scrub->offset >= view->used_bytes) {
         if (!wal_next_segment(wal, scrub->segment, view)) return false;
         scrub->segment = view->file.number;
-        scrub->offset = view->corrupt ? view->used_bytes : 0; /* don't report it twice */
+        scrub->offset = view->corrupt ? view->used_bytes : 0; /* skip a segment that is already known to be corrupt */
         wal_scrub_begin(&scrub->job.verify, view->log_id, view->file, view->headless);
         scrub->job.verify.blockwise = view->unread;
     }

@@ -60,7 +60,8 @@
 #include "replog/snapshot/snapshot_store.h"
 
 struct startup {
-    struct member_config *config;        /* startup_recover_state disables spent one-time settings in it */
+    /* startup_recover_state clears force_start and force_new_cluster here if they were already used */
+    struct member_config *config;
     const struct configuration *members; /* the configuration at the start of the log, if there is no snapshot */
     const struct member_ports *ports;
     struct state_file *state_file;
@@ -115,18 +116,20 @@ enum error startup_recover_log(const struct startup *startup, struct raft_state 
  * Remaining risk: if the disk has lost the record and no informed peer is reachable, the setting takes effect again.
  */
 
-/* The duration of the probe, in multiples of rpc_timeout. Every running member reconnects within this time. */
+/* How long a member started with force_new_cluster first runs with its old configuration, in multiples of rpc_timeout.
+   Every running peer reconnects within this time. */
 #define FORCED_START_PROBE_TIMEOUTS 5
 
-/* Disables the spent settings in `config`, and clears the spent flag in `state` for settings that `config` no longer
-   has. Call it after loading the raft state, and save the state afterward. Returns true if `config` had either
-   setting. */
+/* Enforces that force_start and force_new_cluster take effect only once. A setting that `state` records as spent is
+   disabled in `config`. If `config` no longer has a setting, its spent flag in `state` is cleared. Call this function
+   after loading the raft state, and save the state afterward. Returns true if `config` had either setting. */
 bool forced_start_review(struct member_config *config, struct raft_state *state, struct logger *logger);
 
-/* Returns the settings that are in effect in `config`, as SPENT_… bits. */
+/* Returns which of force_start and force_new_cluster are enabled in `config`, as SPENT_… bits. */
 unsigned forced_start_settings(const struct member_config *config);
-/* Marks those of `settings` that `config` has as spent, disables them in `config`, and logs `reason`. The caller saves
-   the state. */
+/* Disables one-time settings without applying them. `settings` selects them with SPENT_… bits. Each selected setting
+   that is enabled in `config` is disabled there and marked as spent in `state`, and `reason` is logged. The caller
+   saves the raft state. */
 void forced_start_ignore(struct member_config *config, struct raft_state *state, struct logger *logger,
                          unsigned settings, const char *reason);
 

@@ -24,16 +24,17 @@
 void stale_disk_begin_incarnation(struct raft_state *state, uint64_t wall_clock_s, uint64_t random);
 /* Switches the running process to a later incarnation, and records the previous one. */
 void stale_disk_switch_incarnation(struct raft_state *state, uint64_t incarnation);
-/* Marks `incarnation` and all earlier ones as handled, typically because the member has entered recovery since. A
-   peer's record of a handled incarnation no longer counts as unknown. */
+/* Marks `incarnation` and all earlier incarnations of this member as handled, typically because the member has since
+   entered recovery. If a peer later reports a handled incarnation, that no longer counts as evidence of a stale
+   disk. */
 void stale_disk_mark_handled(struct raft_state *state, uint64_t incarnation);
 /* Returns true if the incarnation is the current one, a recorded past one, or already handled. */
 bool stale_disk_knows_incarnation(const struct raft_state *state, uint64_t incarnation);
 
-/* Compares this member's files with a peer's record of it (`known`). Returns a static description of what the files
-   lack, or NULL if they aren't stale. `files` holds this process's first incarnation, with the term and last entry that
-   were on disk at startup. If the files have a higher term than the record, the last entry isn't compared, because a
-   later leader may have replaced it. */
+/* Compares this member's files with `known`, a peer's record of this member. Returns a static description of what the
+   files lack, or NULL if they aren't stale. `files` holds this process's first incarnation, with the term and last
+   entry that were on disk at startup. If the files have a higher term than `known`, the last entries aren't compared,
+   because a later leader may have replaced the entry that the peer recorded. */
 const char *stale_disk_detect(const struct raft_state *state, const struct incarnation_record *files,
                               const struct incarnation_record *known);
 

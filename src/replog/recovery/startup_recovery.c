@@ -84,15 +84,16 @@ static void init_fresh_state(const struct startup *startup, struct raft_state *s
 
 /* ---- Rebuilding a lost raft state (RECOVERY.md, 'A lost raft state') ---- */
 
-/* Turns the copy from the WAL metadata into a usable raft state. Only the term and the vote are lost. */
+/* Turns the WAL metadata's copy of the raft state into a usable raft state. The member's identity survives, but its
+   term and vote are lost. */
 static void state_from_identity(const struct startup *startup, struct raft_state *state)
 {
     state->vote = 0;
-    /* The peer records in the copy are stale, too. A peer that has entered recovery since then wouldn't recognize those
-       incarnations. */
+    /* The copy's records of the peers' incarnations are out of date, too, so drop them. A peer that has entered
+       recovery since then wouldn't recognize the recorded incarnation. */
     state->other_count = 0;
     if (state->term == 0) state->term = 1;     /* a WAL exists, so this isn't the first start */
-    if (is_sole_voter(startup, state)) return; /* it never voted for another member */
+    if (is_sole_voter(startup, state)) return; /* a sole voter never voted for another member */
     state->recovering = true;
     if (state->no_vote_before_term == 0) state->no_vote_before_term = 1;
 }
@@ -103,9 +104,9 @@ static void count_startup_corruption(const struct startup *startup, enum corrupt
     startup->corruption->open++;
 }
 
-/* Creates a raft state when the identity is lost as well. The node rejoins a cluster that the others must have
-   bootstrapped. An initial member gets its old ID back, and may already have voted under it. A member that joined later
-   gets a new ID. */
+/* Creates a raft state when both the raft state file and its copy in the WAL metadata are lost. The node will rejoin a
+   cluster that the other members must have bootstrapped. An initial member gets its old member ID back, and may already
+   have voted under that ID. A member that joined later gets a new ID. */
 static void state_without_identity(const struct startup *startup, struct raft_state *state)
 {
     init_fresh_state(startup, state);
@@ -196,7 +197,8 @@ static void detect_live_copy(const struct startup *startup, struct raft_state *s
     bool other_file = identity != 0 && state->file_identity != 0 && identity != state->file_identity;
     bool copied = other_file && !state->stopped && state->cluster_id != 0;
     if (copied && is_sole_voter(startup, state)) {
-        /* Keep the old file identity until the WAL is recovered, so that the copy is detected again after a crash. */
+        /* Keep the old file_identity until the WAL is recovered. If the node crashes before then, the next start must
+           detect the copy again. */
         wal_expect_gap(startup->wal);
         return;
     }
@@ -210,8 +212,8 @@ static void detect_live_copy(const struct startup *startup, struct raft_state *s
     if (state->no_vote_before_term == 0) state->no_vote_before_term = 1;
 }
 
-/* Returns true if the differing node name in the settings can be a rename. Returns false if the old and new names
-   belong to two different nodes, which suggests a wrong data directory. */
+/* Called when the configured node name differs from the name in the raft state. Returns true if the node may have been
+   renamed. Returns false if the two names belong to different nodes, which suggests a wrong data directory. */
 static bool is_renamed(const struct startup *startup, const struct raft_state *state)
 {
     const struct member_config *config = startup->config;
@@ -253,7 +255,8 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     bool forced = forced_start_review(startup->config, state, startup->ports->logger);
     bool named_alone = config->members.count == 1 && !config->members.joins;
     if (state->cluster_id == 0 && named_alone && state->member != name_hash(state->node_id)) {
-        /* Only a joining node has a random ID. Its files don't record which members it contacted. */
+        /* The member ID is random, so this node was joining a cluster. Its files don't record which members it
+           contacted, so the operator must name one again. */
         return error_format(
             text, ERR_CONFIG,
             "%s shows that this node was stopped before it finished joining its cluster. To continue, start it "
@@ -277,8 +280,8 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
             "prints. If the data was restored or imported, repeat that with this configuration",
             config->raft_state_file, config->members.count);
     }
-    /* Check this before writing anything, so that the release that the error message recommends can still use the
-       files. */
+    /* Check compatibility before writing anything. The error message recommends another release, which must still be
+       able to use the files. */
     if (!member_config_is_compatible(config, &state->members, state->member, text)) return ERR_BAD_VERSION;
     if (loaded == ERR_CORRUPT_FILE) error = quarantine_raft_state(startup, text);
     if (error != ERR_OK) return error;
@@ -294,8 +297,8 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
         state->recovering = false;
         state->no_vote_before_term = 0;
     }
-    /* Clear a voting restriction that has expired. If the WAL turns out to be corrupt, it would wrongly indicate that
-       the votes are lost, too. */
+    /* Clear no_vote_before_term once that term is reached. Otherwise, if the WAL turned out to be corrupt, the leftover
+       value would wrongly indicate that this member's votes are lost, too. */
     if (!state->recovering && state->term >= state->no_vote_before_term) state->no_vote_before_term = 0;
     struct private_key none = {{0}};
     if (memcmp(&state->key, &none, sizeof none) == 0) {
@@ -378,7 +381,7 @@ static bool lost_with_snapshot(const struct startup *startup, const struct raft_
     return !lost->extent_known || incarnation_log_is_newer(lost->term, lost->index, scan->last_term, scan->last_index);
 }
 
-/* Puts the member into recovery if it may have lost entries, and persists that before any append can overwrite the
+/* Puts this member into recovery if it may have lost entries, and persists that before any append can overwrite the
    evidence. Fails for a sole voter, which has no peer to recover from. */
 static enum error enter_recovery_if_needed(const struct startup *startup, struct raft_state *state,
                                            struct replog *replog, const struct wal_scan_result *scan,
@@ -407,7 +410,8 @@ static enum error enter_recovery_if_needed(const struct startup *startup, struct
         wal_clear_uncertainty(startup->wal);
         return ERR_OK;
     }
-    /* If the member was already recovering before this restart, the extent of its original log is no longer known. */
+    /* If this member was already recovering before the restart, it is no longer known how far its original log
+       reached. */
     struct raft_uncertainty uncertainty = {.extent_known = scan->extent_known && !state->recovering,
                                            .known_last_index = scan->known_last_index,
                                            .known_last_term = scan->known_last_term};
@@ -446,8 +450,8 @@ enum error startup_recover_log(const struct startup *startup, struct raft_state 
     enum error error = snapshot_store_recover(startup->snapshots, replog, &snapshot, text);
     if (error == ERR_CORRUPT_FILE && !is_sole_voter(startup, state)) {
         PROBE(SNAPSHOT_CORRUPT);
-        /* Continue without a snapshot. If the WAL has been compacted, the scan finds it uncertain, and the leader sends
-           its snapshot. */
+        /* Continue without a snapshot. If old WAL segments were already removed, the WAL scan reports missing entries,
+           and the leader sends its snapshot. */
         logger_error(logger, "the snapshot is corrupt; recovering the state from the other members", "damage=\"%s\"",
                      text);
         count_startup_corruption(startup, CORRUPT_SNAPSHOT);

@@ -83,7 +83,8 @@ static void create_task_done(struct snapshot_store *store)
     enum error error = task->outcome.error;
     enum snapshot_create_state state = create->state;
 
-    /* The metadata is overwritten in place, so only its first save can run out of space. */
+    /* Running out of disk space isn't fatal while a file is being created. The metadata file is created by its first
+       save only; later saves overwrite it in place. */
     bool may_run_out_of_space =
         state == CREATE_WRITING || state == CREATE_SEALING || (state == CREATE_SAVING && task->save.create);
     if (error == ERR_NO_SPACE && may_run_out_of_space) {
@@ -149,7 +150,8 @@ static void create_task_done(struct snapshot_store *store)
 void snapshot_store_create(struct snapshot_store *store, struct replog *replog)
 {
     struct snapshot_create *create = &store->create;
-    /* A transfer that is still receiving doesn't block a local snapshot, because its sender may never finish. */
+    /* A local snapshot may be created while a snapshot from the leader is still arriving, because the leader may never
+       finish sending it. */
     bool installing = store->receive.state != RECEIVE_IDLE && store->receive.state != RECEIVE_RECEIVING;
     if (store->failed || create->state != CREATE_IDLE || installing) return;
 
@@ -184,7 +186,7 @@ bool snapshot_store_is_creating(const struct snapshot_store *store)
 
 void snapshot_create_free(struct snapshot_store *store)
 {
-    /* Don't release the pin: the replog that holds it may already have been freed. */
+    /* Don't call replog_snapshot_end, because the replog may already have been freed. */
     store->create.pinned = false;
     finish_create(store);
 }

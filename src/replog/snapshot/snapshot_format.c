@@ -85,7 +85,7 @@ void snapshot_write_copy(struct snapshot_writer *writer, const struct snapshot_c
 /* ---- Reading ---- */
 
 struct snapshot_reader {
-    struct buffer kept; /* a chunk that spans several feeds is assembled here */
+    struct buffer kept; /* assembles a chunk that spans several calls of snapshot_reader_feed */
     bool kept_done;     /* the chunk in `kept` has been returned */
     struct bytes fed;   /* borrowed input that follows `kept` */
     uint64_t offset;    /* file offset of the next chunk */
@@ -125,8 +125,8 @@ static struct bytes consume_input(struct snapshot_reader *reader, size_t size)
     return taken;
 }
 
-/* Returns the next `size` bytes without consuming them, or NULL if more input is needed. Copies only if they span
-   several feeds. */
+/* Returns the next `size` bytes without consuming them, or NULL if more input is needed. The bytes are copied only if
+   they span several calls of snapshot_reader_feed. */
 static const uint8_t *peek_input(struct snapshot_reader *reader, size_t size)
 {
     if (reader->kept.size == 0 && reader->fed.size >= size) return reader->fed.data;

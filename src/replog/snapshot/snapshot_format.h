@@ -97,8 +97,8 @@ struct snapshot_chunk;
    number. */
 void snapshot_write_copy(struct snapshot_writer *writer, const struct snapshot_chunk *chunk, struct buffer *out);
 
-/* A streaming decoder that verifies each chunk. Fed bytes are borrowed until snapshot_reader_next returns something
-   other than ERR_OK, which must happen before the next feed. */
+/* A streaming decoder that verifies each chunk. The bytes passed to snapshot_reader_feed are borrowed until
+   snapshot_reader_next returns something other than ERR_OK. Only then may more bytes be fed. */
 struct snapshot_reader;
 struct snapshot_reader *snapshot_reader_new(void);
 void snapshot_reader_free(struct snapshot_reader *reader);
@@ -106,10 +106,11 @@ void snapshot_reader_feed(struct snapshot_reader *reader, struct bytes bytes);
 
 struct snapshot_chunk {
     uint8_t type;
-    struct bytes payload; /* valid until the next call */
+    struct bytes payload; /* valid until the reader is fed or read again */
     uint64_t offset;      /* file offset of the chunk */
 };
-/* Called for each chunk of a snapshot, in order. To stop, it reports the reason itself and returns false. */
+/* Called for each chunk of a snapshot, in order. To stop the iteration, the callback returns false. It must then report
+   the reason itself. */
 typedef bool snapshot_chunk_consumer(void *user, const struct snapshot_header *header,
                                      const struct snapshot_chunk *chunk);
 

@@ -17,7 +17,7 @@ static bool name_has_suffix(const char *name, const char *end)
 }
 
 struct snapshot_listing {
-    uint64_t last_current_epoch; /* no later epoch was ever current; UINT64_MAX if unknown */
+    uint64_t last_current_epoch; /* no snapshot with a higher epoch was ever current; UINT64_MAX if unknown */
     uint64_t *epochs;            /* ascending, as the directory lists them */
     uint32_t epoch_count, epoch_capacity;
     char **temporaries;
@@ -129,8 +129,8 @@ static enum error load_snapshot_file(struct snapshot_store *store, struct replog
     return error;
 }
 
-/* Syncs the snapshot and its directory. Then saves the metadata, or only syncs it if `saved` says that it is up to
-   date. */
+/* Syncs the snapshot file and its directory. If `saved` is true, the metadata file is already up to date and is only
+   synced. Otherwise it is rewritten. */
 static enum error sync_recovered_snapshot(struct snapshot_store *store, const struct snapshot_metadata *snapshot,
                                           bool saved, char text[static ERROR_TEXT_BYTES])
 {
@@ -190,14 +190,14 @@ static enum error remove_other_snapshots(struct snapshot_store *store, const str
     for (uint32_t i = 0; i < found->temporary_count && error == ERR_OK; i++) {
         char *path = path_join(store->config.directory, found->temporaries[i]);
         error = disk_remove(disk, path);
-        if (error == ERR_NO_FILE) error = ERR_OK; /* saving the metadata has just renamed it */
+        if (error == ERR_NO_FILE) error = ERR_OK; /* saving the metadata has just renamed this temporary file */
         mem_free(path);
         changed = true;
     }
     for (uint32_t i = 0; i < found->epoch_count && error == ERR_OK; i++) {
         if (found->epochs[i] == store->current.epoch) continue;
-        /* Keep this file in case an operator deleted the metadata. If it is merely unfinished, the next snapshot
-           overwrites it. */
+        /* No snapshot was loaded, and the metadata doesn't name this file. Keep the file, in case an operator deleted
+           the metadata. If the file is merely an unfinished snapshot, the next snapshot overwrites it. */
         if (store->current.epoch == 0 && found->epochs[i] > found->last_current_epoch) continue;
         changed = true;
         if (corrupt[i]) {
@@ -225,7 +225,7 @@ static enum error load_newest_snapshot(struct snapshot_store *store, struct repl
             const struct snapshot_metadata *expected = others == 1 ? NULL : named;
             enum error error = load_snapshot_file(store, replog, found->epochs[i], expected, out, text);
             if (error == ERR_CORRUPT_FILE && found->epochs[i] > found->last_current_epoch)
-                continue; /* never finished */
+                continue; /* this snapshot was never finished, so it isn't corrupt */
             /* Retry once, in case the read error was transient. */
             if (error == ERR_CORRUPT_FILE) {
                 logger_warn(store->config.logger, "snapshot appears to be corrupt; reading it again", "cause=\"%s\"",
@@ -298,8 +298,8 @@ enum error snapshot_store_recover(struct snapshot_store *store, struct replog *r
     record_lost_snapshot(store, &found, corrupt, metadata_error, &named);
     store->next_epoch = (store->current.epoch > named.epoch ? store->current.epoch : named.epoch) + 1;
     if (error == ERR_OK && store->current.epoch == 0 && metadata_error != ERR_NO_FILE) {
-        /* A snapshot was current once, so the WAL may no longer have the entries that it covered. The caller decides
-           how to proceed. */
+        /* No valid snapshot is left, although one was current once. The WAL may no longer have the entries that it
+           covered. The caller decides how to proceed. */
         if (corruption[0] == 0) {
             disk_text_format(corruption, "%s: refers to snapshot %016" PRIx64 ", which is missing",
                              store->metadata_file.path, named.epoch);

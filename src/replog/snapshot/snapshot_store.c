@@ -5,8 +5,8 @@
 #include "base/mem.h"
 #include "replog/snapshot/snapshot_store_internal.h"
 
-/* The maximum number of bytes to free per job. A file system takes about half a second to free a gigabyte, and WAL
-   appends would wait that long. */
+/* A large snapshot file is deleted by truncating it in steps of this many bytes. A file system takes about half a
+   second to free a gigabyte, and WAL appends would have to wait that long. */
 #define REMOVE_BYTES (64ull * 1024 * 1024)
 
 char *snapshot_path(const struct snapshot_store *store, uint64_t epoch)
@@ -44,7 +44,7 @@ static void add_superseded_snapshot(struct snapshot_store *store, struct snapsho
     store->olds[store->old_count++] = old;
 }
 
-/* Truncates a large file by one step, so that WAL appends can run between the steps. */
+/* Shortens a large file by REMOVE_BYTES. Deleting it in such steps lets WAL appends run in between. */
 static enum error shrink_old_snapshot(struct snapshot_removal *removal, struct disk *disk)
 {
     struct disk_file *file;
@@ -167,7 +167,7 @@ void snapshot_set_current(struct snapshot_store *store, const struct snapshot_me
     store->corrupt = false;
     logger_info(store->config.logger, "snapshot saved", "epoch=%" PRIu64 " index=%" PRIu64 " bytes=%" PRIu64,
                 metadata->epoch, metadata->index, metadata->size_bytes);
-    /* A received snapshot isn't fully installed yet: the owner still has to reset the WAL. Keep the older snapshot
+    /* A snapshot received from the leader isn't fully installed until the WAL has been reset. Keep the older snapshot
        until then. */
     if (store->receive.state != RECEIVE_RECEIVED) snapshot_remove_old(store);
 }
@@ -195,7 +195,7 @@ void snapshot_task_end(struct snapshot_task *task)
     *task = (struct snapshot_task){0};
 }
 
-/* Writes the slice and empties it. A full slice is written past the page cache. */
+/* Writes the I/O buffer (task->slice) to the file, and empties it. Writing a full buffer bypasses the page cache. */
 static enum error flush_snapshot_buffer(struct snapshot_task *task, struct disk *disk)
 {
     enum error error = disk_write(disk, task->file, task->slice_offset, task->slice, task->slice_bytes);
@@ -211,7 +211,8 @@ static enum error sync_snapshot_file(struct snapshot_task *task, struct disk *di
     return disk_sync(disk, task->file);
 }
 
-/* Writes the data except for a last partial slice, which waits for more data or for the seal. */
+/* Writes task->data to the file through the I/O buffer. Bytes that don't fill the buffer stay in it until more data
+   arrives or SNAPSHOT_SEAL finishes the file. */
 static enum error write_snapshot_data(struct snapshot_task *task, struct disk *disk)
 {
     enum error error = ERR_OK;

@@ -41,24 +41,24 @@ struct snapshot_store_config {
     struct disk *disk; /* used by snapshot_store_recover, and by snapshot_store_free to close files */
     struct disk_queue *queue;
     struct logger *logger;
-    const member_id *self; /* valid once the raft state is loaded */
+    const member_id *self; /* this member's ID; valid once the raft state is loaded */
 };
 
 /* All callbacks run on the core thread. */
 struct snapshot_store_callbacks {
-    /* A locally created snapshot has become current. The owner steps REPLOG_SNAPSHOT_SAVED, and then compacts the
-       WAL. */
+    /* A locally created snapshot has become current. The callback must pass REPLOG_SNAPSHOT_SAVED to the replog, and
+       then compact the WAL. */
     void (*made)(void *user, raft_index index, uint64_t size_bytes);
-    /* Creating a snapshot failed or was aborted, for example on a full disk. This isn't fatal. The owner steps
-       REPLOG_SNAPSHOT_FAILED. */
+    /* Creating a snapshot failed or was aborted, for example on a full disk. This isn't fatal. The callback must pass
+       REPLOG_SNAPSHOT_FAILED to the replog. */
     void (*not_made)(void *user, const char *text);
-    /* Sends a message to a peer. The message and its data are borrowed for the duration of the call. */
+    /* Sends a message to a peer. The message and its data are borrowed until the callback returns. */
     void (*send)(void *user, const struct peer_message *message);
-    /* The peer has installed the snapshot or, if `rejected`, the transfer was aborted. The owner steps
-       REPLOG_SNAPSHOT_SENT. */
+    /* The peer has installed the snapshot or, if `rejected` is true, the transfer was aborted. The callback must pass
+       RAFT_SNAPSHOT_SENT to the replog. */
     void (*sent)(void *user, member_id peer, raft_index index, bool rejected);
-    /* The leader's snapshot is durable, current, and loaded into a second state. The owner calls wal_reset, then
-       replog_install_finish, then snapshot_store_installed. */
+    /* The leader's snapshot is durable and current, and its data is loaded alongside the state that is still serving.
+       To complete the installation, call wal_reset, then replog_install_finish, then snapshot_store_installed. */
     void (*received)(void *user, raft_index index, raft_term term, uint32_t chain);
     /* A write or fsync failed, which is fatal (durability rule 7). */
     void (*failed)(void *user, const char *text);
@@ -69,7 +69,7 @@ struct snapshot_store_callbacks {
 
 struct snapshot_store *snapshot_store_new(const struct snapshot_store_config *config,
                                           const struct snapshot_store_callbacks *callbacks, void *user);
-/* Prepares for shutdown. Later calls start no new work. */
+/* Prepares for shutdown. From then on, the snapshot store starts no new work. */
 void snapshot_store_stop(struct snapshot_store *store);
 void snapshot_store_free(struct snapshot_store *store);
 
@@ -83,9 +83,9 @@ enum error snapshot_store_recover(struct snapshot_store *store, struct replog *r
                                   char text[static ERROR_TEXT_BYTES]);
 
 /*
- * Describes the last current snapshot if snapshot_store_recover couldn't load it, even if an older one was loaded
- * instead. Its entries are lost unless the WAL reaches as far. A snapshot from the leader can be ahead of the WAL,
- * because it becomes current before the WAL is reset.
+ * Describes the most recent current snapshot if snapshot_store_recover couldn't load it, even if an older snapshot was
+ * loaded instead. The entries that it covered are lost unless the WAL reaches its index. A snapshot from the leader can
+ * be ahead of the WAL, because it becomes current before the WAL is reset.
  */
 struct snapshot_lost {
     bool any;
@@ -103,10 +103,10 @@ void snapshot_store_create(struct snapshot_store *store, struct replog *replog);
 /* Aborts the snapshot that is being created. A disk job in flight still completes. */
 void snapshot_store_abort_create(struct snapshot_store *store);
 
-/* Sends the current snapshot to a peer. Call it on every heartbeat for which Raft reports that the peer needs one. If a
-   transfer is already in progress and the peer has been silent for SNAPSHOT_SEND_RETRY_HEARTBEATS calls, the
-   unacknowledged chunks are presumed lost and one is retransmitted. A peer that is busy loading or installing the
-   snapshot is also silent, and ignores that chunk. */
+/* Sends the current snapshot to a peer. Call it on every heartbeat for which Raft reports that the peer needs a
+   snapshot. If a transfer is already in progress and the peer hasn't responded for SNAPSHOT_SEND_RETRY_HEARTBEATS
+   heartbeats, the unacknowledged chunks are presumed lost, and the first one is retransmitted. A peer that is busy
+   loading or installing the snapshot doesn't respond either, and ignores the retransmitted chunk. */
 #define SNAPSHOT_SEND_RETRY_HEARTBEATS 20u
 void snapshot_store_send(struct snapshot_store *store, member_id peer, raft_term term);
 /* Stops the transfer to a peer whose connection has closed. The next snapshot_store_send resumes it. */
@@ -116,22 +116,23 @@ void snapshot_store_stop_sending(struct snapshot_store *store);
 /* Handles a PEER_SNAPSHOT_REPLY. */
 void snapshot_store_handle_reply(struct snapshot_store *store, const struct peer_message *message);
 
-/* Handles a PEER_SNAPSHOT message (borrowed) from the leader. The caller must have stepped it through the replog first,
-   with effects.snapshot_chunk as the result. */
+/* Handles a PEER_SNAPSHOT message (borrowed) from the leader. Pass the message to the replog first, and call this
+   function only if the replog sets effects.snapshot_chunk. */
 void snapshot_store_receive(struct snapshot_store *store, struct replog *replog, const struct peer_message *message);
-/* Completes an installation after the states were swapped: acknowledges the snapshot to the leader, and deletes older
-   snapshots. `term` is this member's current term. */
+/* Completes the installation of a received snapshot, after the replog has switched to its data. Acknowledges the
+   snapshot to the leader, and deletes older snapshots. `term` is this member's current term. */
 void snapshot_store_installed(struct snapshot_store *store, raft_term term);
 
 /*
- * Marks the current snapshot (if `corrupt`) or its metadata as bad. Does nothing if `epoch` isn't current.
+ * Marks the current snapshot as needing replacement. If `corrupt` is true, the snapshot file is bad; otherwise only its
+ * metadata is. Does nothing if `epoch` isn't the current snapshot's.
  *
- * A corrupt snapshot is no longer sent to peers. The owner should create a replacement at once, at the same index if
+ * A corrupt snapshot is no longer sent to peers. The caller should create a replacement at once, at the same index if
  * necessary (replog_snapshot_lost). The corrupt file is quarantined after that; doing so earlier gains nothing, since
  * recovery treats corrupt and missing snapshots alike.
  */
 void snapshot_store_mark_bad(struct snapshot_store *store, uint64_t epoch, bool corrupt);
-/* Returns true from snapshot_store_mark_bad until a new snapshot is current. */
+/* Returns true if snapshot_store_mark_bad has marked the current snapshot, and no new snapshot has replaced it yet. */
 bool snapshot_store_needs_replacement(const struct snapshot_store *store);
 const struct slot_file *snapshot_store_metadata_file(const struct snapshot_store *store);
 /* Returns the path of the current snapshot, owned by the caller (mem_free). */

@@ -75,19 +75,19 @@ enum snapshot_receive_state {
     RECEIVE_IDLE,
     RECEIVE_RECEIVING,
     RECEIVE_SEALING,
-    RECEIVE_WAITING, /* for a local snapshot to finish or abort */
+    RECEIVE_WAITING, /* waiting for the creation of a local snapshot to finish or abort */
     RECEIVE_LOADING,
     RECEIVE_SAVING,
-    RECEIVE_RECEIVED, /* the owner resets the log and swaps the state */
+    RECEIVE_RECEIVED, /* waiting for snapshot_store_installed */
     RECEIVE_DISCARDING,
 };
 
 struct snapshot_receive {
     enum snapshot_receive_state state;
     struct replog *replog;
-    bool loading; /* a load has begun, and must be finished or abandoned */
+    bool loading; /* replog_load_begin was called, so the load must be finished or aborted */
     bool aborted;
-    enum error reason; /* why it was aborted; ERR_OK if another transfer or snapshot superseded it */
+    enum error reason; /* why the transfer was aborted; ERR_OK if another transfer or snapshot superseded it */
     member_id leader;
     raft_term leader_term;
     raft_index index;
@@ -100,7 +100,8 @@ struct snapshot_receive {
     struct snapshot_metadata metadata;
     uint32_t chain;
     struct snapshot_task task;
-    /* The latest message of a competing transfer, without its data. `from` is 0 if there is none. */
+    /* The latest message of another snapshot transfer that arrived during this one, without its data. It gets a reply
+       when this transfer ends. `from` is 0 if there is no such message. */
     struct peer_message waiting;
 };
 
@@ -171,7 +172,7 @@ struct snapshot_store {
 
 /* Returns the path of a snapshot, owned by the caller. */
 char *snapshot_path(const struct snapshot_store *store, uint64_t epoch);
-/* Reports a failure to the owner. Only the first call has an effect. */
+/* Stops all work and calls callbacks.failed, unless the snapshot store has already failed or was stopped. */
 void snapshot_fail(struct snapshot_store *store, const char *text);
 /* Makes the snapshot in `metadata` current. The previous one is deleted once it is no longer in use. */
 void snapshot_set_current(struct snapshot_store *store, const struct snapshot_metadata *metadata);
@@ -188,8 +189,8 @@ void snapshot_task_end(struct snapshot_task *task);
 void snapshot_create_free(struct snapshot_store *store);
 
 void snapshot_receive_free(struct snapshot_store *store);
-/* Call it when a local snapshot has finished or aborted. Starts loading a received snapshot that was waiting, or aborts
-   a transfer that has become redundant. */
+/* Call it when the creation of a local snapshot has finished or was aborted. Starts loading a received snapshot that
+   was waiting for that, or aborts an incoming transfer that the local snapshot has made redundant. */
 void snapshot_receive_proceed(struct snapshot_store *store);
 
 /* Aborts all outgoing transfers. Raft will request them again. */

@@ -8,8 +8,8 @@
 
 /* ---- Receiving ---- */
 
-/* The maximum number of received bytes that may wait for the disk. Only a sender that ignores its window exceeds
-   this. */
+/* The maximum number of received bytes that may be waiting to be written to disk. Only a sender that ignores
+   SNAPSHOT_SEND_WINDOW exceeds this limit. */
 #define INCOMING_BYTES_MAX (2 * SNAPSHOT_SEND_WINDOW)
 
 static void send_snapshot_reply(struct snapshot_store *store, const struct peer_message *to, uint64_t offset,
@@ -58,8 +58,8 @@ static void free_receive_state(struct snapshot_receive *receive)
     snapshot_task_end(&receive->task);
 }
 
-/* Cleans up after a transfer. If a competing transfer sent a chunk in the meantime, replies with the offset at which it
-   should continue. */
+/* Cleans up after an incoming transfer. If a message of another transfer arrived in the meantime, replies to it with
+   the offset from which its sender should continue. */
 static void finish_receive(struct snapshot_store *store)
 {
     struct snapshot_receive *receive = &store->receive;
@@ -74,8 +74,8 @@ static void finish_receive(struct snapshot_store *store)
     }
 }
 
-/* Aborts the transfer and reports `reason` to the leader. ERR_OK means that another transfer or a local snapshot has
-   superseded it, and sends no reply. */
+/* Aborts the incoming transfer and reports `reason` to the leader. If `reason` is ERR_OK, another transfer or a local
+   snapshot has superseded this one, and no reply is sent. */
 static void abort_receive(struct snapshot_store *store, enum error reason)
 {
     struct snapshot_receive *receive = &store->receive;
@@ -170,7 +170,7 @@ static enum error load_received_chunk(struct snapshot_receive *receive, const st
     receive->metadata.snapshot_id = header->snapshot_id;
     receive->chain = header->chain;
     enum error error = replog_load_begin(receive->replog, header);
-    receive->loading = true; /* must be abandoned even after a failure (replog.h) */
+    receive->loading = true; /* replog_load_abort is required even if replog_load_begin failed (replog.h) */
     return error;
 }
 
@@ -257,7 +257,7 @@ static void receive_task_done(struct snapshot_store *store)
     case RECEIVE_SAVING:
         slot_file_saved(&store->metadata_file);
         receive->state = RECEIVE_RECEIVED;
-        receive->loading = false; /* the owner finishes the installation */
+        receive->loading = false; /* the `received` callback finishes the installation */
         snapshot_set_current(store, &receive->metadata);
         store->callbacks.received(store->user, receive->index, receive->log_term, receive->chain);
         break;
@@ -365,7 +365,7 @@ void snapshot_receive_proceed(struct snapshot_store *store)
 
 void snapshot_receive_free(struct snapshot_store *store)
 {
-    /* Don't abandon the load: the replog that holds the loaded state may already have been freed. */
+    /* Don't call replog_load_abort, because the replog may already have been freed. */
     store->receive.loading = false;
     free_receive_state(&store->receive);
 }
@@ -499,7 +499,7 @@ void snapshot_store_send(struct snapshot_store *store, member_id peer, raft_term
                      peer);
         return;
     }
-    /* A replacement is being created, and Raft will request a transfer again. */
+    /* Don't send a corrupt snapshot. A replacement is being created, and Raft will request a transfer again. */
     if (store->corrupt) return;
     struct snapshot_sender *sender = find_sender(store, peer);
     /* A transfer from an earlier term must be restarted: the receiver ignored its chunks after this member stepped
@@ -555,7 +555,7 @@ void snapshot_store_handle_reply(struct snapshot_store *store, const struct peer
                     "peer=%016" PRIx64 " index=%" PRIu64 " reason=%s", sender->peer, message->index,
                     message->reason < ERROR_COUNT ? error_code((enum error)message->reason) : "unknown");
         bool current = sender->snapshot.epoch == store->current.epoch;
-        /* Retry once after a report of corruption. */
+        /* If the peer reports this snapshot as corrupt for the first time, allow one more transfer. */
         bool is_first_corruption =
             message->reason == ERR_CORRUPT_FILE && sender->corrupt_epoch != sender->snapshot.epoch;
         sender->rejected = !is_first_corruption;

@@ -2,8 +2,9 @@
 
 #include "store/store_request.h"
 
-/* A range request can limit only the number of keys, and the server builds the entire page in memory. So the first page
-   is small, and the byte size of each page determines the limit of the next one. */
+/* A range request can limit the number of keys but not their size, and the server builds the entire page in memory.
+   So the first page requests few keys, and the size in bytes of each page determines how many keys the next one
+   requests. */
 #define PAGE_KEYS_MIN 8u
 #define PAGE_KEYS_MAX 512u
 #define PAGE_GROWTH_MAX 8u
@@ -52,7 +53,8 @@ static bool may_be_too_large(const struct key_pages *pages)
 static void fetch_next_page(struct key_pages *pages)
 {
     const Etcdserverpb__RangeResponse *response = request_range(pages);
-    while (response == NULL && may_be_too_large(pages)) { /* large values may follow small ones */
+    /* A page may be unexpectedly large if large values follow small ones. */
+    while (response == NULL && may_be_too_large(pages)) {
         pages->suspect_count = pages->limit;
         pages->limit = pages->limit > PAGE_KEYS_MIN ? PAGE_KEYS_MIN : 1;
         response = request_range(pages);

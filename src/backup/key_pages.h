@@ -10,19 +10,21 @@
 
 struct key_pages {
     struct session *session;
-    struct archive_state *archived; /* if set, keys are read from this state instead of the session; borrowed */
-    store_revision revision;        /* 0 means the current revision, until the first page sets it */
+    /* If set, keys are read from this restored archive state instead of the cluster; borrowed. */
+    struct archive_state *archived;
+    store_revision revision; /* the revision to read; if it is 0, the first page sets it to the current revision */
     uint64_t count, consumed_count; /* total keys, known after the first page; keys consumed so far */
     bool failed;                    /* session_error has the reason */
     struct buffer next, end;
     struct arena arena; /* holds the current page */
     const Etcdserverpb__RangeResponse *page;
     size_t at;
-    size_t limit;         /* the key limit of the next request */
-    size_t suspect_count; /* remaining keys of a page that timed out or was too large; they are read in small pages */
+    size_t limit; /* the maximum number of keys in the next page */
+    /* After a page timed out or was too large, how many of its keys remain to be read in small pages. */
+    size_t suspect_count;
 };
 
-/* The session is borrowed, and may be used for other requests in between. */
+/* Creates an iterator. The session is borrowed, and may be used for other requests during the iteration. */
 struct key_pages key_pages_of(struct session *session, struct bytes prefix, store_revision revision);
 /* Returns the next key without consuming it, or NULL at the end or after a failure. The key is valid until the next
    page is fetched; key_pages_needs_page returns true before that happens. To retry after a failure, clear `failed`. */
@@ -30,8 +32,9 @@ const Mvccpb__KeyValue *key_pages_peek(struct key_pages *pages);
 bool key_pages_needs_page(const struct key_pages *pages);
 /* Consumes the key that key_pages_peek returned. */
 void key_pages_advance(struct key_pages *pages);
-/* Consumes the lowest key of either iterator. Sets *a and *b to its version in each, or to NULL if that side lacks the
-   key; they are valid until the next call. Returns false at the end, or if either iterator has failed. */
+/* Advances the merge join: consumes the lowest key of the two iterators. Sets *a and *b to that key's key-value pair in
+   `first` and `second`, or to NULL if the iterator lacks the key. They are valid until either iterator is used again.
+   Returns false at the end, or if either iterator has failed. */
 bool key_pages_next_pair(struct key_pages *first, struct key_pages *second, const Mvccpb__KeyValue **a,
                          const Mvccpb__KeyValue **b);
 /* Reports the progress of a merge join. */

@@ -29,7 +29,7 @@ struct observer {
     void *user;
 };
 
-/* These accept a NULL observer. */
+/* The following functions accept a NULL observer. */
 static inline void observer_progress(const struct observer *observer, const char *phase, enum progress_unit unit,
                                      uint64_t done, uint64_t total)
 {

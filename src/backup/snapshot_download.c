@@ -9,10 +9,11 @@
 /* Progress is also reported while nothing arrives, so that a stall is visible. */
 #define PROGRESS_INTERVAL (100 * TIME_NS_PER_MS)
 
-/* The last message is the SHA-256 of the earlier ones. Any message could be the last, so each one is compared. */
+/* The stream's last message is the SHA-256 of all earlier messages. It isn't marked as the last, so every message is
+   compared with the digest so far. */
 struct digest_check {
     struct digest *sha;
-    bool matches; /* the latest piece is the digest of those before it */
+    bool matches; /* the latest message equals the SHA-256 of the earlier ones */
 };
 
 static void digest_check_add(struct digest_check *check, struct bytes piece)

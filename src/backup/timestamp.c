@@ -13,7 +13,7 @@
 #define MINUTE_S 60
 #define HOUR_S 3600
 #define DAY_S (24 * HOUR_S)
-/* No zone is further from UTC (POSIX, "Other Environment Variables"). */
+/* No time zone is further from UTC than this (POSIX, "Other Environment Variables"). */
 #define OFFSET_MAX_S (25 * HOUR_S)
 #define SYSTEM_ZONE "/etc/localtime"
 
@@ -125,8 +125,8 @@ struct candidates {
     uint32_t count;
 };
 
-/* Tries each UTC offset that the zone uses around that time. mktime(3) would silently pick one, and tm_isdst doesn't
-   cover zones that change their standard time. */
+/* Finds the Unix times that match the typed time, by trying each UTC offset that the zone uses around then. mktime(3)
+   would silently pick one of two matches, and tm_isdst doesn't cover zones that change their standard time. */
 static struct candidates find_candidates(const struct typed_time *typed)
 {
     if (typed->has_offset) return (struct candidates){{typed->wall_s - typed->offset_s}, 1};
@@ -146,7 +146,8 @@ static bool choose_day(struct typed_time *typed, int64_t now_s)
     int64_t offset_s = typed->has_offset ? typed->offset_s : utc_offset_at(now_s);
     typed->wall_s += (now_s + offset_s) / DAY_S * DAY_S;
     struct candidates today = find_candidates(typed);
-    /* The leader's clock, and so the times that `coracle history` shows, may be slightly ahead of the local clock. */
+    /* Allow some slack: `coracle history` shows times from the leader's clock, which may be slightly ahead of the local
+       clock. */
     if ((today.count > 0 ? today.seconds[0] : typed->wall_s - offset_s) <= now_s + REVISION_TIMES_SLACK_S) return false;
     typed->wall_s -= DAY_S;
     return true;

@@ -27,7 +27,8 @@
 #define FLUSH_INTERVAL (250 * TIME_NS_PER_MS)
 /* How long shutdown waits for a hung disk. */
 #define CLOSE_TIMEOUT_S 3
-/* How long after the file was moved SIGUSR1 may arrive. Meanwhile, lines are written to the moved file. */
+/* After a log rotation tool moves the file, it has this long to send SIGUSR1. Meanwhile, lines are written to the moved
+   file. */
 #define MOVED_GRACE_PERIOD (3 * TIME_NS_PER_S)
 /* The maximum size of a line, excluding its prefix and fields. */
 #define LINE_FRAME_BYTES_MAX 32u
@@ -44,7 +45,7 @@ struct line_prefix {
 
 struct audit_writer {
     struct audit_sink sink;
-    char *path; /* of the file, or of syslog's socket */
+    char *path; /* the path of the audit file, or of syslog's socket */
     char *node_id;
     bool is_syslog;
     uint64_t file_bytes_max; /* 0 means no limit */
@@ -54,7 +55,7 @@ struct audit_writer {
 
     /* Used only by the core thread: */
     struct line_prefix prefix;
-    uint64_t sequence;    /* of the last line, including dropped ones */
+    uint64_t sequence;    /* the sequence number of the last line; dropped lines are numbered too */
     uint64_t found_bytes; /* the file's size at startup */
     char *marker_path;    /* NULL until audit_writer_resume has succeeded */
 
@@ -62,19 +63,21 @@ struct audit_writer {
     pthread_cond_t wake;
     struct buffer queue;
     struct audit_sink_state state;
-    uint64_t dropped;        /* lines dropped after the queued ones, because the queue was full */
-    const char *earlier_gap; /* the reason for a gap before this run, until the thread has recorded it */
+    uint64_t dropped; /* lines dropped after the queued ones, because the queue was full */
+    /* Why lines may be missing from before this process started; NULL once the audit thread has recorded it. */
+    const char *earlier_gap;
     bool reopens, stops;
 
     /* Used only by the audit thread: */
     int fd; /* -1 if it isn't open */
     bool is_regular;
-    bool is_watched;  /* a regular file that wasn't already unlinked when it was opened */
-    time_ns moved_at; /* when the path was first found to name another file, or none; else 0 */
+    /* Check whether the file is moved; true for a regular file that still had a name when it was opened. */
+    bool is_watched;
+    time_ns moved_at; /* when the open file was first found to be moved or deleted; 0 if it wasn't */
     bool is_torn;     /* the file ends with a partial line */
     bool is_unsynced;
     uint64_t file_bytes;
-    uint64_t unreported;        /* missing lines that the audit log doesn't report yet */
+    uint64_t unreported;        /* the number of lost lines that haven't been reported in the audit log yet */
     const char *unreported_gap; /* the reason for a gap that the audit log doesn't report yet, or NULL */
     struct buffer batch;
 };
@@ -184,8 +187,8 @@ static const char *rotated_file_name(const struct audit_writer *writer, unsigned
     return buffer_string(storage);
 }
 
-/* Rotated files are shifted only up to the first unused number. Otherwise, if the current file can't be renamed (as
-   with `chattr +a`), each attempt would delete one more of them. */
+/* Rotates the audit files. Old files are renumbered only up to the first unused number. Otherwise, if the current file
+   can't be renamed (as with `chattr +a`), each attempt would delete one more old file. */
 static int audit_rotate_file(struct audit_writer *writer)
 {
     struct buffer from = {0}, to = {0};
@@ -314,7 +317,7 @@ static int audit_report_missing(struct audit_writer *writer)
     return error;
 }
 
-/* Writes the batch, and reports the `dropped` lines that followed it. Stores this batch's stats in *out. */
+/* Writes the batch, and reports that `dropped` more lines were lost after it. Stores the batch's stats in *out. */
 static void audit_write_batch(struct audit_writer *writer, uint64_t dropped, bool syncs, struct audit_sink_state *out)
 {
     struct bytes left = buffer_bytes(&writer->batch);
@@ -486,7 +489,8 @@ enum error audit_writer_open(const struct config *config, struct os_loop *loop, 
 {
     const char *target = config_text(config, SETTING_AUDIT_LOG);
     *out = NULL;
-    signal(SIGUSR1, SIG_IGN); /* a leftover logrotate rule must not kill a node without an audit log */
+    /* Ignore SIGUSR1, so that a leftover logrotate rule can't kill a node that has no audit log. */
+    signal(SIGUSR1, SIG_IGN);
     if (target == NULL) return ERR_OK;
     struct audit_writer *writer = audit_writer_new(config, target);
     int error = audit_open_target(writer);
@@ -510,13 +514,13 @@ enum error audit_writer_open(const struct config *config, struct os_loop *loop, 
 
 /* ---- the marker file ---- */
 
-/* Overwrites the file in place. That is safe, since a torn marker is treated as a crash. Returns 0 or an errno
-   value. */
+/* Overwrites the marker file in place. A torn write is harmless, because the next start treats an invalid marker as a
+   crash. Returns 0 or an errno value. */
 static int audit_write_marker(const char *path, const char *content)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     if (fd < 0) return errno;
-    errno = ENOSPC; /* for a short write */
+    errno = ENOSPC; /* the error to report after a short write, which doesn't set errno */
     ssize_t size = (ssize_t)strlen(content);
     int error = write(fd, content, (size_t)size) == size && ftruncate(fd, size) == 0 && fsync(fd) == 0 ? 0 : errno;
     close(fd);
@@ -530,7 +534,8 @@ static int audit_write_marker(const char *path, const char *content)
     return error;
 }
 
-/* Returns the reason for the gap that the marker file indicates, or NULL if it indicates none. */
+/* Reads the marker file of the previous run. Returns the reason why audit lines may be missing, or NULL if the audit
+   log was closed cleanly or never used. */
 static const char *audit_read_marker(const char *path, uint64_t file_bytes)
 {
     FILE *file = fopen(path, "re");
@@ -566,7 +571,8 @@ enum error audit_writer_resume(struct audit_sink *sink, const struct config *con
     return error != 0 ? ERR_IO : ERR_OK;
 }
 
-/* The marker stays "open" if the audit log has an unreported gap, or if this write fails. */
+/* Records a clean shutdown in the marker file. The marker stays "open" if lost lines haven't been reported yet, or if
+   writing the marker fails. */
 static void audit_mark_closed(const struct audit_writer *writer)
 {
     if (writer->marker_path == NULL || writer->unreported > 0 || writer->unreported_gap != NULL) return;

@@ -14,8 +14,8 @@
  *   audit log has no marker.
  *
  * A file that reaches its size limit is rotated to FILE.1, FILE.1 to FILE.2, and so on. SIGUSR1 reopens the file, for
- * tools such as logrotate. The node's logger (os/logger.h) isn't suitable for this, because it writes synchronously on
- * the calling thread.
+ * tools such as logrotate. The node's logger (os/log_output.h) isn't suitable for this, because it writes
+ * synchronously on the calling thread.
  */
 #ifndef CORACLE_NODE_AUDIT_WRITER_H
 #define CORACLE_NODE_AUDIT_WRITER_H
@@ -29,8 +29,9 @@
    `text`: ERR_CONFIG if the log can't be opened; ERR_OVERLOADED if the thread can't be created. */
 enum error audit_writer_open(const struct config *config, struct os_loop *loop, struct audit_sink **out,
                              char text[static ERROR_TEXT_BYTES]);
-/* Reports any gap left by the previous run, and durably updates the marker file. Call it after the data directory is
-   locked and before any request is served, even if `sink` is NULL. Error: ERR_IO. */
+/* Reports audit lines that the previous run of the node may have lost, and durably updates the marker file. Call it
+   after the data directory is locked and before any request is served, even if `sink` is NULL. Returns ERR_IO if the
+   marker can't be written. */
 enum error audit_writer_resume(struct audit_sink *sink, const struct config *config,
                                char text[static ERROR_TEXT_BYTES]);
 /* Flushes the queue, and frees the writer. Returns false if that timed out because the disk hangs. Call it before the

@@ -24,7 +24,8 @@
 #define GIB (UINT64_C(1) << 30)
 #define HOUR_MS UINT64_C(3600000)
 
-/* One entry must hold the value, a key of up to 64 KiB, and the command's framing. */
+/* The upper bound of max_request_bytes. One log entry must hold the value, a key of up to 64 KiB, and the command's
+   framing. */
 #define REQUEST_BYTES_HIGH (ENTRY_PAYLOAD_BYTES_MAX - 1024u * 1024)
 
 /* Most numeric settings without a default here get theirs from server_config_defaults. */
@@ -619,7 +620,8 @@ void config_set(struct config *config, enum setting_id id, const char *text, enu
 {
     struct setting_value *value = &config->values[id];
     bool from_outside = source == CONFIG_ENVIRONMENT || source == CONFIG_FLAG;
-    char *copy = from_outside ? settings_unquote(text) : mem_copy_string(text); /* `text` may be the old value */
+    /* Copy before freeing, since `text` may point to the old value. */
+    char *copy = from_outside ? settings_unquote(text) : mem_copy_string(text);
     mem_free(value->text);
     value->text = copy;
     value->source = source;

@@ -152,13 +152,13 @@ const char *settings_nearest_field(const char *name);
 /* Writes the name of the flag's environment variable to `out` (64 bytes): "CORACLE_API_PORT" for api-port. */
 void settings_environment_name(const char *flag, char *out);
 
-/* Returns a copy of a flag or environment value without stray characters around it: quotes, which container engines
-   pass through, and a trailing CR from a Windows file. If a file with the unmodified name exists, nothing is removed,
-   since it may hold data. The caller owns the copy. */
+/* Returns a copy of a flag's or environment variable's value, without surrounding quotes (which container engines pass
+   through) or a trailing CR (from a Windows file). If the unmodified value names an existing file or directory, it is
+   copied unchanged, since that path may hold the node's data. The caller owns the copy. */
 char *settings_unquote(const char *text);
 
-/* Parses a value. Returns NULL if it is valid, and sets *number unless it is a string or a path. Otherwise returns a
-   static description of the problem. */
+/* Parses a setting's value. If it is valid, returns NULL and, for settings other than strings and paths, sets *number.
+   Otherwise returns a static description of the problem. */
 const char *settings_parse(enum setting_id id, const char *text, uint64_t *number);
 
 /* Parses a nonnegative integer of at most `high`. */
@@ -179,9 +179,10 @@ struct setting_value {
     /* The parsed value, except for strings and paths. For a choice, its index in the list. For the compaction
        retention, milliseconds or revisions. */
     uint64_t number;
-    bool valid; /* valid on its own, regardless of other settings */
+    bool valid; /* the value is valid on its own; conflicts with other settings are checked separately */
     enum config_source source;
-    char origin[72]; /* for display: "--api-port", "CORACLE_API_PORT", "config.json", "default" */
+    /* Where the value came from, for display: "--api-port", "CORACLE_API_PORT", "config.json", "default". */
+    char origin[72];
 };
 
 struct config {
@@ -191,7 +192,7 @@ struct config {
     char *log_metadata_file;
     char *raft_state_file;
     char *snapshot_directory;
-    char *lock_file;                         /* next to the Raft state, which holds this node's identity */
+    char *lock_file;                         /* located next to the Raft state file, which holds this node's identity */
     struct buffer warnings;                  /* one line for each valid but unusual setting */
     struct buffer given;                     /* lines of name=value pairs for all non-default settings, to be logged */
     bool print_config, check, help, version; /* flags that select an action other than serving */
@@ -218,17 +219,18 @@ void config_derive_number(struct config *config, enum setting_id id, uint64_t nu
 /* Returns the setting's JSON field name. */
 const char *config_field(enum setting_id id);
 
-/* Appends a line to the problems. */
+/* Appends one line to `problems`. */
 void config_add_problem(struct buffer *problems, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Appends a line to the problems: "field: what (value, from origin); remedy". A missing value is shown as "(not
    set)". */
 void config_problem(const struct config *config, struct buffer *problems, enum setting_id id, const char *what,
                     const char *remedy);
 
-/* Appends a line to the warnings. */
+/* Appends one line to config->warnings. */
 void config_warn(struct config *config, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* Adds a name=value pair to `given`. config_load does this for the settings that it reads. */
+/* Adds a name=value pair to config->given, the non-default settings that are logged at startup. config_load does this
+   for the settings that it reads. */
 void config_record_given(struct config *config, const char *name, const char *value);
 
 /* Returns the subdirectory member/ of a data directory, which holds the node's files, as in etcd. The caller owns the
@@ -245,14 +247,14 @@ char *config_resolve_path(const char *path, const char *file_name);
 /* The setting that names a file: config_file or cluster_config_path. Problems are reported under that name. */
 enum settings_file { SETTINGS_FILE_CONFIG, SETTINGS_FILE_CLUSTER };
 
-/* Reads a file of at most 1 MiB. Returns false after adding a problem. */
+/* Reads a file of at most 1 MiB. On failure, appends a message to `problems` and returns false. */
 bool settings_file_read(enum settings_file file, const char *path, struct buffer *out, struct buffer *problems);
 
-/* Adds a problem saying that the file can't be read. `failure` is an errno value. */
+/* Appends a message to `problems` saying that the file can't be read. `failure` is an errno value. */
 void settings_file_unreadable(enum settings_file file, const char *path, int failure, struct buffer *problems);
 
-/* Parses a JSON file's content, ignoring a byte order mark. The result is allocated in `arena`. Returns NULL after
-   adding a problem. */
+/* Parses a JSON file's content, ignoring a byte order mark. The result is allocated in `arena`. On failure, appends a
+   message to `problems` and returns NULL. */
 json_t *settings_file_parse(enum settings_file file, const char *path, struct bytes text, struct arena *arena,
                             struct buffer *problems);
 

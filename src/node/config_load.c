@@ -23,7 +23,7 @@
 #define RETENTION_MS_HIGH (UINT64_C(10) * 365 * 24 * 3600 * 1000)
 #define RETENTION_REVISIONS_HIGH ((uint64_t)INT64_MAX)
 
-/* The flags' values, before they are applied. All are borrowed. */
+/* The values of the command-line flags, before they are applied to the config. All strings are borrowed. */
 struct flag_values {
     const char *values[SETTING_COUNT];
     const char *config_file;
@@ -78,7 +78,7 @@ static void config_set_defaults(struct config *config)
 
 /* ---- flags ---- */
 
-/* The number of flags that aren't settings. */
+/* The number of flags that aren't settings, such as --check and --version. */
 #define REQUEST_COUNT 4u
 #define FLAG_COUNT (REQUEST_COUNT + SETTING_COUNT)
 
@@ -429,7 +429,7 @@ static void validate_distinct_paths(struct config *config, struct buffer *proble
     mem_free(snapshot_metadata);
 }
 
-/* The same as etcd's ReqTimeout. */
+/* The default request timeout is this plus two election timeouts, as in etcd's ReqTimeout. */
 #define REQUEST_MS 5000u
 
 static void derive_api_timeouts(struct config *config)
@@ -521,8 +521,8 @@ struct created_directory {
     struct created_directory *next;
 };
 
-/* Creates the directory and its parents, and lists those that it created, deepest first. Returns 0 or an errno
-   value. */
+/* Creates the directory and its parents, and adds each newly created directory to *created, deepest first. Returns 0 or
+   an errno value. */
 static int create_probe_directories(const char *path, struct created_directory **created)
 {
     char *partial = mem_copy_string(path);

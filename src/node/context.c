@@ -51,7 +51,7 @@ struct context {
     struct os_disk_queue *disk_queue;
     struct os_net *net;
     struct net *member_net;
-    const char *partition_file;                       /* exists while the node is partitioned */
+    const char *partition_file;                       /* a file that exists during a simulated network partition */
     struct os_signal *partition_signal, *heal_signal; /* NULL unless simulated partitions are enabled */
     bool is_partitioned;
     struct os_tls *client_tls; /* NULL if the port isn't encrypted */
@@ -59,7 +59,7 @@ struct context {
     struct os_passwords *passwords;
     struct os_signer *signer; /* signs JWTs; NULL for simple auth tokens */
     struct node_credentials credentials;
-    struct configuration pods; /* the possible members in join mode k8s */
+    struct configuration pods; /* in join mode k8s, all pods that could become members */
     struct audit_sink *audit;  /* NULL if there is no audit log */
     struct server *server;
 
@@ -178,8 +178,8 @@ static enum error apply_open_files_limit(struct context *context, char text[stat
 {
     struct server_config *server = &context->server_config;
     bool chosen = context->config->values[SETTING_MAX_CONNECTIONS].source != CONFIG_DEFAULT;
-    /* Double the reserve, so that max_connections is reached before the system's limit. At max_connections, the server
-       can still close idle connections to accept new ones. */
+    /* Reserve twice as many file descriptors as other files need, so that connections reach max_connections before the
+       system's limit. At max_connections, the server can still close idle connections to accept new ones. */
     uint64_t limit = os_raise_open_files_limit(), reserve = 2 * OTHER_FILES_COUNT;
     if (limit < OTHER_FILES_COUNT) {
         return error_format(text, ERR_CONFIG, "the open files limit must be at least %u, but is %u; %s",
@@ -288,7 +288,8 @@ static void context_refresh_host(void *user, struct api_host *host)
 static void context_on_signal(void *user, int signal_number)
 {
     struct context *context = user;
-    bool stop_requested = signal_number != SIGHUP; /* a closing terminal may send SIGHUP twice */
+    /* SIGHUP never forces an exit, since a closing terminal may send it twice */
+    bool stop_requested = signal_number != SIGHUP;
     if (stop_requested && context->stop_requested)
         _exit(NODE_EXIT_FAILED); /* a second signal forces an immediate exit */
     context->stop_requested |= stop_requested;
@@ -324,7 +325,8 @@ static enum error context_start_disk(void *user, char text[static ERROR_TEXT_BYT
     os_disk_init(&context->writer_disk);
     context->bootstrap_disk.logger = context->writer_disk.logger = context->logger;
     context->writer_disk.waits_for_files = true;
-    context->bootstrap_disk.avoid_read_ahead = context_is_witness(context); /* read-ahead needs 4 MB */
+    /* A witness saves the 4 MB of memory that read-ahead needs. */
+    context->bootstrap_disk.avoid_read_ahead = context_is_witness(context);
     char *marker = data_dir_failed_restore_marker(context->config);
     if (marker != NULL) {
         snprintf(text, ERROR_TEXT_BYTES,
@@ -400,7 +402,7 @@ static void enable_simulated_partitions(struct context *context)
 
 /* ---- network ---- */
 
-/* Returns false with the reason in `text`. */
+/* Loads the TLS certificates of both ports. On failure, returns false with the reason in `text`. */
 static bool context_start_tls(struct context *context, char text[static ERROR_TEXT_BYTES])
 {
     const struct config *config = context->config;
@@ -461,7 +463,7 @@ static enum error context_start_net(void *user, char text[static ERROR_TEXT_BYTE
 
 static void context_on_server_exit(void *user, int exit_code, const char *text)
 {
-    (void)text; /* the server has logged it */
+    (void)text; /* the server has already logged the reason */
     struct context *context = user;
     context->has_exited = true;
     context->exit_code = exit_code;
@@ -504,7 +506,8 @@ static void context_on_server_waiting(void *user)
     os_notify("READY=1\nSTATUS=waiting for the other members");
 }
 
-/* In-flight jobs hold pointers into the server, so their threads must stop before the server is freed. */
+/* Disk and password jobs in flight hold pointers into the server, so their threads must stop before the server is
+   freed. */
 static void context_free_server(struct context *context)
 {
     free_disk_queue(context);
@@ -574,7 +577,8 @@ static enum error context_start_server(void *user, char text[static ERROR_TEXT_B
 static enum error context_stop_server(void *user, char text[static ERROR_TEXT_BYTES])
 {
     struct context *context = user;
-    bool had_exited = context->has_exited; /* if so, context_run has already returned the exit code */
+    /* If the server has already exited, context_run has returned its exit code. */
+    bool had_exited = context->has_exited;
     if (!had_exited) {
         server_stop(context->server);
         os_loop_run(context->loop);

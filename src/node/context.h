@@ -1,5 +1,6 @@
 /*
- * context.h - one node process: creates the real ports from the settings, and runs the server on them.
+ * context.h - one node process: creates the real disk, network and event loop from the settings, and runs the server on
+ * them.
  *
  * The components start in dependency order (lifecycle.h): resource limits, event loop and signals, disk, disk queue,
  * network, server. They stop in reverse order.
@@ -42,12 +43,13 @@ void context_server_config(const struct config *config, const struct configurati
                            const struct join_listen *listen, const char *version, struct server_config *out);
 
 /*
- * `coracle cluster cut` partitions a node from the other members with a signal, so that it needs no root privileges.
+ * Simulated network partitions. `coracle cluster cut` partitions a node from the other members by sending it a signal,
+ * which needs no root privileges.
  *
- * A node handles the two signals only if the environment variable PARTITION_FILE_VARIABLE names a file. It creates that
- * file when it is partitioned and removes it when the partition heals, so that the sender can wait for either. Both
- * signals are ignored by default, so they can't kill a node that hasn't installed its handlers yet, and can safely be
- * repeated.
+ * A node handles the two signals only if the environment variable PARTITION_FILE_VARIABLE names a file. The node
+ * creates that file when it is partitioned, and removes it when the partition heals, so the sender of the signal can
+ * wait for the effect. Both signals are ignored by default. They therefore can't kill a node that hasn't installed its
+ * handlers yet, and can safely be repeated.
  */
 
 #define PARTITION_FILE_VARIABLE "CORACLE_CUT_FILE"

@@ -32,7 +32,7 @@ static bool has_raft_state(const struct config *config)
     return config->raft_state_file != NULL && access(config->raft_state_file, F_OK) == 0;
 }
 
-/* The secret is the file's first nonblank line. */
+/* Loads the cluster secret, which is the first nonblank line of cluster_secret_file. */
 static enum error load_cluster_secret(const struct config *config, struct node_credentials *out,
                                       char text[static ERROR_TEXT_BYTES])
 {
@@ -106,7 +106,7 @@ enum error credentials_load(const struct config *config, struct node_credentials
 enum { METHOD, PRIVATE_KEY, PUBLIC_KEY, TTL, OPTION_COUNT };
 static const char *const jwt_option_names[OPTION_COUNT] = {"sign-method", "priv-key", "pub-key", "ttl"};
 
-/* Stores the value of a "name=value" option. Returns false, with a message in `text`, if the option is unknown or
+/* Stores the value of a "name=value" option. Returns ERR_CONFIG, with a message in `text`, if the option is unknown or
    repeated. */
 static enum error parse_jwt_option(char *option, const char *values[OPTION_COUNT], char text[static ERROR_TEXT_BYTES])
 {

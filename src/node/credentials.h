@@ -1,6 +1,6 @@
 /*
- * credentials.h - loads the secrets named in a node's settings: the cluster secret and the join token, with which it is
- * admitted to its cluster (replog/cluster/admission.h), and the key that signs JWTs.
+ * credentials.h - loads the secrets named in a node's settings. The cluster secret and the join token admit the node to
+ * its cluster (replog/cluster/admission.h), and a private key signs JWTs.
  */
 #ifndef CORACLE_NODE_CREDENTIALS_H
 #define CORACLE_NODE_CREDENTIALS_H
@@ -10,8 +10,8 @@
 #include "os/jwt_signature.h"
 #include "replog/member_config.h"
 
-/* The minimum length of the cluster secret. Any process listening at a member's address receives a proof of the secret,
-   and can then test guesses offline. */
+/* The minimum length of the cluster secret. It must resist brute force: any process that listens at a member's address
+   receives a proof derived from the secret, and can test guesses against that proof offline. */
 #define CLUSTER_SECRET_BYTES_MIN 32u
 
 struct node_credentials {

@@ -13,13 +13,15 @@
 #include "node/config.h"
 #include "port/disk.h"
 
-/* Creates the missing directories and the guard file. Errors are described in disk->error_text. */
+/* Creates the missing directories, and the file coracle.wal that keeps etcd from starting there. Errors are described
+   in disk->error_text. */
 enum error data_dir_create(const struct config *config, struct disk *disk);
 
 /* Durably creates the marker for a restore in progress. data_dir_finish_restore removes it. */
 enum error data_dir_begin_restore(const struct config *config, struct disk *disk);
 enum error data_dir_finish_restore(const struct config *config, struct disk *disk);
-/* Returns the marker's path if a restore never completed, and otherwise NULL. The caller owns the path. */
+/* Returns the path of the restore marker file if a restore began but never completed, and otherwise NULL. The caller
+   owns the path. */
 char *data_dir_failed_restore_marker(const struct config *config);
 
 /* Returns true if the directory holds etcd's data, and none of Coracle's. The config's paths must be resolved. */

@@ -33,7 +33,7 @@ static bool is_numeric_address(const char *host)
     return inet_pton(AF_INET, host, &address) == 1 || inet_pton(AF_INET6, host, &address) == 1;
 }
 
-/* Parses listen_metrics_urls. Returns false if it added a problem. */
+/* Parses listen_metrics_urls. If it is invalid, appends a message to `problems` and returns false. */
 static bool join_parse_metrics_urls(const struct config *config, struct member_urls *out, struct buffer *problems)
 {
     const char *text = config_text(config, SETTING_LISTEN_METRICS_URLS);
@@ -69,8 +69,8 @@ struct join_listen join_listen_on(const struct config *config, const char *liste
 
 #define CONNECT_TIMEOUT_MS 500 /* per address */
 
-/* Stores the local address that this host uses to reach `other`. With `must_connect`, a TCP connection must succeed.
-   Otherwise a route is enough. */
+/* Writes the local address that this host uses to reach `other` to `out`. If `must_connect` is set, a TCP connection
+   must succeed. Otherwise a route is enough. */
 static bool find_own_address(const struct addrinfo *other, bool must_connect, char out[static ADDRESS_BYTES_MAX + 1])
 {
     struct sockaddr_storage own;
@@ -143,7 +143,7 @@ static bool list_join_contacts(const struct config *config, struct configuration
             return false;
         }
         other->peer_urls.count = 1;
-        other->id = out->count++; /* a placeholder until its Hello arrives */
+        other->id = out->count++; /* a placeholder id, until that member's Hello message arrives */
         text = *end == 0 ? NULL : end + 1;
     }
     char host[ADDRESS_BYTES_MAX + 1] = "localhost";
@@ -153,12 +153,12 @@ static bool list_join_contacts(const struct config *config, struct configuration
     return true;
 }
 
-/* Adds this node as a pod that was created by scaling up the StatefulSet: "db-3", if "db-0" to "db-2" are the initial
-   members. Returns NULL if this node isn't such a pod. */
+/* If this node is a pod that was created by scaling up the StatefulSet, adds it to the members and returns its entry.
+   An example is "db-3" if the initial members are "db-0" to "db-2". Otherwise returns NULL. */
 static const struct configured_member *add_scaled_up_pod(const struct config *config, struct configuration *out)
 {
     const char *name = config_text(config, SETTING_NODE_ID), *first = out->items[0].node_id;
-    size_t prefix = strlen(first) - 1; /* "db-" */
+    size_t prefix = strlen(first) - 1; /* the length of the name without its ordinal, such as "db-" */
     if (config_number(config, SETTING_CLUSTER_MODE) != CLUSTER_MODE_K8S || strncmp(name, first, prefix) != 0)
         return NULL;
     if (name[prefix] == 0 || name[prefix + strspn(name + prefix, "0123456789")] != 0) return NULL;
@@ -177,8 +177,9 @@ static void list_single_member(const struct config *config, struct configuration
     describe_own_member(config, listen_host != NULL ? listen_host : "localhost", &out->items[0]);
 }
 
-/* A port left at its default is taken from the cluster configuration. An explicit port that differs gets a warning: it
-   may be intended (a proxy or a mapped port), but is usually a mistake. */
+/* If the port setting has its default, replaces it with the port listed for this node in the cluster configuration. If
+   it was set explicitly to another port, warns: that may be intended (a proxy or a mapped port), but is usually a
+   mistake. */
 static void adopt_listed_port(struct config *config, enum setting_id id, uint16_t listed)
 {
     if (!config->values[id].valid) return;
@@ -211,7 +212,7 @@ static const char *listen_failure_reason(const char *host)
     if (status != 0) return gai_strerror(status);
     for (size_t i = 0; i < addresses.count; i++) {
         const struct sockaddr_storage *address = &addresses.at[i];
-        if (address->ss_family == AF_UNIX) return NULL; /* don't test: bind would create a file */
+        if (address->ss_family == AF_UNIX) return NULL; /* don't test a Unix socket, since bind would create a file */
         int fd = socket(address->ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
         bool good = fd >= 0 && bind(fd, (const struct sockaddr *)address, os_address_size(address)) == 0;
         if (!good) number = errno;
@@ -231,7 +232,7 @@ void join_check_listen_host(const struct config *config, struct buffer *problems
     config_problem(config, problems, SETTING_LISTEN_HOST, what, "give an address or name of this host");
 }
 
-/* Returns true if all URLs are loopback addresses. Clears *same unless all of them have this host. */
+/* Returns true if all URLs have loopback addresses. Clears *same if the host of any URL differs from `host`. */
 static bool all_loopback(const struct member_urls *urls, const char *host, bool *same)
 {
     bool all = true;
@@ -257,14 +258,15 @@ static void choose_listen_host(const struct config *config, const struct configu
     } else if (same && is_numeric_address(host)) {
         snprintf(listen_host, capacity, "%s", host);
     } else {
-        /* A name doesn't identify a local interface, so listen on all of them. "::" also accepts IPv4. */
+        /* A host name doesn't identify a local interface, so listen on all interfaces. "::" also accepts IPv4. */
         snprintf(listen_host, capacity, "%s", listen_failure_reason("::") == NULL ? "::" : "0.0.0.0");
     }
 }
 
 /*
- * Reads the members according to the join mode. Returns false if the list is incomplete, in which case a problem has
- * been added, here or when the setting was validated. Members whose names are known are listed anyway.
+ * Reads the initial members according to the join mode. Returns false if the list is incomplete. The cause is then in
+ * `problems`, added by this function or by the earlier validation of the settings. Members whose names are known are
+ * listed anyway.
  */
 static bool read_initial_members(const struct config *config, struct configuration *out, struct buffer *problems)
 {
@@ -286,7 +288,7 @@ static void report_unlisted_node(const struct config *config, const struct confi
     const char *before = "give one of ";
     for (uint32_t i = 0; i < cluster->count; i++) {
         const char *name = cluster->items[i].node_id;
-        if (name[0] == '\0') continue; /* already reported */
+        if (name[0] == '\0') continue; /* an invalid name, which was already reported */
         buffer_append_format(&remedy, "%s%s", before, name);
         before = ", ";
     }
@@ -303,7 +305,7 @@ static void check_ports_differ(const struct config *config, struct buffer *probl
     config_problem(config, problems, SETTING_RPC_PORT, "is the same as api_port", "give two different ports");
 }
 
-/* Reports https:// peer URLs if this node has no peer certificate. A URL alone doesn't enable one. */
+/* Reports an error if members have https:// peer URLs, but this node has no peer certificate configured. */
 static void check_https_peer_urls(const struct config *config, const struct configuration *members,
                                   struct buffer *problems)
 {
@@ -329,7 +331,8 @@ static void assume_https_client_urls(const struct config *config, struct configu
     }
 }
 
-/* An initial member is marked as a witness in the cluster file. A joining node uses --witness instead. */
+/* Applies and validates --witness. The flag is meant for a joining node; an initial member must be marked as a witness
+   in the cluster file. */
 static void apply_witness_setting(const struct config *config, const struct configuration *members,
                                   struct configured_member *self, struct buffer *problems)
 {

@@ -25,9 +25,10 @@ void join_check_listen_host(const struct config *config, struct buffer *problems
 /* The addresses on which a node accepts connections. */
 struct join_listen {
     struct member_urls peers, clients;
-    struct member_urls metrics; /* serve only health checks and metrics */
+    struct member_urls metrics; /* additional listeners that serve only health checks and metrics */
 };
-/* Returns the listen addresses for using `listen_host` on both the client port and the peer port. */
+/* Returns the addresses to listen on: `listen_host` with the client port and with the peer port, plus
+   listen_metrics_urls. */
 struct join_listen join_listen_on(const struct config *config, const char *listen_host);
 
 /* Returns true for localhost, 127.0.0.0/8, ::1 or the path of a Unix socket. */
@@ -39,8 +40,9 @@ bool join_host_is_loopback(const char *host);
  *      [{"node_id": "node-1", "rpc_url": "localhost:6666", "api_url": "localhost:7777"}, …]
  */
 
-/* Parses untrusted text. Adds one line, "cluster_config_path: …", for each problem, and then returns false; *out still
-   holds whatever was valid, with empty strings for the rest. `name` is the file name to show in those lines. */
+/* Parses the content of a cluster file, which may be untrusted. If it has errors, appends one line
+   ("cluster_config_path: …") to `problems` for each, and returns false. *out then still holds the valid parts, with
+   empty strings for the rest. `name` is the file name to show in those lines. */
 bool join_static_parse(struct bytes text, const char *name, struct configuration *out, struct buffer *problems);
 
 /* Reads the file at `path` and parses it. */

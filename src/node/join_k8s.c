@@ -170,7 +170,8 @@ void join_k8s_list_pods(const struct configured_member *first, struct configurat
     }
 }
 
-/* Returns the file's content. An empty file yields "", because a NULL pointer would mean that it couldn't be read. */
+/* Returns the file's content. An empty file yields "", because join_k8s_parse treats a NULL pointer as a file that
+   couldn't be read. */
 static struct bytes downward_api_text(const struct buffer *read)
 {
     return read->size > 0 ? buffer_bytes(read) : bytes_of_string("");

@@ -15,7 +15,7 @@
 #define LIFECYCLE_COMPONENTS_MAX 16u
 
 struct lifecycle_failure {
-    const char *component; /* static */
+    const char *component; /* the component's name; a static string */
     const char *action;    /* static: "start" or "stop" */
     enum error error;
     char text[ERROR_TEXT_BYTES];

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
-/* With less memory, the process risks being OOM-killed under a typical load. */
+/* With a memory limit below this, the process risks being OOM-killed under a typical load. */
 #define LIMIT_BYTES_ADVISED (128u * 1024 * 1024)
 
 #define KIB 1024u

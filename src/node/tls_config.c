@@ -195,7 +195,8 @@ static void check_rules_need_certificate(const struct config *config, const stru
     }
 }
 
-/* Reports certificate restrictions on a port that doesn't require certificates. These would have no effect either. */
+/* Reports settings that restrict which certificates are accepted, if the port doesn't require certificates at all. They
+   would have no effect. */
 static void check_rules_need_ca(const struct config *config, enum tls_port port, struct buffer *problems)
 {
     const struct tls_setting_ids *ids = &all_ids[port];
@@ -218,7 +219,8 @@ static void check_tls_port(const struct config *config, enum tls_port port, stru
         return;
     }
     check_rules_need_ca(config, port, problems);
-    if (uses_auto_tls(config, port)) return; /* its certificate is generated at startup */
+    /* There are no files to check, since the certificate is generated at startup. */
+    if (uses_auto_tls(config, port)) return;
     if (config_text(config, ids->key) == NULL) {
         config_problem(config, problems, ids->key, "is missing", "give the private key of the certificate");
         return;
@@ -235,7 +237,8 @@ static void check_tls_port(const struct config *config, enum tls_port port, stru
     os_tls_free(tls);
 }
 
-/* Validates the cipher suites without a certificate, which may not exist yet. Returns false if it added a problem. */
+/* Validates the cipher suites without loading a certificate, which may not exist yet. If they are invalid, appends a
+   message to `problems` and returns false. */
 static bool check_cipher_suites(const struct config *config, struct buffer *problems)
 {
     const struct os_tls_settings settings = {.cipher_suites = config_text(config, SETTING_CIPHER_SUITES)};
@@ -254,7 +257,8 @@ void tls_config_check(const struct config *config, struct buffer *problems)
         config_problem(config, problems, SETTING_TLS_MIN_VERSION, "is above tls_max_version", "lower it");
         return;
     }
-    if (!check_cipher_suites(config, problems)) return; /* each port would report them again */
+    /* Stop here, or the check of each port would report the same error. */
+    if (!check_cipher_suites(config, problems)) return;
     check_tls_port(config, TLS_CLIENT_PORT, problems);
     check_tls_port(config, TLS_PEER_PORT, problems);
 }

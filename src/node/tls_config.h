@@ -21,14 +21,14 @@ enum error tls_config_prepare_auto_certificate(const struct config *config, cons
 
 /* Returns true if the port has a certificate, from a file or through auto_tls. Only then may its URLs use https://. */
 bool tls_config_is_enabled(const struct config *config, enum tls_port port);
-/* Returns true if only nodes can connect to the peer port: every peer must present a verified certificate with an
-   allowed common name or host. */
+/* Returns true if TLS ensures that only the cluster's nodes can connect to the peer port: every peer must present a
+   verified certificate with an allowed common name or host. */
 bool tls_config_identifies_nodes(const struct config *config);
 
-/* Returns true if the other side must present a certificate. */
+/* Returns true if clients or peers that connect to the port must present a certificate. */
 bool tls_config_requires_certificates(const struct config *config, enum tls_port port);
 
-/* Adds a problem for each invalid TLS setting, or unusable file that one names. */
+/* Appends a message to `problems` for each invalid TLS setting, and for each unusable file that a TLS setting names. */
 void tls_config_check(const struct config *config, struct buffer *problems);
 
 /* Loads the certificates of the peer port, or of a client port with TLS enabled. With `allows_plaintext`, a client port

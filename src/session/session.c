@@ -20,9 +20,10 @@ struct session {
     struct os_loop *loop;
     struct os_net *net;
     struct os_tls *tls;   /* NULL without TLS */
-    struct net *net_port; /* the port of `net`, wrapped in TLS if that is enabled */
+    struct net *net_port; /* the interface to `net`, wrapped in TLS if that is enabled */
     struct client *client;
-    char password[SESSION_PASSWORD_FILE_BYTES_MAX + 1]; /* the last password read from the file; initially "" */
+    /* The password that was last read from the password file; initially "". */
+    char password[SESSION_PASSWORD_FILE_BYTES_MAX + 1];
     session_background_work *background_work;
     void *background_context;
 
@@ -30,7 +31,7 @@ struct session {
     bool woken;
     int signal_number;
 
-    struct buffer response; /* of the last call */
+    struct buffer response; /* the encoded response to the last request */
     struct arena arena;
 
     enum error abort_error; /* set by session_abort_call; otherwise ERR_OK */
@@ -85,7 +86,8 @@ static void reload_certificates(void *user)
     if (session->tls != NULL) os_tls_reload(session->tls);
 }
 
-/* A missing or empty file is assumed to be in the middle of a rotation, so the last password stays in use. */
+/* Rereads the password file. A missing or empty file probably means that the password is being rotated, so the previous
+   password stays in use. */
 static const char *reload_password_file(void *user)
 {
     struct session *session = user;
@@ -323,7 +325,8 @@ bool session_failed_permanently(const struct session *session)
     return session_error_is_permanent(session->error, session->status);
 }
 
-/* Returns the detailed message if it adds information, and otherwise the error's standard text. */
+/* Returns session->text if it is more informative than the standard text of the error code, and otherwise that standard
+   text. */
 static const char *choose_error_text(const struct session *session)
 {
     if (session->explained) return session->text;
@@ -583,7 +586,7 @@ void *session_stream_poll(struct session_stream *stream)
     stream->waiting_at += 4 + size;
     if (reader_left(&reader) == 0) release_stream_queue(stream);
 
-    /* Skipping an invalid message would silently lose changes, so it aborts the stream. */
+    /* An invalid message aborts the stream, because skipping it would silently lose changes. */
     void *response = unpack_checked_response(stream->session, stream->method, stream->request,
                                              buffer_bytes(&stream->taken), &stream->arena);
     if (response == NULL) abort_stream(stream);

@@ -1,7 +1,10 @@
 /*
- * session.h - the blocking client that commands and services share: client/client.h on the real event loop and network.
- * While a call waits for its response, streams and background work keep running. All calls except the REST ones also
- * work with etcd. A response that violates the rules of response_check.h fails its call or stream with ERR_INTERNAL.
+ * session.h - the blocking client that CLI commands and services such as the archiver share. It runs client/client.h on
+ * the real event loop and network.
+ *
+ * While a request waits for its response, streams and background work keep running. All requests except the REST ones
+ * also work with etcd. A response that violates the rules of response_check.h fails its request or stream with
+ * ERR_INTERNAL.
  *
  * Credentials can be rotated while a session is open. Changed certificate, key and CA files are reloaded before each
  * connection, and the password file is reread for each login. If the files are incomplete or don't match, the old
@@ -43,8 +46,9 @@ struct session_options {
 #define SESSION_EXPLANATION_BYTES 2048u
 #define SESSION_UNREACHABLE_TEXT "no node could be reached"
 
-/* A service exits with a failure after this long with permanent errors (session_error_is_permanent) and no success. The
-   delay allows for a rotation of credentials, which can't change the cluster and the files at the same instant. */
+/* A long-running command, such as the archiver, exits once it has had only permanent errors
+   (session_error_is_permanent) for this long. The delay allows for a rotation of credentials, during which the cluster
+   and the credential files briefly disagree. */
 #define SESSION_PERMANENT_ERROR_GRACE CLIENT_CREDENTIALS_GRACE
 
 struct session;
@@ -63,15 +67,15 @@ struct os_loop *session_loop(struct session *session);
 struct client *session_connect(struct session *session, const struct client_endpoint *endpoints,
                                uint32_t endpoint_count);
 
-/* A callback that runs while the session blocks: at the end of each loop iteration, and no later than the time that it
-   last returned. Pass NULL to remove it. */
+/* A callback that runs while the session blocks. It is called at the end of each loop iteration, and returns the latest
+   time at which it must be called again. Pass NULL to session_set_background_work to remove it. */
 typedef time_ns session_background_work(void *user);
 void session_set_background_work(struct session *session, session_background_work *background_work, void *user);
 
 /*
  * Sends the request, and waits for the response. Returns a struct of the method's response type, which is valid until
- * the next call. Returns NULL if the request failed or a signal arrived. A `timeout` of 0 selects the session's
- * timeout, extended for large requests. TIME_NS_NEVER means no limit.
+ * the session's next request. Returns NULL if the request failed or a signal arrived. A `timeout` of 0 selects the
+ * session's timeout, extended for large requests. TIME_NS_NEVER means no limit.
  */
 void *session_call(struct session *session, enum client_method method, const ProtobufCMessage *request,
                    time_ns timeout);
@@ -91,49 +95,50 @@ const json_t *session_call_json(struct session *session, const char *method, con
 time_ns session_timeout(const struct session *session);
 
 /* Returns true if the cluster serves a linearizable read; otherwise session_error has the reason. Check this before
-   opening a stream, which would otherwise wait silently forever. */
+   opening a stream, because a stream has no timeout and would wait silently for an unavailable cluster. */
 bool session_can_serve(struct session *session);
 
-/* Makes the call in progress fail with `error`. */
+/* Makes the request in progress fail with `error`. */
 void session_abort_call(struct session *session, enum error error);
 /* Sends later requests to the next endpoint. */
 void session_use_next_node(struct session *session);
 
-/* See client_connection_number. */
+/* Returns a number that identifies the current connection; see client_connection_number. */
 uint64_t session_connection_number(const struct session *session);
 /* Returns the endpoint that responded last, or was tried last. */
 const char *session_endpoint(const struct session *session);
-/* Returns the error of the last call, or of the last stream that closed; ERR_OK if it succeeded. */
+/* Returns the error of the last request, or of the last stream that closed; ERR_OK if it succeeded. */
 enum error session_error(const struct session *session);
 /* Returns the server's own message for the last error. If no server responded, returns the failure of each endpoint. */
 const char *session_error_text(const struct session *session);
-/* Returns true if the last call failed because of TLS certificates: the endpoints rejected the session's, or the
-   session rejected theirs. */
+/* Returns true if the last request failed because a TLS certificate was rejected: either the client's by the servers,
+   or the servers' by the client. */
 bool session_is_untrusted(const struct session *session);
 /* Returns true for an error that a retry can't fix: a wrong password or auth token, a missing permission, or a rejected
    or untrusted certificate. The arguments come from a struct client_outcome. */
 bool session_error_is_permanent(enum error error, enum grpc_status status);
-/* Applies session_error_is_permanent to the last call or stream. */
+/* Applies session_error_is_permanent to the error of the last request or stream. */
 bool session_failed_permanently(const struct session *session);
 /* Formats a user-facing message for the last error. If `what` isn't NULL, it is a prefix that names the failed
    operation. Returns `out`. */
 const char *session_explain_error(const struct session *session, const char *what,
                                   char out[static SESSION_EXPLANATION_BYTES]);
 
-/* Returns the session's current auth token, which is empty if there is none. It is valid until the next call. */
+/* Returns the session's current auth token, which is empty if there is none. It is valid until the session's next
+   request. */
 struct bytes session_token(const struct session *session);
 /* Records the cancel reason `text` from a stream's message as the session's last error. Returns true if the server
-   requires a new auth token: the next call will fetch one, and the caller may reopen the stream once. */
+   requires a new auth token. The session's next request then fetches one, and the caller may reopen the stream once. */
 bool session_record_cancellation(struct session *session, enum client_method method, const ProtobufCMessage *request,
                                  const char *text);
 
-/* A streaming call, whose messages are read one at a time. */
+/* A streaming RPC, whose messages are read one at a time. */
 struct session_stream;
 struct session_stream *session_stream_open(struct session *session, enum client_method method,
                                            const ProtobufCMessage *request);
 void session_stream_send(struct session_stream *stream, const ProtobufCMessage *request);
-/* Waits for the next message, which is valid until the next call. Returns NULL if a signal arrived or the stream has
-   ended; session_error then has the reason. */
+/* Waits for the stream's next message, which is valid until another message is read. Returns NULL if a signal arrived
+   or the stream has ended; session_error then has the reason. */
 void *session_stream_next(struct session_stream *stream);
 /* Like session_stream_next, but fails the stream with ERR_TIMEOUT if no message arrives within the session's
    timeout. */

@@ -9,7 +9,8 @@
 #define MARKER_BYTES_MAX 1024u
 #define READ_AHEAD_COUNT 64u
 #define READ_AHEAD_BYTES (32u << 20)
-/* An object may exceed its listed size by this much, so that one that was replaced is usually diagnosed by content. */
+/* A download may exceed the object's listed size by this much. An object that was replaced is then usually reported for
+   its wrong content, not for its size. */
 #define LISTED_SIZE_SLACK_BYTES (1u << 20)
 /* Maximum attempts of a scan or read while an archiver is modifying the target. */
 #define ATTEMPTS_MAX 4u
@@ -28,7 +29,7 @@ struct archive_cache {
     size_t ahead_count;
 
     struct archive_object newest_object;
-    struct buffer stray_numbers; /* u64 each: objects changes-N above last_number */
+    struct buffer stray_numbers; /* the numbers (u64 each) of stray changes-N objects, whose N is above last_number */
 };
 
 bool archive_exists_at(const char *location)
@@ -118,7 +119,7 @@ enum error archive_relist(struct archive *archive)
     for (size_t i = 0; i < listing.count; i++) {
         struct listed_object listed = {archive_object_parse(listing.files[i].name), listing.files[i].size_bytes};
         if (listed.object.kind == OBJECT_MERGED && listed.size_bytes == 0)
-            continue; /* an empty merged object would hide the individual files */
+            continue; /* skip an empty merged object, which would hide the change files that it claims to replace */
         if (listed.object.kind != OBJECT_UNKNOWN) archive->listing[archive->listing_count++] = listed;
     }
     mem_free(listing.files);
@@ -162,8 +163,8 @@ static const struct listed_object *find_unmerged_file(const struct archive *arch
     return listed->object.kind == OBJECT_CHANGES && listed->object.first == number ? listed : NULL;
 }
 
-/* Merged objects take precedence: after a merge has removed changes-N, a paused archiver may resume and create that
-   name again. */
+/* Merged objects take precedence over individual files. After a merge has removed changes-N, a paused archiver may
+   resume and create a stale file with that name. */
 const struct listed_object *archive_locate(const struct archive *archive, uint64_t number)
 {
     const struct listed_object *merged = next_merged_with(archive, number, NULL);
@@ -197,7 +198,7 @@ static size_t object_bytes_max(const struct archive *archive, struct archive_obj
     return CHANGE_FILE_BYTES_MAX;
 }
 
-/* Prefetches the object and its successors, up to change file `last`. */
+/* Prefetches `object` and the objects that follow it, up to change file `last`. */
 static void read_ahead_objects(struct archive *archive, struct archive_object object, uint64_t last)
 {
     struct archive_cache *cache = archive->cache;
@@ -413,7 +414,8 @@ static enum error find_newest_of(struct archive *archive, enum object_kind kind)
     return ERR_OK;
 }
 
-/* `markers` was listed before the change files, so each marker names a file that existed when those were listed. */
+/* The end markers were listed before the change files. So the file that a marker names already existed when the change
+   files were listed. */
 static enum error find_end_marker(struct archive *archive, const struct target_listing *markers)
 {
     for (size_t i = markers->count; i > 0 && markers->count - i < ARCHIVE_CORRUPT_FILES_MAX; i--) {
@@ -423,8 +425,8 @@ static enum error find_end_marker(struct archive *archive, const struct target_l
         struct archive_marker marker;
         enum error error = archive_read_marker(archive, markers->files[i - 1].name, &marker);
         if (error == ERR_NO_FILE) continue;
-        /* The same key and permissions have just worked for the newest change file, so such errors mean a stray
-           object. */
+        /* The encryption key and the permissions have just worked for the newest change file. So if this marker can't
+           be decrypted or accessed, it is a stray object. */
         if (error != ERR_OK && error != ERR_CORRUPT_FILE && error != ERR_CONFIG && error != ERR_NO_PERMISSION)
             return error;
 
@@ -441,8 +443,8 @@ static enum error find_end_marker(struct archive *archive, const struct target_l
     return ERR_OK;
 }
 
-/* Classifies the objects after the newest intact file: a change file that directly follows is corrupt, and one after a
-   gap is a stray. */
+/* Classifies the objects that follow the newest intact change file. A file with the next number counts as a corrupt
+   part of the archive. A file after a gap in the numbers is a stray object. */
 static void classify_trailing_objects(struct archive *archive)
 {
     if (archive->end_marker > archive->last_number) archive->last_number = archive->end_marker;
@@ -491,7 +493,7 @@ static enum error archive_scan_once(struct archive *archive)
     if (error == ERR_OK) error = find_newest_of(archive, OBJECT_CHANGES);
     if (error == ERR_OK) error = find_newest_of(archive, OBJECT_MERGED);
     if (error == ERR_OK && archive->id_marker == ID_MARKER_UNREADABLE && archive->newest.archive_id == 0) {
-        /* No change file contains the id either. */
+        /* The id marker is unreadable, and no change file contains the archive id, so read the marker again. */
         error = archive_read_identity(archive);
         if (error == ERR_OK) error = archive->id_marker == ID_MARKER_UNREADABLE ? ERR_CONFIG : ERR_PRECONDITION;
     }

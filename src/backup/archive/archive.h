@@ -16,9 +16,9 @@
 #include "backup/observer.h"
 #include "backup/storage/target.h"
 
-/* If the archiver had no contact with the cluster just before a recovery target, changes from that period may be
-   missing. A gap up to the first limit counts as exact. A gap up to the second limit, such as an election, causes a
-   warning. */
+/* If the archiver had no contact with the cluster just before the time that a restore requests, changes from that
+   period may be missing. A gap of up to ARCHIVE_EXACT_MS counts as exact. A gap of up to ARCHIVE_UNOBSERVED_MS_MAX,
+   such as during an election, causes a warning. */
 #define ARCHIVE_EXACT_MS 2000u
 #define ARCHIVE_UNOBSERVED_MS_MAX 10000u
 
@@ -41,9 +41,9 @@ struct archive {
     enum { ID_MARKER_MISSING, ID_MARKER_CORRUPT, ID_MARKER_UNREADABLE, ID_MARKER_INTACT } id_marker;
     struct change_header newest; /* the newest intact change file; all zero if the archive is empty */
     struct catalog catalog;      /* from the newest change file */
-    uint64_t last_number;        /* above newest.number if later files are known to be corrupt or missing */
-    uint64_t end_marker;         /* number of the highest authentic end marker; 0 if there is none */
-    uint64_t stray_count;        /* objects that are named like archive objects, but don't belong to this archive */
+    uint64_t last_number; /* the highest file number; above newest.number if the last files are corrupt or missing */
+    uint64_t end_marker;  /* number of the highest authentic end marker; 0 if there is none */
+    uint64_t stray_count; /* objects that are named like archive objects, but don't belong to this archive */
 
     struct listed_object *listing; /* sorted by name */
     size_t listing_count;
@@ -52,9 +52,10 @@ struct archive {
     uint64_t read_ahead_to;  /* archive_read prefetches files up to this number in parallel; 0 for none */
     uint64_t read_bytes;     /* stored bytes fetched since the scan */
     uint64_t read_count;     /* objects fetched since the scan */
-    struct change_file file; /* set by archive_read, and valid until the next call */
+    struct change_file file; /* the change file that was read last; valid until another one is read */
 
-    /* The missing object after ERR_CORRUPT_FILE; OBJECT_UNKNOWN if it exists but is corrupt. */
+    /* After ERR_CORRUPT_FILE, the object that is missing. Its kind is OBJECT_UNKNOWN if the object exists but is
+       corrupt. */
     struct archive_object missing;
     char text[ERROR_TEXT_BYTES];
 
@@ -80,7 +81,7 @@ struct archive *archive_open_to_read(const char *location, const char *key_file,
 void archive_close(struct archive *archive);
 
 /* Lists the target, and finds the newest change file. Warns about stray objects. Returns ERR_CORRUPT_FILE if the target
-   has objects but no intact change file, or if it holds two archives and the intended one is ambiguous. */
+   has objects but no intact change file, or if it mixes the files of two archives. */
 enum error archive_scan(struct archive *archive);
 /* An incremental archive_scan that needs only two or three small requests: reads each new change file, and checks that
    it follows its predecessor. Doesn't update the listing. Returns ERR_PRECONDITION if a full scan is needed. */
@@ -93,7 +94,8 @@ enum error archive_confirm(struct archive *archive);
 enum error archive_read(struct archive *archive, uint64_t number, const uint8_t *previous);
 /* Reads and validates one OBJECT_CHANGES or OBJECT_MERGED object. Sets archive->file to its last change file. */
 enum error archive_read_object(struct archive *archive, struct archive_object object);
-/* Set archive->text and archive->missing for a corrupt or missing object, and return ERR_CORRUPT_FILE. */
+/* These functions report a corrupt or missing object: they set archive->text and archive->missing, and return
+   ERR_CORRUPT_FILE. */
 enum error archive_fail_object(struct archive *archive, struct archive_object object, const char *problem);
 enum error archive_fail_missing(struct archive *archive, struct archive_object object);
 /* Call this after ERR_CORRUPT_FILE. Returns true if the object is missing only because it has expired since the scan.
@@ -116,7 +118,7 @@ uint64_t archive_listed_bytes(const struct archive *archive, uint64_t first, uin
  */
 
 struct archive_span {
-    uint64_t timeline, cluster_id; /* the id is 0 if release 0.4 didn't record it */
+    uint64_t timeline, cluster_id; /* cluster_id is 0 if release 0.4 didn't record it */
     uint64_t first_revision, last_revision;
     uint64_t from_ms, to_ms;
     const char *gap; /* static text: why there is a gap before this span; NULL if there is none */
@@ -128,8 +130,9 @@ struct archive_spans {
 };
 
 struct archive_check {
-    struct archive_spans spans;   /* each is an intact base backup plus the intact change files after it */
-    struct archive_spans untimed; /* revisions that can be restored, but have no known times */
+    /* Restorable ranges: each is an intact base backup plus the intact change files after it. */
+    struct archive_spans spans;
+    struct archive_spans untimed; /* ranges that can be restored by revision, but not by time */
     const char *gap_after;        /* static text: why the last span stops before the archive's end; or NULL */
     uint64_t file_count, size_bytes;
     struct buffer corruption; /* one line for each corrupt object, up to ARCHIVE_CORRUPT_FILES_MAX */

@@ -15,7 +15,8 @@ struct archive_checker {
     uint64_t total_bytes;
     size_t next_backup;                    /* index of the first base backup that hasn't been read */
     const struct base_backup *last_backup; /* the newest intact base backup so far */
-    /* Which span the next change file extends. After a clock step, the revisions continue but have no usable times. */
+    /* The kind of span (restorable range) that the next change file extends. After a clock step, the revisions
+       continue, but their timestamps are unusable. */
     enum { EXTENDS_NOTHING, EXTENDS_SPAN, EXTENDS_UNTIMED } extends;
 };
 
@@ -43,8 +44,8 @@ static void report_backup_progress(void *user, const struct observer_progress *p
     report_check_progress(user, strcmp(progress->phase, "downloading") == 0 ? progress->done : 0);
 }
 
-/* Records ERR_CORRUPT_FILE in the result and returns ERR_OK; passes other errors through. Returns ERR_COMPACTED if the
-   object has expired, so that the check must restart. */
+/* If `error` is ERR_CORRUPT_FILE, records the object in the result and returns ERR_OK. Returns any other error
+   unchanged. Returns ERR_COMPACTED if the object has merely expired, in which case the check must restart. */
 static enum error record_corrupt_object(struct archive_checker *archive_checker, enum error error)
 {
     struct archive_check *result = archive_checker->result;
@@ -76,8 +77,8 @@ static void begin_span(struct archive_checker *archive_checker, const struct bas
     archive_checker->extends = EXTENDS_SPAN;
 }
 
-/* The last base backup may be newer than the changes that were read. It can then be restored on its own, and gets its
-   own span. */
+/* Ends the current span at a corrupt file. If the last base backup is newer than the changes read so far, it can be
+   restored without them, so it gets a span of its own. */
 static void end_span_at_corruption(struct archive_checker *archive_checker)
 {
     static const char gap[] = "a file is corrupt or missing";
@@ -169,7 +170,8 @@ static enum error check_objects(struct archive_checker *archive_checker)
         has_previous = error == ERR_OK;
         if ((error = record_corrupt_object(archive_checker, error)) != ERR_OK) return error;
         if (is_unlinked) {
-            /* If the preceding file is the one that was replaced, a base backup may still start at this file. */
+            /* The checksum link may be broken because the previous file was replaced. This file may then be intact, and
+               a base backup may start at it. */
             end_span_at_corruption(archive_checker);
             has_previous = archive_read(archive, number, NULL) == ERR_OK;
         }

@@ -9,13 +9,15 @@
 
 /* A change file is written early once this many bytes of changes are buffered. */
 #define EARLY_WRITE_BYTES (16u << 20)
-/* Another archiver's next file is overdue this long after its announced time. */
+/* A change file that another archiver should write counts as overdue this long after it was due. */
 #define OVERDUE_MS 2000u
-/* A cluster that is this far ahead of its archive was restored with a revision bump, even if it doesn't report its log
-   index. etcd's documentation suggests a bump of one billion. */
+/* If the cluster is at least this many revisions ahead of its archive, assume that it was restored with a revision
+   bump. This test works even if the cluster doesn't report its log index. etcd's documentation suggests a bump of one
+   billion. */
 #define REVISION_BUMP_MIN 500000000u
 #define CLOCK_WARNING_MS 3600000u
-/* A longer downtime is indistinguishable from a forward step of the clock. */
+/* If no archiver ran for longer than this, the gap in the timestamps can't be distinguished from a forward step of the
+   clock. */
 #define DOWNTIME_MS_MAX 300000u
 
 /* ---- opening and verifying ---- */
@@ -64,7 +66,7 @@ static void enter_standby(struct archiver *archiver)
     enter_verifying(archiver, false);
 }
 
-/* Called once the file that was built last has been read back as the head. */
+/* Called when the change file that this archiver just wrote has been read back as the archive's newest file. */
 static void record_written_file(struct archiver *archiver)
 {
     const struct change_header *head = &archiver->write.head;
@@ -96,9 +98,10 @@ static bool is_clock_far_after_head(const struct archiver *archiver)
     return archiver->now.wall_ms > head->position.cutoff_ms + head->heartbeat_ms + DOWNTIME_MS_MAX;
 }
 
-/* A starting archiver usually takes over at once, since its predecessor may have crashed. But if its clock is wrong, it
-   would spoil the timestamps of an active archiver. So if its clock disagrees with the head, it starts as a standby,
-   unless the wait could be long. */
+/* An archiver that starts usually begins writing at once, because the previous archiver may have crashed. But an
+   archiver with a wrong clock must not displace an active one, or the archive would get wrong timestamps. So if the
+   local clock disagrees with the newest change file, this archiver starts as a standby, unless the file's interval
+   would make the wait long. */
 static bool takes_over_at_once(const struct archiver *archiver)
 {
     const struct change_header *head = &archiver->archive->newest;
@@ -164,7 +167,8 @@ static void step_opening(struct archiver *archiver)
     }
 }
 
-/* Reads the change files that were added since the head. Returns false after a failure, or if a rescan is needed. */
+/* Reads the change files that were added since the last read. Returns false after a failure, or if the target must be
+   rescanned. */
 static bool follow_archive(struct archiver *archiver)
 {
     struct archive *archive = archiver->archive;
@@ -241,8 +245,8 @@ static void reject_cluster(struct archiver *archiver, const struct feed_status *
     }
 }
 
-/* `etcdutl snapshot restore --bump-revision --mark-compacted` keeps the cluster id, and resembles a compaction. The
-   difference is that the restored cluster's log is too short to have produced the missing revisions. */
+/* After `etcdutl snapshot restore --bump-revision --mark-compacted`, a cluster has the same id, and appears to have
+   been compacted. Unlike after a real compaction, its Raft log is too short to have produced the missing revisions. */
 static bool is_revision_bump(const struct archiver *archiver, const struct feed_status *feed)
 {
     const struct archive_position *position = &archiver->archive->newest.position;
@@ -250,8 +254,9 @@ static bool is_revision_bump(const struct archiver *archiver, const struct feed_
     return feed->log_start_revision > position->revision || missed >= REVISION_BUMP_MIN;
 }
 
-/* Two live clusters may have the same id. So even after a compaction, a new chain starts only if no other archiver is
-   continuing the archive. */
+/* Handles a cluster that can't continue the newest change file. Two running clusters may have the same id, so the
+   archive may belong to the other cluster. Therefore, even after a compaction, this archiver starts a new chain only if
+   no other archiver is writing to the archive. */
 static void step_diverged(struct archiver *archiver, const struct feed_status *feed)
 {
     const struct change_header *head = &archiver->archive->newest;
@@ -312,7 +317,8 @@ static void step_standby(struct archiver *archiver, const struct feed_status *fe
 
 /* ---- writing ---- */
 
-/* Returns true a tenth of an interval before the duration has elapsed, which leaves time for the write. */
+/* Returns true if `duration_ms` has almost elapsed since `since_ms`. The margin, a tenth of --interval, leaves time to
+   write the change file. */
 static bool is_almost_elapsed(const struct archiver *archiver, uint64_t since_ms, uint64_t duration_ms)
 {
     return archiver->now.monotonic_ms - since_ms + archiver->options->interval_ms / 10 >= duration_ms;
@@ -335,18 +341,19 @@ static bool is_file_due(const struct archiver *archiver, const struct feed_statu
         return has_progress || (feed->state == FEED_OTHER_HISTORY && archiver->status.is_writer && !head->is_last);
     if (archiver->is_stopping) return archiver->status.is_writer && !head->is_last;
     if (archiver->has_backup && position->revision >= archiver->backup_slot.job.backup.revision) return true;
-    /* An archiver that can't reach the cluster writes nothing, so that a standby takes over. */
+    /* An archiver that can't reach the cluster writes no files, which lets a standby archiver take over. */
     if (!has_progress) return false;
     if (!archiver->status.is_writer || feed->record_bytes >= EARLY_WRITE_BYTES) return true;
 
-    /* During a base backup, regular files show standbys that this archiver is active. */
+    /* During a base backup, write a change file in every interval, so that standby archivers see that this archiver is
+       active. */
     bool is_busy = has_changes || archiver->backup_slot.is_running;
     return is_almost_elapsed(archiver, archiver->head_seen_ms,
                              is_busy ? archiver->options->interval_ms : head->heartbeat_ms);
 }
 
-/* Adds the finished base backup to the catalog once the changes have reached its revision. Discards a backup that is
-   outdated or doesn't fit. */
+/* Adds the finished base backup to the catalog, once the archived changes have reached the backup's revision. Discards
+   the backup if it is outdated or the catalog is full. */
 static bool add_backup_to_catalog(struct archiver *archiver, const struct change_header *head, struct catalog *catalog)
 {
     if (!archiver->has_backup) return false;
@@ -399,13 +406,14 @@ static void build_change_file(struct archiver *archiver)
     }
     archiver->write.expires = archiver->may_expire && retention_apply(&archiver->options->retention, head->uptime_ms,
                                                                       archiver->boundary, &catalog);
-    /* The snapshot may have come from a restored cluster with the same id. */
+    /* Discard the pending base backup: it may have come from a restored cluster with the same id. */
     if (feed.state == FEED_OTHER_HISTORY) archiver->has_backup = false;
     archiver->write.lists_backup = add_backup_to_catalog(archiver, head, &catalog);
     archiver->write.built_ms = now_ms;
     archiver->write.built_uptime_ms = archiver->uptime_ms;
 
-    /* Without a nonce, two archivers could build identical bytes, and each would conclude that it had won. */
+    /* Without a nonce, two archivers could build identical files, and each would conclude that it had won the race to
+       create the file. */
     change_append_nonce(&records, archiver->port->random(archiver->port));
     change_file_encode(head, &catalog, buffer_bytes(&records), &content);
     buffer_free(&records);
@@ -423,7 +431,8 @@ static enum error create_marker(struct archive *archive, const char *name, struc
     return error;
 }
 
-/* Pins the target. Returns ERR_PRECONDITION if the head there isn't the one that was read last. */
+/* Pins the target (see target_pin). Returns ERR_PRECONDITION if the change file that this archiver read last is now
+   missing or different. */
 static enum error pin_known_archive(struct archive *archive)
 {
     enum error error = target_pin(archive->target, archive->text);
@@ -436,8 +445,8 @@ static enum error pin_known_archive(struct archive *archive)
     return ERR_PRECONDITION;
 }
 
-/* Writes the id marker: with a new id for a new archive or one from release 0.4, or with the known id if the marker was
-   lost. */
+/* Writes the archive-id marker. A new archive, or one from release 0.4, gets a new id. If the marker was lost, it is
+   rewritten with the known id. */
 static void create_identity(struct archiver *archiver)
 {
     struct archive *archive = archiver->archive;
@@ -481,8 +490,8 @@ static void write_end_marker(struct archiver *archiver)
     logger_warn(archiver->logger, "can't write the archive's end marker", "reason=\"%s\"", archive->text);
 }
 
-/* A failed request may still have created the file. So every attempt sends the same bytes, and the read-back determines
-   which archiver's file was stored. */
+/* Uploads the change file that was built last. A failed upload may still have created the file, so every attempt sends
+   the same bytes. Reading the file back then shows which archiver created it. */
 static void write_change_file(struct archiver *archiver)
 {
     struct archive *archive = archiver->archive;
@@ -498,7 +507,7 @@ static void write_change_file(struct archiver *archiver)
         return;
     }
     if (error != ERR_OK && error != ERR_EXISTS) {
-        /* Run maintenance now: it frees space, and shows whether a restore would fail too. */
+        /* Run the maintenance job now. It may free space, and it shows whether a restore would fail too. */
         if (error != ERR_NETWORK && archiver->retry.error != error) archiver->audit_at_ms = 0;
         archiver_record_target_failure(archiver, "can't write a change file; retrying", error);
         return;
@@ -506,7 +515,8 @@ static void write_change_file(struct archiver *archiver)
 
     if (!follow_archive(archiver)) return;
     if (archive->newest.number < archiver->write.head.number) {
-        /* A listing may be temporarily stale. But if the file can't be read either, it is lost. */
+        /* The listing lacks the new file, but may be temporarily stale. The file is lost only if it can't be read
+           either. */
         error = archive_read_object(archive, archive_object_of(OBJECT_CHANGES, archiver->write.head.number));
         bool is_lost = error == ERR_CORRUPT_FILE && archive->missing.kind != OBJECT_UNKNOWN;
         snprintf(archive->text, sizeof archive->text, "%.200s has accepted %s, but %s", archive->location, name,
@@ -569,7 +579,7 @@ const struct archiver_status *archiver_step(struct archiver *archiver)
     if (archiver_has_exited(archiver)) return status;
     archiver_read_clocks(archiver);
     archiver_reap_jobs(archiver);
-    /* Before it stops, a writer must find out whether its last file was stored. */
+    /* Before the writing archiver stops, it must find out whether its last change file was stored. */
     bool has_work = status->state == ARCHIVER_WRITING || (status->is_writer && status->state != ARCHIVER_DIVERGED);
     if (archiver->is_stopping && !has_work && !archiver_has_exited(archiver)) status->state = ARCHIVER_STOPPED;
 

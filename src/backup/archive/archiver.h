@@ -43,7 +43,7 @@
 #include "backup/archive/archiver_port.h"
 #include "base/logger.h"
 
-/* Three handles to the same location, one for each thread. */
+/* Three handles to the same storage location, one for each of the archiver's threads. */
 struct archiver_targets {
     struct target *changes, *backups, *maintenance;
 };
@@ -51,13 +51,13 @@ struct archiver_targets {
 /* Takes ownership of the targets, and borrows the other arguments. Does no I/O. */
 struct archiver *archiver_new(const struct archiver_options *options, struct archiver_targets targets,
                               struct archiver_port *port, struct logger *logger);
-/* No job may be running or queued. */
+/* Requires that no background job is running or queued. */
 void archiver_free(struct archiver *archiver);
 
-/* Performs the work that is due, with a bounded number of blocking calls to the target. Call it many times per second.
-   The returned status is valid until the next call. */
+/* Performs the work that is due, with a bounded number of blocking storage requests. Call it many times per second. The
+   returned status is valid until the next archiver_step. */
 const struct archiver_status *archiver_step(struct archiver *archiver);
-/* Requests a shutdown: the next steps write a final change file, and enter ARCHIVER_STOPPED. */
+/* Requests a shutdown. Later calls of archiver_step write a final change file, and enter ARCHIVER_STOPPED. */
 void archiver_stop(struct archiver *archiver);
 
 #endif

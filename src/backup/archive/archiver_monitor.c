@@ -8,21 +8,23 @@
 
 #define RETRY_PAUSE_MS 200u
 #define RETRY_PAUSE_MS_MAX 2000u
-/* Further consecutive rescans, with no file read back in between, count as failures. */
+/* After this many rescans of the target without a successful read-back of a change file, each further rescan counts as
+   a failure. */
 #define REOPENS_MAX 4u
 /* If the wall clock shifts by more than this relative to the monotonic clock, it was stepped. */
 #define CLOCK_STEP_MS ((int64_t)ARCHIVE_EXACT_MS)
 /* A longer gap between two clock readings may be a jump of both clocks, so it isn't counted as uptime. */
 #define UPTIME_STEP_MS_MAX 60000u
-/* Audits and scrubs run less often on a larger archive, which keeps their traffic constant. */
+/* The period between audits grows with the number of objects in the archive, and the period between scrubs with its
+   size. This keeps their traffic constant. */
 #define AUDIT_OBJECTS_PER_PERIOD 250u
 #define AUDIT_PERIOD_MS_MAX 300000u
 /* If audits keep failing for this long, no revision is reported as safe. */
 #define AUDIT_FAILURE_MS_MAX 10000u
 #define SCRUB_BYTES_PER_INTERVAL 16384u
 #define SCRUB_PERIOD_MS_MAX 86400000u
-/* The pause after a base backup is a multiple of the backup's duration, so that frequent changes of users can't cause a
-   constant load. */
+/* The pause after a base backup is a multiple of the backup's duration. Changes to users and roles trigger base
+   backups, and must not cause a constant load. */
 #define BACKUP_PAUSE_MS_MIN 1000u
 #define BACKUP_PAUSE_FACTOR 4u
 #define JOB_RETRY_MS_MAX 60000u
@@ -140,7 +142,8 @@ void archiver_record_probe(struct archiver *archiver, const struct feed_status *
     struct cluster_probe probe = {feed->cluster.monotonic_ms, feed->cluster.id, feed->cluster.revision};
     struct cluster_probe *last = &archiver->probes[(archiver->probe_count - 1) % PROBES_MAX];
     if (probe.monotonic_ms > last->monotonic_ms && probe.revision < last->revision) {
-        /* The cluster was restored or wiped, and may reach the verified revision again with other changes. */
+        /* The revision has decreased, so the cluster was restored or wiped. It may reach the verified revision again
+           with different changes, so discard the verification. */
         archiver->verified = (struct change_header){0};
         memset(archiver->probes, 0, sizeof archiver->probes);
         *last = probe;
@@ -175,7 +178,8 @@ void archiver_update_safe_point(struct archiver *archiver, const struct feed_sta
         return;
     }
 
-    /* While the cluster is idle, each probe advances the safe time. */
+    /* While the cluster is idle, each probe (a periodic read of its revision) advances the time up to which the archive
+       is restorable. */
     int64_t safe_ms = (int64_t)archiver->complete_ms;
     bool is_current = feed->cluster.id == verified->position.cluster_id &&
                       feed->cluster.revision == verified->position.revision &&
@@ -280,7 +284,8 @@ void archiver_start_due_jobs(struct archiver *archiver)
         backup != NULL && (backup->first_file != archiver->intact_backup || now_ms >= archiver->scrub_at_ms);
     maintenance_slot->job.maintenance.frees_space = frees_space;
     maintenance_slot->job.maintenance.is_writer = frees_space || (is_writing && archiver->status.is_writer);
-    /* Only an archiver that has written every file since a base backup started may add that backup to the catalog. */
+    /* An archiver may add a base backup to the catalog only if it has written every change file since that backup
+       started. */
     bool has_pending_backup = backup_slot->is_running || archiver->has_backup;
     maintenance_slot->job.maintenance.first_pending_backup =
         !archiver_wrote_head(archiver)
@@ -333,7 +338,7 @@ static void handle_audit_result(struct archiver *archiver, const struct archive_
     uint64_t now_ms = archiver->now.monotonic_ms;
     enum audit_result audit = job->maintenance.audit;
 
-    /* A restore would fail like the audit did, even if new files can still be written. */
+    /* If the audit can't read the archive, a restore would fail too, even if new files can still be written. */
     bool has_failed = job->error != ERR_OK && (audit == AUDIT_INCONCLUSIVE || audit == AUDIT_UNREADABLE);
     if (!has_failed) archiver->audit_failing_since_ms = 0;
     if (has_failed && archiver->audit_failing_since_ms == 0) archiver->audit_failing_since_ms = now_ms;
@@ -374,7 +379,8 @@ static void handle_audit_result(struct archiver *archiver, const struct archive_
         break;
     }
 
-    /* An audit doesn't update the head, so it replaces the periodic read-back only for the writer. */
+    /* An audit checks the newest known change file, but doesn't advance to newer ones. So it can replace the periodic
+       read-back only on the archiver that writes the files. */
     if (job->maintenance.is_writer)
         archiver->read_back_ms = MAX(archiver->read_back_ms, archiver->maintenance_slot.started_ms);
     archiver->status.size_bytes = job->maintenance.size_bytes;
@@ -395,7 +401,7 @@ static void finish_maintenance(struct archiver *archiver)
     uint64_t now_ms = archiver->now.monotonic_ms, period_ms = archiver_intervals_ms(archiver, AUDIT_INTERVALS);
     if (slot->generation != archiver->generation || archiver->status.state == ARCHIVER_OPENING) return;
 
-    /* Credentials without delete permission are a common precaution, so a permanent error here isn't fatal. */
+    /* Operators often withhold the permission to delete objects, so a permanent error in maintenance isn't fatal. */
     if (job->error != ERR_OK) {
         archiver_record_failure(archiver, &slot->retry, AUDIT_PERIOD_MS_MAX / 10,
                                 "archive maintenance failed; retrying", job->error, job->archive->text);

@@ -1,6 +1,7 @@
 /*
- * archiver_monitor.h - the lower half of the archiver, private to archiver.c. It tracks the clocks and failures,
- * schedules jobs, and derives the safe point from their results. archiver.c has the states, and writes change files.
+ * archiver_monitor.h - the archiver's bookkeeping, private to archiver.c. It tracks the clocks and failures, schedules
+ * background jobs, and derives the safe point (the newest restorable revision) from their results. archiver.c has the
+ * state machine, and writes change files.
  */
 #ifndef CORACLE_BACKUP_ARCHIVE_ARCHIVER_MONITOR_H
 #define CORACLE_BACKUP_ARCHIVE_ARCHIVER_MONITOR_H
@@ -14,10 +15,11 @@
 #define END_MARKER_INTERVALS 10u
 #define AUDIT_INTERVALS 10u
 #define READ_BACK_INTERVALS 15u
-/* Up to three probes are stored for each --interval. */
+/* The number of cluster probes that are remembered. Up to three are stored in each --interval. */
 #define PROBES_MAX 64u
 
-/* The result of a probe: at this time, the cluster's revision was at most `revision`. */
+/* The result of a probe, which is a linearizable read: at `monotonic_ms`, the cluster's revision was at most
+   `revision`. */
 struct cluster_probe {
     uint64_t monotonic_ms, cluster_id, revision;
 };
@@ -25,7 +27,7 @@ struct cluster_probe {
 /* The backoff state of one kind of operation. */
 struct retry {
     uint64_t at_ms, pause_ms;
-    uint64_t permanent_since_ms; /* 0 unless the latest errors were permanent */
+    uint64_t permanent_since_ms; /* when the current series of permanent errors began; 0 if there is none */
     enum error error;            /* ERR_OK after a success */
     char text[ERROR_TEXT_BYTES];
 };
@@ -44,42 +46,44 @@ struct archiver {
     struct archiver_port *port;
     struct logger *logger;
     struct observer observer;
-    struct archive *archive; /* archive->newest is the head */
+    struct archive *archive; /* archive->newest is the newest change file */
     struct archiver_status status;
     bool is_stopping;
     struct retry retry;
     struct retry reopen_retry;
-    uint32_t reopen_count; /* rescans since a file was last read back */
+    uint32_t reopen_count; /* rescans of the target since a change file was last read back */
 
     struct archiver_clocks now;
-    int64_t clock_offset_ms; /* wall minus monotonic time, as set in the feed */
-    bool has_clock_step;     /* the offset is out of date, so the chain must end */
-    uint64_t uptime_ms;      /* of this process */
+    int64_t clock_offset_ms; /* wall time minus monotonic time; the change feed uses it for timestamps */
+    bool has_clock_step;     /* the wall clock was stepped, so the current chain of change files must end */
+    uint64_t uptime_ms;      /* how long this process has been running */
     uint64_t clock_warning_until_ms;
 
     struct cluster_probe probes[PROBES_MAX]; /* a ring buffer */
     uint64_t probe_count;
 
-    /* The state of the head. */
-    uint64_t generation; /* counts scans; the results of jobs from an earlier generation are ignored */
+    /* What this archiver knows about the newest change file. */
+    /* Incremented by each scan of the target; results of jobs from an earlier generation are ignored. */
+    uint64_t generation;
     uint64_t head_seen_ms, head_seen_uptime_ms;
     uint64_t read_back_ms;
-    struct change_header verified; /* the newest head that the cluster has confirmed */
+    struct change_header verified; /* the newest change file that is known to match the cluster's history */
     uint64_t verified_ms;
-    uint64_t complete_ms;                  /* `verified` has every change from before this time; 0 if unknown */
-    uint64_t intact_backup, broken_backup; /* first_file of the base backup, by the scrub's result; 0 for none */
+    uint64_t complete_ms; /* the archive up to `verified` has every change from before this time; 0 if unknown */
+    /* The base backups that a scrub last found intact and broken, identified by their first_file; 0 for none. */
+    uint64_t intact_backup, broken_backup;
 
     /* Used in VERIFYING, DIVERGED and STANDBY. */
-    bool takes_over; /* VERIFYING leads to WRITING */
+    bool takes_over; /* after VERIFYING, enter WRITING instead of STANDBY */
     uint64_t due_since_ms;
     bool has_unused_timeline; /* --new-timeline wasn't needed, and is ignored from now on */
 
     /* Used in WRITING. */
-    bool begins_chain; /* the next file starts a chain, for the reason in `cause` */
+    bool begins_chain; /* the next change file starts a new chain, for the reason in `cause` */
     enum chain_cause cause;
     struct {
         struct change_header head;
-        struct buffer pack; /* empty if no write is in progress */
+        struct buffer pack; /* the encoded change file; empty if no upload is in progress */
         uint64_t built_ms, built_uptime_ms;
         bool lists_backup, expires;
     } write;
@@ -88,8 +92,8 @@ struct archiver {
     struct job_slot backup_slot, maintenance_slot;
     bool has_backup; /* a finished base backup is waiting to be added to the catalog */
     uint64_t audit_at_ms, scrub_at_ms;
-    uint64_t audit_failing_since_ms; /* 0 if the last audit was conclusive */
-    bool may_expire;                 /* maintenance has found the archive intact */
+    uint64_t audit_failing_since_ms; /* when the current series of failed audits began; 0 if there is none */
+    bool may_expire;                 /* old files may expire, because maintenance has found the archive intact */
     uint64_t boundary, missing_count;
 };
 
@@ -111,7 +115,8 @@ static inline uint64_t archiver_intervals_ms(const struct archiver *archiver, ui
 
 void archiver_read_clocks(struct archiver *archiver);
 
-/* Returns the archive's uptime (see struct change_header). Time before this process saw the head isn't counted. */
+/* Returns the total time that archivers have been running on this archive: uptime_ms of the newest change file, plus
+   the time since this process first saw that file. */
 uint64_t archiver_archive_uptime_ms(const struct archiver *archiver);
 
 /* Drops the feed's buffered records, applies the current clock offset, and restarts the feed in `mode`. */
@@ -127,17 +132,19 @@ void archiver_record_target_failure(struct archiver *archiver, const char *event
 
 void archiver_reset_retry(struct retry *retry);
 
-/* After an outage, the safe point may depend on a successful audit, so the audit's backoff is canceled. */
+/* Records a successful storage request. After an outage, also cancels the backoff of the maintenance job, since
+   reporting a safe point may require a successful audit. */
 void archiver_record_target_success(struct archiver *archiver);
 
-/* Returns true if the position includes this revision and this version of the users. */
+/* Returns true if `position` includes `revision`, and has version `users` of the users and roles. */
 bool archive_position_covers(const struct archive_position *position, uint64_t revision, uint64_t users);
 
-/* Stores the feed's latest probe, unless the previous one is less than `spacing_ms` older. */
+/* Stores the result of the change feed's latest probe, unless it was sent less than `spacing_ms` after the previous
+   stored probe. */
 void archiver_record_probe(struct archiver *archiver, const struct feed_status *feed, uint64_t spacing_ms);
 
-/* Records that the cluster has confirmed the head. The head's age is derived from this process's probes, since its
-   timestamps may come from another clock. */
+/* Records that the newest change file matches the cluster's history. The file's age is derived from this process's
+   probes, because the file's timestamps may come from another host's clock. */
 void archiver_mark_verified(struct archiver *archiver);
 
 void archiver_update_safe_point(struct archiver *archiver, const struct feed_status *feed);

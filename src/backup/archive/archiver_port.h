@@ -15,7 +15,7 @@
 struct archive_job;
 
 struct archiver_options {
-    const char *location; /* for messages */
+    const char *location; /* the target's path or URL, for messages */
     struct retention retention;
     uint64_t copy_interval_ms;
     uint64_t interval_ms;      /* from 1 s to ARCHIVE_INTERVAL_MS_MAX */
@@ -30,7 +30,7 @@ struct archiver_clocks {
 };
 
 struct archiver_port {
-    /* Jobs call these two functions too, so they must be thread-safe. */
+    /* Background jobs also call read_clocks and download_snapshot, so these two must be thread-safe. */
     struct archiver_clocks (*read_clocks)(struct archiver_port *port);
     /* Appends a snapshot with all acknowledged writes to `out`. Fails if the responding node isn't in cluster
        `cluster_id`. Returns ERR_NO_PERMISSION for a permanent error. */
@@ -39,12 +39,14 @@ struct archiver_port {
 
     uint64_t (*random)(struct archiver_port *port);
 
-    /* These act on the port's change feed: change_feed_reset, its clock_offset_ms, and change_feed_take. */
+    /* These operate on the change feed. They call change_feed_reset, set its clock_offset_ms, and call
+       change_feed_take, respectively. */
     void (*reset_feed)(struct archiver_port *port, enum feed_mode mode, const struct archive_position *position);
     void (*set_clock_offset)(struct archiver_port *port, int64_t offset_ms);
     struct feed_status (*read_feed)(struct archiver_port *port, struct buffer *records);
 
-    /* Runs archive_job_run once, concurrently with the core. Returns false if the job can't be started now. */
+    /* Runs archive_job_run once, concurrently with the archiver's state machine. Returns false if the job can't be
+       started now. */
     bool (*start_job)(struct archiver_port *port, struct archive_job *job);
 };
 
@@ -53,7 +55,7 @@ struct archiver_port {
 /* The archiver exits after a permanent error has lasted this long. The delay allows for a rotation of credentials. */
 #define ARCHIVER_PERMANENT_ERROR_MS 15000u
 
-/* A standby archiver verifies the archive after this many intervals. */
+/* A standby archiver verifies the archive periodically. The period is this multiple of --interval. */
 #define ARCHIVER_STANDBY_INTERVALS 5u
 
 enum archiver_state {
@@ -71,11 +73,11 @@ struct archiver_status {
     enum backup_report_kind safety; /* VERIFYING, SAFE or UNRESTORABLE */
     bool is_writer;
 
-    /* The newest safe point; all 0 if there is none. These fields keep their values while a new chain waits for its
-       base backup. */
+    /* The safe point: the newest revision that is known to be restorable. All 0 if there is none. The fields keep their
+       values while a new chain waits for its first base backup. */
     uint64_t safe_revision, safe_timeline;
-    int64_t safe_monotonic_ms; /* every change from before this time is safe */
-    uint64_t backup_ms;        /* Unix time of the safe point's base backup */
+    int64_t safe_monotonic_ms; /* every change from before this time can be restored */
+    uint64_t backup_ms;        /* Unix time of the base backup that a restore of safe_revision would use */
 
     uint64_t size_bytes, error_count;
     char problem[ERROR_TEXT_BYTES]; /* a warning for the operator, or the reason for a failure; or "" */

@@ -31,7 +31,7 @@
  * feed_client_free and feed_client_report_now.
  */
 
-/* If more bytes are buffered, the watch is closed, and later resumes from the cluster's history. */
+/* If more bytes of changes than this are buffered, the watch is closed. It later resumes from the cluster's history. */
 #define FEED_CLIENT_BYTES_MAX (64u << 20)
 
 #define TICK_INTERVAL (50 * TIME_NS_PER_MS)
@@ -51,7 +51,7 @@
 #define KNOWN_LEASES_MAX 100000u
 #define KNOWN_LEASES_TIME (600 * TIME_NS_PER_S)
 
-/* Consecutive permanent errors of one kind of call. */
+/* A series of consecutive permanent errors of one kind of request. */
 struct permanent_error {
     time_ns first_at, last_at; /* both 0 if there is no such error */
     char text[ERROR_TEXT_BYTES / 2];
@@ -65,16 +65,16 @@ struct feed_client {
     /* Held during each tick and each callback. Other threads use only the fields up to `watch_rejection`. */
     pthread_mutex_t lock;
     struct change_feed feed;
-    bool was_reset;                /* the watch and the probe are out of date */
-    struct buffer report;          /* appended to each AuthStatus request */
+    bool was_reset;                /* the feed was reset, so the watch and the probe in flight are out of date */
+    struct buffer report;          /* the archiver's encoded status report, appended to each AuthStatus request */
     struct buffer leases_to_query; /* u64 ids */
-    uint32_t lease_requests;       /* in flight */
+    uint32_t lease_requests;       /* LeaseTimeToLive requests in flight */
     uint64_t error_count;
     uint64_t log_start_revision; /* see struct feed_status */
-    bool has_queried_log_start;  /* the request has completed since the last reset */
+    bool has_queried_log_start;  /* log_start_request has completed since the feed was last reset */
     struct permanent_error probe_rejection, watch_rejection;
 
-    struct arena unpacked;      /* the last response */
+    struct arena unpacked;      /* holds the last decoded response */
     struct store *known_leases; /* used as a set of lease ids */
     time_ns known_leases_until;
     struct client_call *watch, *probe, *users_request, *status_request, *log_start_request;
@@ -87,7 +87,7 @@ struct feed_client {
     time_ns waits_since, silence_limit; /* waits_since is 0 if no response is expected */
 };
 
-/* The feed's monotonic clock. Unlike clock_now, it keeps counting while the host is suspended. */
+/* The change feed's monotonic clock. Unlike clock_now, it keeps counting while the host is suspended. */
 static uint64_t feed_client_monotonic_ms(void)
 {
     struct timespec now;
@@ -137,7 +137,7 @@ static struct client_call *feed_client_send(struct feed_client *feed_client, enu
     return call;
 }
 
-/* Returns the decoded response, which is valid until the next call, or NULL if it is malformed. */
+/* Returns the decoded response, or NULL if it is malformed. The result is valid until another response is decoded. */
 static const void *feed_client_unpack(struct feed_client *feed_client, enum client_method method, struct bytes message)
 {
     arena_reset(&feed_client->unpacked);
@@ -311,7 +311,7 @@ static void feed_client_lease_closed(void *user, const struct client_outcome *ou
     struct feed_client *feed_client = user;
     pthread_mutex_lock(&feed_client->lock);
     feed_client->lease_requests--;
-    /* Clear the cache, so that the lease's next put queries again. */
+    /* Clear the cache of known leases, so that the next put with this lease triggers another TTL query. */
     if (outcome->error != ERR_OK) feed_client->known_leases_until = 0;
     pthread_mutex_unlock(&feed_client->lock);
 }
@@ -414,7 +414,7 @@ static void cancel_call(struct client_call **call)
     *call = NULL;
 }
 
-/* The next watch is opened after a new probe has confirmed the cluster. */
+/* Closes the watch. A new watch is opened only after another probe has confirmed the cluster's identity. */
 static void feed_client_close_watch(struct feed_client *feed_client)
 {
     cancel_call(&feed_client->watch);
@@ -548,7 +548,7 @@ static bool feed_client_has_failed(struct feed_client *feed_client, char text[st
 #define STEP_PAUSE_US 20000u
 #define WAIT_INTERVAL (100 * TIME_NS_PER_MS)
 #define METRICS_INTERVAL TIME_NS_PER_S
-/* After a signal, the core has this long to write its final change file. */
+/* After a signal, the archiver has this long to write its final change file. */
 #define STOP_TIME (5 * TIME_NS_PER_S)
 #define LAST_REPORT_TIMEOUT (2 * TIME_NS_PER_S)
 #define CLOCK_READING_MS_MAX 10u
@@ -594,7 +594,8 @@ static enum error fail_for_session(struct session *session, const char *reason, 
     return error_format(text, session_failed_permanently(session) ? ERR_NO_PERMISSION : ERR_NETWORK, "%s", reason);
 }
 
-/* The read is linearizable, so it also waits until the node has caught up. */
+/* Checks that the node belongs to cluster `cluster_id`. The read is linearizable, so it also waits until the node has
+   caught up. */
 static enum error check_cluster_id(struct session *session, uint64_t cluster_id, char *text)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
@@ -630,7 +631,7 @@ static enum error service_download_snapshot(struct archiver_port *port, uint64_t
     if (snapshot_download(session, &download) != ERR_OK) {
         return download.text[0] != '\0' ? fail_for_session(session, download.text, text) : ERR_IO;
     }
-    /* The client may have switched endpoints during the download. */
+    /* Check the cluster id again, because the client may have switched endpoints during the download. */
     return check_cluster_id(session, cluster_id, text);
 }
 
@@ -717,7 +718,8 @@ static struct archiver_status read_service_status(struct archiver_service *servi
     return status;
 }
 
-/* Without a safe point, the age is the time since startup, so that one alert rule covers both cases. */
+/* Returns the age of the newest restorable point. If there is none, returns the time since startup, so that one alert
+   rule covers both cases. */
 static uint64_t safe_age_ms(const struct archiver_service *service, const struct archiver_status *status,
                             uint64_t monotonic_ms)
 {
@@ -777,7 +779,8 @@ static void write_archive_metrics(struct archiver_service *service, const struct
     }
 }
 
-/* The metrics file outlives the process, so it must stop reporting a recent safe point. */
+/* Publishes the archiver's failure. The metrics file outlives the process, so it is rewritten to show no restorable
+   revision. */
 static void publish_failure(struct archiver_service *service)
 {
     struct archiver_status status = read_service_status(service);

@@ -2,8 +2,9 @@
  * archiver_service.h - runs the archiver (archiver.h) against a real cluster and target, and publishes its status to
  * the cluster and to a metrics file.
  *
- * The calling thread watches the cluster, a second thread runs the core, and each job has its own thread. So a slow
- * target doesn't skew the timestamps of changes, and a base backup doesn't delay change files.
+ * The calling thread watches the cluster, a second thread runs the archiver's state machine, and each background job
+ * has its own thread. As a result, slow storage doesn't skew the timestamps of changes, and a base backup doesn't delay
+ * change files.
  */
 #ifndef CORACLE_BACKUP_ARCHIVE_ARCHIVER_SERVICE_H
 #define CORACLE_BACKUP_ARCHIVE_ARCHIVER_SERVICE_H
@@ -14,7 +15,7 @@
 /* All pointers are borrowed. */
 struct archiver_service_options {
     struct archiver_options archiver;
-    const char *key_file;     /* or NULL */
+    const char *key_file;     /* the file with the encryption key, or NULL */
     const char *metrics_file; /* or NULL */
     const struct session_options *cluster;
     struct logger *logger; /* must be thread-safe */
@@ -22,8 +23,8 @@ struct archiver_service_options {
 
 struct archiver_outcome {
     bool has_failed;
-    /* A thread is blocked in I/O, and still uses the options. The caller must call _exit, which is safe for the
-       archive. */
+    /* A thread is blocked in I/O, and still uses the options. The caller must end the process with _exit, which can't
+       harm the archive. */
     bool must_exit;
     char text[ERROR_TEXT_BYTES]; /* the error message */
 };

@@ -19,11 +19,11 @@ struct scratch_file {
 enum error scratch_file_open(struct scratch_file *file, char text[static ERROR_TEXT_BYTES]);
 enum error scratch_file_append(struct scratch_file *file, struct bytes data, char text[static ERROR_TEXT_BYTES]);
 
-/* Compresses the snapshot, uploads it, and reads it back. The caller sets backup->first_file; this sets the id, the
-   sizes and the checksum. */
+/* Compresses the snapshot, uploads it, and reads it back. The caller sets backup->first_file. This function sets the
+   backup's id, sizes and checksum. */
 enum error base_backup_store(struct archive *archive, const struct scratch_file *snapshot, struct base_backup *backup);
 
-/* Downloads the object, and compares its checksum with the catalog's. Needs no temporary space. */
+/* Downloads the base backup, and compares its checksum with the one in the catalog. Needs no temporary disk space. */
 enum error base_backup_verify(struct archive *archive, const struct base_backup *backup);
 
 /* Downloads and verifies the object, validates the snapshot, and passes its chunks to `consume`, which may be NULL. If

@@ -3,8 +3,8 @@
 #include "base/crc32c.h"
 #include "base/protobuf_wire.h"
 
-/* How long to wait for the repeated revision. A compaction at exactly that revision may have dropped its events, and
-   then an idle cluster sends nothing. */
+/* How long a new watch waits for the cluster to resend the last revision that was already seen. A compaction at exactly
+   that revision may have dropped its events, in which case an idle cluster sends nothing. */
 #define REPEAT_WAIT_MS 1000u
 
 /* Fields of etcdserverpb.WatchResponse and ResponseHeader. */
@@ -33,8 +33,8 @@ static bool feed_is_active(const struct change_feed *feed)
     return feed->status.state == FEED_VERIFYING || feed->status.state == FEED_FOLLOWING;
 }
 
-/* Timestamps within a chain never decrease. After a small backward correction of the offset, they stay constant until
-   the clock catches up. */
+/* Returns the timestamp for `monotonic_ms`. Timestamps within a chain never decrease: if the clock offset is corrected
+   slightly backward, they stay constant until the clock catches up. */
 static uint64_t next_timestamp(struct change_feed *feed, uint64_t monotonic_ms)
 {
     int64_t now_ms = (int64_t)monotonic_ms + feed->clock_offset_ms;
@@ -82,8 +82,8 @@ void change_feed_end_probe(struct change_feed *feed, struct feed_probe probe, ui
     feed->may_watch = true;
     if (users != 0) position->users = users;
 
-    /* After a reconnect, a restored cluster may happen to be at the same revision. Only the new watch can detect
-       that. */
+    /* After a reconnect, a matching revision proves nothing, because a restored cluster may happen to be at the same
+       revision. Only the events of the new watch can reveal a different history. */
     bool has_waited = feed->watch_created_ms != 0 && probe.monotonic_ms >= feed->watch_created_ms + REPEAT_WAIT_MS;
     bool is_in_doubt = status->state == FEED_FOLLOWING && revision == position->revision && !has_waited &&
                        (feed->watch_created_ms == 0 || feed->expects_repeat);
@@ -153,7 +153,8 @@ static void append_watch_events(struct change_feed *feed, struct bytes response,
             change_append_times(&feed->records, after_ms, seen_ms);
         }
 
-        /* A compaction at this revision may drop its deletions, but not its puts. Release 0.4 hashed all events. */
+        /* A compaction at this revision may drop its deletions, but not its puts, so the digest covers only the puts if
+           there are any. Release 0.4 hashed all events. */
         uint32_t of_puts = 0, of_all = 0;
         for (; more && change.revision == revision; more = next_watch_event(&reader, &event, &change)) {
             of_all = crc32c(of_all, event.data, event.size);

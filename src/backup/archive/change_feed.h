@@ -19,8 +19,8 @@
 
 enum feed_mode {
     FEED_IDLE,   /* sends only probes */
-    FEED_RESUME, /* continues after the position */
-    FEED_SKIP,   /* starts at the cluster's current revision; a nonzero position is a lower bound */
+    FEED_RESUME, /* continues after the given position */
+    FEED_SKIP,   /* starts at the cluster's current revision, which must not be below the given position */
 };
 
 enum feed_state {
@@ -34,15 +34,15 @@ enum feed_state {
 struct feed_status {
     enum feed_state state;
     struct archive_position position; /* the position after the last record */
-    uint64_t revision_before;         /* the records follow this revision */
+    uint64_t revision_before;         /* the revision just before the first buffered record */
     size_t record_bytes;
     /* The last response to a probe; all zero before the first one. */
     struct {
         uint64_t id, revision, users;
         uint64_t monotonic_ms; /* when the probe was sent */
     } cluster;
-    /* Set by the caller after FEED_COMPACTED: a lower bound for the revision at which the cluster's Raft log began,
-       since each entry creates at most one revision. 0 if unknown. */
+    /* A lower bound for the revision at which the cluster's Raft log began; 0 if unknown. The caller sets it after
+       FEED_COMPACTED to the revision minus the log index, since each log entry creates at most one revision. */
     uint64_t log_start_revision;
     bool awaits_log_start;
 };
@@ -52,14 +52,14 @@ struct feed_status {
 struct change_feed {
     struct feed_status status;
     struct buffer records;
-    struct buffer lease_ids; /* a u64 for each put in `records` that has a lease */
-    bool may_watch;          /* a probe has confirmed the cluster since the last watch ended */
-    uint64_t goal_revision;  /* revision of the oldest probe that the watch hasn't reached; or 0 */
+    struct buffer lease_ids; /* the lease id (u64) of each put in `records` that has a lease */
+    bool may_watch; /* a watch may be opened: a probe has confirmed the cluster's identity since the last watch ended */
+    uint64_t goal_revision; /* the revision that a probe returned and the watch hasn't reached yet; or 0 */
 
     int64_t clock_offset_ms;
     uint64_t goal_ms;
-    bool skips;                /* FEED_SKIP, before the first probe */
-    bool expects_repeat;       /* the watch begins with position.revision */
+    bool skips;                /* the mode is FEED_SKIP, and no probe has completed yet */
+    bool expects_repeat;       /* the watch will first resend position.revision, which was already received */
     uint64_t compacted_repeat; /* a revision that the watch can't resend, because it was compacted */
     uint64_t watch_created_ms; /* monotonic; 0 until the server has confirmed the watch */
 };
@@ -73,7 +73,8 @@ enum feed_outcome { FEED_WATCH_CONTINUES, FEED_WATCH_ENDS, FEED_WATCH_REJECTED, 
 
 void change_feed_free(struct change_feed *feed);
 
-/* Drops all records. The caller must then cancel its watch and its probe. `position` is ignored with FEED_IDLE. */
+/* Restarts the feed in `mode`, and drops all buffered records. The caller must then cancel the watch and the probe that
+   are in flight. `position` is ignored with FEED_IDLE. */
 void change_feed_reset(struct change_feed *feed, enum feed_mode mode, const struct archive_position *position);
 
 struct feed_probe change_feed_begin_probe(struct change_feed *feed, uint64_t monotonic_ms);
@@ -85,7 +86,7 @@ void change_feed_end_probe(struct change_feed *feed, struct feed_probe probe, ui
 uint64_t change_feed_begin_watch(struct change_feed *feed);
 /* Processes an encoded etcdserverpb.WatchResponse, which must contain only complete revisions. */
 enum feed_outcome change_feed_handle_response(struct change_feed *feed, struct bytes response, uint64_t monotonic_ms);
-/* Records that the watch has ended. The caller must also cancel its probe. */
+/* Records that the watch has ended. The caller must also cancel any probe in flight. */
 void change_feed_end_watch(struct change_feed *feed);
 
 /* Returns the feed's status. If `records` isn't NULL, it must be empty, and the buffered records are moved to it. */

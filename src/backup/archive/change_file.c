@@ -14,8 +14,9 @@
 #define MARKER_MAGIC 0x4d524143u /* "CARM" */
 #define VERSION 2u
 #define VERSION_0_4 1u
-/* Release 0.4 recorded no uptime, so the age of its base backups is the lower of two estimates. One uses the
-   timestamps. The other uses the number of later files, which 0.4 wrote at least 900 ms apart, with few exceptions. */
+/* Release 0.4 recorded no uptime, so the age of its base backups must be estimated. The lower of two estimates is used:
+   one from the timestamps, and one from the number of later change files. With few exceptions, 0.4 wrote those files at
+   least 900 ms apart. */
 #define UPTIME_MS_0_4 (UINT64_C(1) << 40)
 #define FILE_MS_MIN_0_4 500u
 #define TIME_MS_MAX ((uint64_t)CALENDAR_SECONDS_MAX * 1000)
@@ -26,8 +27,8 @@ const char change_file_unknown_format[] = "its format is too new for this versio
 
 enum { RECORD_TIMES = 1, RECORD_EVENT = 2, RECORD_LEASE = 3, RECORD_NONCE = 4 };
 
-/* A u64 field of a struct, with its maximum valid value. The tables are in file order; version 2 added the later
-   fields. */
+/* Describes a u64 field of a struct, and its maximum valid value. The tables below list the fields in file order.
+   Format version 1 has only the first NUMBER_COUNT_0_4 fields of each table. */
 struct number {
     size_t offset;
     uint64_t max;
@@ -72,7 +73,7 @@ static const struct number backup_numbers[] = {
     {BACKUP(until_revision), ARCHIVE_REVISION_MAX},
     {BACKUP(ends_with_clock_step), 1},
 };
-#define NUMBER_COUNT_0_4 10u /* fields in version 1, in both tables */
+#define NUMBER_COUNT_0_4 10u /* the number of fields that format version 1 has in each table */
 #define NUMBERS(table, is_0_4) (table), (is_0_4) ? NUMBER_COUNT_0_4 : sizeof(table) / sizeof(table)[0]
 
 const char *chain_cause_text(enum chain_cause cause)

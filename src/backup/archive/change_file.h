@@ -56,10 +56,10 @@ enum chain_cause {
 struct archive_position {
     uint64_t cluster_id;
     uint64_t revision;
-    uint64_t digest;            /* CRC-32C of that revision's puts, or else its deletions; 0 if unknown */
-    uint64_t users;             /* a version of the users and roles; 0 if unknown */
-    uint64_t complete_until_ms; /* every change from before this time is at or below `revision` */
-    uint64_t cutoff_ms;         /* higher revisions were observed at or after this time */
+    uint64_t digest; /* CRC-32C of the puts at `revision`, or of its deletions if it has no puts; 0 if unknown */
+    uint64_t users;  /* a version of the users and roles; 0 if unknown */
+    uint64_t complete_until_ms; /* every change from before this time has a revision of at most `revision` */
+    uint64_t cutoff_ms;         /* revisions above `revision` were observed at or after this time */
 };
 
 struct change_header {
@@ -67,7 +67,7 @@ struct change_header {
     uint64_t chain;           /* the number of the chain's first file */
     uint64_t cause;           /* enum chain_cause */
     uint64_t is_last;         /* the archiver stopped after this file */
-    uint64_t revision_before; /* the file's changes follow this revision */
+    uint64_t revision_before; /* the revision just before the file's first change */
     struct archive_position position;
 
     uint64_t archive_id; /* 0 in a file of release 0.4 */
@@ -75,11 +75,11 @@ struct change_header {
     /* The total time that archivers have been running since the archive was created. Retention uses only this time: it
        can lag behind real time, but a wrong clock can't advance it. */
     uint64_t uptime_ms;
-    uint64_t interval_ms;  /* the writer stores each change within this time */
-    uint64_t heartbeat_ms; /* the writer's next file is due within this time, if it can reach the cluster */
+    uint64_t interval_ms;  /* the archiver that wrote this file stores each change within this time */
+    uint64_t heartbeat_ms; /* that archiver writes its next file within this time, if it can reach the cluster */
 
-    uint8_t previous[ARCHIVE_CHECKSUM_BYTES]; /* zeros if the previous file is unknown */
-    uint8_t checksum[ARCHIVE_CHECKSUM_BYTES]; /* of this file; set by encoding and decoding */
+    uint8_t previous[ARCHIVE_CHECKSUM_BYTES]; /* checksum of the previous change file; zeros if unknown */
+    uint8_t checksum[ARCHIVE_CHECKSUM_BYTES]; /* checksum of this file; set by encoding and decoding */
 };
 
 /* A decoded change file. The byte ranges point into the input. */
@@ -87,14 +87,14 @@ struct change_file {
     struct change_header head;
     struct bytes all, records;
     struct bytes catalog; /* for change_file_read_catalog */
-    uint64_t oldest_0_4;  /* in version 1, the first retained file; otherwise 0 */
+    uint64_t oldest_0_4;  /* in format version 1, the number of the oldest retained file; otherwise 0 */
 };
 
-/* The content of archive-id and end-N. */
+/* The content of the marker objects archive-id and end-N. */
 struct archive_marker {
     uint64_t archive_id;
-    uint64_t number;        /* N; 0 in archive-id */
-    uint64_t has_0_4_files; /* only in archive-id */
+    uint64_t number;        /* the N of end-N; 0 in archive-id */
+    uint64_t has_0_4_files; /* the archive may contain files from release 0.4; set only in archive-id */
 };
 
 /* A put or a deletion. `key` and `value` are borrowed. */
@@ -115,7 +115,8 @@ bool change_header_continues_revisions(const struct change_header *head);
 /* Decodes an mvccpb.Event, and leaves the times in `out` unchanged. Returns false if the event is malformed. */
 bool change_read_event(struct bytes event, struct archive_change *out);
 
-/* These append to a file's records. Times apply to the events that follow. */
+/* These functions append a record to a change file's records. The timestamps from change_append_times apply to the
+   events that follow. */
 void change_append_times(struct buffer *records, uint64_t after_ms, uint64_t seen_ms);
 void change_append_event(struct buffer *records, struct bytes event);
 void change_append_lease(struct buffer *records, uint64_t id, uint64_t ttl_s);
@@ -127,7 +128,7 @@ void change_append_nonce(struct buffer *records, uint64_t nonce);
  */
 extern const char change_file_unknown_format[];
 
-/* Appends the file to the uncompressed content of a pack, and sets head->checksum. */
+/* Encodes a change file, appends it to `out` (the uncompressed content of a pack), and sets head->checksum. */
 void change_file_encode(struct change_header *head, const struct catalog *catalog, struct bytes records,
                         struct buffer *out);
 /* Appends a decoded file to the uncompressed content of a pack. */
@@ -144,8 +145,8 @@ const char *change_pack_decode(struct bytes pack, size_t bytes_max, struct buffe
 void archive_marker_encode(const struct archive_marker *marker, struct buffer *out);
 const char *archive_marker_decode(struct bytes data, struct archive_marker *out);
 
-/* Iterate over the changes or the leases of a decoded file; each iteration needs its own reader. Pass the same `change`
-   to every call, since it carries the current times. */
+/* These functions iterate over the changes or the leases of a decoded file. Each loop needs its own reader. Pass the
+   same `change` throughout a loop, since it carries the current timestamps. */
 bool change_next(struct reader *records, struct archive_change *change);
 bool change_next_lease(struct reader *records, uint64_t *id, uint64_t *ttl_s);
 

@@ -9,11 +9,11 @@
 #include "backup/storage/storage.h"
 #include "base/mem.h"
 
-/* The newest merge_file_count / UNMERGED_TAIL_DIVISOR change files stay unmerged, so that a standby can still find the
-   last file that it has read. */
+/* The newest merge_file_count / UNMERGED_TAIL_DIVISOR change files stay unmerged, so that a standby archiver can still
+   find the last file that it has read. */
 #define UNMERGED_TAIL_DIVISOR 8u
 #define MERGED_BYTES_TARGET (32u << 20)
-/* Limits for one run, so that audits continue while there is a backlog. */
+/* Limits for one run of the maintenance job, so that a backlog of merges or removals doesn't delay audits. */
 #define MERGES_PER_RUN_MAX 32u
 #define REMOVALS_PER_RUN_MAX 4096u
 #define FAILED_REMOVALS_PER_RUN_MAX 16u
@@ -54,7 +54,8 @@ static enum error fetch_snapshot(struct archive_job *job, struct scratch_file *s
                : ERR_OK;
 }
 
-/* Scans the pinned target. Returns ERR_PRECONDITION unless the core's newest file is part of the archive there. */
+/* Pins and scans the target. Returns ERR_PRECONDITION unless the archive there includes job->head, the newest change
+   file that the archiver knew when the job started. */
 static enum error scan_own_archive(struct archive_job *job)
 {
     struct archive *archive = job->archive;
@@ -135,8 +136,8 @@ static enum error audit_archive(struct archive_job *job)
 {
     struct archive *archive = job->archive;
     enum error error = scan_own_archive(job);
-    /* On a full target, the core may be unable to repair these problems, so they must not stop this job from freeing
-       space. */
+    /* The archiver normally repairs a corrupt last file or a lost id marker first. On a full target, it may be unable
+       to, so those problems must not stop this job from freeing space. */
     bool is_unexpected = error == ERR_OK && job->maintenance.is_writer && !job->maintenance.frees_space &&
                          (archive->last_number != archive->newest.number || archive_lacks_id_marker(archive));
     if (error == ERR_PRECONDITION || is_unexpected) {
@@ -165,8 +166,8 @@ static enum error audit_archive(struct archive_job *job)
     return ERR_OK;
 }
 
-/* Counts missing objects before the newest base backup. Uses the scanned catalog, which reflects every expiry that
-   preceded the listing. */
+/* Counts the missing objects that precede the newest base backup. Uses the catalog from this job's scan, so that
+   objects that expired before the listing don't count as missing. */
 static uint64_t count_missing(const struct archive *archive, const struct catalog *expected)
 {
     uint64_t count = 0;
@@ -193,8 +194,8 @@ static bool is_known_corrupt(const struct archive_job *job, const struct base_ba
 
 static enum error find_verified_boundary(struct archive_job *job)
 {
-    /* While change files can't be written, a verified boundary stays unrecorded for long. Check that it still
-       exists. */
+    /* While change files can't be written, an expiry can't be recorded, so the retention boundary may have been
+       verified long ago. Check that its base backup still exists. */
     const struct base_backup *backup = catalog_find(&job->catalog, job->maintenance.boundary);
     if (backup != NULL && !is_backup_listed(job->archive, backup)) job->maintenance.boundary = 0;
 
@@ -218,8 +219,8 @@ static bool can_attempt_removal(const struct archive_job *job)
     return job->maintenance.removal.failed_count < FAILED_REMOVALS_PER_RUN_MAX;
 }
 
-/* A failure is reported at the end of the run, so that one locked object doesn't block the expiry or merging of
-   others. */
+/* Removes an object. A failure is reported only at the end of the job, so that one locked object doesn't block the
+   expiry or merging of others. */
 static bool remove_object(struct archive_job *job, struct archive_object object)
 {
     char name[TARGET_NAME_BYTES], text[ERROR_TEXT_BYTES];
@@ -230,7 +231,7 @@ static bool remove_object(struct archive_job *job, struct archive_object object)
         job->maintenance.removal.error = error;
         snprintf(job->maintenance.removal.text, ERROR_TEXT_BYTES, "%s", text);
     }
-    /* Stop for this run, since each further attempt could wait for a timeout. */
+    /* Attempt no more removals in this run of the job, since each one could wait for a timeout. */
     if (error == ERR_NETWORK) job->maintenance.removal.failed_count = FAILED_REMOVALS_PER_RUN_MAX;
     return false;
 }

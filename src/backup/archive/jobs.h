@@ -2,8 +2,8 @@
  * jobs.h - the archiver's background jobs, which run while change files are being written: base backups and
  * maintenance.
  *
- * Maintenance has the following phases. Each runs only if the earlier ones succeeded. A standby runs only the first
- * two.
+ * Maintenance has the following phases. Each runs only if the earlier ones succeeded. A standby archiver runs only
+ * the first two.
  *
  *   audit    Scan the archive as a restore does. Check that the newest base backup and all later change files exist.
  *   scrub    Read those objects, and verify their checksums. Runs on request, or if the audit missed an object.
@@ -11,8 +11,8 @@
  *   sweep    Remove objects that the catalog doesn't retain. A failed removal fails the job, but stops no phase.
  *   merge    Combine consecutive change files into merged objects. Read those back before removing the originals.
  *
- * A job pins its target, and first checks that it holds the archive that the core knows. Killing a job is safe at any
- * point.
+ * A job pins its target, and first checks that the target still contains the expected archive. Killing a job is safe
+ * at any point.
  */
 #ifndef CORACLE_BACKUP_ARCHIVE_JOBS_H
 #define CORACLE_BACKUP_ARCHIVE_JOBS_H
@@ -27,15 +27,16 @@
 enum job_kind { JOB_BASE_BACKUP, JOB_MAINTENANCE };
 
 enum audit_result {
-    AUDIT_INCONCLUSIVE, /* the target failed, or files expired meanwhile */
-    AUDIT_OTHER_STATE,  /* the archive differs from the core's view: it was replaced, rolled back or truncated */
+    AUDIT_INCONCLUSIVE, /* a storage request failed, or files expired during the audit */
+    AUDIT_OTHER_STATE,  /* the archive isn't as the archiver expects: it was replaced, rolled back or truncated */
     AUDIT_UNREADABLE,   /* the scan succeeded, but the newest base backup or a later change file can't be read */
     AUDIT_LISTED,
     AUDIT_INTACT, /* the scrub verified all checksums */
     AUDIT_BROKEN, /* the newest base backup or a later change file is missing or corrupt */
 };
 
-/* The job's thread owns this struct from start_job until is_done is set. At all other times, the core owns it. */
+/* The job's thread owns this struct from start_job until is_done is set. At all other times, the archiver's state
+   machine owns it. */
 struct archive_job {
     enum job_kind kind;
     const struct archiver_options *options;
@@ -44,7 +45,7 @@ struct archive_job {
     struct archive *archive; /* a separate handle for this job */
     atomic_bool is_done;
 
-    /* The core's view of the archive when the job started. */
+    /* The archiver's view of the archive when the job started. */
     struct archive_marker identity;
     struct change_header head;
     struct catalog catalog;
@@ -56,9 +57,11 @@ struct archive_job {
 
     struct {
         bool scrubs, is_writer;
-        bool frees_space; /* the target is full: remove expired objects before a change file records the expiry */
+        /* The target is full, so remove expired objects without waiting for a change file to record the expiry. */
+        bool frees_space;
         uint64_t uptime_ms;
-        /* A base backup with a lower first_file that isn't in the catalog will never be added. 0 if unknown. */
+        /* A base backup is abandoned if it isn't in the catalog and its first_file is below this number. 0 if
+           unknown. */
         uint64_t first_pending_backup;
 
         enum audit_result audit;
@@ -68,12 +71,13 @@ struct archive_job {
         bool has_more_work;
         struct {
             uint32_t failed_count;
-            enum error error; /* of the first failure */
+            enum error error; /* the error of the first failed removal */
             char text[ERROR_TEXT_BYTES];
         } removal;
         struct archive_object last_failed_removal; /* the next sweep starts after this object */
 
-        /* These persist across runs, until the core clears them. Base backups are identified by their first_file. */
+        /* These fields persist across runs of the job, until the archiver clears them. They identify base backups by
+           first_file. */
         uint64_t boundary; /* the verified retention boundary; 0 if there is none */
         uint64_t corrupt_backups[JOB_CORRUPT_BACKUPS_MAX];
         uint32_t corrupt_backup_count;

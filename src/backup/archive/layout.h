@@ -20,7 +20,7 @@
  *   archive-id   a marker with the archive's random id, which every other object repeats
  *   changes-N    change file N. Numbers are consecutive, and each file contains the SHA-256 of its predecessor
  *   merged-N-M   change files N to M, byte for byte. This object replaces the individual ones after a few minutes
- *   copy-N-ID    a base backup, which change files N and later continue. ID starts with half of the archive's id
+ *   copy-N-ID    a base backup; replay starts at change file N. ID starts with half of the archive's id
  *   end-N        a marker that records that change file N exists, so that readers detect a truncated archive
  *
  *   change files   1 ----- 41 ------- 90 | 91 ------- 150 | 151 -------
@@ -70,7 +70,7 @@ static inline struct archive_object archive_object_of(enum object_kind kind, uin
     return (struct archive_object){.kind = kind, .first = number, .last = number};
 }
 
-/* Returns the id of the base backup with this checksum. */
+/* Builds a base backup's id from the low half of the archive id and 32 bits of the backup's checksum. */
 static inline uint64_t base_backup_id(uint64_t archive_id, uint32_t checksum)
 {
     return archive_id << 32 | checksum;
@@ -98,20 +98,23 @@ static inline bool archive_owns_backup_id(uint64_t archive_id, uint64_t backup_i
 struct base_backup {
     uint64_t id;
     uint64_t chain;
-    uint64_t first_file; /* the backup includes the changes of all earlier files */
+    uint64_t first_file; /* the first change file to replay; the backup includes the changes of all earlier files */
     uint64_t revision;
     uint64_t users;                      /* see struct archive_position */
-    uint64_t size_bytes;                 /* as stored */
+    uint64_t size_bytes;                 /* the size of the stored object */
     uint64_t started_at_ms, finished_ms; /* the snapshot was taken between these times */
-    uint64_t listed_ms, listed_revision; /* from the first change file whose catalog has the backup */
+    /* The time and revision of the first change file whose catalog lists this backup. */
+    uint64_t listed_ms, listed_revision;
 
     uint64_t plain_bytes; /* uncompressed size; 0 for release 0.4, which didn't compress */
     uint64_t timeline;
-    uint64_t cluster_id;               /* 0 if release 0.4 didn't record it */
-    uint64_t listed_uptime_ms;         /* see struct change_header */
-    uint64_t kept_from, kept_to;       /* retained change files; kept_from is 0 once they have expired */
-    uint64_t until_ms, until_revision; /* the end of its chain; both 0 while the chain is open */
-    uint64_t ends_with_clock_step;     /* if set, the chain's timestamps may be wrong */
+    uint64_t cluster_id;       /* 0 if release 0.4 didn't record it */
+    uint64_t listed_uptime_ms; /* see struct change_header */
+    /* The range of change files retained for this backup; kept_from is 0 once they have expired. */
+    uint64_t kept_from, kept_to;
+    /* Where the backup's chain of change files ends; both 0 while the chain is still being written. */
+    uint64_t until_ms, until_revision;
+    uint64_t ends_with_clock_step; /* if set, the chain's timestamps may be wrong */
 
     uint8_t checksum[ARCHIVE_CHECKSUM_BYTES]; /* SHA-256 of the stored object */
 };
@@ -137,15 +140,16 @@ void catalog_add(struct catalog *catalog, const struct base_backup *backup);
 void catalog_end_chain(struct catalog *catalog, uint64_t chain, uint64_t until_ms, uint64_t until_revision,
                        bool by_clock_step);
 
-/* Return the first retained change file at or after `number`, and the last one at or before `number` (0 if there is
-   none). */
+/* catalog_next_kept returns the first retained change file at or after `number`. catalog_previous_kept returns the last
+   one at or before `number`, or 0 if there is none. */
 uint64_t catalog_next_kept(const struct catalog *catalog, uint64_t number);
 uint64_t catalog_previous_kept(const struct catalog *catalog, uint64_t number);
 
 /*
- * Returns true if no reader needs the object once a change file with this catalog exists. Later files can't change that
- * result, so an archiver that resumes after a pause deletes nothing that is needed. A base backup that isn't in the
- * catalog is obsolete only if the catalog has a later one: until then, its upload may be in flight.
+ * Returns true if no reader needs the object, provided that a change file with this catalog has been written. An
+ * obsolete object stays obsolete, so an archiver that resumes with an old catalog deletes nothing that is needed. A
+ * base backup that isn't in the catalog is obsolete only if the catalog has a later backup, because until then it may
+ * still be added.
  */
 bool catalog_is_obsolete(const struct catalog *catalog, struct archive_object object);
 

@@ -24,9 +24,9 @@ struct archive_state {
     uint64_t cluster_id, timeline, newest_timeline;
     struct store *store;
     struct store_loader *loader;
-    struct store *later_leases; /* only the leases that the changes refer to; TTL 0 means unknown */
+    struct store *later_leases; /* the leases that replayed changes refer to; a TTL of 0 means unknown */
     struct buffer sessions;     /* the payload of SNAPSHOT_CHUNK_SESSIONS */
-    struct buffer others;       /* chunks between the leases and the keys: u8 type, u32 size, payload */
+    struct buffer others; /* the snapshot chunks between the leases and the keys, each as u8 type, u32 size, payload */
     bool lacks_users;
     bool has_old_users;           /* users or roles changed after the base backup */
     uint64_t guessed_lease_count; /* leases with keys whose TTL is unknown */
@@ -47,7 +47,7 @@ struct replay {
     struct archive *archive;
     struct archive_state *state;
     uint64_t revision_max, before_ms; /* the recovery target; UINT64_MAX means no limit */
-    uint64_t timeline, chain;         /* where to search; 0 means any */
+    uint64_t timeline, chain;         /* the timeline and chain to restore from; 0 means any */
     bool allows_unlisted_backup;      /* see can_start_from_backup */
     uint64_t revision;
     uint64_t next_ms; /* when the first unapplied change was observed; 0 if unknown */
@@ -160,8 +160,9 @@ static bool replay_change_file(struct replay *replay)
     return fits;
 }
 
-/* A watch shows neither expiry nor renewal of leases, so every lease gets its full TTL. Leases granted after the base
-   backup are known only through their keys, and are revoked if no key is left. */
+/* A watch reports neither the expiry nor the renewal of leases, so every lease restarts with its full TTL. A lease
+   granted after the base backup is known only from the keys attached to it, and is revoked if none of those keys is
+   left. */
 static void finalize_leases(struct archive_state *state)
 {
     struct buffer expired_ids = {0};
@@ -189,7 +190,7 @@ static bool enter_next_chain(struct replay *replay)
 {
     const struct change_header *head = &replay->archive->file.head;
     if (replay->before_ms == UINT64_MAX && change_header_continues_revisions(head)) {
-        replay->state->complete_until_ms = 0; /* the old value came from another clock */
+        replay->state->complete_until_ms = 0; /* the previous chain's timestamps came from another clock */
         return true;
     }
     replay->end = head->cause == CHAIN_OTHER_CLUSTER ? REPLAY_TIMELINE_END : REPLAY_GAP;
@@ -263,10 +264,10 @@ static enum error replay_from(struct replay *replay, const struct base_backup *b
 
 /* ---- choosing the timeline, the chain and the base backup ---- */
 
-/* Returns true if the replay may start from this base backup. A backup is normally eligible only for targets after it
-   entered the catalog, so that an upload that finishes between two restores doesn't change their result. It is eligible
-   from its own revision if no older backup can be used: it is the first of its chain, or the older ones are expired or
-   corrupt. */
+/* Returns true if the replay may start from this base backup. Normally, the backup must have entered the catalog before
+   the recovery target, so that an upload that finishes between two restores doesn't change their result. If no older
+   backup can be used, it is enough that the backup was taken before the recovery target. That is the case if it is the
+   first of its chain, or if the older ones are expired or corrupt. */
 static bool can_start_from_backup(const struct replay *replay, size_t index)
 {
     const struct base_backup *backup = &replay->archive->catalog.backups[index];
@@ -285,9 +286,9 @@ static uint64_t chain_end_ms(const struct archive *archive, const struct base_ba
     return backup->chain == archive->newest.chain ? archive->newest.position.cutoff_ms : backup->until_ms;
 }
 
-/* Timestamps aren't ordered across chains: after a clock step, two chains may cover the same time, and a later chain
-   may have earlier times. So each chain is checked separately. Returns false, with a message in `problem`, if several
-   chains cover the target time. */
+/* Chooses the chain of change files that covers the requested time. Timestamps aren't ordered across chains: after a
+   clock step, two chains may cover the same time, and a later chain may have earlier times. So each chain is checked
+   separately. Returns false, with a message in `problem`, if several chains cover the requested time. */
 static bool choose_chain_by_time(struct replay *replay, struct buffer *problem)
 {
     const struct archive *archive = replay->archive;
@@ -502,7 +503,7 @@ uint64_t archive_state_input_bytes(const struct archive *archive)
     const struct base_backup *backup = catalog_newest(&archive->catalog);
     if (backup == NULL) return 0;
 
-    /* Most changes overwrite existing keys, so the state grows much less than the change files do. */
+    /* Most changes overwrite existing keys, so the restored data grows much less than the change files do. */
     uint64_t backup_bytes = MAX(backup->plain_bytes, backup->size_bytes);
     return backup_bytes +
            MIN(archive_listed_bytes(archive, backup->first_file, archive->last_number), backup_bytes / 2 + (64u << 20));

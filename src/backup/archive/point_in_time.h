@@ -12,12 +12,13 @@
 #include "backup/restore/snapshot_file.h"
 #include "client/methods.h"
 
-/* A revision, or a Unix time in seconds (backup/timestamp.h). If neither is set, the target is the newest state. */
+/* The point to restore: a revision, or a Unix time in seconds (backup/timestamp.h). If neither is set, the newest state
+   is restored. */
 struct recovery_target {
     store_revision revision;
     int64_t time_s;
     bool has_time;
-    uint64_t timeline; /* 0 selects the newest timeline that contains the target */
+    uint64_t timeline; /* 0 selects the newest timeline that contains the revision or time */
 };
 
 struct archive_state;
@@ -32,17 +33,18 @@ uint64_t archive_state_input_bytes(const struct archive *archive);
 /* Accepts NULL. */
 void archive_state_free(struct archive_state *state);
 
-/* Where in the archive a state comes from. */
+/* The point in the archive's history to which a state was restored. */
 struct archive_point {
-    uint64_t cluster_id;                /* of the cluster that had this state */
-    uint64_t timeline, newest_timeline; /* of the state; of the archive */
+    uint64_t cluster_id;                /* the id of the cluster that had this state */
+    uint64_t timeline, newest_timeline; /* the timeline of this state, and the newest timeline in the archive */
     store_revision revision;
-    uint64_t time_ms; /* the Unix time before which the state has all changes */
+    uint64_t time_ms; /* the state includes every change from before this Unix time */
 };
 struct archive_point archive_state_point(const struct archive_state *state);
 /* Warns if the state's users or leases may differ from those at the recovery target. */
 void archive_state_warn(const struct archive_state *state, const struct observer *observer);
-/* Serves a range request from the state, ignoring the request's revision. The response is valid until the next call. */
+/* Serves a range request from the restored state, ignoring the request's revision. The response is valid until the next
+   archive_state_range. */
 const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *state,
                                                        const Etcdserverpb__RangeRequest *request);
 /* Passes the state to `consume` as snapshot chunks. Returns ERR_IO if `consume` returns false. */

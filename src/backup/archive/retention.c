@@ -6,8 +6,8 @@
 #define COUNT_DIGITS_MAX 6u
 #define MINUTE_MS UINT64_C(60000)
 #define HOUR_MS (60 * MINUTE_MS)
-/* The catalog is divided into quarters: base backups at any rate, rate-limited ones, those that the further spans
-   retain, and those of earlier timelines. */
+/* The catalog's capacity is divided into four equal shares: for base backups taken at any rate, for rate-limited ones,
+   for those that the second and later durations of --keep retain, and for those of earlier timelines. */
 #define UNSPACED_BACKUPS_MAX (CATALOG_BACKUPS_MAX / 4)
 #define SPACED_BACKUPS_MAX (CATALOG_BACKUPS_MAX / 4)
 #define SPAN_BACKUPS_MAX (CATALOG_BACKUPS_MAX / 4)
@@ -95,8 +95,9 @@ const struct base_backup *retention_boundary(const struct retention *retention, 
     return boundary;
 }
 
-/* Returns true if a further span retains this base backup as the first of its unit, such as a day or a week. Backups
-   from release 0.4 were already thinned out, so each counts as a first. */
+/* Returns true if the second or a later duration of --keep retains this base backup, because it is the first backup of
+   its day, week or other unit. Backups from release 0.4 were already thinned out, so each counts as the first of its
+   unit. */
 static bool represents_unit(const struct retention *retention, const struct base_backup *backup,
                             const struct base_backup *previous, uint64_t uptime_ms)
 {

@@ -1,13 +1,13 @@
 /*
- * retention.h - the archive's retention policy (--keep). No I/O.
+ * retention.h - the archive's retention policy. --keep is a list of durations, called spans, such as 7d,4w. No I/O.
  *
- * Retention uses neither clocks nor timestamps. The age of a base backup is the archive's uptime (struct change_header)
- * since the backup entered the catalog, which never exceeds its real age. So wrong clocks and downtime can only extend
- * retention.
+ * Retention uses neither clocks nor timestamps. The age of a base backup is the time for which archivers have been
+ * running since the backup entered the catalog (change_header.uptime_ms). This never exceeds the real age, so wrong
+ * clocks and downtime can only extend retention.
  *
  * The *boundary* is the newest base backup that is older than the first span. Every point in that span can be restored
  * from the boundary or a later backup, so the change files of earlier backups expire. Those backups expire too, unless
- * another span retains them. Backups of an earlier timeline are exempt until the operator releases that timeline.
+ * another span retains them. Backups of an earlier timeline don't expire until the operator passes --expire-timeline.
  */
 #ifndef CORACLE_BACKUP_ARCHIVE_RETENTION_H
 #define CORACLE_BACKUP_ARCHIVE_RETENTION_H
@@ -22,12 +22,12 @@ struct retention_span {
     uint64_t count, unit_ms;
 };
 
-/* The first span retains every point in time. Each further span retains one base backup per unit, such as one per
-   week. */
+/* The parsed --keep list. Within the first span, every point in time stays restorable. Each later span retains one base
+   backup per unit; for example, 4w retains one per week for four weeks. */
 struct retention {
     struct retention_span spans[RETENTION_SPANS_MAX];
     uint32_t span_count;
-    uint64_t released_timeline; /* this timeline and earlier ones expire like the current one; 0 for none */
+    uint64_t released_timeline; /* --expire-timeline: backups of this and earlier timelines may expire; 0 for none */
 };
 
 /* Parses a duration such as "6h", with one of the units s, m, h, d and w. Returns 0 for anything else. */
@@ -37,9 +37,9 @@ uint64_t retention_parse_duration_ms(const char *text);
 bool retention_parse(const char *text, uint64_t copy_interval_ms, struct retention *out,
                      char problem[static ERROR_TEXT_BYTES]);
 
-/* Returns the boundary among the base backups whose first_file is below `below_file`. Returns NULL if there is none, or
-   if no change files would expire. The caller must verify the backup, and call again for an earlier one if it is
-   corrupt. */
+/* Returns the retention boundary (the newest base backup that is older than the first span), considering only backups
+   whose first_file is below `below_file`. Returns NULL if there is none, or if no change files would expire. The caller
+   must verify the backup. If it is corrupt, the caller repeats the call to get an earlier one. */
 const struct base_backup *retention_boundary(const struct retention *retention, const struct catalog *catalog,
                                              uint64_t uptime_ms, uint64_t below_file);
 
@@ -47,7 +47,8 @@ const struct base_backup *retention_boundary(const struct retention *retention, 
    the backups that no span retains. The newest backup never expires. Returns true if the catalog changed. */
 bool retention_apply(const struct retention *retention, uint64_t uptime_ms, uint64_t boundary, struct catalog *catalog);
 
-/* Returns the minimum uptime between optional base backups that keeps the catalog from filling up. Usually 0. */
+/* Returns the minimum time between optional base backups, which keeps the catalog from filling up. It is 0 unless the
+   catalog is at least a quarter full. */
 uint64_t retention_backup_spacing_ms(const struct retention *retention, const struct catalog *catalog);
 
 #endif

@@ -14,7 +14,7 @@
 struct mirror_batch {
     Etcdserverpb__RequestOp **operations;
     size_t count, capacity;
-    size_t bytes;       /* of keys and values */
+    size_t bytes;       /* the total size of the keys and values */
     struct arena arena; /* holds the operations */
 };
 
@@ -24,8 +24,8 @@ void mirror_batch_set(struct mirror_batch *batch, size_t index, struct bytes key
 struct bytes mirror_batch_key(const struct mirror_batch *batch, size_t index);
 /* Returns the index of the operation on this key, or batch->count if there is none. */
 size_t mirror_batch_find(const struct mirror_batch *batch, struct bytes key);
-/* Appends an error message that names the key of an operation which is too large for the destination even on its
-   own. */
+/* Appends an error message for an operation that is too large for the destination, even in a transaction of its own.
+   The message names the operation's key. */
 void mirror_batch_explain_too_large(const struct mirror_batch *batch, size_t index, struct buffer *out);
 /* Returns a transaction that reads MIRROR_KEY and then the batch's keys, without values. It is allocated in the batch's
    arena. */

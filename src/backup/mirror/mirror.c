@@ -11,24 +11,27 @@
 /* ---- verifying the source's history ---- */
 
 /*
- * Verifying the source's history. These checks only read.
+ * These checks verify that the source still has the history that was mirrored. They write nothing.
  *
  * A source that was wiped, restored from an older backup or replaced may have the same address, the same cluster id,
  * and soon a higher revision. Mirroring it would destroy what may be the last copy of the lost keys. So the source is
- * verified in these steps:
+ * verified against the position stored in the destination (position.h), in these steps:
  *
- * 1. Its cluster id must match the position, and its revision must not be lower.
- * 2. If its change at the position's revision has the recorded fingerprint, it is verified. This costs one short watch.
+ * 1. The source's cluster id must match the position's, and its revision must not be lower.
+ * 2. If the source's change at the position's revision has the recorded fingerprint, the source is verified. This costs
+ *    one short watch.
  * 3. Otherwise, usually after a compaction, all keys of both clusters are compared. A key that is unchanged in the
  *    source since the position must have the same value in the destination.
  * 4. A key that only the destination has was either deleted or lost, and after a compaction the two cases are
  *    indistinguishable. It wasn't lost if the source's history includes the creation of the destination's newest key.
- *    So the source must still have that key with the same create revision, or the last change that was copied.
+ *    As evidence, the source must still have either that newest key with the same create revision, or the last change
+ *    that was copied.
  *
  * Step 4 fails closed: it also rejects a source that really deleted the newest key, and compacted the deletion.
  */
 
-/* A revision may have no events, such as the first revision of a restored cluster. The watch then sends nothing. */
+/* How long to wait for the events of a revision. If it has none, like the first revision of a restored cluster, the
+   watch sends nothing. */
 #define LAST_CHANGE_WAIT (2 * TIME_NS_PER_S)
 
 static bool is_source_plausible(const struct mirror_status *status, struct buffer *reason)
@@ -92,8 +95,8 @@ struct evidence {
     uint64_t missing_count; /* keys of the destination that the source lacks, or has recreated */
 };
 
-/* If this is one of the position's newest keys, checks its create revision in the source. Returns the contradiction, or
-   NULL. */
+/* If the mirror's position lists this key among the newest, checks that its create revision in the source matches.
+   Returns a description of the mismatch, or NULL. */
 static const char *check_newest_key(struct evidence *evidence, const Mvccpb__KeyValue *original)
 {
     const struct mirror_position *position = &evidence->status->position;
@@ -166,8 +169,9 @@ static struct session *compare_all_keys(struct session *source, store_revision r
     return failed;
 }
 
-/* Verifies the source against the position in `status`, which must exist. Returns the session whose request failed, or
-   NULL. If the source fails verification, appends the cause to `reason`; otherwise leaves `reason` unchanged. */
+/* Verifies the source against the mirror's stored position in `status`; there must be one. Returns the session whose
+   request failed, or NULL. If the source fails verification, appends the cause to `reason`; otherwise leaves `reason`
+   unchanged. */
 static struct session *mirror_history_check(struct session *source, struct session *destination,
                                             const struct mirror_status *status, const struct observer *observer,
                                             struct buffer *reason)
@@ -185,7 +189,8 @@ static struct session *mirror_history_check(struct session *source, struct sessi
 
 /* ---- the state of a run ---- */
 
-/* Together with the position, a transaction stays within the default operation limit of etcd and Coracle. */
+/* With one more operation for the mirror's position, a transaction still fits the default operation limit of etcd and
+   Coracle. */
 #define BATCH_KEYS_MAX 127u
 #define ATTEMPT_PAUSE TIME_NS_PER_S
 /* How often an idle mirror checks both clusters. Without this check, a wiped destination would stay empty until the
@@ -195,7 +200,7 @@ static struct session *mirror_history_check(struct session *source, struct sessi
 /* What to do after an attempt has ended. */
 enum next_step { RETRY_AFTER_PAUSE, RETRY_AT_ONCE, STOP };
 
-/* Functions on this struct that return bool return false if the attempt must end. */
+/* The functions below that take this struct and return bool return false if the current attempt to mirror must end. */
 struct mirror_run_state {
     const struct mirror_options *options;
     struct session *source, *destination;
@@ -203,16 +208,18 @@ struct mirror_run_state {
     enum next_step next;
     enum mirror_end end; /* valid if `next` is STOP */
 
-    struct mirror_status status; /* its position already includes the pending batch */
+    struct mirror_status status; /* status.position already includes the changes in `batch` */
     bool must_copy;
     bool discards_other_writes; /* the operator has requested a full sync, which hasn't started yet */
-    const char *accept_token;   /* NULL once it is invalid */
-    uint64_t proven_connection; /* the connection on which the source was verified; 0 if there is none */
+    /* The operator's permission to mirror a source with another history; NULL once it is invalid. */
+    const char *accept_token;
+    /* The number of the connection on which the source's history was verified; 0 for none. */
+    uint64_t proven_connection;
     /* End of the grace period for permanent errors; 0 if none has occurred since the last success. */
     time_ns grace_ends_at;
 
     struct mirror_batch batch;
-    size_t batch_keys_max, batch_bytes_max; /* reduced until the destination accepts the batches */
+    size_t batch_keys_max, batch_bytes_max; /* reduced whenever the destination rejects a batch as too large */
 };
 
 static bool stop_mirror(struct mirror_run_state *mirror, enum mirror_end end, const char *text)
@@ -231,7 +238,7 @@ static bool fail_attempt(struct mirror_run_state *mirror, struct session *sessio
 
 /* ---- writing ---- */
 
-/* Invariant 3. */
+/* Returns true if the source's history was verified on the current connection (invariant 3 in mirror.h). */
 static bool source_is_proven(const struct mirror_run_state *mirror)
 {
     return mirror->proven_connection == session_connection_number(mirror->source);
@@ -264,7 +271,7 @@ static void record_other_writes(struct mirror_run_state *mirror, store_revision 
     position->others.last = last;
 }
 
-/* Enforces invariant 4: stops the mirror if the batch would overwrite another client's write. */
+/* Stops the mirror if the batch would overwrite a key that another client has written (invariant 4 in mirror.h). */
 static bool check_other_writes(struct mirror_run_state *mirror)
 {
     struct mirror_batch *batch = &mirror->batch;
@@ -285,8 +292,8 @@ static bool check_other_writes(struct mirror_run_state *mirror)
         if (!is_range || result->response_range->n_kvs == 0) continue;
         const Mvccpb__KeyValue *kv = result->response_range->kvs[0];
         if (mirror_owns_key(kv)) {
-            /* A delayed request of this mirror may have written the keys. The conditional write will fail, and the next
-               attempt checks again. */
+            /* The stored position has changed, so a delayed request of this mirror may have written these keys.
+               Continue: the conditional write will fail, and the next attempt checks again. */
             if (kv->mod_revision != mirror->status.written_at) return true;
             continue;
         }
@@ -299,7 +306,7 @@ static bool check_other_writes(struct mirror_run_state *mirror)
     return true;
 }
 
-/* Writes the batch and the position. */
+/* Writes the batch and the mirror's position to the destination, in one transaction. */
 static bool mirror_write_batch(struct mirror_run_state *mirror)
 {
     if (!source_is_proven(mirror) || !check_other_writes(mirror)) return false;
@@ -315,7 +322,7 @@ static bool mirror_write_batch(struct mirror_run_state *mirror)
     unchanged.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
     unchanged.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
     unchanged.mod_revision = mirror->status.written_at;
-    if (mirror->status.written_at == 0) { /* invariant 2: the first write requires an empty destination */
+    if (mirror->status.written_at == 0) { /* the first write requires an empty destination (invariant 2 in mirror.h) */
         unchanged.key = unchanged.range_end = (ProtobufCBinaryData){.data = (uint8_t *)"", .len = 1};
     }
     Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
@@ -405,7 +412,7 @@ static bool copy_revision(struct mirror_run_state *mirror, Mvccpb__Event **event
 {
     struct mirror_batch *batch = &mirror->batch;
     size_t bytes = 0;
-    bool repeats_key = false; /* readers of the destination should see both changes */
+    bool repeats_key = false; /* if a key changes twice, write two transactions, so that readers see both changes */
     for (size_t i = 0; i < count; i++) {
         bytes += events[i]->kv->key.len + events[i]->kv->value.len;
         repeats_key |= mirror_batch_find(batch, proto_bytes(events[i]->kv->key)) < batch->count;
@@ -504,7 +511,7 @@ static void follow_changes(struct mirror_run_state *mirror)
 
 /* ---- attempts ---- */
 
-/* Invariant 2. */
+/* Stops the mirror unless the destination is new or already a mirror (invariant 2 in mirror.h). */
 static bool check_destination(struct mirror_run_state *mirror)
 {
     const struct mirror_status *status = &mirror->status;
@@ -537,7 +544,8 @@ static void begin_first_copy(struct mirror_status *status)
         .source_id = status->source_id, .phase = MIRROR_FIRST_COPY, .from = status->source_revision};
 }
 
-/* Invariant 3. */
+/* Stops the mirror if the source's history differs from what was mirrored, unless the operator has accepted that
+   (invariant 3 in mirror.h). */
 static bool check_source(struct mirror_run_state *mirror)
 {
     struct mirror_outcome *outcome = mirror->outcome;
@@ -567,8 +575,8 @@ static bool prepare_attempt(struct mirror_run_state *mirror)
     if (failed != NULL) return fail_attempt(mirror, failed);
     if (!check_destination(mirror)) return false;
 
-    /* If the mirror has only fallen behind a compaction, the earlier verification still holds. A new one might be
-       impossible. */
+    /* Keep the earlier verification of the source if only a compaction interrupted the mirror. After the compaction,
+       verifying again might be impossible. */
     uint64_t connection = session_connection_number(mirror->source);
     bool is_proven = source_is_proven(mirror) && status->written_at == last_written_at &&
                      mirror->accept_token == NULL && status->source_id == status->position.source_id &&
@@ -598,7 +606,8 @@ static void run_attempt(struct mirror_run_state *mirror)
 /* Returns true if another attempt may succeed after this failure. */
 static bool mirror_may_retry(struct mirror_run_state *mirror, struct session *failed)
 {
-    if (mirror->status.source_revision == 0) return false; /* an address or a credential is probably wrong */
+    /* Nothing has succeeded yet, so an address or a credential is probably wrong. */
+    if (mirror->status.source_revision == 0) return false;
     if (session_failed_permanently(failed)) {
         if (mirror->grace_ends_at == 0) mirror->grace_ends_at = session_now(failed) + SESSION_PERMANENT_ERROR_GRACE;
         return session_now(failed) < mirror->grace_ends_at;
@@ -635,7 +644,7 @@ enum mirror_end mirror_run(const struct mirror_options *options, struct mirror_o
             bool is_source = out->failed == mirror.source;
             logger_warn(options->logger, "a request failed; retrying", "reason=\"%s\"",
                         session_explain_error(out->failed, is_source ? "the source" : "the destination", text));
-            /* Behind a proxy, the connection may survive a replacement of the cluster. */
+            /* Verify the source again. Behind a proxy, the connection may survive a replacement of the cluster. */
             if (is_source && session_error(mirror.source) != ERR_COMPACTED) mirror.proven_connection = 0;
         }
 

@@ -26,7 +26,8 @@
 /* All pointers are borrowed. The sessions must not handle signals. */
 struct mirror_options {
     struct session *source, *destination;
-    bool copies_again;        /* start with a full sync, overwriting other clients' keys; invariant 3 still holds */
+    /* Start with a full sync, overwriting other clients' keys; the source's history is still verified. */
+    bool copies_again;
     const char *accept_token; /* mirror_outcome.token of an earlier run, or NULL */
     const struct observer *observer;
     struct logger *logger;
@@ -34,17 +35,18 @@ struct mirror_options {
 
 struct mirror_outcome {
     struct session *failed; /* for MIRROR_REQUEST_FAILED; session_error has the reason */
-    struct buffer text;     /* otherwise the error message, not NUL-terminated; the caller frees it */
-    /* For MIRROR_OTHER_HISTORY: the accept token that lets one run overwrite the destination from this source. It is
-       derived from the position, so any write by the mirror invalidates it. */
+    struct buffer text;     /* for other outcomes, the error message; not NUL-terminated; the caller frees it */
+    /* For MIRROR_OTHER_HISTORY: a token that the operator can pass as accept_token, to let one run overwrite the
+       destination from this source. It is derived from the stored position, so any write by the mirror invalidates
+       it. */
     char token[MIRROR_ACCEPT_TOKEN_BYTES];
 };
 
 enum mirror_end {
-    MIRROR_REQUEST_FAILED,    /* with an error that a retry can't fix */
-    MIRROR_WRONG_DESTINATION, /* nothing was written */
-    MIRROR_OTHER_HISTORY,     /* nothing was written since the source changed */
-    MIRROR_OTHER_WRITER,      /* invariant 4 */
+    MIRROR_REQUEST_FAILED,    /* a request failed with an error that a retry can't fix */
+    MIRROR_WRONG_DESTINATION, /* the destination is unsuitable, and nothing was written to it */
+    MIRROR_OTHER_HISTORY,     /* the source's history differs from what was mirrored; none of it was copied */
+    MIRROR_OTHER_WRITER,      /* the mirror would have overwritten a key that another client wrote (invariant 4) */
     MIRROR_KEY_TOO_LARGE,
 };
 

@@ -58,10 +58,12 @@ void mirror_newest_keys_update(struct mirror_newest_keys *newest, const Mvccpb__
     }
     if (!counts) return;
 
-    if (newest->count == 0) keys[newest->count++] = (struct mirror_newest_key){0}; /* there are no other keys */
+    /* A sentinel with create revision 0 records that there are no older keys. */
+    if (newest->count == 0) keys[newest->count++] = (struct mirror_newest_key){0};
     index = 0;
     while (index < newest->count && keys[index].created > kv->create_revision) index++;
-    /* An older key can't be appended: keys between it and the last entry may have been dropped. */
+    /* Ignore a key that is older than every listed key. Newer keys may have been dropped from the list, so appending it
+       could leave a gap. */
     if (index == newest->count) return;
     if (newest->count < MIRROR_NEWEST_KEYS_MAX) newest->count++;
     memmove(&keys[index + 1], &keys[index], (newest->count - 1 - index) * sizeof keys[0]);

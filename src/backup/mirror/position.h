@@ -16,7 +16,7 @@
 #include "base/types.h"
 #include "session/session.h"
 
-/* This key is neither copied nor compared. */
+/* The key in the destination that stores the mirror's position. It is neither copied nor compared. */
 #define MIRROR_KEY "coracle-mirror"
 #define MIRROR_NEWEST_KEYS_MAX 8u
 #define MIRROR_POSITION_BYTES 640u
@@ -30,8 +30,8 @@ enum mirror_phase {
 
 /*
  * The destination's most recently created keys, newest first. Keys with a lease are excluded, since they are expected
- * to disappear. Every key that isn't listed was created no later than the last entry. An entry with hash 0 is only such
- * a bound, not a key.
+ * to disappear. Every key that isn't listed was created no later than the last entry. An entry with hash 0 represents
+ * no key, and only provides that upper bound.
  */
 struct mirror_newest_keys {
     struct mirror_newest_key {
@@ -41,11 +41,11 @@ struct mirror_newest_keys {
     size_t count;
 };
 
-/* All revisions are the source's, except those of `others`. */
+/* All revisions refer to the source cluster, except those in `others`. */
 struct mirror_position {
     uint64_t source_id;
     enum mirror_phase phase;
-    store_revision from, to; /* each key is as it was at some revision in this range */
+    store_revision from, to; /* each key in the destination matches the source at some revision in this range */
     uint64_t last_change;    /* the fingerprint of a change at revision `to`; 0 if none is known */
     struct mirror_newest_keys newest;
     /* A range of the destination's revisions that covers all writes by other clients; zero if there were none. */
@@ -58,10 +58,13 @@ struct mirror_position {
 struct mirror_status {
     uint64_t source_id, destination_id;
     store_revision source_revision, destination_revision;
-    bool source_mirrors_destination; /* the source has a position, too, which names the destination */
+    /* The source itself stores a mirror position, which names the destination as its source. */
+    bool source_mirrors_destination;
 
-    store_revision written_at; /* the destination's revision at which the position was written; 0 if it has none */
-    struct mirror_position position; /* zero if it has none. It may name another source */
+    /* The destination's revision at which the position was written; 0 if there is no position. */
+    store_revision written_at;
+    /* The position stored in the destination, possibly for another source; zero if there is none. */
+    struct mirror_position position;
 };
 
 /* Queries both clusters, the source last. Returns NULL, or the session whose request failed. */
@@ -69,14 +72,15 @@ struct session *mirror_status_read(struct session *source, struct session *desti
 
 /* Returns true if the destination has exactly the keys of revision `to`. */
 bool mirror_position_is_exact(const struct mirror_position *position);
-/* Returns `out`. */
+/* Formats the position as it is stored in the destination. Returns `out`. */
 const char *mirror_position_format(const struct mirror_position *position, char out[static MIRROR_POSITION_BYTES]);
 /* Returns false, and leaves `out` unchanged, if the text isn't a position. */
 bool mirror_position_parse(struct bytes text, struct mirror_position *out);
 
 bool mirror_owns_key(const Mvccpb__KeyValue *kv);
 
-/* This hash and the fingerprint are stored in the position, and are never 0. They detect accidents, not attacks. */
+/* The results of mirror_hash and mirror_fingerprint are stored in the position, and are never 0. They detect accidents,
+   not attacks. */
 uint64_t mirror_hash(struct bytes bytes);
 /* Hashes the key, the value, both revisions and the version. A put has the same fingerprint in a watch event and in a
    range response. */

@@ -57,7 +57,7 @@ struct drill_directory {
 /* Directories with this prefix are removed automatically, so it must be one that no user would choose. */
 #define NAME_PREFIX ".coracle-drill-"
 #define NAME_TEMPLATE NAME_PREFIX "XXXXXX"
-/* Another drill's sweep may remove a new directory before it is locked. */
+/* Creation is retried, because another drill's cleanup may remove a new directory before it is locked. */
 #define CREATE_ATTEMPTS 3
 #define WALK_DESCRIPTORS_MAX 8
 
@@ -103,7 +103,7 @@ static int open_unnamed_file(const char *directory)
     return fd;
 }
 
-/* Idempotent. */
+/* Removes the temporary directory and its files. Idempotent. */
 static void drill_directory_remove(struct drill_directory *directory)
 {
     if (directory->snapshot_fd >= 0) close(directory->snapshot_fd);
@@ -226,7 +226,8 @@ static bool compare_lease(struct drill_comparison *comparison, const struct snap
     const struct lease *restored = store_lease_find(comparison->leases, item->lease);
     if (restored != NULL && restored->ttl_s == live->grantedttl) return true;
 
-    /* Leases have no history, so the id may have been revoked and granted again. An unchanged key rules that out. */
+    /* The TTLs differ, but leases have no history: the lease may have been revoked, and granted again with the same id.
+       Report a difference only if the key is unchanged, which rules that out. */
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
     range.key = proto_binary(item->key);
     range.keys_only = true;
@@ -261,8 +262,8 @@ static bool compare_key_versions(struct drill_comparison *comparison, const stru
     return true;
 }
 
-/* Consumes the cluster's keys before `key` (all keys if it is NULL), which the snapshot lacks. Returns the cluster's
-   next key, or NULL. */
+/* Consumes the cluster's keys that sort before `key`, or all keys if `key` is NULL. The snapshot lacks these keys, so
+   those that should be in it are reported. Returns the cluster's next key, or NULL. */
 static const Mvccpb__KeyValue *skip_missing_keys(struct drill_comparison *comparison, const struct bytes *key)
 {
     const Mvccpb__KeyValue *live;
@@ -414,7 +415,8 @@ static bool worker_fail_request(struct worker *worker)
                       session_explain_error(worker->session, "the cluster can't be read", text));
 }
 
-/* Returns the header of a linearizable read, which is valid until the next request, or NULL with the result set. */
+/* Performs a linearizable read, and returns the response header, which is valid until the next request. On failure,
+   returns NULL and sets worker->result. */
 static const Etcdserverpb__ResponseHeader *worker_read_cluster_header(struct worker *worker)
 {
     /* Requesting all keys also detects missing permissions early. */
@@ -477,7 +479,7 @@ static struct archive_state *worker_load_state(struct worker *worker, bool is_fi
     return state;
 }
 
-/* Checks that the state belongs to this cluster, and is recent. */
+/* Checks that the restored state belongs to this cluster, and is recent. */
 static bool worker_check_origin(struct worker *worker, struct archive_point point)
 {
     struct drill_result *result = &worker->result;
@@ -551,8 +553,8 @@ static bool worker_compare_chunk(void *user, const struct snapshot_header *heade
     return drill_comparison_feed(&worker->comparison, chunk);
 }
 
-/* Forwards progress only while the files are loading. This hides node_data_read's "saving" phase, which is the
-   comparison here. */
+/* Forwards progress only while the files are loading. The comparison runs during node_data_read's "saving" phase and
+   reports its own progress, so that phase is hidden. */
 static void worker_send_loading_progress(void *user, const struct observer_progress *progress)
 {
     const struct worker *worker = user;
@@ -645,7 +647,8 @@ static _Noreturn void worker_main(const struct drill_options *options, pid_t sup
 
 static const int stop_signals[] = {SIGINT, SIGTERM, SIGHUP};
 
-/* Skips ignored signals, which would become pending if they were blocked. */
+/* Blocks SIGINT, SIGTERM and SIGHUP. Signals that the process ignores are left alone, since blocking would let them
+   become pending. */
 static void block_stop_signals(sigset_t *mask_before)
 {
     sigset_t signals;
@@ -671,7 +674,7 @@ static bool supervisor_must_abort(struct drill_result *result)
 
     struct drill_resources resources;
     char text[ERROR_TEXT_BYTES];
-    /* The worker will report this error. */
+    /* If the measurement fails, don't abort: the worker process reports the same error. */
     if (!drill_resources_measure(drill_directory_parent(), &resources, text)) return false;
     const char *shortage = drill_resources_shortage(&resources);
     if (shortage != NULL) {

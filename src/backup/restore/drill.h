@@ -17,7 +17,8 @@
 #include "backup/observer.h"
 #include "session/session.h"
 
-/* The drill fails if the archive is behind the cluster, and its newest state is older than --interval plus this. */
+/* The drill fails if the archive is behind the cluster, and its newest state is older than the archiver's --interval
+   plus this margin. */
 #define DRILL_LAG_MS_MAX (15u * 60 * 1000)
 
 /* All pointers are borrowed for the call. */
@@ -34,9 +35,10 @@ struct drill_options {
 #define DRILL_LEASES_MAX 1000u
 
 struct drill_stats {
-    uint64_t key_count;     /* restored keys */
-    uint64_t skipped_count; /* restored keys that can't be verified: changed or deleted since, and compacted */
-    uint64_t lease_count;   /* leases whose TTL was compared */
+    uint64_t key_count; /* restored keys */
+    /* Restored keys that can't be verified, because they changed later and the history is compacted. */
+    uint64_t skipped_count;
+    uint64_t lease_count; /* leases whose TTL was compared */
     uint64_t difference_count;
     char examples[DRILL_EXAMPLES_MAX][DRILL_EXAMPLE_BYTES]; /* the first differences: a quoted key, and what differs */
 };
@@ -50,12 +52,12 @@ enum drill_outcome {
 struct drill_result {
     enum drill_outcome outcome;
     enum error error;                        /* ERR_OK if and only if the drill passed */
-    char problem[SESSION_EXPLANATION_BYTES]; /* the error message, or ""; never contains a key */
+    char problem[SESSION_EXPLANATION_BYTES]; /* the error message, or ""; never contains the name of a stored key */
 
-    /* These are 0 if the drill stopped before it determined them. */
-    store_revision revision;         /* of the restored state */
-    store_revision cluster_revision; /* just before the archive was read */
-    uint64_t time_ms;                /* Unix time; the state has all changes before it */
+    /* The following fields are 0 if the drill stopped before it determined them. */
+    store_revision revision;         /* the revision of the restored state */
+    store_revision cluster_revision; /* the cluster's revision just before the archive was read */
+    uint64_t time_ms;                /* the restored state has every change from before this Unix time */
     uint64_t memory_estimate_bytes, memory_peak_bytes;
     struct drill_stats tally;
 };

@@ -21,10 +21,10 @@ struct drill_pool {
 
 struct drill_resources {
     struct drill_pool machine, cgroup; /* memory; reclaimable page cache counts as free */
-    uint64_t process_free_bytes;       /* until RLIMIT_DATA or RLIMIT_AS is reached */
-    const char *directory;             /* for temporary files; borrowed */
-    struct drill_pool disk;            /* the file system of `directory` */
-    bool is_disk_in_memory;            /* that file system is a tmpfs or ramfs */
+    uint64_t process_free_bytes; /* how much the process may allocate before it reaches RLIMIT_DATA or RLIMIT_AS */
+    const char *directory;       /* for temporary files; borrowed */
+    struct drill_pool disk;      /* the file system of `directory` */
+    bool is_disk_in_memory;      /* that file system is a tmpfs or ramfs */
 };
 
 struct drill_budget {
@@ -41,8 +41,9 @@ bool drill_resources_measure(const char *directory, struct drill_resources *out,
 bool drill_budget_plan(const struct drill_resources *resources, uint64_t input_bytes, struct drill_budget *out,
                        char text[static ERROR_TEXT_BYTES]);
 
-/* Returns "memory" or "temporary disk space" if less than half of that reserve is free, for whatever reason. A running
-   drill must then stop. Otherwise returns NULL. Deterministic. */
+/* Returns "memory" or "temporary disk space" if the free amount of that resource is below half of the reserve left
+   for nodes. A running drill must then stop, even if it didn't cause the shortage. Otherwise returns NULL.
+   Deterministic. */
 const char *drill_resources_shortage(const struct drill_resources *resources);
 
 #endif

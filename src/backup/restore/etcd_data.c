@@ -28,10 +28,10 @@
 
 struct etcd_data_reader {
     struct offline_log log;
-    struct snapshot_header *header; /* of the snapshot that `log` was loaded from */
+    struct snapshot_header *header; /* the header of the snapshot that `log` was loaded from */
     struct arena arena;
     struct buffer text;  /* decoded data that the current command points to */
-    uint64_t next_index; /* the first entry that the database doesn't have */
+    uint64_t next_index; /* the index of the first WAL entry that the database doesn't include */
     snapshot_chunk_consumer *consume;
     void *user;
     char *error_text;
@@ -233,8 +233,8 @@ static enum error replay_etcd_wal(struct etcd_data_reader *reading, struct bytes
 {
     enum error error = etcd_db_read(database, load_etcd_chunk, reading, reading->error_text);
     if (error != ERR_OK) return error;
-    /* The first entry adds a member, so a database with keys has an index above 1. Index 1 therefore means that the
-       index is missing. */
+    /* etcd's first entry adds a member, so a database with keys has a consistent index above 1. If such a database
+       reports index 1, its consistent index is missing. */
     if (reading->header->index == 1 && reading->header->position > 1) {
         return error_format(reading->error_text, ERR_CORRUPT_FILE,
                             "the database is corrupt: it has no consistent index");
@@ -334,7 +334,7 @@ bool etcd_data_lacks_log(const char *database)
 {
     struct stat status;
     char *directory = find_wal_directory(database);
-    /* A backup ends with a SHA-256, so its size isn't aligned. */
+    /* A backup ends with a SHA-256, so unlike a live database, its size isn't a multiple of SNAPSHOT_COPY_ALIGNMENT. */
     bool is_backup = stat(database, &status) != 0 || status.st_size % SNAPSHOT_COPY_ALIGNMENT != 0;
     bool lacks = directory == NULL && !is_backup;
     mem_free(directory);

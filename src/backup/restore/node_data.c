@@ -117,8 +117,8 @@ static bool chunks_next(struct chunk_scanner *chunks, struct snapshot_chunk *out
     return false;
 }
 
-/* Rewinds to the start of the file, since the search for a corrupt header may have read all of it. The header chunk is
-   verified with id 0, and all other chunks with `snapshot_id`. */
+/* Rewinds the scanner to the start of the file, because searching for a corrupt header may have consumed the entire
+   file. The header chunk's checksum uses snapshot id 0, so the scan with `snapshot_id` skips that chunk. */
 static void begin_after_header(struct chunk_scanner *chunks, uint64_t snapshot_id)
 {
     chunks->offset = 0;
@@ -214,7 +214,8 @@ static void visit_snapshot(void *user, const char *name)
     if (!snapshot_name_parse(own_name, &epoch)) return;
     struct found_snapshot found = {.path = path_join(search->directory, name)};
     bool known = examine_snapshot(search, epoch, &found);
-    /* The node stopped while writing this snapshot. The log has everything that the snapshot lacks. */
+    /* A snapshot that is newer than the metadata and incomplete was being written when the node stopped. Ignore it: the
+       WAL still has all of its entries. */
     bool is_unfinished = !found.intact && search->metadata.epoch > 0 && epoch > search->metadata.epoch;
     if (known && !is_unfinished) keep_if_newer(found.intact ? search->intact : search->corrupt, &found);
     found_snapshot_free(&found);
@@ -243,7 +244,7 @@ static void snapshots_find(struct disk *disk, const char *directory, const struc
  */
 struct snapshot_salvage {
     struct replog *replog;
-    struct store *leases; /* only the leases that were recovered */
+    struct store *leases; /* a store that holds only the recovered leases */
     struct buffer *missing;
     store_revision revision;
     struct buffer kept;
@@ -281,8 +282,8 @@ static enum error salvage_keys(struct snapshot_salvage *salvage, struct bytes pa
     while (snapshot_item_next(&reader, &item)) {
         if (item.key.size > 0) report_key_gap(salvage, &item);
         if (!snapshot_item_exists(&item)) continue;
-        /* Detach the key from a lost lease. Otherwise a later lease with the same id would own the key, but only on
-           members that load a snapshot. */
+        /* Detach the key from a lease that was lost. Otherwise, a later lease with the same id would own the key on
+           members that load a snapshot, but not on the others. */
         if (store_lease_find(salvage->leases, item.lease) == NULL) item.lease = 0;
         snapshot_item_append(&salvage->kept, &item);
         if (item.mod_revision != salvage->revision) continue;
@@ -342,8 +343,8 @@ static enum error salvage_chunk(struct snapshot_salvage *salvage, const struct s
         buffer_append(&salvage->users, chunk->payload.data, chunk->payload.size);
         return ERR_OK;
     }
-    /* Drop the revision times. If some were lost, changes would be dated too early, and `coracle undo` would keep
-       them. */
+    /* Drop the timestamps of revisions. If some of them were lost, later changes would appear older than they are, and
+       `coracle undo` wouldn't revert them. */
     if (chunk->type == KV_CHUNK_TIMES) return ERR_OK;
     if (chunk->type == SNAPSHOT_CHUNK_SESSIONS) salvage->has_sessions = true;
     if (chunk->type == KV_CHUNK_LEASES) {
@@ -418,7 +419,7 @@ static enum error found_snapshot_load(struct disk *disk, const struct found_snap
 /* Each lost change is replaced by a put of this placeholder key, which is deleted at the end. */
 static const char placeholder_key[] = "\0coracle lost\0\x9d\xe1\x1f\x52\xc4\x07\xb6\x3a";
 #define PLACEHOLDER_KEY bytes_of(placeholder_key, sizeof placeholder_key - 1)
-/* A gap of more entries than this gets no placeholders. */
+/* If more consecutive entries than this are lost, no placeholder puts are applied for them. */
 #define PLACEHOLDERS_MAX 10000000u
 
 struct segment_file {
@@ -439,7 +440,7 @@ struct node_data_reader {
     struct segment_file *segments;
     size_t segment_count, segment_capacity;
     struct wal_salvage *salvage;
-    struct offline_log log; /* its entries are renumbered, skipping the lost ones */
+    struct offline_log log; /* replays the salvaged entries, renumbered to skip the lost ones */
     uint64_t placeholder_count;
 };
 
@@ -743,8 +744,9 @@ static void replay_salvaged_log(struct node_data_reader *reading)
     }
 }
 
-/* Returns true if a witness has dropped entries that no snapshot covers (replog/running_member_internal.h), and then records the
-   end of its log in the report. Replaying the remaining entries would produce a state that never existed. */
+/* Returns true if the files are from a witness that has dropped entries that no snapshot covers
+   (replog/running_member_internal.h). Replaying the remaining entries would produce a state that never existed. In that
+   case, also records the end of the log in the report. */
 static bool lacks_state(const struct node_data_reader *reading)
 {
     struct node_data_report *report = reading->report;
@@ -782,7 +784,7 @@ static enum error replay_and_write(struct node_data_reader *reading, char text[s
     if (report->missing.size > 0 && revision > 1) {
         apply_synthetic_command(log, (struct command){COMMAND_COMPACT, .compact = revision}, 1);
     }
-    /* `coracle restore` derives the new cluster's id from this id. */
+    /* `coracle restore` derives the new cluster's id from this snapshot id. */
     uint64_t id = random_mix(log->chain ^ random_mix(reading->log_id ^ log->next_index)) | 1;
     enum error error = log->next_index > 1 ? ERR_OK : ERR_NO_FILE;
     if (error == ERR_OK && reading->consume != NULL) error = offline_log_write(log, id, forward_node_chunk, reading);

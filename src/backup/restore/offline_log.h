@@ -22,7 +22,8 @@ struct offline_log {
     uint32_t chain;
 };
 
-/* `header` must have the cluster id and at least one member. It is borrowed until offline_log_begin. */
+/* Creates an empty log and store. `header` must have the cluster id and at least one member, and is borrowed until
+   offline_log_begin. */
 void offline_log_open(struct offline_log *log, const struct snapshot_header *header);
 /* Finishes loading. The first new entry gets index header->index + 1. */
 void offline_log_begin(struct offline_log *log, const struct snapshot_header *header);
@@ -35,7 +36,7 @@ store_revision offline_log_revision(struct offline_log *log);
 /* Passes the state to `consume` as snapshot chunks. Returns ERR_IO if `consume` returns false. */
 enum error offline_log_write(struct offline_log *log, uint64_t snapshot_id, snapshot_chunk_consumer *consume,
                              void *user);
-/* `log` may be all zero. */
+/* Frees the log and its store. Accepts a zeroed struct. */
 void offline_log_close(struct offline_log *log);
 
 #endif

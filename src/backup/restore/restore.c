@@ -38,16 +38,16 @@
 
 #define EPOCH 1u
 
-/* More revisions than any cluster creates after its last backup: 116 days at 100,000 changes per second. With a power
-   of ten, the old revision stays recognizable. Even 9,000 successive restores stay below 2^53, up to which all JSON
-   parsers are exact. */
+/* The revision bump exceeds the number of revisions that any cluster creates after its last backup: it would take 116
+   days at 100,000 changes per second. It is a power of ten, so the old revision stays recognizable. Even after 9,000
+   successive restores, revisions stay below 2^53, up to which all JSON parsers are exact. */
 #define REVISION_BUMP 1000000000000
 
 struct restore {
     const struct restore_request *request;
-    struct configuration cluster;    /* the request's members, plus the minimum release for the data */
-    struct snapshot_summary summary; /* of the source */
-    uint64_t written_key_count;      /* only counted for an archive */
+    struct configuration cluster; /* the new cluster's members, and the oldest Coracle release that may read the data */
+    struct snapshot_summary summary; /* describes the backup that is being restored */
+    uint64_t written_key_count;      /* counted only when restoring from an archive */
     struct disk *disk;
     struct disk_file *file; /* the new snapshot */
     uint64_t size_bytes;
@@ -90,7 +90,8 @@ static void write_restored_header(struct restore *restore, const struct snapshot
     derive_ids(restore, from->snapshot_id);
     header->cluster_id = restore->cluster_id;
     header->snapshot_id = restore->snapshot_id;
-    /* A binary that is older than the backup's writer may not understand all of it, so it must fail to start. */
+    /* Record the newer of this release and the release that wrote the backup. An older binary may not understand all of
+       the data, so it must fail to start. */
     uint32_t own = release_of(version_string()), written = from->members.release;
     restore->cluster.release = written > own ? written : own;
     if ((restore->request->what & RESTORE_HISTORY) == 0)
@@ -103,8 +104,8 @@ static void write_restored_header(struct restore *restore, const struct snapshot
     mem_free(header);
 }
 
-/* Every revision from the compacted one onward must have a change (store/store_snapshot.h). The bumped revision gets
-   the deletion of a nonexistent key. */
+/* The store requires a change in every revision from the compacted revision onward (store/store_snapshot.h). So this
+   writes the deletion of a nonexistent key as the change of the bumped revision. */
 static void write_bump_deletion(struct restore *restore)
 {
     struct buffer payload = {0};
@@ -121,7 +122,8 @@ static void flush_kept_keys(struct restore *restore, struct buffer *kept)
     buffer_clear(kept);
 }
 
-/* Writes only what exists at the backup's revision, since the rest is compacted. */
+/* Writes only the key versions that are live at the backup's revision. Older versions are dropped, since the new
+   cluster starts with its history compacted. */
 static void write_live_keys(struct restore *restore, struct bytes payload)
 {
     struct buffer kept = {0};
@@ -139,8 +141,9 @@ static void write_live_keys(struct restore *restore, struct bytes payload)
     buffer_free(&kept);
 }
 
-/* Drops the deduplication sessions (replog/command_sessions.h), which belong to the old cluster's members, and keeps
-   only the replicated limit from that chunk. Returns false, with disk->error_text set, if the format is unknown. */
+/* Rewrites the sessions chunk (replog/command_sessions.h) without its deduplication sessions, which belong to the old
+   cluster's members. Keeps only the history budget that the chunk also stores. Returns false, with disk->error_text
+   set, if the format is unknown. */
 static bool write_empty_sessions(struct restore *restore, struct bytes payload)
 {
     struct buffer kept = {0};
@@ -261,8 +264,8 @@ static enum error write_metadata_files(struct restore *restore, const struct sna
         .bootstrap_nonce = random_nonzero_u64(),
         .log_id = log.log_id,
         .term = header->term,
-        /* If this member is restored again, this must exceed every incarnation of it that the new cluster has seen
-           (raft_state.h). */
+        /* If this member is restored a second time, its incarnation must exceed all earlier ones that the new cluster
+           has seen (raft_state.h). */
         .incarnation = incarnation_next(0, (uint64_t)time(NULL), random_nonzero_u64()),
     };
     snprintf(state.node_id, sizeof state.node_id, "%s", config_text(config, SETTING_NODE_ID));

@@ -22,10 +22,10 @@ enum restore_flags {
 
 /* All pointers are borrowed for the call. */
 struct restore_request {
-    const char *source;                  /* a path for snapshot_file_read; with `archived`, only a name for messages */
+    const char *source;                  /* the path of the backup; if `archived` is set, only a name for messages */
     struct archive_state *archived;      /* NULL if the data comes from `source` */
     unsigned what;                       /* enum restore_flags */
-    const struct config *config;         /* of the node, with resolved paths */
+    const struct config *config;         /* the node's configuration, with resolved paths */
     const struct configuration *cluster; /* the initial members of the new cluster */
     /* NULL, or an empty file to write the snapshot to. The node's directory then gets only a symbolic link to that
        file. */

@@ -32,7 +32,7 @@ struct snapshot_file_reader {
     uint64_t size_bytes; /* of the file */
     bool ended;          /* the end chunk was read; in a backup, a trailer follows */
     struct digest *sha;  /* of a backup's bytes before its trailing SHA-256 */
-    bool is_backup;      /* the file's size indicates a backup's trailer */
+    bool is_backup;      /* the file's size shows that it ends with a backup's trailer */
     char *text;
 };
 

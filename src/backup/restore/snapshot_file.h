@@ -13,11 +13,11 @@
 struct snapshot_summary {
     struct snapshot_header header;
     uint64_t size_bytes;     /* of the file */
-    uint64_t snapshot_bytes; /* without a backup's padding and SHA-256 */
+    uint64_t snapshot_bytes; /* the size without a backup's padding and SHA-256 */
     uint64_t chunk_count;
-    uint64_t key_count; /* keys that exist at its revision */
+    uint64_t key_count; /* the number of keys that exist at the snapshot's revision */
     bool is_etcd;       /* an etcd database, converted to chunks while it is read (etcd_files/etcd_db.h) */
-    bool lacks_users;   /* a backup taken by a user without the root role (kv/backup_chunks.h) */
+    bool lacks_users;   /* a backup taken by a user without the root role (kv/kv_snapshot.h) */
     bool lacks_log;     /* an etcd database without its WAL, which may have had newer writes */
 };
 

@@ -16,7 +16,8 @@ struct aws_section {
     const char *name;
 };
 
-/* Each section also has a setting with the name "", which shows that it exists. */
+/* One setting from an AWS config or credentials file. Each section also gets a setting with an empty name, so that a
+   section without settings can be found. */
 struct aws_setting {
     struct aws_setting *next;
     enum aws_file file;
@@ -128,7 +129,7 @@ unsigned aws_config_parse(struct aws_config *config, enum aws_file file, struct 
             if (malformed_line == 0 && same_section(section, profile_section(config))) malformed_line = number;
             continue;
         }
-        /* The shell handles comments in that value. */
+        /* credential_process is a shell command, so leave any trailing comment for the shell to handle. */
         if (strcasecmp(name, "credential_process") != 0) strip_trailing_comment(value);
         value = trim_characters(value, " \t");
         if (indent <= parent_indent) parent = "";
@@ -192,7 +193,7 @@ static enum error load_aws_file(struct aws_config *config, enum aws_file file, c
         unsigned line = aws_config_parse(config, file, buffer_bytes(&content));
         if (line > 0) error = error_format(text, ERR_CONFIG, "%.200s, line %u: expected NAME = VALUE", path, line);
     } else if (errno != ENOENT && errno != ENOTDIR && (named != NULL || errno != EACCES)) {
-        /* A service often has no access to its home directory. */
+        /* EACCES is tolerated for the default path, since a service often has no access to its home directory. */
         error = error_format(text, ERR_CONFIG, "%.200s can't be read: %s; check %s", path, strerror(errno), variable);
     }
     buffer_free(&content);

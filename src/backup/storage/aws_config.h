@@ -18,27 +18,30 @@
 
 enum aws_file { AWS_FILE_CONFIG = 1, AWS_FILE_CREDENTIALS = 2, AWS_FILE_ANY = 3 };
 
-/* All returned strings are valid until aws_config_free. */
+/* The parsed AWS files. Strings that the functions below return are valid until aws_config_free. */
 struct aws_config {
     const char *profile;
     struct aws_setting *settings; /* in reverse order of appearance */
-    uint64_t files_hash;          /* changes with the files' content */
+    uint64_t files_hash;          /* a hash of the files' content, to detect changes */
     struct arena arena;
 };
 
-/* Reads the files; a missing one counts as empty. ERR_CONFIG if a named file can't be read, a named profile doesn't
-   exist, or the profile has a malformed line. The caller frees `out`, also after an error. */
+/* Reads the config and credentials files. A missing file counts as empty. Returns ERR_CONFIG if a file exists but can't
+   be read, the selected profile doesn't exist, or that profile has a malformed line. The caller frees `out`, also after
+   an error. */
 enum error aws_config_load(struct aws_config *out, char *text);
 void aws_config_free(struct aws_config *config);
 
-/* Adds the settings of one file. Returns the number of the first malformed line in `config->profile`, or 0. */
+/* Parses one file, and adds its settings to `config`. Returns the line number of the first malformed line in the
+   selected profile's section, or 0 if there is none. */
 unsigned aws_config_parse(struct aws_config *config, enum aws_file file, struct bytes content);
 
-/* Returns a setting of the profile in these files, or NULL. A nested one has a name like "s3.addressing_style". */
+/* Looks up a setting of the selected profile in `files`. Returns NULL if it isn't set. A nested setting has a name like
+   "s3.addressing_style". */
 const char *aws_config_get(const struct aws_config *config, enum aws_file files, const char *name);
-/* Returns the variable, or else the profile's setting, or else NULL. */
+/* Returns the value of the environment variable if it is set, or else the profile's setting `name`, or else NULL. */
 const char *aws_config_resolve(const struct aws_config *config, const char *variable, const char *name);
-/* Returns NULL if the variable is empty or not set. */
+/* Returns the value of an environment variable, or NULL if it is empty or not set. */
 const char *aws_variable(const char *name);
 
 /* Writes the configured region, or "us-east-1". Returns ERR_CONFIG if it isn't a valid region name. */
@@ -52,12 +55,13 @@ struct aws_url {
     char path[512]; /* "" or begins with '/'; includes the query */
 };
 bool aws_url_parse(const char *url, struct aws_url *out);
-/* Returns `out`. */
+/* Formats the URL. Returns `out`. */
 const char *aws_url_format(const struct aws_url *url, char out[static AWS_URL_BYTES]);
 
 enum aws_service { AWS_SERVICE_S3, AWS_SERVICE_STS };
-/* Finds the configured endpoint, or else Amazon's in the region. Its path has no query, needs no escapes, and doesn't
-   end with '/'. `is_custom` may be NULL. */
+/* Returns the service's configured endpoint in `out`, or else Amazon's endpoint for the region. The URL's path has no
+   query, needs no escapes, and doesn't end with '/'. Sets *is_custom if an endpoint is configured; `is_custom` may be
+   NULL. */
 enum error aws_config_endpoint(const struct aws_config *config, enum aws_service service, struct aws_url *out,
                                bool *is_custom, char *text);
 

@@ -125,8 +125,8 @@ enum error credential_process_run(const char *command, unsigned timeout_ms, stru
 #define RETRY_PAUSE_MS 100u
 #define RETRY_WINDOW_MS 2000 /* no retry starts after this time, so a timeout isn't retried */
 #define RESPONSE_BYTES_MAX 65536u
-#define REDACTED_PART_BYTES 12u /* a matching substring of this length counts as a leak */
-#define SECRET_BYTES_MIN 8u     /* shorter secrets would match ordinary words */
+#define REDACTED_PART_BYTES 12u /* a message is redacted if it contains this many consecutive bytes of a secret */
+#define SECRET_BYTES_MIN 8u     /* shorter secrets aren't redacted, since they would match ordinary words */
 
 #define ECS_HOST "169.254.170.2"
 #define IMDS_URL "http://169.254.169.254"
@@ -213,7 +213,7 @@ enum error aws_provider_choose(const struct aws_config *config, struct aws_provi
         return choose_keys("the environment", key_id, secret, aws_variable("AWS_SESSION_TOKEN"), out, text);
     }
 
-    /* A profile that assumes a role with other credentials comes before web identity. */
+    /* If the profile assumes a role using other credentials, that takes precedence over a web identity. */
     const char *token_file = aws_config_resolve(config, "AWS_WEB_IDENTITY_TOKEN_FILE", "web_identity_token_file");
     bool chains_roles = aws_config_get(config, AWS_FILE_ANY, "source_profile") != NULL ||
                         aws_config_get(config, AWS_FILE_ANY, "credential_source") != NULL;
@@ -325,11 +325,11 @@ static enum error read_token_file(const char *path, struct buffer *out, char *te
 /* ---- fetching credentials ---- */
 
 struct credential_request {
-    const char *server; /* for messages; a URL's path may be a secret */
+    const char *server; /* the server's name in messages; the URL isn't shown, since its path may be a secret */
     const struct aws_url *url;
     const char *method, *body;
     const char *header_name, *header_value; /* the value may be NULL */
-    bool is_local;                          /* no proxy may see the request */
+    bool is_local;                          /* the request must bypass any proxy */
 
     long status;
     struct buffer response;
@@ -343,7 +343,8 @@ static size_t call_on_receive(char *data, size_t one, size_t count, void *user)
     return one * count;
 }
 
-/* Succeeds if any response arrives. The caller frees call->response, also after an error. */
+/* Sends the request. Succeeds if a response arrives, whatever its status. The caller frees call->response, also after
+   an error. */
 static enum error call_send(struct credential_request *call, const struct aws_config *config, char *text)
 {
     CURL *curl = libcurl.easy_init();
@@ -581,10 +582,10 @@ static struct {
     int64_t check_at_ms;
 
     pthread_mutex_t refresh_lock; /* guards the remaining fields; also required to write the ones above */
-    uint64_t files_hash;          /* at the last attempt */
+    uint64_t files_hash;          /* the hash of the AWS files at the last attempt to refresh */
     int64_t refresh_ms;           /* Unix time at which a refresh is due */
     int64_t retry_at_ms, next_replacement_at_ms;
-    enum error error; /* of the last attempt */
+    enum error error; /* the result of the last attempt to refresh */
     char text[ERROR_TEXT_BYTES];
 } cache = {.lock = PTHREAD_MUTEX_INITIALIZER, .refresh_lock = PTHREAD_MUTEX_INITIALIZER};
 
@@ -624,8 +625,8 @@ static void cache_refresh(int64_t now_ms, bool is_forced)
     } else if (is_forced || is_due || config.files_hash != cache.files_hash) {
         cache.files_hash = config.files_hash;
         cache_fetch(&config, now_ms);
-        /* Each attempt on a hanging provider delays a request, so retry rarely while the credentials are far from
-           expiry. */
+        /* If the provider hangs, each attempt to refresh delays an S3 request. So retry less often while the cached
+           credentials are far from expiry. */
         int64_t left_ms = cache_is_valid(now_ms) ? cache.current.expires_ms / 8 - now_ms / 8 : 0;
         cache.retry_at_ms = storage_monotonic_ms() + MIN(left_ms, RETRY_PAUSE_MS_MAX);
     }
@@ -670,7 +671,8 @@ enum error aws_credentials_replace(int64_t now_ms, const struct aws_credentials 
 {
     pthread_mutex_lock(&cache.refresh_lock);
     if (cache_holds(credentials)) {
-        /* With a missing permission, every request is denied. Rate-limit the resulting calls to STS. */
+        /* If a permission is missing, S3 denies every request, and each denial would force a refresh. Rate-limit these
+           refreshes, which may call STS. */
         bool is_forced = storage_monotonic_ms() >= cache.next_replacement_at_ms;
         cache_refresh(now_ms, is_forced);
         if (is_forced) cache.next_replacement_at_ms = storage_monotonic_ms() + CHECK_INTERVAL_MS;

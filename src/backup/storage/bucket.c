@@ -77,7 +77,8 @@ static enum error bucket_list(struct storage *storage, const char *prefix, const
         struct buffer query = {0};
         if (page > 0) storage_add_parameter(&query, "continuation-token", paging.token);
         storage_add_parameter(&query, "delimiter", "/");
-        storage_add_parameter(&query, "encoding-type", "url"); /* an unrelated key may have bytes that XML forbids */
+        /* An unrelated object's name may have bytes that XML forbids. */
+        storage_add_parameter(&query, "encoding-type", "url");
         storage_add_parameter(&query, "list-type", "2");
         storage_add_parameter(&query, "prefix", object_key_of(bucket, prefix, key));
         if (page == 0 && after[0] != '\0')

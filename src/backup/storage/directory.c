@@ -31,7 +31,8 @@ struct directory {
     int pinned_fd; /* -1 unless the directory is pinned */
 };
 
-/* Opens the pinned directory, or else resolves the path again, so that a new mount is found. The caller closes `fd`. */
+/* Opens the pinned directory, if there is one (see target_pin). Otherwise resolves the path again, in case a file
+   system was mounted there. The caller closes *fd. */
 static enum error open_directory(struct storage *storage, int *fd, char *text)
 {
     const struct directory *directory = CONTAINER_OF(storage, struct directory, storage);
@@ -99,7 +100,7 @@ static enum error directory_read(struct storage *storage, const char *name, stru
     if (error != ERR_OK) return error;
 
     uint8_t piece[STORAGE_PIECE_BYTES];
-    struct stat status; /* reading a device may never reach EOF, and listings skip devices too */
+    struct stat status; /* treat anything but a regular file as missing, as listings do; a device may never reach EOF */
     if (fstat(fd, &status) == 0 && !S_ISREG(status.st_mode)) error = ERR_NO_FILE;
     for (ssize_t count; error == ERR_OK && (count = read(fd, piece, sizeof piece)) != 0;) {
         if (count > 0) error = sink->write(sink, bytes_of(piece, (size_t)count), text);

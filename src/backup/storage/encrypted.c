@@ -39,7 +39,7 @@
 
 #define CHUNK_BYTES 65536u
 #define SEALED_CHUNK_BYTES (CHUNK_BYTES + AEAD_TAG_BYTES)
-#define KEY_CHECK_FILES_MAX 8u /* how many files are sampled to verify the key */
+#define KEY_CHECK_FILES_MAX 8u /* how many files are sampled to verify the encryption key */
 
 struct encrypted_header {
     uint8_t magic[ENCRYPTED_MAGIC_BYTES], salt[32], key_check[16], crc[4];
@@ -50,7 +50,7 @@ struct encrypted {
     struct storage *inner;
     char key_file[PATH_MAX];
     uint8_t secret[AEAD_KEY_BYTES];
-    atomic_bool is_key_verified; /* the key has matched the key check of a file */
+    atomic_bool is_key_verified; /* some file's header has shown that the encryption key is correct */
 };
 
 /* The state for encrypting or decrypting one file. */
@@ -85,7 +85,7 @@ static void build_chunk_nonce(uint64_t number, size_t content_bytes, uint8_t non
 struct sealing {
     struct storage_source source;
     struct storage_source *plain;
-    uint64_t number; /* of the chunk in `cipher` */
+    uint64_t number; /* the number of the chunk that `cipher` holds */
     struct cipher cipher;
 };
 
@@ -154,7 +154,8 @@ static enum error check_header(struct opening *opening, char *text)
     struct encrypted_header right = derive_file_key(opening->encrypted, &opening->cipher);
     if (memcmp(found, &right, sizeof right) == 0) {
         opening->encrypted->is_key_verified = true;
-        return opening->plain != NULL ? ERR_OK : ERR_EXISTS; /* any error stops the read */
+        /* If only the header was needed, return an arbitrary error to stop the read. */
+        return opening->plain != NULL ? ERR_OK : ERR_EXISTS;
     }
     bool has_magic = memcmp(found->magic, right.magic, sizeof right.magic) == 0;
     if (has_magic ? get_u32(found->crc) != crc32c(0, found, offsetof(struct encrypted_header, crc))
@@ -208,7 +209,8 @@ static enum error opening_write(struct storage_sink *sink, struct bytes piece, c
     return error;
 }
 
-/* Tries the key on other files of the archive. After an error, it is still unknown whether the key is correct. */
+/* Tests the encryption key against a sample of the archive's files, and sets is_key_verified if one matches. After an
+   error, it is still unknown whether the key is correct. */
 static enum error verify_key_on_other_files(struct encrypted *encrypted, char *text)
 {
     if (encrypted->is_key_verified) return ERR_OK;
@@ -286,8 +288,8 @@ static enum error read_archive_key(const char *path, uint8_t secret[static AEAD_
     return ERR_OK;
 }
 
-/* Fails if the key file now has a different key: files encrypted with a key that only this process has would be
-   unreadable later. A missing key file is accepted, since it may have been removed on purpose. */
+/* Fails if the key file no longer contains the key that this process uses, because nobody could decrypt the new files
+   later. A missing key file is accepted, since it may have been removed on purpose. */
 static enum error check_key_file(const struct encrypted *encrypted, char *text)
 {
     struct stat status;

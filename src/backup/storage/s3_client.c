@@ -114,7 +114,8 @@ static void aws_sign(const struct aws_request *request, const char *region, cons
 #define ATTEMPTS_MAX 5
 #define FIRST_PAUSE_MS 40   /* doubles with each attempt */
 #define STALL_TIMEOUT_S 10L /* an attempt is aborted after this long below SLOWEST_BYTES_PER_S */
-#define JOIN_TIMEOUT_S 300L /* the same for a POST: completing a multipart upload may take minutes */
+/* Replaces STALL_TIMEOUT_S for a POST, since completing a multipart upload may take minutes. */
+#define JOIN_TIMEOUT_S 300L
 #define SLOWEST_BYTES_PER_S 1024L
 #define CONTINUE_TIMEOUT_MS 250L /* for servers that ignore "Expect: 100-continue" */
 #define RESPONSE_BYTES_MAX (8u << 20)
@@ -122,7 +123,7 @@ static void aws_sign(const struct aws_request *request, const char *region, cons
 #define MARKER_HEADER "x-amz-meta-coracle-upload"
 
 struct s3_client {
-    struct aws_url address;  /* of the bucket */
+    struct aws_url address;  /* the bucket's URL */
     char url[AWS_URL_BYTES]; /* `address` as a string */
     char region[AWS_REGION_BYTES], ca_bundle[PATH_MAX];
     _Atomic int64_t clock_offset_ms; /* the server's time minus the local time */
@@ -136,7 +137,8 @@ static bool allows_virtual_host(const struct aws_url *endpoint, const char *buck
 {
     struct in_addr address;
     if (endpoint->host[0] == '[' || inet_pton(AF_INET, endpoint->host, &address) == 1) return false;
-    /* A wildcard certificate covers only one label. */
+    /* A bucket name with dots can't be a host name under TLS, because a wildcard certificate covers only one DNS
+       label. */
     if (strchr(bucket, '.') != NULL && (endpoint->is_https || strstr(bucket, "..") != NULL)) return false;
     size_t size = strspn(bucket, "abcdefghijklmnopqrstuvwxyz0123456789-.");
     return bucket[size] == '\0' && bucket[0] != '-' && strchr("-.", bucket[size - 1]) == NULL;
@@ -232,15 +234,15 @@ struct exchange {
     struct s3_request *request;
     char *text;
     char body_sha256[AWS_HASH_BYTES], body_md5[sizeof "1B2M2Y8AsgTpgAmY7PhCfg=="];
-    uint64_t delivered_bytes; /* to the sink */
+    uint64_t delivered_bytes; /* bytes passed to request->sink so far */
 
     /* These fields describe the current attempt. */
     struct aws_credentials credentials;
     int64_t clock_offset_ms;
     uint64_t sent_bytes, received_bytes;
     struct buffer response; /* the response body, unless it goes to the sink */
-    enum error local_error; /* of the source or the sink */
-    bool is_denied;         /* other credentials may help */
+    enum error local_error; /* an error returned by request->source or request->sink */
+    bool is_denied;         /* the server denied the request, so refreshed credentials may help */
 };
 
 static bool is_upload(const struct s3_request *request)
@@ -277,7 +279,8 @@ static enum error hash_body(struct exchange *exchange)
     return error;
 }
 
-/* The value is valid until the next call. Returns "" if the header is missing or too long. */
+/* Returns the value of a response header, or "" if it is missing or too long. The value is valid until another header
+   is looked up. */
 static const char *response_header(const struct exchange *exchange, const char *name)
 {
     struct curl_header *header;
@@ -415,15 +418,16 @@ static enum error exchange_perform(struct exchange *exchange)
 #define REMEDY_LOCKED "the object can be removed once its Object Lock retention has expired"
 #define REMEDY_LATER "try again later"
 
-/* An error response is classified by the first row that matches a substring of its message; failing that, of its code;
-   failing that, its status. */
+/* Classifies S3's error responses. The first row whose `message` occurs in the response's message applies. If there is
+   none, the rows are matched by error code, and finally by HTTP status. */
 static const struct s3_error_class {
     const char *message, *code;
     long status;
     enum error error;
     const char *remedy; /* NULL if the credentials are wrong */
 } s3_error_classes[] = {
-    /* Backblaze and others use the code AccessDenied for these, so the message must be matched. */
+    /* Backblaze and others report these conditions with the code AccessDenied, so they are recognized by their
+       message. */
     {"storage cap exceeded", NULL, 0, ERR_NO_SPACE, REMEDY_SPACE},
     {"cap exceeded", NULL, 0, ERR_NETWORK, "raise the account's cap"},
     {"quota exceeded", "Quota", 507, ERR_NO_SPACE, REMEDY_SPACE},
@@ -494,8 +498,8 @@ static struct s3_error_class classify_s3_error(const struct s3_request *request,
     return rejection;
 }
 
-/* Adopts the server's time, and returns true, if the request was signed with a skewed time. Servers use different error
-   codes for clock skew, so only the Date header is checked. */
+/* If the request was signed with a skewed clock, switches to the server's time and returns true. Servers use different
+   error codes for clock skew, so only the response's Date header is checked. */
 static bool correct_clock(struct exchange *exchange)
 {
     struct s3_client *client = exchange->client;
@@ -541,7 +545,7 @@ static enum error exchange_attempt(struct exchange *exchange)
     long status = libcurl_status(exchange->curl);
     struct bytes response = buffer_bytes(&exchange->response);
     if (status == 416 && request->sink != NULL) return ERR_OK; /* no bytes are left, or the object is empty */
-    char late_error[64]; /* an error after the status was sent appears only in the body */
+    char late_error[64]; /* an error that occurs after the server has sent status 200 appears only in the body */
     if (status / 100 != 2 || s3_xml_text(response, "Code", late_error, sizeof late_error)) {
         return explain_s3_error(exchange, status);
     }

@@ -24,7 +24,7 @@ struct s3_client;
 
 struct s3_request {
     const char *method;
-    const char *key;    /* needs no escapes; "" for the bucket */
+    const char *key;    /* the object key, which must need no escaping; "" addresses the bucket itself */
     const char *query;  /* NULL, or in canonical form: escaped, sorted by name, each parameter with '=' */
     bool only_if_new;   /* If-None-Match: * */
     const char *marker; /* NULL, or a string to store in the new object's metadata */
@@ -37,7 +37,8 @@ struct s3_request {
     bool (*accept)(void *user, struct bytes body);
     void *user;
 
-    /* The headers of the response; "" if they are missing or too long. */
+    /* The response's ETag header, and the `marker` stored in the object's metadata. Each is "" if it is missing or too
+       long. */
     char response_etag[S3_HEADER_BYTES], response_marker[S3_HEADER_BYTES];
 };
 

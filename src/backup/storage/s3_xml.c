@@ -16,7 +16,7 @@ struct document {
     bool (*on_element)(struct document *document, const char *name, const char *text);
     XML_Parser parser;
     unsigned depth;
-    struct buffer text; /* since the last tag */
+    struct buffer text; /* the character data since the last tag */
 };
 
 static void XMLCALL document_on_start(void *user, const XML_Char *name, const XML_Char **attributes)
@@ -113,7 +113,8 @@ struct s3_listing_page {
     char size[20];          /* at most 19 digits, so the value can't overflow */
 };
 
-/* Decodes %00 as '?', so that a NUL can't truncate an unrelated key to a valid name. */
+/* Percent-decodes in place. %00 becomes '?', so that a NUL can't truncate an unrelated object key to a valid file
+   name. */
 static void percent_decode(char *text)
 {
     char *out = text;
@@ -161,7 +162,8 @@ bool s3_xml_listing(struct bytes xml, const char *key_prefix, struct target_list
                     char next[static S3_CONTINUATION_TOKEN_BYTES])
 {
     char encoding[sizeof "url"], token[S3_CONTINUATION_TOKEN_BYTES] = "";
-    s3_xml_text(xml, "EncodingType", encoding, sizeof encoding); /* may come after the keys */
+    /* Read this element first, since it may come after the object keys. */
+    s3_xml_text(xml, "EncodingType", encoding, sizeof encoding);
     struct s3_listing_page page = {.document.on_element = page_on_element,
                                    .key_prefix = key_prefix,
                                    .listing = out,

@@ -16,7 +16,9 @@
 
 struct target_file {
     char name[TARGET_NAME_BYTES];
-    uint64_t size_bytes; /* plaintext size; with a key, this assumes that the file is encrypted */
+    /* The size of the content. If an encryption key is configured, the encryption overhead is subtracted, even if this
+       file isn't encrypted. */
+    uint64_t size_bytes;
 };
 
 /* The caller frees `files` with mem_free. */

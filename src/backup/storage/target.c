@@ -255,8 +255,8 @@ static bool is_in_container(void)
            access("/run/.containerenv", F_OK) == 0;
 }
 
-/* Bucket names are globally unique only at Amazon. Invalid settings are ignored here, since target_open reports
-   them. */
+/* Appends the host and port of a custom S3 endpoint, because bucket names are globally unique only at Amazon. Invalid
+   settings are ignored, since target_open reports them. */
 static void append_s3_server(struct buffer *name)
 {
     struct aws_config config;

@@ -1,8 +1,8 @@
 /*
  * target.h - the storage target of an archive: a directory, or s3://BUCKET/PREFIX.
  *
- * A target is a flat set of named files with opaque contents. A file is created once, and is never modified. With a
- * key, files are encrypted and decrypted transparently.
+ * A target is a flat set of named files with opaque contents. A file is created once, and is never modified. If an
+ * encryption key is configured, files are encrypted and decrypted transparently.
  *
  * All calls block, for a bounded time. A target may be used from any thread, but by only one at a time; open it again
  * for parallel work. Several processes may use the same location.
@@ -36,8 +36,8 @@
 struct target;
 
 struct target_options {
-    const char *key_file; /* NULL if the files aren't encrypted */
-    bool writes;          /* the caller will create files, so a missing directory is created */
+    const char *key_file; /* the file with the encryption key; NULL if the archive isn't encrypted */
+    bool writes; /* the caller will write to the target, so target_open creates the directory if it is missing */
 };
 
 /* Opens a target without using the network. Borrows the arguments for the call. The caller closes *out. Returns
@@ -49,9 +49,10 @@ struct target *target_of_storage(const char *location, struct storage *storage);
 /* Accepts NULL. */
 void target_close(struct target *target);
 
-/* Normally each call resolves a directory's path again, and so follows a remount. Between pin and unpin, all calls use
-   the same directory. This lets a caller verify an archive and then modify it without a race. Pins don't nest, and
-   target_unpin without a pin does nothing. Returns ERR_CONFIG if the key file now has a different key. */
+/* Pins the target's directory. Normally each operation resolves the directory's path again, and so follows a remount.
+   Between target_pin and target_unpin, all operations use the same directory. This lets a caller verify an archive and
+   then modify it without a race. Pins don't nest, and target_unpin without a pin does nothing. Returns ERR_CONFIG if
+   the key file now has a different encryption key. */
 enum error target_pin(struct target *target, char text[static ERROR_TEXT_BYTES]);
 void target_unpin(struct target *target);
 
@@ -63,12 +64,12 @@ enum error target_list(struct target *target, const char *prefix, const char *af
 /*
  * Appends a file's content to `out`, which is unchanged after an error.
  *   ERR_NO_FILE        there is no such file
- *   ERR_CORRUPT_FILE   it is larger than `bytes_max`; or, with a key, it was truncated, modified, renamed or replaced
- *   ERR_CONFIG         the key is missing or wrong, or there is a key and the archive isn't encrypted
+ *   ERR_CORRUPT_FILE   the file is larger than `bytes_max`, or was encrypted and later truncated, modified or renamed
+ *   ERR_CONFIG         the encryption key is missing or wrong, or was given for an archive that isn't encrypted
  *
- * With a key, a file that is unencrypted or has another key causes ERR_CORRUPT_FILE if the key matches other files of
- * the target, and ERR_CONFIG otherwise; an empty file always causes ERR_CORRUPT_FILE. Without a key, any encrypted file
- * causes ERR_CONFIG.
+ * If the file isn't encrypted with the configured key, the key is tested on other files of the target. If it matches
+ * one, this file was replaced (ERR_CORRUPT_FILE); otherwise the key is wrong (ERR_CONFIG). If a key is configured, an
+ * empty file always causes ERR_CORRUPT_FILE. If no key is configured, any encrypted file causes ERR_CONFIG.
  */
 enum error target_read(struct target *target, const char *name, size_t bytes_max, struct buffer *out,
                        char text[static ERROR_TEXT_BYTES]);
@@ -110,10 +111,11 @@ enum error target_remove(struct target *target, const char *name, char text[stat
 
 #define BACKUP_TARGET_SERVER_SEPARATOR '@'
 
-/* Writes the name under which the cluster tracks this target, and returns `out`. It is "s3://BUCKET/PREFIX", plus
-   "@HOST:PORT" with a custom endpoint, or "HOST:/absolute/path" for a directory: the same bucket on two servers, or the
-   same path on two hosts, may be two archives. In a container, the host name is omitted, since it changes with each
-   start. Symbolic links aren't resolved, so the name doesn't depend on what is mounted. */
+/* Writes the name under which the cluster tracks this target, and returns `out`. For a bucket, the name is
+   "s3://BUCKET/PREFIX", plus "@HOST:PORT" with a custom endpoint. For a directory, it is "HOST:/absolute/path". The
+   host is included because the same bucket or path on two hosts may hold two archives. In a container, a directory's
+   host name is omitted, since it changes with each start. Symbolic links aren't resolved, so the name doesn't depend on
+   what is mounted. */
 const char *backup_target_name(const char *location, char out[static BACKUP_TARGET_BYTES]);
 
 #endif

@@ -181,11 +181,11 @@ class PackageTest(e2e.TestCase):
         self.assertNotIn("warning", said)
 
         # Other clients are denied: those without a certificate, and those whose user lacks the permission.
-        anybody = computer.inside("coracle", "get", "app/colour", "--endpoints=https://10.0.0.1:7777", "--cacert=/root/certs/ca.crt")
+        anybody = computer.inside("coracle", "get", "app/color", "--endpoints=https://10.0.0.1:7777", "--cacert=/root/certs/ca.crt")
         self.assertNotEqual(subprocess.run(anybody, capture_output=True).returncode, 0)
         alice = [*anybody, "--cert=/root/certs/alice.crt", "--key=/root/certs/alice.key"]
         self.assertEqual(e2e.run(*alice), "blue\n")
-        alice[alice.index("app/colour")] = "other"
+        alice[alice.index("app/color")] = "other"
         denied = subprocess.run(alice, capture_output=True, text=True)
         self.assertIn("permission_denied", denied.stderr)
 

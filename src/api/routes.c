@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1 /* for memmem */
 #include "api/routes.h"
 
 #include "api/etcd/json_gateway.h"

@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1 /* strptime */
 #include "base/calendar.h"
 
 #include <openssl/crypto.h>

@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1
 #include "cli/terminal.h"
 
 #include <errno.h>

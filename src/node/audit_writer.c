@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1
 #include "node/audit_writer.h"
 
 #include <errno.h>

@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1
 #include "node/config.h"
 
 #include <errno.h>

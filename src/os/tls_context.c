@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1
 #define OPENSSL_SUPPRESS_DEPRECATED 1 /* replacing RAND_set_rand_method would require a provider */
 #include "os/tls_context.h"
 

@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1
 #include "os/tls_handshakes.h"
 
 #include <errno.h>

@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1 /* for memmem */
 #include "store/prefix_usage.h"
 
 #include "base/mem.h"

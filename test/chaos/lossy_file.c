@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1
 #include "test/chaos/lossy_file.h"
 
 #include <errno.h>

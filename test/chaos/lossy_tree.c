@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1
 #include "test/chaos/lossy_tree.h"
 
 #include <dirent.h>

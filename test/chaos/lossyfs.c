@@ -27,7 +27,6 @@
  * lossyfs left its mount behind, the next one removes it when it starts at the same mount point. It prints the
  * line `ready` once it is mounted. Exit code: 0 on success, 1 after an error, 2 for a usage error.
  */
-#define _GNU_SOURCE 1
 #define FUSE_USE_VERSION 34
 
 #include <errno.h>

@@ -4,7 +4,6 @@
  *
  * If a reader rejects a text, it must give a reason.
  */
-#define _GNU_SOURCE /* for memfd_create */
 #include <stdio.h>
 #include <sys/mman.h>
 #include <unistd.h>

@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1
 #include "backup/archive/base_backup.h"
 
 #include <errno.h>

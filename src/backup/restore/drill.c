@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1
 #include "backup/restore/drill.h"
 
 #include <dirent.h>

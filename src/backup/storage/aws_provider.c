@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1
 #include "backup/storage/aws_provider.h"
 
 #include <arpa/inet.h>

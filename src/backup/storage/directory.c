@@ -4,7 +4,6 @@
  * A file is written under a temporary name, fsynced, and then atomically renamed; the rename fails if the name exists.
  * Temporary files left by a crash are removed when a writer opens the directory at least an hour later.
  */
-#define _GNU_SOURCE 1
 #include "backup/storage/storage.h"
 
 #include <dirent.h>

@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1
 #include "backup/storage/s3_client.h"
 
 #include <arpa/inet.h>

@@ -2,7 +2,6 @@
  * recover.c - `coracle recover`: disaster recovery after quorum loss. Assesses what is left of a cluster
  * (recover_survey.h), and prints or runs a recovery plan (recover_plan.h).
  */
-#define _GNU_SOURCE 1
 #include "cli/backup/archive.h"
 #include "cli/call.h"
 

@@ -1,7 +1,6 @@
 /*
  * restore.c - `coracle restore`: flags, help and output. The restore itself is in src/backup/restore.
  */
-#define _GNU_SOURCE 1
 #include "cli/commands.h"
 
 #include <inttypes.h>

@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1
 #include "cli/bench/bench_load.h"
 
 #include <errno.h>

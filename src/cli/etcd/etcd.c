@@ -5,7 +5,6 @@
  * The table in etcd_flags.c defines how each flag is handled. A flag with an equivalent in `coracle serve` is forwarded
  * to it. The flags for members and listen addresses are interpreted here.
  */
-#define _GNU_SOURCE 1
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>

@@ -1,5 +1,4 @@
 /* get.c - `coracle get`: prints keys and values, from the cluster or from an archive. */
-#define _GNU_SOURCE 1
 #include <inttypes.h>
 
 #include "cli/call.h"

@@ -1,7 +1,6 @@
 /*
  * serve.c - `coracle serve`, which is also the default if the command line has only flags.
  */
-#define _GNU_SOURCE 1
 #include "cli/commands.h"
 
 #include "cli/cli.h"

@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1
 #include "replog/cluster/configuration.h"
 
 #include <string.h>

@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1
 #include "test/sim/clients/sim_kv_client.h"
 
 #include <stdarg.h>

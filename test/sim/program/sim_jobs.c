@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1
 #include "test/sim/program/sim_jobs.h"
 
 #include <errno.h>

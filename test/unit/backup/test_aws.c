@@ -2,7 +2,6 @@
  * test_aws.c - the parts of the S3 client that need no server: XML, profiles, addresses, and credential_process.
  * test/compat/s3 has the others.
  */
-#define _GNU_SOURCE 1
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

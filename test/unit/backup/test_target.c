@@ -2,7 +2,6 @@
  * test_target.c - an archive's target in a directory, with and without a key. test/compat/s3 has the tests with a
  * server.
  */
-#define _GNU_SOURCE 1
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,7 +1,6 @@
 /*
  * Keys are redacted from the log in a bug report, in every log format.
  */
-#define _GNU_SOURCE 1
 #include "cli/cluster/doctor.h"
 
 #include <setjmp.h>

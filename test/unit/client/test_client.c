@@ -2,7 +2,6 @@
  * The gRPC client on a fake network that the test controls (client_fixture.h). Each test is a script, with the expected
  * trace of client and server events.
  */
-#define _GNU_SOURCE 1
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

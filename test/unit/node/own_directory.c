@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1
 #include "own_directory.h"
 
 #include <setjmp.h>

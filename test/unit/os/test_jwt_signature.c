@@ -1,5 +1,4 @@
 /* Signatures of tokens: each algorithm with its own key, an example from an RFC, and keys that can't be used. */
-#define _GNU_SOURCE 1
 #include "os/jwt_signature.h"
 
 #include <setjmp.h>

@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1
 #include "tls_fixture.h"
 
 #include <errno.h>

@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1
 #include "tls_files.h"
 
 #include <dirent.h>

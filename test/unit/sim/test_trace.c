@@ -1,4 +1,3 @@
-#define _GNU_SOURCE 1
 /* The ring of trace lines, the nodes that a text names, and the lines that are shown after a failure. */
 #include "test/sim/sim_trace.h"
 

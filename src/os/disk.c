@@ -61,6 +61,7 @@ struct read_ahead {
     uint32_t wanted;
 };
 
+/* Returns NULL if native AIO is unavailable. */
 static struct read_ahead *read_ahead_new(void)
 {
     aio_context_t context = 0;
@@ -102,8 +103,7 @@ static bool submit_aio_read(struct read_ahead *ahead, int fd, uint64_t offset, s
     return true;
 }
 
-/* Waits for the first block. Reads may complete out of order. +*read_ahead_new( Returns NULL if native AIO is
-   unavailable. */
+/* Waits for the first block. Reads may complete out of order. */
 static void wait_for_first_block(struct read_ahead *ahead)
 {
     CHECK(ahead->count > 0);

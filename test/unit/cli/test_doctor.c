@@ -1,6 +1,7 @@
 /*
  * Keys are redacted from the log in a bug report, in every log format.
  */
+#include "base/types.h"
 #include "cli/cluster/doctor.h"
 
 #include <setjmp.h>

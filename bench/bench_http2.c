@@ -173,10 +173,11 @@ static void bench(uint32_t batch, long calls)
         credit += batch * (5 + MESSAGE_BYTES);
     }
     CHECK(calls_responded > 0 && !http2_done(grpc));
-    printf("unary call, %3u in a turn: %6.0f ns  (%llu calls, %zu bytes out each; the connection: %zu bytes, at first "
-           "%zu)\n",
-           batch, seconds / (double)calls_responded * 1e9, (unsigned long long)calls_responded,
-           out_bytes / calls_responded, http2_memory_bytes(grpc), memory_first);
+    printf(
+        "unary call, %3u per iteration: %6.0f ns  (%llu calls, %zu bytes out each; the connection: %zu bytes, at first "
+        "%zu)\n",
+        batch, seconds / (double)calls_responded * 1e9, (unsigned long long)calls_responded,
+        out_bytes / calls_responded, http2_memory_bytes(grpc), memory_first);
     http2_free(grpc);
     buffer_free(&in);
     buffer_free(&out);

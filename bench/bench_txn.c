@@ -91,7 +91,7 @@ static void transactions(struct store *store, uint64_t keys)
             if (txn_apply(store, &update.txn, awaited ? &arena : NULL, &response) != ERR_OK) abort();
             succeeded += awaited && response.succeeded;
         }
-        report(awaited ? "update, answer collected (with the get before)" : "update (with the get before)", TXNS,
+        report(awaited ? "update, response collected (with the get before)" : "update (with the get before)", TXNS,
                start);
         if (store_compact(store, store_current_revision(store)) != ERR_OK) abort();
         while (store_compact_step(store, 1000)) continue;
@@ -104,7 +104,7 @@ static void transactions(struct store *store, uint64_t keys)
         if (txn_apply(store, &update.txn, &arena, &response) != ERR_OK) abort();
         succeeded -= response.responses[0].record_count;
     }
-    report("update that fails and gets, answer collected", TXNS, start);
+    report("update that fails and gets, response collected", TXNS, start);
     if (succeeded != 0) abort();
 
     uint8_t encoded[512];

@@ -55,7 +55,7 @@ ALLOWED = [
     # Our flags, routes, file suffixes, metrics, error codes and log fields.
     r"--damaged|\.damaged-|/v1/findings|findings\.json|\.findings\b",
     r"coracle_(?:damage_found|damage_repaired|certificates_refused|logins_refused|audit_refusals_left_out)_total",
-    r"bad_change_of_rights|refusals_left_out|full_copies|founding_nonce|room_bytes|damaged_blocks|refused_(?:from|by)|damage=",
+    r"bad_change_of_rights|refusals_left_out|full_copies|founding_nonce|room_bytes|damaged_blocks|refused_(?:from|by)|damage(?:=| offset=)",
     # An alert's name, and an operation and a field in docs/openapi.yaml.
     r"CoracleDamage|showFindings|level, findings\]|^ +findings:$",
     # Our JSON fields and values, if they stand alone in quotes.

@@ -55,11 +55,11 @@ static void write_batch(struct fuzz_log *log, unsigned which, unsigned count, un
     }
     size_t file_bytes = wal_batch_file_bytes(record_bytes);
     if (log->offset + file_bytes <= SEGMENT_BYTES) {
-        struct wal_batch_location position = {.log_id = LOG_ID,
+        struct wal_batch_location location = {.log_id = LOG_ID,
                                               .file = {which + 1, which + 1},
                                               .offset = log->offset,
                                               .batch_number = log->batch_number++};
-        wal_batch_encode(&position, log->last_index, entries, count, log->segments[which] + log->offset);
+        wal_batch_encode(&location, log->last_index, entries, count, log->segments[which] + log->offset);
         log->offset += file_bytes;
     } else {
         log->last_index -= count;

@@ -27,7 +27,7 @@ enum action {
     ACTION_COUNT,
 };
 
-static struct peer_fixture rig;
+static struct peer_fixture fixture;
 
 static void send_frame(struct fake_peer *fake, enum peer_frame_kind kind, struct bytes content)
 {
@@ -47,17 +47,17 @@ static void act(struct fake_peer **fake, const struct fake_script *script, enum 
     if (action == SEND_HANDSHAKE) send_frame(*fake, PEER_FRAME_HANDSHAKE, content);
     if (action == SEND_MESSAGE) send_frame(*fake, PEER_FRAME_MESSAGE, content);
     if (action == SEND_BYTES && content.size > 0) fake_send_bytes(*fake, content);
-    if (action == WAIT) peer_fixture_run(&rig, rig.config.rpc_timeout / 4);
+    if (action == WAIT) peer_fixture_run(&fixture, fixture.config.rpc_timeout / 4);
     if (action == RECONNECT) {
         fake_abort(*fake);
-        *fake = fake_connect(&rig, HOST_THIRD, NULL);
+        *fake = fake_connect(&fixture, HOST_THIRD, NULL);
     }
-    if (action == REMOVE_MEMBER && rig.members.count > 1) {
-        configuration_remove(&rig.members, rig.members.items[HOST_OTHER].id);
-        rig.members.index++;
-        peer_fixture_refresh(&rig);
+    if (action == REMOVE_MEMBER && fixture.members.count > 1) {
+        configuration_remove(&fixture.members, fixture.members.items[HOST_OTHER].id);
+        fixture.members.index++;
+        peer_fixture_refresh(&fixture);
     }
-    peer_fixture_run(&rig, 2 * PEER_FIXTURE_STEP);
+    peer_fixture_run(&fixture, 2 * PEER_FIXTURE_STEP);
 }
 
 static void check_unauthenticated(const struct fake_peer *fake)
@@ -73,21 +73,21 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct reader reader = reader_of(bytes_of(data, size));
     uint8_t flags = reader_u8(&reader);
-    peer_fixture_init(&rig, &sim_keys, flags & NODE_DIALS);
-    rig.verdict = (enum handshake_state)(HANDSHAKE_ESTABLISHED - (flags >> VERDICT_SHIFT) % 4);
-    struct fake_script script = fake_script_of(rig.other, &peer_fixture_unknown_key);
+    peer_fixture_init(&fixture, &sim_keys, flags & NODE_DIALS);
+    fixture.verdict = (enum handshake_state)(HANDSHAKE_ESTABLISHED - (flags >> VERDICT_SHIFT) % 4);
+    struct fake_script script = fake_script_of(fixture.other, &peer_fixture_unknown_key);
     if (flags & HAS_SECRET) script.keys[PROOF_OF_CLUSTER_SECRET] = &peer_fixture_secret;
 
-    fake_listen(&rig, NULL);
-    peer_fixture_start(&rig);
-    fake_connect(&rig, HOST_THIRD, NULL);
-    if (!(flags & NODE_DIALS)) fake_connect(&rig, HOST_THIRD, NULL);
-    peer_fixture_settle(&rig);
-    struct fake_peer *fakes[] = {rig.fakes[0], rig.fakes[1]}, *member = NULL;
+    fake_listen(&fixture, NULL);
+    peer_fixture_start(&fixture);
+    fake_connect(&fixture, HOST_THIRD, NULL);
+    if (!(flags & NODE_DIALS)) fake_connect(&fixture, HOST_THIRD, NULL);
+    peer_fixture_settle(&fixture);
+    struct fake_peer *fakes[] = {fixture.fakes[0], fixture.fakes[1]}, *member = NULL;
     if (!(flags & (MEMBER_IS_AWAY | NODE_DIALS))) {
-        struct fake_script pinned = fake_script_of(rig.other, &peer_fixture_other_key);
-        member = fake_connect(&rig, HOST_OTHER, &pinned);
-        peer_fixture_settle(&rig);
+        struct fake_script pinned = fake_script_of(fixture.other, &peer_fixture_other_key);
+        member = fake_connect(&fixture, HOST_OTHER, &pinned);
+        peer_fixture_settle(&fixture);
     }
 
     for (unsigned i = 0; i < STEPS_MAX && reader_left(&reader) >= 2; i++) {
@@ -98,14 +98,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         act(&fakes[step % 2], &script, (enum action)(step / 2 % ACTION_COUNT), content);
     }
 
-    CHECK(member == NULL || member->stream != NULL || rig.members.count == 1);
+    CHECK(member == NULL || member->stream != NULL || fixture.members.count == 1);
     if (!(flags & HAS_SECRET)) {
-        CHECK(rig.rejected_count + rig.message_count == 0);
-        CHECK(member != NULL || rig.verdict_count == 0);
-        for (unsigned i = 0; i < rig.fake_count; i++) {
-            if (rig.fakes[i] != member) check_unauthenticated(rig.fakes[i]);
+        CHECK(fixture.rejected_count + fixture.message_count == 0);
+        CHECK(member != NULL || fixture.verdict_count == 0);
+        for (unsigned i = 0; i < fixture.fake_count; i++) {
+            if (fixture.fakes[i] != member) check_unauthenticated(fixture.fakes[i]);
         }
     }
-    peer_fixture_free(&rig);
+    peer_fixture_free(&fixture);
     return 0;
 }

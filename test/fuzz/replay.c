@@ -56,7 +56,7 @@ static void record_open(struct record *record, const char *program)
     if (record->file < 0) fail(name);
     record->data = mmap(NULL, INPUT_BYTES_MAX, PROT_READ | PROT_WRITE, MAP_SHARED, record->file, 0);
     if (record->data == MAP_FAILED) fail(name);
-    printf("the input under way is in %s\n", name);
+    printf("the current input is in %s\n", name);
     fflush(stdout);
     buffer_free(&path);
 }
@@ -136,7 +136,7 @@ static void corpus_free(struct corpus *corpus)
 
 /* Replaces `old_size` bytes at `at` by `size` bytes from `source`, up to the capacity. `source` must not overlap
    `input`. */
-static void splice(struct buffer *input, size_t at, size_t old_size, const uint8_t *source, size_t size)
+static void replace_bytes(struct buffer *input, size_t at, size_t old_size, const uint8_t *source, size_t size)
 {
     size_t capacity = INPUT_BYTES_MAX - (input->size - old_size);
     if (size > capacity) size = capacity;
@@ -159,19 +159,19 @@ static void mutate(struct buffer *input, const struct corpus *corpus, struct ran
         if (left > 0) input->data[at] ^= (uint8_t)(1u << random_below(random, 8));
         break;
     case 1: /* set a byte to a boundary value */
-        splice(input, at, left > 0, &edges[random_below(random, sizeof edges)], 1);
+        replace_bytes(input, at, left > 0, &edges[random_below(random, sizeof edges)], 1);
         break;
     case 2: /* remove */
-        splice(input, at, some, NULL, 0);
+        replace_bytes(input, at, some, NULL, 0);
         break;
     case 3: /* replace or insert bytes */
-        splice(input, at, random_chance(random, 500) ? some : 0, drawn, random_below(random, sizeof drawn + 1));
+        replace_bytes(input, at, random_chance(random, 500) ? some : 0, drawn, random_below(random, sizeof drawn + 1));
         break;
     default: { /* insert a part of another input */
         const struct buffer *other = &corpus->inputs[random_below(random, corpus->count)];
         size_t from = random_below(random, other->size + 1);
         size_t size = random_below(random, other->size - from + 1);
-        splice(input, at, random_chance(random, 500) ? some : 0, other->data + from, size);
+        replace_bytes(input, at, random_chance(random, 500) ? some : 0, other->data + from, size);
     }
     }
 }
@@ -179,7 +179,7 @@ static void mutate(struct buffer *input, const struct corpus *corpus, struct ran
 int main(int argument_count, char **arguments)
 {
     if (argument_count < 2) {
-        fprintf(stderr, "usage: %s SECONDS [FILE|FOLDER]...\n", arguments[0]);
+        fprintf(stderr, "usage: %s SECONDS [FILE|DIRECTORY]...\n", arguments[0]);
         return 2;
     }
     time_t seconds = atoi(arguments[1]);

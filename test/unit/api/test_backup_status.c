@@ -91,7 +91,8 @@ static const char *diagnose(enum diagnostic_level level)
     text[0] = '\0';
     for (uint32_t i = 0; i < scenario.diagnostics.count; i++) {
         const struct diagnostic *diagnostic = &scenario.diagnostics.items[i];
-        if (diagnostic->level < level || (!strstr(diagnostic->what, "archive") && !strstr(diagnostic->what, "backup")))
+        if (diagnostic->level < level || (!strstr(diagnostic->what, "archive") && !strstr(diagnostic->what, "backup") &&
+                                          !strstr(diagnostic->what, "backed up")))
             continue;
         snprintf(text + strlen(text), sizeof text - strlen(text), "%s%s", text[0] != '\0' ? "; " : "",
                  diagnostic->what);
@@ -104,7 +105,7 @@ static const char *diagnose(enum diagnostic_level level)
 static void test_a_healthy_archiver_seldom_writes_to_the_log(void **state)
 {
     (void)state;
-    assert_diagnostics("Nobody has made a backup of this cluster");
+    assert_diagnostics("This cluster has never been backed up");
     for (int i = 0; i < 300; i++, pass(2)) {
         WRITER(SAFE, "a", .safe_age_ms = 1000);
         OTHER(SAFE, "a");
@@ -123,10 +124,10 @@ static void test_a_dead_archive_warns_until_it_is_forgotten(void **state)
     restart();
     WRITER(SAFE, "good");
     commit((struct backup_event){.kind = BACKUP_EVENT_BACKUP_MADE});
-    assert_warns("The archive lacks the changes of the last 144000 min (dead)");
+    assert_warns("The archive is missing the changes of the last 144000 min (dead)");
     WRITER(VERIFYING, "dead");
     OTHER(SAFE, "dead");
-    assert_warns("The archive lacks the changes of the last 144000 min (dead)");
+    assert_warns("The archive is missing the changes of the last 144000 min (dead)");
 
     struct backup_event forget = {BACKUP_EVENT_FORGET_TARGET, .target = bytes_of_string("dead")};
     assert_int_equal(commit(forget), ERR_OK);
@@ -160,7 +161,7 @@ static void test_only_the_writer_clears_its_problem(void **state)
     WRITER(SAFE, "a", "the clock is implausible");
     assert_warns("The archiver reports a problem with the archive (a)");
     WRITER(SAFE, "a", .safe_age_ms = 300000);
-    assert_warns("The archive lacks the changes of the last 5 min (a)");
+    assert_warns("The archive is missing the changes of the last 5 min (a)");
     WRITER(SAFE, "a");
     assert_warns("");
 }
@@ -189,7 +190,7 @@ static void test_a_standby_with_its_own_name_for_the_target_raises_no_alarm(void
         pass(2);
     }
     pass(600);
-    assert_warns("The archive lacks the changes of the last 10 min (b:/share)");
+    assert_warns("The archive is missing the changes of the last 10 min (b:/share)");
 }
 
 static void test_the_first_base_backup(void **state)
@@ -198,13 +199,13 @@ static void test_the_first_base_backup(void **state)
     WRITER(VERIFYING, "a");
     assert_warns("");
     pass(ARCHIVE_BEHIND_S);
-    assert_warns("The archive has no full copy yet (a)");
+    assert_warns("The archive has no base backup yet (a)");
     WRITER(VERIFYING, "a");
     assert_warns("");
     WRITER(VERIFYING, "a", .error_count = 1);
     pass(BACKUP_HEARTBEAT_S);
     WRITER(VERIFYING, "a");
-    assert_warns("The archive has no full copy yet (a)");
+    assert_warns("The archive has no base backup yet (a)");
 }
 
 static void test_the_interval_counts(void **state)
@@ -214,7 +215,7 @@ static void test_the_interval_counts(void **state)
     pass(359);
     assert_warns("");
     pass(1);
-    assert_warns("The archive lacks the changes of the last 6 min (a)");
+    assert_warns("The archive is missing the changes of the last 6 min (a)");
 }
 
 static void test_a_clock_that_was_ahead_silences_nothing(void **state)
@@ -225,7 +226,7 @@ static void test_a_clock_that_was_ahead_silences_nothing(void **state)
     commit((struct backup_event){.kind = BACKUP_EVENT_BACKUP_MADE});
     scenario.now.wall -= 365 * DAY_S * TIME_NS_PER_S;
     pass(120);
-    assert_warns("The archive lacks the changes of the last 2 min (a); The last backup is dated in the future");
+    assert_warns("The archive is missing the changes of the last 2 min (a); The last backup is dated in the future");
     restart();
     assert_warns("The last report of the archive is dated in the future (a); The last backup is dated in the future");
 
@@ -257,8 +258,8 @@ static void test_a_full_registry_evicts_nothing(void **state)
     for (unsigned i = 0; i < 100; i++) WRITER(SAFE, .target = {'t', (char)('0' + i / 10), (char)('0' + i % 10)});
     assert_int_equal(scenario.entry_count, BACKUP_REGISTRY_TARGETS_MAX + 1);
     restart();
-    assert_warns("The archive can't restore this cluster (first); "
-                 "An archive isn't monitored, since the cluster remembers at most 16");
+    assert_warns("The archive can't restore this cluster (first); An archive isn't monitored, because the cluster "
+                 "tracks at most 16 archives");
     commit((struct backup_event){BACKUP_EVENT_FORGET_TARGET, .target = bytes_of_string("t00")});
     WRITER(UNRESTORABLE, "last");
     assert_warns("The archive can't restore this cluster (first); The archive can't restore this cluster (last)");
@@ -272,7 +273,7 @@ static void test_an_archiver_of_release_0_4_is_upgraded(void **state)
     receive(&request);
     assert_diagnostics("The archive has all changes up to 3 s ago (unnamed)");
     pass(600);
-    assert_warns("The archive lacks the changes of the last 10 min (unnamed)");
+    assert_warns("The archive is missing the changes of the last 10 min (unnamed)");
     WRITER(SAFE, "a");
     assert_diagnostics("The archive has all changes up to 0 s ago (a)");
 }

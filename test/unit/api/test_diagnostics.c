@@ -62,18 +62,19 @@ static void test_a_witness(void **state)
     assert_diagnostic(scene, "Both data members serve, and the witness votes.", DIAGNOSTIC_NOTE, "");
     lose(scene, 1);
     scene->reports[0].is_recovering = 1;
-    assert_diagnostic(scene, "Nothing is written. The cluster waits for node-2.", DIAGNOSTIC_BAD, "The quorum is lost");
-    assert_string_equal(scene->diagnostics.items[1].what, "node-1 is recovering, and doesn't vote");
-    lose(scene, 0);
-    assert_diagnostic(scene, "Nothing is written. The cluster waits for 1 of these: node-1, node-2.", DIAGNOSTIC_BAD,
+    assert_diagnostic(scene, "Writes are unavailable. The cluster is waiting for node-2.", DIAGNOSTIC_BAD,
                       "The quorum is lost");
-    assert_string_equal(scene->diagnostics.items[1].what, "node-1 can't be reached");
+    assert_string_equal(scene->diagnostics.items[1].what, "node-1 is recovering and doesn't vote");
+    lose(scene, 0);
+    assert_diagnostic(scene, "Writes are unavailable. The cluster is waiting for 1 of these: node-1, node-2.",
+                      DIAGNOSTIC_BAD, "The quorum is lost");
+    assert_string_equal(scene->diagnostics.items[1].what, "node-1 is unreachable");
 }
 
 static void test_admission_by_address_is_a_warning_only_if_other_machines_can_use_it(void **state)
 {
     (void)state;
-    static const char what[] = "The cluster admits new nodes by their address";
+    static const char what[] = "The cluster admits new nodes by address alone";
     struct scene *scene = scene_new(3);
     scene->cluster.trusts_addresses = true;
     assert_diagnostic(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, what);
@@ -88,21 +89,22 @@ static void test_messages(void **state)
     assert_diagnostic(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, "");
     lose(scene, 2);
     assert_diagnostic(scene, "2 of 3 members serve. The cluster can't lose another one.", DIAGNOSTIC_WARNING,
-                      "node-3 can't be reached");
+                      "node-3 is unreachable");
     lose(scene, 1);
     assert_diagnostic(scene, "Only 1 of 3 members is up. The cluster serves again once 1 more is back.", DIAGNOSTIC_BAD,
                       "The quorum is lost");
     assert_string_equal(scene->diagnostics.items[0].command, "coracle recover");
-    assert_string_equal(scene->diagnostics.items[1].what, "node-2 can't be reached");
+    assert_string_equal(scene->diagnostics.items[1].what, "node-2 is unreachable");
     scene = scene_new(5);
     lose(scene, 0);
     assert_diagnostic(scene, "4 of 5 members serve. The cluster can lose 1 more.", DIAGNOSTIC_WARNING,
-                      "node-1 can't be reached");
+                      "node-1 is unreachable");
     scene = scene_new(1);
-    assert_diagnostic(scene, "The only member serves.", DIAGNOSTIC_NOTE, "The cluster can't lose any member");
+    assert_diagnostic(scene, "The only member serves.", DIAGNOSTIC_NOTE,
+                      "The cluster can't tolerate the failure of a member");
     scene->cluster.has_leader = false;
-    assert_diagnostic(scene, "The members are electing a leader. Until then, nothing is written.", DIAGNOSTIC_BAD,
-                      "The cluster can't lose any member");
+    assert_diagnostic(scene, "The members are electing a leader. Writes are unavailable until then.", DIAGNOSTIC_BAD,
+                      "The cluster can't tolerate the failure of a member");
 }
 
 static void test_one_problem_each(void **state)
@@ -115,23 +117,24 @@ static void test_one_problem_each(void **state)
         const char *what;
     } cases[] = {
 #define CASE(field, value, level, what) {offsetof(struct member_report, field), value, DIAGNOSTIC_##level, what}
-        CASE(clock_ms, NOW_MS + 7000, WARNING, "The clock of node-2 is 7 s ahead of the one here"),
-        CASE(clock_ms, NOW_MS - 7000, WARNING, "The clock of node-2 is 7 s behind the one here"),
-        CASE(clock_ms, UINT64_C(1) << 63, WARNING, "The clock of node-2 is 9223370236854775 s ahead of the one here"),
-        CASE(machine, 1, NOTE, "node-1 and node-2 run on one machine"),
-        CASE(log_sync_us, 150000, WARNING, "The disk of node-2 is slow: a sync takes 150 ms"),
-        CASE(certificate_days, 10, WARNING, "A certificate of node-2 ends in 9 days"),
-        CASE(certificate_days, 1, BAD, "A certificate of node-2 ends within a day, or has ended"),
+        CASE(clock_ms, NOW_MS + 7000, WARNING, "The clock of node-2 is 7 s ahead of this node's clock"),
+        CASE(clock_ms, NOW_MS - 7000, WARNING, "The clock of node-2 is 7 s behind this node's clock"),
+        CASE(clock_ms, UINT64_C(1) << 63, WARNING,
+             "The clock of node-2 is 9223370236854775 s ahead of this node's clock"),
+        CASE(machine, 1, NOTE, "node-1 and node-2 run on the same host"),
+        CASE(log_sync_us, 150000, WARNING, "The disk of node-2 is slow: an fsync takes 150 ms"),
+        CASE(certificate_days, 10, WARNING, "A certificate of node-2 expires in 9 days"),
+        CASE(certificate_days, 1, BAD, "A certificate of node-2 has expired, or expires within a day"),
         CASE(certificate_days, 200, NOTE, ""),
-        CASE(exposed_ports, 1, WARNING, "Everybody who reaches node-2 may read and change all keys"),
-        CASE(unguarded_ports, 1, WARNING, "Everybody who reaches node-2 may read and change all keys"),
+        CASE(exposed_ports, 1, WARNING, "Anyone who can reach node-2 can read and change all keys"),
+        CASE(unguarded_ports, 1, WARNING, "Anyone who can reach node-2 can read and change all keys"),
         CASE(unguarded_ports, 2, NOTE, ""),
-        CASE(has_other_secret, 1, WARNING, "The cluster secret of node-2 isn't the one in effect"),
-        CASE(thread_headroom, 1, WARNING, "node-2 may start only 0 more threads"),
-        CASE(thread_headroom, 8, WARNING, "node-2 may start only 7 more threads"),
+        CASE(has_other_secret, 1, WARNING, "The cluster secret configured on node-2 differs from the cluster's"),
+        CASE(thread_headroom, 1, WARNING, "node-2 can start only 0 more threads"),
+        CASE(thread_headroom, 8, WARNING, "node-2 can start only 7 more threads"),
         CASE(thread_headroom, 9, NOTE, ""),
-        CASE(early_compactions, 2, NOTE, "node-2 has shortened the history 2 times"),
-        CASE(is_recovering, 1, WARNING, "node-2 is recovering, and doesn't vote"),
+        CASE(early_compactions, 2, NOTE, "node-2 has compacted the history early 2 times"),
+        CASE(is_recovering, 1, WARNING, "node-2 is recovering and doesn't vote"),
         CASE(is_disk_full, 1, BAD, "The disk of node-2 is full"),
 #undef CASE
     };
@@ -152,8 +155,8 @@ static void test_limits(void **state)
     scene->reports[0].quota_used_bytes = 900;
     assert_diagnostic(scene, "The only member serves.", DIAGNOSTIC_WARNING, "node-1 has used 90 % of its quota");
     scene->cluster.is_over_quota = true;
-    assert_diagnostic(scene, "The only member serves. Writes are refused.", DIAGNOSTIC_BAD,
-                      "The quota was used up, so puts are refused");
+    assert_diagnostic(scene, "The only member serves. Writes are rejected.", DIAGNOSTIC_BAD,
+                      "The storage quota was exceeded, so puts are rejected");
     scene = scene_new(3);
     scene->reports[1].disk_free_bytes = scene->reports[1].disk_needed_bytes = 300500000;
     assert_diagnostic(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, "");
@@ -164,14 +167,15 @@ static void test_limits(void **state)
     scene->reports[0].open_files_max = 1024;
     scene->reports[0].open_files = 1000;
     assert_diagnostic(scene, "The only member serves.", DIAGNOSTIC_WARNING,
-                      "node-1 has 1000 open files, and may have 1024");
+                      "node-1 has 1000 open files, and its limit is 1024");
     scene = scene_new(3);
     scene->cluster.report_interval_ms = 15000;
     scene->reports[1].clock_ms = NOW_MS - 14000;
     assert_diagnostic(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, "");
     scene = scene_new(2);
     scene->cluster.members[1].version = "0.5.0";
-    assert_diagnostic(scene, "All 2 members serve.", DIAGNOSTIC_NOTE, "The members run 0.4.0 and 0.5.0");
+    assert_diagnostic(scene, "All 2 members serve.", DIAGNOSTIC_NOTE,
+                      "The members run different versions: 0.4.0 and 0.5.0");
 }
 
 /* The most severe diagnostics come first. If there are too many, the least severe are omitted. */

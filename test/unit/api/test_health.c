@@ -145,12 +145,12 @@ static void test_readyz_failures(void **state)
 
     fixture.host.log.raft.leader = 0; /* the check fails without waiting for a leader */
     assert_response("GET /readyz/linearizable_read", API_DONE, 503,
-                    "[-]linearizable_read failed: this node knows no leader at the moment\n");
+                    "[-]linearizable_read failed: no leader is known; retry later\n");
     fixture.host.log.raft.leader = 1;
 
     fixture.host.log.diverged = true;
     assert_response("GET /readyz/data_corruption", API_DONE, 503,
-                    "[-]data_corruption failed: this node's data differs from its peers'\n");
+                    "[-]data_corruption failed: this node's data has diverged from its peers\n");
     assert_response("GET /readyz?exclude=data_corruption", API_READ, 200, "ok\n");
     fixture.host.log.diverged = false;
 
@@ -162,7 +162,7 @@ static void test_readyz_failures(void **state)
     assert_response("GET /readyz/non_learner", API_DONE, 503, "[-]non_learner failed: the node is a learner\n");
     /* A new member's vote counts once the member that it replaces has left. */
     fixture.members.items[1] = (struct configured_member){.id = fixture.host.log.self, .role = MEMBER_JOINING};
-    assert_response("GET /readyz/non_learner", API_DONE, 503, "[-]non_learner failed: the node doesn't vote yet\n");
+    assert_response("GET /readyz/non_learner", API_DONE, 503, "[-]non_learner failed: the node is not a voter yet\n");
     fixture.members.items[1] = (struct configured_member){.id = fixture.host.log.self, .replaces = 5};
     assert_response("GET /readyz/non_learner", API_DONE, 503,
                     "[-]non_learner failed: the member that this node replaces hasn't left yet\n");
@@ -180,7 +180,7 @@ static void test_readyz_failures(void **state)
 
     fixture.api.kv = NULL;
     assert_response("GET /readyz/serializable_read", API_DONE, 503,
-                    "[-]serializable_read failed: not ready: this node waits for the other members\n");
+                    "[-]serializable_read failed: not ready: waiting for the other members\n");
 }
 
 static void test_headers(void **state)

@@ -151,7 +151,7 @@ static void test_promoting(void **state)
     json_decref(object);
     snprintf(line, sizeof line, "POST " MEMBERS "/%s/promote", id);
     assert_rejected(line, NULL, ERR_LEARNER_BEHIND, "hasn't caught up");
-    assert_rejected("POST " MEMBERS "/node-1/promote", NULL, ERR_NOT_A_LEARNER, "votes already");
+    assert_rejected("POST " MEMBERS "/node-1/promote", NULL, ERR_NOT_A_LEARNER, "is already a voter");
     assert_rejected("POST " MEMBERS, "{\"peer_urls\":[\"10.0.0.5:1\"],\"learner\":true}", ERR_TOO_MANY_LEARNERS,
                     "max-learners");
 }
@@ -162,7 +162,8 @@ static void test_members_that_block_an_upgrade(void **state)
     char id[17];
     add("{\"peer_urls\":[\"10.0.0.4:1\"],\"learner\":true}", id);
     fixture.host.version = "0.3.1";
-    assert_rejected("POST /v1/cluster/upgrade", NULL, ERR_OLD_MEMBERS, " is away: all members must be reachable");
+    assert_rejected("POST /v1/cluster/upgrade", NULL, ERR_OLD_MEMBERS,
+                    " is unreachable: all members must be reachable");
     fixture.host.member.peers[0] =
         (struct peer_stats){.id = strtoull(id, NULL, 16), .reachable = true, .version = "0.2.4"};
     fixture.host.member.peer_count = 1;
@@ -205,16 +206,16 @@ static void test_invalid_requests(void **state)
         {"POST " MEMBERS, "{\"peer_url\":[\"a:1\"]}", ERR_BAD_REQUEST, "did you mean \"peer_urls\"?"},
         {"POST " MEMBERS, "{\"learner\":1}", ERR_BAD_REQUEST, "true or false"},
         {"POST " MEMBERS, "{\"replaces\":\"node-9\"}", ERR_NO_MEMBER,
-         "there is no member \"node-9\"; there are node-1"},
+         "unknown member \"node-9\"; the members are node-1"},
         {"POST " MEMBERS, "{\"peer_urls\":[\"10.0.0.1:6666\"]}", ERR_URL_IN_USE, "peer URL"},
         {"PUT " MEMBERS "/node-1", "{\"learner\":true}", ERR_BAD_REQUEST, "\"learner\""},
-        {"PUT " MEMBERS "/node-9", "{\"peer_urls\":[\"a:1\"]}", ERR_NO_MEMBER, "there are node-1"},
-        {"DELETE " MEMBERS "/node-9", NULL, ERR_NO_MEMBER, "there are node-1"},
-        {"DELETE " MEMBERS "/node-1", NULL, ERR_LAST_VOTER, "the cluster would end"},
-        {"DELETE " MEMBERS "/node-1?force=true", NULL, ERR_LAST_VOTER, "the cluster would end"},
+        {"PUT " MEMBERS "/node-9", "{\"peer_urls\":[\"a:1\"]}", ERR_NO_MEMBER, "the members are node-1"},
+        {"DELETE " MEMBERS "/node-9", NULL, ERR_NO_MEMBER, "the members are node-1"},
+        {"DELETE " MEMBERS "/node-1", NULL, ERR_LAST_VOTER, "would remove the last voter"},
+        {"DELETE " MEMBERS "/node-1?force=true", NULL, ERR_LAST_VOTER, "would remove the last voter"},
         {"DELETE " MEMBERS "/node-1?force=yes", NULL, ERR_BAD_REQUEST, "force"},
         {"DELETE " MEMBERS "/%zz", NULL, ERR_BAD_REQUEST, ""},
-        {"PUT " MEMBERS "/node-1?force=true", "{}", ERR_BAD_REQUEST, "there is no parameter \"force\""},
+        {"PUT " MEMBERS "/node-1?force=true", "{}", ERR_BAD_REQUEST, "unknown parameter \"force\""},
         {"DELETE " MEMBERS, NULL, ERR_BAD_METHOD, ""},
         {"GET " MEMBERS "/node-1", NULL, ERR_BAD_METHOD, ""},
         {"GET " MEMBERS "/node-1/promote", NULL, ERR_BAD_METHOD, ""},

@@ -42,7 +42,7 @@ static void assert_line(const char *text, const char *line)
     struct buffer whole = {0};
     buffer_append_format(&whole, "\n%s\n", line);
     buffer_append_byte(&whole, 0);
-    if (strstr(text, (const char *)whole.data) == NULL) fail_msg("there is no line \"%s\"", line);
+    if (strstr(text, (const char *)whole.data) == NULL) fail_msg("missing line \"%s\"", line);
     buffer_free(&whole);
 }
 
@@ -275,7 +275,7 @@ static double value_of(const char *text, const char *series)
     buffer_append_format(&line, "\n%s ", series);
     buffer_append_byte(&line, 0);
     const char *found = strstr(text, (const char *)line.data);
-    if (found == NULL) fail_msg("there is no series \"%s\"", series);
+    if (found == NULL) fail_msg("missing series \"%s\"", series);
     double value = strtod(found + strlen((const char *)line.data), NULL);
     buffer_free(&line);
     return value;

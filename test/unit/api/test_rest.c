@@ -74,7 +74,7 @@ static void test_put_get_delete(void **state)
     assert_response("DELETE /v1/data/a", NULL, 200, "{\"deleted\":true,\"revision\":4}");
     assert_int_equal(fixture.proposed, COMMAND_DELETE);
     assert_response("DELETE /v1/data/a", NULL, 200, "{\"deleted\":false,\"revision\":4}");
-    assert_error("GET /v1/data/a", NULL, 404, "not_found", "no such key");
+    assert_error("GET /v1/data/a", NULL, 404, "not_found", "key not found");
 }
 
 static void test_complete_responses(void **state)
@@ -90,7 +90,7 @@ static void test_complete_responses(void **state)
                         "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 18\r\nETag: \"2\"\r\n"
                         "Cache-Control: no-store\r\n\r\n");
     assert_string_equal(fixture_request(&fixture, "HEAD /v1/data/b", NULL),
-                        "HTTP/1.1 404 Not Found\r\nContent-Type: application/json\r\nContent-Length: 64\r\n\r\n");
+                        "HTTP/1.1 404 Not Found\r\nContent-Type: application/json\r\nContent-Length: 57\r\n\r\n");
     assert_string_equal(
         fixture_send(&fixture, bytes_of_string("GET /v1/data/a HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")),
         "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 18\r\nETag: \"2\"\r\n"
@@ -138,8 +138,8 @@ static void test_keys_in_paths(void **state)
     assert_error("DELETE /v1/data/", NULL, 400, "empty_key", "empty");
     assert_error("GET /v1/data/?revision=1", NULL, 400, "empty_key", "empty");
     assert_error("GET /v1/data/%", NULL, 400, "bad_request", "%25");
-    assert_error("GET /v1/data/a%zz", NULL, 400, "bad_request", "hexadecimal");
-    assert_error("DELETE /v1/data/a%2", NULL, 400, "bad_request", "hexadecimal");
+    assert_error("GET /v1/data/a%zz", NULL, 400, "bad_request", "invalid percent-encoding");
+    assert_error("DELETE /v1/data/a%2", NULL, 400, "bad_request", "invalid percent-encoding");
 }
 
 static void test_key_with_nul(void **state)
@@ -211,15 +211,17 @@ static void test_bad_bodies(void **state)
         {"{\"k\":\"a\",\"v\":true}", "bad_request", "\\\"v\\\" must be a string"},
         {"{\"k\":\"a\",\"v\":{}}", "bad_request", "\\\"v\\\" must be a string"},
         {"{\"k\":\"a\",\"v_base64\":1}", "bad_request", "\\\"v_base64\\\" must be a string"},
-        {"{\"k\":\"a\",\"v\":\"1\",\"v_base64\":\"\"}", "bad_request", "exclude each other"},
-        {"{\"k\":\"a\",\"k_base64\":\"YQ==\",\"v\":\"1\"}", "bad_request", "exclude each other"},
+        {"{\"k\":\"a\",\"v\":\"1\",\"v_base64\":\"\"}", "bad_request", "are mutually exclusive"},
+        {"{\"k\":\"a\",\"k_base64\":\"YQ==\",\"v\":\"1\"}", "bad_request", "are mutually exclusive"},
         {"{\"k\":\"a\",\"v_base64\":\"abc\"}", "bad_request", "multiple of 4"},
         {"{\"k\":\"a\",\"v_base64\":\"ab*=\"}", "bad_request", "\\\"v_base64\\\" is not base64"},
         {"{\"k_base64\":\"a-b=\",\"v\":\"1\"}", "bad_request", "\\\"k_base64\\\" is not base64"},
-        {"{\"k\":\"a\",\"v\":\"1\",\"x\":\"\"}", "bad_request", "there is no field \\\"x\\\""},
-        {"{\"K\":\"a\",\"v\":\"1\"}", "bad_request", "there is no field \\\"K\\\""},
-        {"{\"key\":\"a\",\"value\":\"1\"}", "bad_request", "there is no field \\\"key\\\""},
-        {"{\"k\":\"a\",\"v\":\"1\",\"a\\\"\\n\":1}", "bad_request", "there is no field \\\"a\\\\\\\"\\\\n\\\""},
+        {"{\"k\":\"a\",\"v\":\"1\",\"x\":\"\"}", "bad_request", "unknown field \\\"x\\\""},
+        {"{\"K\":\"a\",\"v\":\"1\"}", "bad_request", "unknown field \\\"K\\\""},
+        {"{\"key\":\"a\",\"value\":\"1\"}", "bad_request", "unknown field \\\"key\\\""},
+        {"{\"k\":\"a\",\"v\":\"1\",\"a\\\"\\n\":1}", "bad_request",
+         "unknown field \\\"a\\\\\\\"\\\\n"
+         "\\\""},
     };
     for (size_t i = 0; i < sizeof samples / sizeof samples[0]; i++) {
         assert_error("POST /v1/data", samples[i].body, 400, samples[i].code, samples[i].part);

@@ -248,7 +248,7 @@ static void test_pages_of_one_revision(void **state)
                     "{\"revision\":3,\"data\":[{\"k\":\"b\",\"v_bytes\":1,\"revision\":3}]}");
     assert_response("GET /v1/data?limit=0", "", 400, "must be a number from 1 to 10000");
     assert_response("GET /v1/data?keys_only=yes", "", 400, "must be true or false");
-    assert_response("GET /v1/data?prefix=%zz", "", 400, "hexadecimal");
+    assert_response("GET /v1/data?prefix=%zz", "", 400, "invalid percent-encoding");
     assert_response("GET /v1/data?revision=99", "", 400, "future_revision");
     assert_int_equal(store_compact(fixture_store(&fixture), 8), ERR_OK);
     assert_response("GET /v1/data?revision=7", "", 410, "compacted");
@@ -416,7 +416,7 @@ static void test_deleting_by_prefix(void **state)
     assert_response("DELETE /v1/data", "", 400, "missing or empty");
     assert_response("DELETE /v1/data?prefix=", "", 400, "missing or empty");
     assert_response("DELETE /v1/data?perfix=b/", "", 400, "did you mean \\\"prefix\\\"?");
-    assert_response("DELETE /v1/data?prefix=b/\r\nIf-Match: \"4\"", "", 400, "for one key");
+    assert_response("DELETE /v1/data?prefix=b/\r\nIf-Match: \"4\"", "", 400, "apply to a single key");
     assert_int_equal(store_key_count(fixture_store(&fixture)), 5);
     assert_response("DELETE /v1/data?prefix=b%2f", "", 200, "{\"deleted\":true,\"count\":2,\"revision\":7}");
     assert_response("DELETE /v1/data?prefix=b/", "", 200, "{\"deleted\":false,\"count\":0,\"revision\":7}");
@@ -457,20 +457,21 @@ static void test_bad_transactions(void **state)
         {"{\"when\":[]}", "did you mean"},
         {"{\"if\":{}}", "must be a list of objects"},
         {"{\"if\":[1]}", "must be a list of objects"},
-        {"{\"if\":[{\"k\":\"a\"}]}", "a condition has"},
-        {"{\"if\":[{\"k\":\"a\",\"revision\":1,\"v\":\"1\"}]}", "a condition has"},
-        {"{\"if\":[{\"k\":\"a\",\"revision\":-1}]}", "at least 0"},
-        {"{\"if\":[{\"k\":\"a\",\"revision\":\"1\"}]}", "at least 0"},
-        {"{\"if\":[{\"k\":\"a\",\"revision\":1.5}]}", "at least 0"},
+        {"{\"if\":[{\"k\":\"a\"}]}", "a condition needs"},
+        {"{\"if\":[{\"k\":\"a\",\"revision\":1,\"v\":\"1\"}]}", "a condition needs"},
+        {"{\"if\":[{\"k\":\"a\",\"revision\":-1}]}", "a nonnegative integer"},
+        {"{\"if\":[{\"k\":\"a\",\"revision\":\"1\"}]}", "a nonnegative integer"},
+        {"{\"if\":[{\"k\":\"a\",\"revision\":1.5}]}", "a nonnegative integer"},
         {"{\"if\":[{\"revision\":1}]}", "the key is missing"},
         {"{\"then\":[{\"k\":\"a\"}]}", "\\\"op\\\" must be"},
         {"{\"then\":[{\"op\":\"post\",\"k\":\"a\"}]}", "\\\"op\\\" must be"},
         {"{\"then\":[{\"op\":\"put\",\"k\":\"a\"}]}", "the value is missing"},
-        {"{\"then\":[{\"op\":\"get\",\"k\":\"a\",\"v\":\"1\"}]}", "a value if it is a put"},
-        {"{\"then\":[{\"op\":\"put\",\"k\":\"a\",\"v\":\"1\",\"lease\":1}]}", "there is no field \\\"lease\\\""},
+        {"{\"then\":[{\"op\":\"get\",\"k\":\"a\",\"v\":\"1\"}]}", "a put also needs a value"},
+        {"{\"then\":[{\"op\":\"put\",\"k\":\"a\",\"v\":\"1\",\"lease\":1}]}", "unknown field \\\"lease\\\""},
         {"{\"then\":[{\"op\":\"put\",\"k\":\"a\",\"v\":\"1\"},{\"op\":\"put\",\"k\":\"a\",\"v\":\"1\"}]}",
-         "changed twice"},
-        {"{\"then\":[{\"op\":\"put\",\"k\":\"a\",\"v\":\"1\"},{\"op\":\"delete\",\"k\":\"a\"}]}", "changed twice"},
+         "changes the same key twice"},
+        {"{\"then\":[{\"op\":\"put\",\"k\":\"a\",\"v\":\"1\"},{\"op\":\"delete\",\"k\":\"a\"}]}",
+         "changes the same key twice"},
         {"{\"then\":[{\"op\":\"put\",\"k\":\"a\",\"v_base64\":\"*\"}]}", "base64"},
     };
     for (size_t i = 0; i < ARRAY_COUNT(samples); i++) {

@@ -273,7 +273,8 @@ static void test_a_browser_reconnects(void **state)
     fixture.api.kv = NULL;
     fixture_send(&fixture, buffer_bytes(&request));
     assert_int_equal(fixture_status(&fixture), 200);
-    assert_string_equal(fixture_body(&fixture), ": not ready: this node waits for the other members\n\n");
+    assert_string_equal(fixture_body(&fixture), ": not ready: waiting for the other members\n"
+                                                "\n");
     fixture.host.shutting_down = true;
     fixture_send(&fixture, buffer_bytes(&request));
     assert_int_equal(fixture_status(&fixture), 200);

@@ -226,7 +226,7 @@ static void test_pages_of_other_origins(void **state)
             if (rejected) {
                 assert_int_equal(fixture.wait, API_DONE);
                 assert_int_equal(fixture.proposed, 0);
-                assert_non_null(strstr(response, "pages of other origins may not change anything"));
+                assert_non_null(strstr(response, "cross-origin write requests are not allowed"));
             }
             buffer_free(&request);
         }

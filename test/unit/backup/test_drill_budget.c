@@ -57,7 +57,7 @@ static void each_limit_of_memory_counts(void **state)
     resources.machine.free_bytes = needed + 1000 * MB;
     assert_int_equal(accepted(resources, 100 * MB).heap_max_bytes, needed);
     resources.machine.free_bytes--;
-    assert_rejected(resources, 100 * MB, "but the machine has");
+    assert_rejected(resources, 100 * MB, "but the host has");
 
     resources = roomy;
     resources.cgroup = (struct drill_pool){1600 * MB, needed + 200 * MB};

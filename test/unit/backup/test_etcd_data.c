@@ -148,7 +148,7 @@ static void a_database_must_record_its_applied_index(void **state)
     write_database("bad.etcd/member/snap/db", true);
     write_log_of_put("bad.etcd/member/wal/0000000000000000-0000000000000000.wal");
     assert_int_equal(read_data("bad.etcd", &summary, text), ERR_CORRUPT_FILE);
-    assert_non_null(strstr(text, "bad.etcd/member/snap/db: it doesn't say which entries"));
+    assert_non_null(strstr(text, "bad.etcd/member/snap/db: the database is corrupt: it has no consistent index"));
 }
 
 /* The log names a snapshot from the leader, but the member was stopped before it had installed the snapshot. */
@@ -161,7 +161,7 @@ static void a_database_behind_its_snapshot_is_rejected(void **state)
     write_database("behind.etcd/member/snap/db", false);
     write_log("behind.etcd/member/wal/0.wal", 5, bytes_of("\x08\x46", 2));
     assert_int_equal(read_data("behind.etcd", &summary, text), ERR_CORRUPT_FILE);
-    assert_non_null(strstr(text, "all entries up to 70"));
+    assert_non_null(strstr(text, "records a snapshot at entry 70"));
 }
 
 /* The log of etcd 3.4 contains the password itself. */
@@ -211,7 +211,7 @@ static void only_requests_of_the_v2_interface_are_skipped(void **state)
 
     static const char truncated_grant[] = "\xa2\x06\x00\x42\x01\x08";
     assert_int_equal(read_with_entry(bytes_of(truncated_grant, sizeof truncated_grant - 1), text), ERR_BAD_VERSION);
-    assert_non_null(strstr(text, "entry 2 of its log can't be read"));
+    assert_non_null(strstr(text, "entry 2 of its WAL can't be decoded"));
 }
 
 int main(void)

@@ -141,7 +141,7 @@ static void files_of_all_sizes_are_read_back(void **state)
         assert_int_equal(target_remove(target, "two", text), ERR_OK);
         assert_int_equal(target_remove(target, "two", text), ERR_OK);
         assert_int_equal(target_read(target, "two", size, &out, text), ERR_NO_FILE);
-        assert_string_equal(text, "can't read two in the archive a/b: there is no such file");
+        assert_string_equal(text, "can't read two in the archive a/b: file not found");
         buffer_free(&out);
         fclose(local);
         target_close(target);
@@ -331,10 +331,10 @@ static void a_wrong_key_is_no_corruption(void **state)
     create(plain, "short", 3);
     assert_int_equal(try_read(KEY, "short"), ERR_CONFIG);
     assert_int_equal(try_read(KEY, "plain"), ERR_CONFIG);
-    assert_non_null(strstr(text, "isn't encrypted; leave out --key-file"));
+    assert_non_null(strstr(text, "isn't encrypted; omit --key-file"));
     create(encrypted, "secret", 100);
     assert_int_equal(try_read(NULL, "secret"), ERR_CONFIG);
-    assert_non_null(strstr(text, "is encrypted; name the archive's key"));
+    assert_non_null(strstr(text, "is encrypted; pass the archive's key"));
     assert_int_equal(try_read(OTHER_KEY, "secret"), ERR_CONFIG);
     assert_non_null(strstr(text, "another key"));
     assert_int_equal(try_read(KEY, "plain"), ERR_CORRUPT_FILE); /* because the key has decrypted another file */

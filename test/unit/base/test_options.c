@@ -140,30 +140,30 @@ static void mistakes_are_named(void **state)
     static const struct {
         const char *line, *problems;
     } cases[] = {
-        {"a --nope", "--nope: there is no such flag; --help lists them\n"},
-        {"a --nope=3", "--nope: there is no such flag; --help lists them\n"},
-        {"a --tex=3", "--tex: there is no such flag; did you mean --text?\n"},
-        {"a -text=3", "-text: there is no such flag; did you mean --text?\n"},
-        {"a -x", "-x: there is no such flag; if it isn't one, write -- before it\n"},
-        {"a --text", "--text: has no value; write --text=WORD\n"},
-        {"a --number=0", "--number: is out of range (0); give 1 to 10\n"},
-        {"a --number=11", "--number: is out of range (11); give 1 to 10\n"},
-        {"a --number=x", "--number: is not a whole number (\"x\"); give digits only\n"},
-        {"a --number=", "--number: is not a whole number (\"\"); give digits only\n"},
-        {"a --number=-1", "--number: is not a whole number (\"-1\"); give digits only\n"},
-        {"a --number=2KiB", "--number: is not a whole number (\"2KiB\"); give digits only\n"},
+        {"a --nope", "--nope: unknown flag; see --help\n"},
+        {"a --nope=3", "--nope: unknown flag; see --help\n"},
+        {"a --tex=3", "--tex: unknown flag; did you mean --text?\n"},
+        {"a -text=3", "-text: unknown flag; did you mean --text?\n"},
+        {"a -x", "-x: unknown flag; if it is an argument, put -- before it\n"},
+        {"a --text", "--text: missing value; use --text=WORD\n"},
+        {"a --number=0", "--number: 0 is out of range; expected 1 to 10\n"},
+        {"a --number=11", "--number: 11 is out of range; expected 1 to 10\n"},
+        {"a --number=x", "--number: invalid number \"x\"; expected a nonnegative integer\n"},
+        {"a --number=", "--number: invalid number \"\"; expected a nonnegative integer\n"},
+        {"a --number=-1", "--number: invalid number \"-1\"; expected a nonnegative integer\n"},
+        {"a --number=2KiB", "--number: invalid number \"2KiB\"; expected a nonnegative integer\n"},
         {"a --number=18446744073709551616",
-         "--number: is not a whole number (\"18446744073709551616\"); give digits only\n"},
-        {"a --size=1", "--size: is out of range (1); give 16 or more\n"},
-        {"a --size=1MB", "--size: is not a whole number (\"1MB\"); give bytes, or KiB, MiB, GiB\n"},
+         "--number: invalid number \"18446744073709551616\"; expected a nonnegative integer\n"},
+        {"a --size=1", "--size: 1 is out of range; expected 16 or more\n"},
+        {"a --size=1MB", "--size: invalid number \"1MB\"; expected a size in bytes, KiB, MiB or GiB\n"},
         {"a --size=99999999999999GiB",
-         "--size: is not a whole number (\"99999999999999GiB\"); give bytes, or KiB, MiB, GiB\n"},
-        {"a --on=maybe", "--on: is neither true nor false (\"maybe\"); leave the value out\n"},
+         "--size: invalid number \"99999999999999GiB\"; expected a size in bytes, KiB, MiB or GiB\n"},
+        {"a --on=maybe", "--on: invalid value \"maybe\"; expected true, false or no value\n"},
         {"", "A is missing; usage: coracle test A [B]\n"},
-        {"a b c", "arguments: there is one too many (\"c\"); usage: coracle test A [B]\n"},
-        {"--nope --number=0",
-         "--nope: there is no such flag; --help lists them\n--number: is out of range (0); give 1 to 10\n"
-         "A is missing; usage: coracle test A [B]\n"},
+        {"a b c", "arguments: unexpected argument \"c\"; usage: coracle test A [B]\n"},
+        {"--nope --number=0", "--nope: unknown flag; see --help\n"
+                              "--number: 0 is out of range; expected 1 to 10\n"
+                              "A is missing; usage: coracle test A [B]\n"},
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         struct reading reading;
@@ -216,7 +216,7 @@ static void a_command_keeps_its_arguments(void **state)
         {"a --write-out json run -w x", "json", "a", "run -w x", ""},
         {"a -- -w x", "none", "a", "-w x", ""},
         {"-- run it", "none", "", "run it", ""},
-        {"a --", "none", "a", "", "arguments: no command follows \"--\"\n"},
+        {"a --", "none", "a", "", "arguments: missing command after \"--\"\n"},
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         char text[128], *words[16] = {0}, **command;

@@ -78,17 +78,17 @@ static void contradictions_are_named(void **state)
     (void)state;
     struct credentials_options options = {0};
     options.from[CREDENTIALS_FLAGS].password = "secret";
-    expect(&options, "--password and --password-file belong to --user, which is missing");
+    expect(&options, "--password and --password-file require --user");
     options.from[CREDENTIALS_FLAGS].user = "alice";
     options.from[CREDENTIALS_FLAGS].password_file = "FILE";
-    expect(&options, "give only one of --password and --password-file");
+    expect(&options, "--password and --password-file are mutually exclusive");
     options.from[CREDENTIALS_FLAGS].password = options.from[CREDENTIALS_FLAGS].password_file = NULL;
     options.from[CREDENTIALS_FLAGS].user = ":secret";
-    expect(&options, "--user: there is no name before the colon");
+    expect(&options, "--user: the user name before the colon is empty");
     options.from[CREDENTIALS_FLAGS].user = NULL;
     options.from[CREDENTIALS_CORACLE].user = "alice";
     options.from[CREDENTIALS_CORACLE].token = "T";
-    expect(&options, "give only one of CORACLE_USER and CORACLE_AUTH_JWT_TOKEN");
+    expect(&options, "CORACLE_USER and CORACLE_AUTH_JWT_TOKEN are mutually exclusive");
 }
 
 int main(void)

@@ -12,9 +12,9 @@
 #include "replog/log/wal_format.h"
 #include "replog/snapshot/snapshot_format.h"
 
-#define NO_LOG "damage offset=0 what=\"this isn't a segment of a log\"\n"
-#define NO_SNAPSHOT "damage offset=0 what=\"this isn't a snapshot\"\n"
-#define NO_STATE "damage offset=0 what=\"this is neither a raft state nor metadata of a log or of snapshots\"\n"
+#define NO_LOG "damage offset=0 what=\"not a WAL segment\"\n"
+#define NO_SNAPSHOT "damage offset=0 what=\"not a snapshot\"\n"
+#define NO_STATE "damage offset=0 what=\"not a Raft state, WAL metadata or snapshot metadata file\"\n"
 
 static void expect(const struct debug_print_options *options, struct bytes file, bool good, const char *text)
 {
@@ -146,7 +146,7 @@ static void a_corrupt_log_segment(void **state)
            "first_batch=1\n"
            "batch offset=4096 number=1 blocks=1 first_index=1 last_index=2 last_term=3 commit=0 records=67\n"
            "blocks offset=4608 count=7 state=\"untouched\"\n"
-           "bad_batch offset=8192 number=2 blocks=2 last_index=3 last_term=4 reason=\"a block is missing or bad\"\n"
+           "bad_batch offset=8192 number=2 blocks=2 last_index=3 last_term=4 reason=\"a block is missing or corrupt\"\n"
            "blocks offset=8704 count=1 state=\"damaged\"\n"
            "blocks offset=9216 count=6 state=\"untouched\"\n"
            "blocks offset=12288 count=1 state=\"cut\"\n"
@@ -161,8 +161,8 @@ static void a_corrupt_log_segment(void **state)
            "batch offset=4096 number=1 blocks=1 first_index=1 last_index=2 last_term=3 commit=0 records=67\n"
            "blocks offset=4608 count=7 state=\"untouched\"\n"
            "blocks offset=8192 count=1 state=\"damaged\"\n"
-           "bad_batch offset=8192 number=2 blocks=2 last_index=3 last_term=4 reason=\"its blocks before this one are "
-           "missing or bad\"\n"
+           "bad_batch offset=8192 number=2 blocks=2 last_index=3 last_term=4 reason=\"its earlier blocks are missing "
+           "or corrupt\"\n"
            "odd_bytes offset=9216 count=100\n");
 
     /* Without the segment's header, no batch can be read unless the caller knows the log's ID and the file's number. */
@@ -244,9 +244,10 @@ static void a_snapshot_as_text(void **state)
     expect(&options, buffer_bytes(&file), true,
            HEAD "chunk offset=140 type=\"keys\" payload=4\nchunk offset=160 type=\"end\" payload=8\n");
     expect(&options, bytes_of(file.data, 160), false,
-           HEAD "chunk offset=140 type=\"keys\" payload=4\ndamage offset=160 what=\"the file ends early\"\n");
+           HEAD "chunk offset=140 type=\"keys\" payload=4\n"
+                "damage offset=160 what=\"the file is truncated\"\n");
     file.data[157] ^= 1;
-    expect(&options, buffer_bytes(&file), false, HEAD "damage offset=140 what=\"the chunk is damaged\"\n");
+    expect(&options, buffer_bytes(&file), false, HEAD "damage offset=140 what=\"chunk checksum mismatch\"\n");
     buffer_free(&file);
 }
 

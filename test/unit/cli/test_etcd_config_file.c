@@ -113,16 +113,16 @@ static void test_problems(void **state)
         const char *text, *problem;
     } rows[] = {
         {"name: a\nname: b\n", "e.yaml:2: name: is given twice; remove one\n"},
-        {"name: {a: b}", "e.yaml:1: name: is neither a text nor a list of texts; write KEY: VALUE\n"},
-        {"log-outputs: [[a]]", "e.yaml:1: log-outputs: is neither a text nor a list of texts; write KEY: VALUE\n"},
-        {"name: \"a\\0b\"", "e.yaml:1: name: is neither a text nor a list of texts; write KEY: VALUE\n"},
+        {"name: {a: b}", "e.yaml:1: name: is neither a string nor a list of strings; write KEY: VALUE\n"},
+        {"log-outputs: [[a]]", "e.yaml:1: log-outputs: is neither a string nor a list of strings; write KEY: VALUE\n"},
+        {"name: \"a\\0b\"", "e.yaml:1: name: is neither a string nor a list of strings; write KEY: VALUE\n"},
         {"\npeer-transport-security: x",
-         "e.yaml:2: peer-transport-security: isn't a section; write its keys below it, further to the right\n"},
+         "e.yaml:2: peer-transport-security: isn't a section; indent its keys below it\n"},
         {"client-transport-security:\n  allowed-cn: [a]\n",
          "e.yaml:2: client-transport-security.allowed-cn: is not supported; remove it\n"},
-        {"discovery-config: {}", "e.yaml:1: discovery-config: is not supported; name the members in initial-cluster "
-                                 "or discovery-srv\n"},
-        {"- a", "e.yaml:1: has no keys; write KEY: VALUE, a line for each\n"},
+        {"discovery-config: {}",
+         "e.yaml:1: discovery-config: is not supported; list the members in initial-cluster or discovery-srv\n"},
+        {"- a", "e.yaml:1: isn't a YAML mapping; write one KEY: VALUE per line\n"},
         {"name: a\n\tb",
          "e.yaml:2: is not valid YAML (found a tab character that violates indentation); correct the file\n"},
     };

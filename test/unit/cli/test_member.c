@@ -204,7 +204,7 @@ static void no_member_is_added_without_a_key_id_for_its_token(void **state)
     static const struct response responses[] = {{200, MEMBERS("{\"node_id\":\"a\",\"key_id\":\"00\"}")}, {0}};
     assert_int_equal(run("add 10.0.0.4:6666", responses), CLI_FAILED);
     assert_string_equal(printed[0], "");
-    assert_non_null(strstr(printed[1], "can't make a join token"));
+    assert_non_null(strstr(printed[1], "can't create a join token"));
 }
 
 static void an_upgrade_is_finished_by_one_request(void **state)
@@ -251,9 +251,9 @@ static void rejections_are_passed_on(void **state)
 {
     (void)state;
     static const struct response unknown[] = {
-        {404, "{\"error\":{\"code\":\"member_not_found\",\"message\":\"there is no member \\\"x\\\"\"}}"}, {0}};
+        {404, "{\"error\":{\"code\":\"member_not_found\",\"message\":\"unknown member \\\"x\\\"\"}}"}, {0}};
     assert_int_equal(run("remove x", unknown), CLI_NOT_FOUND);
-    assert_non_null(strstr(printed[1], "there is no member \"x\" (member_not_found, 127.0.0.1:"));
+    assert_non_null(strstr(printed[1], "unknown member \"x\" (member_not_found, 127.0.0.1:"));
     static const struct response last[] = {
         {409, "{\"error\":{\"code\":\"last_voter\",\"message\":\"the cluster would end\"}}"}, {0}};
     assert_int_equal(run("remove node-1 --json", last), CLI_FAILED);
@@ -293,8 +293,8 @@ static void a_replacement_is_followed_to_its_end(void **state)
         "POST /v1/cluster/members {\"peer_urls\":[\"10.0.0.4:6666\"],\"replaces\":\"0000000000000003\"}");
     assert_string_equal(node.requested[5], "GET /v1/cluster/members");
     assert_string_equal(printed[1], "waiting for the new node: start it with --join and its --join-token\n"
-                                    "the new member catches up\n"
-                                    "the new member votes; the old one leaves\n"
+                                    "the new member is catching up\n"
+                                    "the new member is a voter; removing the old one\n"
                                     "done: the old member has left\n");
 }
 
@@ -309,7 +309,7 @@ static void a_replacement_that_has_begun_is_not_begun_again(void **state)
     assert_string_equal(node.requested[1], "GET /v1/cluster/members");
     assert_string_equal(printed[1], "done: the old member has left\n");
     assert_int_equal(run("replace node-9", (struct response[]){{200, MEMBERS(OLD)}, {0}}), CLI_NOT_FOUND);
-    assert_non_null(strstr(printed[1], "there is no member \"node-9\""));
+    assert_non_null(strstr(printed[1], "member \"node-9\" not found"));
 }
 
 static void a_replacement_can_continue_in_the_background(void **state)

@@ -83,20 +83,21 @@ static void mistakes_are_named_with_their_line(void **state)
 {
     (void)state;
     static const char *const cases[][2] = {
-        {"mod(k = 3", "line 1: isn't a comparison; write it as mod(\"key\") = \"17\" (mod(k = 3)"},
-        {"mod(k) = 3\nmod(k) ~ 3", "line 2: isn't a comparison; write it as mod(\"key\") = \"17\" (mod(k) ~ 3)"},
-        {"size(k) = 3", "line 1: there is no size() of a key; give version, create, mod, value or lease (size(k) = 3)"},
+        {"mod(k = 3", "line 1: invalid comparison; write it as mod(\"key\") = \"17\" (mod(k = 3)"},
+        {"mod(k) = 3\nmod(k) ~ 3", "line 2: invalid comparison; write it as mod(\"key\") = \"17\" (mod(k) ~ 3)"},
+        {"size(k) = 3",
+         "line 1: unknown comparison target size(); use version, create, mod, value or lease (size(k) = 3)"},
         {"mod(k) = x", "line 1: \"x\" isn't a valid number (mod(k) = x)"},
         {"lease(k) = x", "line 1: \"x\" isn't a valid lease (lease(k) = x)"},
-        {"mod(\"k) = 3", "line 1: a quote (\") isn't closed (mod(\"k) = 3)"},
+        {"mod(\"k) = 3", "line 1: unterminated quote (\") (mod(\"k) = 3)"},
         {"\nput k \"\\x00\"",
-         "line 2: an escape isn't known, or stands for a zero byte: write \\\\ for a backslash (put k \"\\x00\")"},
+         "line 2: invalid escape sequence, or an escaped NUL byte; write \\\\ for a backslash (put k \"\\x00\")"},
         {"\nput k \"\\ud800\"",
-         "line 2: an escape isn't known, or stands for a zero byte: write \\\\ for a backslash (put k \"\\ud800\")"},
-        {"\nlook k", "line 2: there is no \"look\"; a transaction can put, get and del (look k)"},
-        {"\nput k v --leese=1", "line 2: --leese: there is no such flag; did you mean --lease? (put k v --leese=1)"},
+         "line 2: invalid escape sequence, or an escaped NUL byte; write \\\\ for a backslash (put k \"\\ud800\")"},
+        {"\nlook k", "line 2: unknown operation \"look\"; use put, get or del (look k)"},
+        {"\nput k v --leese=1", "line 2: --leese: unknown flag; did you mean --lease? (put k v --leese=1)"},
         {"\nget k --help", "line 2: --help can't be used in a transaction (get k --help)"},
-        {"\n\n\n\nput k v", "line 5: there are more than three lists; an empty line ends one (put k v)"},
+        {"\n\n\n\nput k v", "line 5: more than three sections; each empty line ends a section (put k v)"},
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) check(cases[i][0], NULL, cases[i][1]);
 }

@@ -96,10 +96,9 @@ static void the_next_endpoint_is_tried_until_the_time_is_up(void **state)
     expect_trace(fixture, "abort 4\nconnect 5 a:1\n");
     close_connection(fixture, "a", NET_CONNECTION_REFUSED);
     advance_time(fixture, 5 * TIME_NS_PER_S);
-    expect_trace(
-        fixture,
-        "B: network from b, a:1: it refuses connections; is a node running there, and is that its port for clients? | "
-        "b:1: connections to it fail; the machine is down, or a firewall or route blocks them\n");
+    expect_trace(fixture,
+                 "B: network from b, a:1: connection refused; check that a node is running there, and that this is its "
+                 "client port | b:1: unreachable; the host is down, or a firewall or route blocks the connection\n");
     client_fixture_free(fixture);
 }
 
@@ -112,8 +111,9 @@ static void a_dead_endpoint_causes_failover_however_short_the_calls_are(void **s
     settle(fixture);
     advance_time(fixture, CLIENT_CONNECT_TIMEOUT);
     expect_trace(fixture,
-                 "connect 0 a:1\nA: network from a, a:1: connections to it fail; the machine is down, or a firewall or "
-                 "route blocks them\nabort 0\n");
+                 "connect 0 a:1\n"
+                 "A: network from a, a:1: unreachable; the host is down, or a firewall or route blocks the connection\n"
+                 "abort 0\n");
     write_call(fixture, 'B', "/echo");
     settle(fixture);
     accept_connection(fixture, "b");
@@ -173,9 +173,10 @@ static void a_request_can_be_limited_to_one_attempt_per_endpoint(void **state)
     plain_request(fixture, 'A', "GET", "/v1/a", true);
     close_connection(fixture, "a", NET_NO_ADDRESS);
     close_connection(fixture, "b", NET_NO_ADDRESS);
-    expect_trace(fixture,
-                 "connect 0 a:1\nconnect 1 b:1\nA: network from a, a:1: the name has no address; check how it is "
-                 "written, and DNS | b:1: the name has no address; check how it is written, and DNS\n");
+    expect_trace(fixture, "connect 0 a:1\n"
+                          "connect 1 b:1\n"
+                          "A: network from a, a:1: cannot resolve the host name; check its spelling and DNS | b:1: "
+                          "cannot resolve the host name; check its spelling and DNS\n");
     /* Another endpoint may be able to serve the request. */
     advance_time(fixture, CLIENT_RETRY_PAUSE);
     fixture->rejections['a'] = (struct rejection){GRPC_UNAVAILABLE, not_ready};
@@ -196,10 +197,15 @@ static void a_request_can_be_limited_to_one_attempt_per_endpoint(void **state)
     plain_request(fixture, 'E', "GET", "/wait", true);
     accept_connection(fixture, "b");
     close_connection(fixture, "b", NET_RESET);
-    expect_trace(fixture, "connect 5 b:1\nwrite\n  b: GET /wait \nwrite\n  b: POST /wait {}\n"
-                          "D: timeout from b, the connection ended\nconnect 6 a:1\n");
+    expect_trace(fixture, "connect 5 b:1\n"
+                          "write\n"
+                          "  b: GET /wait \n"
+                          "write\n"
+                          "  b: POST /wait {}\n"
+                          "D: timeout from b, the connection was closed\n"
+                          "connect 6 a:1\n");
     close_connection(fixture, "a", NET_CONNECTION_REFUSED);
-    expect_trace(fixture, "E: timeout from b, the connection ended\n");
+    expect_trace(fixture, "E: timeout from b, the connection was closed\n");
     client_fixture_free(fixture);
 }
 
@@ -216,9 +222,9 @@ static void a_read_is_sent_before_the_servers_preface(void **state)
         settle(fixture);
         sent[i] = fixture->written.size;
         advance_time(fixture, 5 * TIME_NS_PER_S);
-        expect_trace(fixture,
-                     "connect 0 a:1\nA: network from a, a:1: it takes connections but doesn't answer; it waits for a "
-                     "leader (see `coracle status`), hangs, or isn't a node\n");
+        expect_trace(fixture, "connect 0 a:1\n"
+                              "A: network from a, a:1: connected, but no response; the node is waiting for a leader "
+                              "(see `coracle status`), is hung, or isn't Coracle\n");
         client_fixture_free(fixture);
     }
     assert_true(sent[1] > sent[0]);
@@ -234,11 +240,14 @@ static void an_unknown_outcome_is_sent_again_only_for_reads(void **state)
     accept_connection(fixture, "a");
     expect_trace(fixture, "connect 0 a:1\nwrite\n  a: /wait A, 5000 ms\n  a: /wait B, 5000 ms\n");
     close_connection(fixture, "a", NET_RESET);
-    expect_trace(fixture, "A: timeout from a, the connection ended\nconnect 1 b:1\n");
+    expect_trace(fixture, "A: timeout from a, the connection was closed\n"
+                          "connect 1 b:1\n");
     accept_connection(fixture, "b");
     expect_trace(fixture, "write\n  b: /wait B, 5000 ms\n");
     advance_time(fixture, 5 * TIME_NS_PER_S);
-    expect_trace(fixture, "B: timeout from b, no answer in time\nwrite\n  b: /wait cancelled\n");
+    expect_trace(fixture, "B: timeout from b, timed out waiting for a response\n"
+                          "write\n"
+                          "  b: /wait cancelled\n");
     client_fixture_free(fixture);
 }
 
@@ -256,7 +265,7 @@ static void an_outcome_stays_unknown(void **state)
     expect_trace(fixture,
                  "connect 0 a:1\nwrite\n  a: /wait A, 5000 ms\nconnect 1 b:1\nwrite\n  b: /wait A, 5000 ms\nabort 1\n");
     advance_time(fixture, 5 * TIME_NS_PER_S);
-    expect_trace(fixture, "A: timeout from b, the connection ended\n");
+    expect_trace(fixture, "A: timeout from b, the connection was closed\n");
     client_fixture_free(fixture);
 }
 
@@ -277,7 +286,9 @@ static void an_endpoint_without_a_leader_causes_failover(void **state)
     expect_trace(fixture, "write\n" ECHO("b", "B") ECHO("b", "C") "B: \"B\"\nB: ok from b\nC: \"C\"\nC: ok from b\n");
     /* Open calls stay on the old connection, which is closed after the last of them. */
     advance_time(fixture, 5 * TIME_NS_PER_S);
-    expect_trace(fixture, "A: timeout from a, no answer in time\nwrite\nabort 0\n");
+    expect_trace(fixture, "A: timeout from a, timed out waiting for a response\n"
+                          "write\n"
+                          "abort 0\n");
     client_fixture_free(fixture);
 }
 
@@ -667,7 +678,7 @@ static void a_stream_is_sent_again_until_its_first_response(void **state)
     accept_connection(fixture, "b");
     expect_trace(fixture, "write\n  b: /open A, hasleader\n  b: /open second, hasleader\nA: \"A\"\nA: \"second\"\n");
     close_connection(fixture, "b", NET_RESET);
-    expect_trace(fixture, "A: timeout from b, the connection ended\n");
+    expect_trace(fixture, "A: timeout from b, the connection was closed\n");
     client_fixture_free(fixture);
 }
 
@@ -704,7 +715,11 @@ static void each_call_has_its_own_timeout(void **state)
     static const char *const order[] = {"B", "D", "A", "C"};
     for (unsigned i = 0; i < ARRAY_COUNT(order); i++) {
         char trace[128];
-        snprintf(trace, sizeof trace, "%s: timeout from a, no answer in time\nwrite\n  a: /wait cancelled\n", order[i]);
+        snprintf(trace, sizeof trace,
+                 "%s: timeout from a, timed out waiting for a response\n"
+                 "write\n"
+                 "  a: /wait cancelled\n",
+                 order[i]);
         assert_true(fixture->wanted == fixture->script.now + TIME_NS_PER_S);
         advance_time(fixture, TIME_NS_PER_S);
         expect_trace(fixture, trace);

@@ -20,12 +20,11 @@ static void each_endpoints_error_is_reported(void **state)
     client_endpoints_explain(&endpoints, &text);
     assert_int_equal(text.size, 0);
     endpoints.last_failures[0] = client_failure_of_close(NET_NO_ADDRESS);
-    endpoints.last_failures[2] =
-        client_failure_of_bytes(bytes_of_string("This port is for the other members (rpc_port)"));
+    endpoints.last_failures[2] = client_failure_of_bytes(bytes_of_string("This is the peer port (rpc_port)"));
     client_endpoints_explain(&endpoints, &text);
     buffer_append_byte(&text, 0);
-    assert_non_null(strstr((const char *)text.data, "a:1: the name has no address"));
-    assert_non_null(strstr((const char *)text.data, " | c:3: this port is for the other members"));
+    assert_non_null(strstr((const char *)text.data, "a:1: cannot resolve the host name"));
+    assert_non_null(strstr((const char *)text.data, " | c:3: this is the peer port"));
     assert_null(strstr((const char *)text.data, "b:2"));
     assert_int_equal(client_failure_of_bytes(bytes_of_string("HTTP/1.1 400 Bad Request\r\n")), CLIENT_UNKNOWN_PROTOCOL);
     assert_int_equal(client_failure_of_bytes(bytes_of("\x15\x03\x01\0\2\2\x46", 7)), CLIENT_TLS_REQUIRED);

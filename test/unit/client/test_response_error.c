@@ -14,7 +14,7 @@
 static void errors_are_rows_of_the_one_table(void **state)
 {
     (void)state;
-    static const char unreadable[] = "the answer can't be read; another program may answer there, so check the port";
+    static const char unreadable[] = "unrecognized response; another service may be listening there, so check the port";
     static const struct {
         const char *body;
         enum error error;
@@ -43,5 +43,5 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(errors_are_rows_of_the_one_table),
     };
-    return cmocka_run_group_tests_name("answer_error", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("response_error", tests, NULL, NULL);
 }

@@ -55,7 +55,7 @@ static void test_rejected(void **state)
         struct bytes text = bytes_of(bad_text[i], i < 12 && strlen(bad_text[i]) == 8 ? 8 : 4);
         assert_true(base64_decoded_bytes(text) != SIZE_MAX);
         uint8_t decoded[16];
-        if (base64_decode(text, decoded)) fail_msg("\"%s\" was taken", bad_text[i]);
+        if (base64_decode(text, decoded)) fail_msg("\"%s\" was accepted", bad_text[i]);
     }
 }
 

@@ -194,7 +194,7 @@ static void test_malformed(void **state)
         struct arena arena = {0};
         if (json_parse_request(bytes_of_string(texts[i]), NULL, &arena, NULL) != NULL) fail_msg("%s", texts[i]);
     }
-    ASSERT_PARSED("[1\0]", "the JSON contains a zero byte");
+    ASSERT_PARSED("[1\0]", "the JSON contains a NUL byte");
     ASSERT_PARSED("{\"a\": 1,\n \"\xc3\xa9\": }", "line 2, column 7: unexpected token");
     ASSERT_PARSED("{\"a\": 1, \"a\": 2}", "line 1, column 12: duplicate object key near '\"a\"'");
 }
@@ -240,8 +240,8 @@ static void test_limits(void **state)
         }
         buffer_append_byte(&values[over], ']');
     }
-    assert_limit(deep, "the JSON nests too deep");
-    assert_limit(names, "an object has too many names");
+    assert_limit(deep, "the JSON is nested too deeply");
+    assert_limit(names, "an object has too many members");
     assert_limit(values, "the JSON has too many values");
 
     for (size_t i = 0; i < 100; i++) buffer_append_string(&sequence, "{\"a\":[1,\",\"]}\n");

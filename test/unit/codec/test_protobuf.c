@@ -93,7 +93,7 @@ static void test_read_malformed(void **state)
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct protobuf_reader reader = protobuf_reader_of(bytes_of(cases[i].bytes, cases[i].size));
         struct protobuf_field field;
-        if (protobuf_next(&reader, &field) || !reader.failed) fail_msg("%s was taken", cases[i].what);
+        if (protobuf_next(&reader, &field) || !reader.failed) fail_msg("%s was accepted", cases[i].what);
         assert_false(protobuf_next(&reader, &field));
     }
 }

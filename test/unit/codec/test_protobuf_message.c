@@ -70,10 +70,10 @@ static void test_rejected(void **state)
         check_message(txn, LITERAL("\x12\x04\x12\x02\x0a\x09"), "malformed protobuf in a etcdserverpb.PutRequest"),
         PROTOBUF_MALFORMED);
     assert_int_equal(
-        check_message(put, LITERAL("\x08\x01"), "the field key of a etcdserverpb.PutRequest has another wire type"),
+        check_message(put, LITERAL("\x08\x01"), "the field key of a etcdserverpb.PutRequest has the wrong wire type"),
         PROTOBUF_MALFORMED);
     assert_int_equal(check_message(put, LITERAL("\x1a\x01\x01"),
-                                   "the field lease of a etcdserverpb.PutRequest has another wire type"),
+                                   "the field lease of a etcdserverpb.PutRequest has the wrong wire type"),
                      PROTOBUF_MALFORMED);
     assert_int_equal(check_message(member, LITERAL("\x0a\x01\xff"),
                                    "the field peerURLs of a etcdserverpb.MemberAddRequest is not valid UTF-8"),
@@ -81,16 +81,17 @@ static void test_rejected(void **state)
     assert_int_equal(check_message(member,
                                    LITERAL("\x0a\x03"
                                            "a\0b"),
-                                   "the field peerURLs of a etcdserverpb.MemberAddRequest has a zero byte in it"),
+                                   "the field peerURLs of a etcdserverpb.MemberAddRequest contains a NUL byte"),
                      PROTOBUF_MALFORMED);
     /* A repeated number may be packed or not. */
     assert_int_equal(check_message(watch, LITERAL("\x2a\x02\x01\x00\x28\x01"), ""), PROTOBUF_OK);
-    assert_int_equal(check_message(watch, LITERAL("\x2a\x02\x01\x80"),
-                                   "the field filters of a etcdserverpb.WatchCreateRequest has malformed numbers"),
-                     PROTOBUF_MALFORMED);
+    assert_int_equal(
+        check_message(watch, LITERAL("\x2a\x02\x01\x80"),
+                      "the field filters of a etcdserverpb.WatchCreateRequest has malformed packed numbers"),
+        PROTOBUF_MALFORMED);
     /* A singular submessage may appear only once, and a member of a repeated field any number of times. */
     assert_int_equal(check_message(&etcdserverpb__put_response__descriptor, LITERAL("\x0a\x00\x0a\x00"),
-                                   "the field header of a etcdserverpb.PutResponse comes twice"),
+                                   "the field header of a etcdserverpb.PutResponse occurs twice"),
                      PROTOBUF_MALFORMED);
     assert_int_equal(check_message(txn, LITERAL("\x0a\x00\x12\x00\x0a\x00\x12\x00\x1a\x00"), ""), PROTOBUF_OK);
 }
@@ -140,12 +141,12 @@ static void test_depth(void **state)
     assert_int_equal(check_message(txn, nested_transactions(PROTOBUF_DEPTH_MAX / 2, storage, sizeof storage), ""),
                      PROTOBUF_OK);
     assert_int_equal(check_message(txn, nested_transactions(PROTOBUF_DEPTH_MAX / 2 + 1, storage, sizeof storage),
-                                   "the message nests deeper than 320 levels"),
+                                   "the message is nested deeper than 320 levels"),
                      PROTOBUF_TOO_DEEP);
     /* The deepest message that fits into 1.5 MiB. */
     struct bytes deepest = nested_transactions(190000, storage, sizeof storage);
     assert_true(deepest.size > 3u << 18);
-    assert_int_equal(check_message(txn, deepest, "the message nests deeper than 320 levels"), PROTOBUF_TOO_DEEP);
+    assert_int_equal(check_message(txn, deepest, "the message is nested deeper than 320 levels"), PROTOBUF_TOO_DEEP);
 }
 
 /* The messages that would need the most memory are rejected, but not the ones that clients send. */

@@ -97,24 +97,25 @@ static void assert_rejected(const ProtobufCMessageDescriptor *type, const char *
 static void test_error_messages(void **state)
 {
     (void)state;
-    assert_rejected(PUT, "[]", "an object is expected");
+    assert_rejected(PUT, "[]", "expected a JSON object");
     assert_rejected(PUT, "{} x", "line 1, column 4: end of file expected");
     assert_rejected(PUT, "{\"key\":\"aw==\",\n\"key\":1}", "line 2, column 5: duplicate object key near '\"key\"'");
-    assert_rejected(PUT, "{\"prev_kv\":true,\"prevKv\":true}", "the field prev_kv comes twice");
-    assert_rejected(PUT, "{\"key\":12345678901234567890}", "the field key is not a string with base64");
-    assert_rejected(PUT, "{\"lease\":1.0000000000000000001}", "the field lease is not an integer of its size");
-    assert_rejected(PUT, "{\"lease\":1e-400}", "the field lease is not an integer of its size");
-    assert_rejected(PUT, "{\"key\":5}", "the field key is not a string with base64");
+    assert_rejected(PUT, "{\"prev_kv\":true,\"prevKv\":true}", "the field prev_kv occurs twice");
+    assert_rejected(PUT, "{\"key\":12345678901234567890}", "the field key is not a base64 string");
+    assert_rejected(PUT, "{\"lease\":1.0000000000000000001}",
+                    "the field lease is not an integer in the range of its type");
+    assert_rejected(PUT, "{\"lease\":1e-400}", "the field lease is not an integer in the range of its type");
+    assert_rejected(PUT, "{\"key\":5}", "the field key is not a base64 string");
     assert_rejected(PUT, "{\"key\":\"?\"}", "the field key is not valid base64");
-    assert_rejected(PUT, "{\"lease\":\"x\"}", "the field lease is not an integer of its size");
-    assert_rejected(PUT, "{\"prevKv\":0}", "the field prev_kv is neither true nor false");
+    assert_rejected(PUT, "{\"lease\":\"x\"}", "the field lease is not an integer in the range of its type");
+    assert_rejected(PUT, "{\"prevKv\":0}", "the field prev_kv is not a boolean");
     assert_rejected(PUT, "{\"x\":[1}", "line 1, column 8: ']' expected");
     assert_rejected(TXN, "{\"success\":{}}", "the field success is not an array");
     assert_rejected(TXN, "{\"success\":[null]}", "the field success is not an object");
     assert_rejected(TXN, "{\"compare\":[{\"version\":1,\"lease\":2}]}",
-                    "the field lease excludes another one that is there");
+                    "the field lease conflicts with another field of the same oneof");
     assert_rejected(&etcdserverpb__range_request__descriptor, "{\"sort_order\":[]}",
-                    "the field sort_order is neither a name nor a number of its enum");
+                    "the field sort_order is not a valid enum name or number");
 
     struct buffer out = {0}, problem = {0};
     assert_false(transcode_to_json(TXN, bytes_of("\x12\x05\x0a", 3), &out, &problem));
@@ -200,7 +201,7 @@ static void test_depth(void **state)
     struct buffer out = {0}, problem = {0};
     assert_false(transcode_from_json(TXN, buffer_bytes(&json), NULL, &out, &problem));
     buffer_append_byte(&problem, 0);
-    assert_non_null(strstr((const char *)problem.data, "the JSON nests too deep"));
+    assert_non_null(strstr((const char *)problem.data, "the JSON is nested too deeply"));
 
     /* The same for protobuf. Each pass adds an outer message. */
     buffer_clear(&json);
@@ -212,7 +213,7 @@ static void test_depth(void **state)
         buffer_free(&inner);
     }
     assert_false(transcode_to_json(&etcdserverpb__request_op__descriptor, buffer_bytes(&json), &out, &problem));
-    assert_true(bytes_equal(buffer_bytes(&problem), bytes_of_string("the message nests deeper than 320 levels")));
+    assert_true(bytes_equal(buffer_bytes(&problem), bytes_of_string("the message is nested deeper than 320 levels")));
     buffer_free(&json);
     buffer_free(&out);
     buffer_free(&problem);

@@ -85,7 +85,7 @@ static void assert_parses_as(struct bytes input, const char *expected, enum erro
                                       : 1 + input.size / 3;
         enum error error = feed_in_pieces(input, piece, variant < 4 ? NULL : &random, &out);
         if (!bytes_equal(buffer_bytes(&out), bytes_of_string(expected)) || error != expected_error) {
-            fail_msg("way %d: %.*s\ngave\n%.*swith %s, not\n%swith %s", variant, (int)input.size,
+            fail_msg("variant %d: %.*s\ngave\n%.*swith %s, not\n%swith %s", variant, (int)input.size,
                      (const char *)input.data, (int)out.size, (const char *)out.data, error_code(error), expected,
                      error_code(expected_error));
         }

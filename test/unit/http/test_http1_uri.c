@@ -34,7 +34,7 @@ static void test_percent_decode(void **state)
                                       "%%41", "%-1", "% 1", "%+1", "ab%2", "%\xc3\xa4"};
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         struct buffer out = {0};
-        if (http1_percent_decode(bytes_of_string(bad[i]), &out)) fail_msg("%s was taken", bad[i]);
+        if (http1_percent_decode(bytes_of_string(bad[i]), &out)) fail_msg("%s was accepted", bad[i]);
         buffer_free(&out);
     }
 }

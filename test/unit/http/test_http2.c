@@ -216,7 +216,7 @@ static void test_malformed_requests(void **state)
         struct buffer line = {0};
         buffer_append_format(&line, "RST_STREAM %u ", 2 * i + 1);
         buffer_append_byte(&line, 0);
-        if (!was_sent(&fixture, (const char *)line.data)) fail_msg("%s was taken", bad[i]);
+        if (!was_sent(&fixture, (const char *)line.data)) fail_msg("%s was accepted", bad[i]);
         buffer_free(&line);
     }
     expect_events(&fixture, "");
@@ -274,7 +274,7 @@ static void test_broken_connections(void **state)
         frame_append(&fixture.in, frames[i].type, frames[i].flags, frames[i].stream,
                      bytes_of(frames[i].payload, frames[i].size));
         run_server(&fixture);
-        if (!was_sent(&fixture, "GOAWAY") || !http2_done(fixture.grpc)) fail_msg("frame %zu was taken", i);
+        if (!was_sent(&fixture, "GOAWAY") || !http2_done(fixture.grpc)) fail_msg("frame %zu was accepted", i);
         grpc_fixture_free(&fixture);
     }
 }

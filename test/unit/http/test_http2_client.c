@@ -39,7 +39,7 @@ static void on_closed(void *user, struct http2_stream *call, const struct http2_
 {
     struct client_fixture *fixture = user;
     buffer_append_format(&fixture->events, "closed %s %d%s%s", (const char *)http2_stream_user(call), outcome->status,
-                         outcome->responded ? " answered" : "", outcome->unprocessed ? " unprocessed" : "");
+                         outcome->responded ? " responded" : "", outcome->unprocessed ? " unprocessed" : "");
     if (outcome->text.size > 0) {
         buffer_append_format(&fixture->events, ": %.*s", (int)outcome->text.size, (const char *)outcome->text.data);
     }
@@ -114,10 +114,10 @@ static void test_unary(void **state)
         unary(&fixture, "/t/Unary", "a", bytes_of_string("hello"));
         unary(&fixture, "/t/Unary", "b", (struct bytes){0});
         carry(&fixture);
-        expect(&fixture, "message a 5 hello\nclosed a 0 answered\nmessage b 0\nclosed b 0 answered\n");
+        expect(&fixture, "message a 5 hello\nclosed a 0 responded\nmessage b 0\nclosed b 0 responded\n");
         unary(&fixture, "/t/Fail", "c", bytes_of_string("x"));
         carry(&fixture);
-        expect(&fixture, "closed c 5 answered: no: 100% \xc3\xbc"
+        expect(&fixture, "closed c 5 responded: no: 100% \xc3\xbc"
                          "ber\n");
         assert_int_equal(http2_stream_count(fixture.client), 0);
         end(&fixture);
@@ -149,7 +149,7 @@ static void test_plain_requests(void **state)
     http2_client_request(fixture.client, "PUT", bytes_of_string(path), bytes_of_string("Bearer t.1"),
                          bytes_of_string("{}"), "a");
     carry(&fixture);
-    expect(&fixture, "closed a 0 answered: body=2\n");
+    expect(&fixture, "closed a 0 responded: body=2\n");
     char events[256];
     snprintf(events, sizeof events,
              "http 1 method=3 /v1/a query=x=1 body=2 content-type=application/json te=trailers "
@@ -160,7 +160,7 @@ static void test_plain_requests(void **state)
     http2_client_request(fixture.client, "GET", bytes_of_string(path), (struct bytes){0}, (struct bytes){0}, "b");
     unary(&fixture, "/t/Unary", "c", bytes_of_string("beside"));
     carry(&fixture);
-    expect(&fixture, "closed b 0 answered: body=0\nmessage c 6 beside\nclosed c 0 answered\n");
+    expect(&fixture, "closed b 0 responded: body=0\nmessage c 6 beside\nclosed c 0 responded\n");
     end(&fixture);
 }
 
@@ -183,7 +183,7 @@ static void test_streaming(void **state)
     expect(&fixture, "message a 3 two\nmessage a 5 three\n");
     http2_finish(call, NULL, 0);
     carry(&fixture);
-    expect(&fixture, "closed a 0 answered\n");
+    expect(&fixture, "closed a 0 responded\n");
     end(&fixture);
 }
 
@@ -204,7 +204,7 @@ static void test_large_messages(void **state)
     static uint8_t too_large[2048 * 1024 + 1];
     unary(&fixture, "/t/Unary", "c", bytes_of(too_large, sizeof too_large));
     carry(&fixture);
-    expect(&fixture, "closed c 8 answered: grpc: received message larger than max (2097153 vs. 2097152)\n");
+    expect(&fixture, "closed c 8 responded: grpc: received message larger than max (2097153 vs. 2097152)\n");
     assert_true(http2_memory_bytes(fixture.client) < 100 * 1024);
     end(&fixture);
 }
@@ -230,7 +230,7 @@ static void test_cancel(void **state)
     expect_events(&fixture.server, "");
     unary(&fixture, "/t/Unary", "c", bytes_of_string("on"));
     carry(&fixture);
-    expect(&fixture, "message c 2 on\nclosed c 0 answered\n");
+    expect(&fixture, "message c 2 on\nclosed c 0 responded\n");
     end(&fixture);
 }
 
@@ -264,7 +264,7 @@ static void test_graceful_shutdown(void **state)
     grpc_send(call, bytes_of_string("x"));
     http2_finish(call, NULL, 0);
     carry(&fixture);
-    expect(&fixture, "message a 1 x\nclosed a 0 answered\n");
+    expect(&fixture, "message a 1 x\nclosed a 0 responded\n");
     assert_true(http2_client_done(fixture.client));
     assert_true(http2_done(fixture.server.grpc));
     end(&fixture);
@@ -280,7 +280,8 @@ static void test_connection_lost(void **state)
     open_call(&fixture, "/t/Silent", "b");
     http2_client_free(fixture.client);
     fixture.client = NULL;
-    expect(&fixture, "closed a 14: the connection ended\nclosed b 14 unprocessed: the connection ended\n");
+    expect(&fixture, "closed a 14: the connection was closed\n"
+                     "closed b 14 unprocessed: the connection was closed\n");
     end(&fixture);
 }
 
@@ -345,18 +346,18 @@ static void expect_of(const char *headers, const char *data, size_t data_size, c
 static void test_unusual_responses(void **state)
 {
     (void)state;
-    expect_of(":status=200 grpc-status=7 grpc-message=a%20b", NULL, 0, NULL, false, 0, "closed a 7 answered: a b\n");
+    expect_of(":status=200 grpc-status=7 grpc-message=a%20b", NULL, 0, NULL, false, 0, "closed a 7 responded: a b\n");
     expect_of(":status=404", NULL, 0, NULL, false, 0,
-              "closed a 12 answered: the server responded with an HTTP error instead of gRPC\n");
+              "closed a 12 responded: the server responded with an HTTP error instead of gRPC\n");
     expect_of(":status=503", "<html>", 6, NULL, false, 0,
-              "closed a 14 answered: the server responded with an HTTP error instead of gRPC\n");
+              "closed a 14 responded: the server responded with an HTTP error instead of gRPC\n");
     expect_of(":status=200", "\0\0\0\0\1a", 6, NULL, false, 0,
               "message a 1 a\nclosed a 13: the response ended without a status\n");
     expect_of(":status=200", "\0\0\0\0\2a", 6, "grpc-status=0", false, 0,
-              "closed a 13: the response ended within a message\n");
+              "closed a 13: the response ended in the middle of a message\n");
     expect_of(":status=200", "\1\0\0\0\1a", 6, "grpc-status=0", false, 0,
               "closed a 13: the response is compressed or malformed\n");
-    expect_of(":status=200", NULL, 0, "grpc-status=99", false, 0, "closed a 2 answered\n");
+    expect_of(":status=200", NULL, 0, "grpc-status=99", false, 0, "closed a 2 responded\n");
     expect_of(NULL, NULL, 0, NULL, true, NGHTTP2_REFUSED_STREAM, "closed a 14 unprocessed: REFUSED_STREAM\n");
     expect_of(NULL, NULL, 0, NULL, true, NGHTTP2_ENHANCE_YOUR_CALM, "closed a 8: ENHANCE_YOUR_CALM\n");
     expect_of(":status=200", NULL, 0, NULL, true, NGHTTP2_INTERNAL_ERROR, "closed a 13: INTERNAL_ERROR\n");
@@ -403,7 +404,7 @@ static void test_the_last_stream_id(void **state)
     assert_true(http2_client_is_draining(fixture.client));
     assert_false(http2_client_done(fixture.client));
     carry(&fixture);
-    expect(&fixture, "message a 0\nclosed a 0 answered\nmessage b 0\nclosed b 0 answered\n");
+    expect(&fixture, "message a 0\nclosed a 0 responded\nmessage b 0\nclosed b 0 responded\n");
     expect_events(&fixture.server, "call 2147483645 /t/Unary\ncall 2147483647 /t/Unary\n"
                                    "message 2147483645 0\nmessage 2147483647 0\n"
                                    "closed 2147483645 0\nclosed 2147483647 0\n");

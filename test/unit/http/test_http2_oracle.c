@@ -171,8 +171,8 @@ static int their_frame(nghttp2_session *session, const nghttp2_frame *frame, voi
         record_field(&recorder->trace, bytes_of_string("host"), recorder->host);
     }
     bool may_end = frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA;
-    bool told = nghttp2_session_get_stream_user_data(session, frame->hd.stream_id) != NULL;
-    if (may_end && told && (frame->hd.flags & NGHTTP2_FLAG_END_STREAM)) {
+    bool reported = nghttp2_session_get_stream_user_data(session, frame->hd.stream_id) != NULL;
+    if (may_end && reported && (frame->hd.flags & NGHTTP2_FLAG_END_STREAM)) {
         record_end(recorder, frame->hd.stream_id);
     }
     return 0;
@@ -448,8 +448,8 @@ static void compare(uint64_t seed)
             struct buffer hex = {0};
             for (size_t at = 0; at < out.size; at++) buffer_append_format(&hex, " %02x", out.data[at]);
             fail_msg("seed %llu, step %d:%.*s\nours %s:\n%.*s\nnghttp2's %s:\n%.*s", (unsigned long long)seed, i,
-                     (int)hex.size, (char *)hex.data, on ? "goes on" : "ends", (int)ours.trace.size,
-                     (char *)ours.trace.data, they ? "goes on" : "ends", (int)theirs.trace.size,
+                     (int)hex.size, (char *)hex.data, on ? "continues" : "ends", (int)ours.trace.size,
+                     (char *)ours.trace.data, they ? "continues" : "ends", (int)theirs.trace.size,
                      (char *)theirs.trace.data);
         }
         buffer_clear(&out);

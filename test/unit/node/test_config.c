@@ -157,8 +157,8 @@ static void flag_beats_environment_beats_file_beats_default(void **state)
 {
     (void)state;
     own_directory_write("c.json",
-                        "{\"node_id\": \"from-file\", \"api_port\": 1001, \"rpc_port\": 1002,"
-                        " \"rpc_timeout_in_millis\": 1003, \"force_start\": true, \"max_request_bytes\": \"64KiB\"}");
+                        "{\"node_id\": \"from-file\", \"api_port\": 1001, \"rpc_port\": 1002, "
+                        "\"rpc_timeout_in_millis\": 1003, \"force_start\": true, \"max_request_bytes\": \"64KiB\"}");
     struct config config;
     load_good(&config, "--config-file=c.json\n--api-port=3001", "CORACLE_API_PORT=2001\nCORACLE_RPC_PORT=2002");
     assert_int_equal(config_number(&config, SETTING_API_PORT), 3001);
@@ -211,10 +211,9 @@ static void a_kubernetes_service_link_is_no_port(void **state)
     load_good(&config, "--id=a", "CORACLE_API_PORT=tcp://10.96.0.7:7777");
     assert_int_equal(config_number(&config, SETTING_API_PORT), 7777);
     buffer_append_byte(&config.warnings, '\0');
-    assert_string_equal(
-        (char *)config.warnings.data,
-        "api_port: ignored CORACLE_API_PORT=tcp://10.96.0.7:7777, which describes a service of that name; "
-        "set enableServiceLinks: false\n");
+    assert_string_equal((char *)config.warnings.data,
+                        "api_port: ignored CORACLE_API_PORT=tcp://10.96.0.7:7777, which is a Kubernetes or Docker "
+                        "service link; set enableServiceLinks: false\n");
     config_free(&config);
 }
 
@@ -261,111 +260,102 @@ struct bad_case {
 static const struct bad_case bad_cases[] = {
     {"", "", NULL, "node_id: is required (not set); give --id or NODE_ID\n"},
     {"--id=a b", "", NULL,
-     "node_id: is not a node's name (\"a b\", from --id); use at most 255 letters, digits, '-', '_' and '.', beginning "
-     "with a "
-     "letter or digit\n"},
-    {"--id=", "", NULL, "node_id: is empty (\"\", from --id); give a text\n"},
+     "node_id: is not a valid node name (\"a b\", from --id); use at most 255 letters, digits, '-', '_' and '.', "
+     "beginning with a letter or digit\n"},
+    {"--id=", "", NULL, "node_id: is empty (\"\", from --id); give a nonempty string\n"},
     {"--id=a\n--api-port=0", "", NULL, "api_port: is out of range (0, from --api-port); give a port from 1 to 65535\n"},
     {"--id=a\n--api-port=65536", "", NULL,
      "api_port: is out of range (65536, from --api-port); give a port from 1 to 65535\n"},
     {"--id=a\n--api-port=99999999999999999999", "", NULL,
      "api_port: is out of range (99999999999999999999, from --api-port); give a port from 1 to 65535\n"},
     {"--id=a\n--api-port=-1", "", NULL,
-     "api_port: is not a whole number (-1, from --api-port); give a port from 1 to 65535\n"},
+     "api_port: is not an integer (-1, from --api-port); give a port from 1 to 65535\n"},
     {"--id=a\n--api-port=0x10", "", NULL,
-     "api_port: is not a whole number (0x10, from --api-port); give a port from 1 to 65535\n"},
+     "api_port: is not an integer (0x10, from --api-port); give a port from 1 to 65535\n"},
     {"--id=a\n--api-port= 80", "", NULL,
-     "api_port: is not a whole number ( 80, from --api-port); give a port from 1 to 65535\n"},
+     "api_port: is not an integer ( 80, from --api-port); give a port from 1 to 65535\n"},
     {"--id=a", "CORACLE_RPC_TIMEOUT=1s", NULL,
-     "rpc_timeout_in_millis: is not a whole number (1s, from CORACLE_RPC_TIMEOUT); give milliseconds from 10 to "
-     "3600000, "
+     "rpc_timeout_in_millis: is not an integer (1s, from CORACLE_RPC_TIMEOUT); give milliseconds from 10 to 3600000, "
      "without a unit\n"},
     {"--id=a\n--heartbeat=500\n--election-timeout=1000", "", NULL,
      "heartbeat_interval_in_millis: is more than a third of election_timeout_in_millis, 1000 (500, from --heartbeat); "
-     "shorten it, or lengthen the election timeout; a tenth of it is usual\n"},
+     "shorten it, or increase the election timeout; a tenth of the timeout is typical\n"},
     {"--id=a\n--api-timeout=1000\n--api-fwd-timeout=1500", "", NULL,
      "api_fwd_timeout_in_millis: is more than api_timeout_in_millis, 1000 (1500, from --api-fwd-timeout); shorten it; "
-     "the "
-     "request has "
-     "been answered by then\n"},
+     "the request would already have timed out\n"},
     {"--id=a\n--join-mode=consul", "", NULL,
-     "cluster_mode: is not one of its values (\"consul\", from --join-mode); give one of static, cluster-file, k8s\n"},
+     "cluster_mode: is not a valid choice (\"consul\", from --join-mode); give one of static, cluster-file, k8s\n"},
     {"--id=a\n--join-mode=k8s", "", NULL,
-     "cluster_config_path: is required in mode k8s (not set); give the directory that the downward API fills\n"},
+     "cluster_config_path: is required in mode k8s (not set); give the mount path of the downward API volume\n"},
     {"--id=a", "RUNNING_IN_K8S_ENV=perhaps", NULL,
      "cluster_mode: is neither true nor false (\"perhaps\", from RUNNING_IN_K8S_ENV); give true or false\n"},
     {"--id=a\n--force-start=yes", "", NULL,
      "force_start: is neither true nor false (yes, from --force-start); give true or false\n"},
     {"--id=a\n--max-request-bytes=65MiB", "", NULL,
-     "max_request_bytes: is out of range (65MiB, from --max-request-bytes); give bytes, KiB, MiB or GiB, from 1KiB "
-     "to 64MiB\n"},
+     "max_request_bytes: is out of range (65MiB, from --max-request-bytes); give bytes, KiB, MiB or GiB, from 1KiB to "
+     "64MiB\n"},
     {"--id=a\n--max-request-bytes=1MB", "", NULL,
-     "max_request_bytes: is not a whole number (1MB, from --max-request-bytes); give bytes, KiB, MiB or GiB, from 1KiB "
-     "to 64MiB\n"},
+     "max_request_bytes: is not an integer (1MB, from --max-request-bytes); give bytes, KiB, MiB or GiB, from 1KiB to "
+     "64MiB\n"},
     {"--id=a\n--log-level=loud", "", NULL,
-     "log_level: is not one of its values (\"loud\", from --log-level); give one of debug, info, warn, error\n"},
+     "log_level: is not a valid choice (\"loud\", from --log-level); give one of debug, info, warn, error\n"},
     {"--id=a\n--log-level=", "", NULL,
-     "log_level: is not one of its values (\"\", from --log-level); give one of debug, info, warn, error\n"},
+     "log_level: is not a valid choice (\"\", from --log-level); give one of debug, info, warn, error\n"},
     /* flags */
-    {"--id=a\n--api-prt=5", "", NULL, "--api-prt: there is no such flag; did you mean --api-port?\n"},
-    {"--id=a\n--node-id=a", "", NULL, "--node-id: there is no such flag; did you mean --id?\n"},
-    {"--id=a\n--chekc", "", NULL, "--chekc: there is no such flag; did you mean --check?\n"},
-    {"--id=a\n--frobnicate", "", NULL, "--frobnicate: there is no such flag; --help lists them\n"},
-    {"--id=a\nstray", "", NULL,
-     "arguments: there is one too many (\"stray\"); usage: coracle serve --id=NAME [flags]\n"},
-    {"--id=a\n--api-port", "", NULL, "--api-port: has no value; write --api-port=PORT\n"},
-    {"--id=a\n--api-port\n--rpc-port=1", "", NULL, "--api-port: has no value; write --api-port=PORT\n"},
-    {"--id=a\n--config-file", "", NULL, "--config-file: has no value; write --config-file=PATH\n"},
+    {"--id=a\n--api-prt=5", "", NULL, "--api-prt: unknown flag; did you mean --api-port?\n"},
+    {"--id=a\n--node-id=a", "", NULL, "--node-id: unknown flag; did you mean --id?\n"},
+    {"--id=a\n--chekc", "", NULL, "--chekc: unknown flag; did you mean --check?\n"},
+    {"--id=a\n--frobnicate", "", NULL, "--frobnicate: unknown flag; see --help\n"},
+    {"--id=a\nstray", "", NULL, "arguments: unexpected argument \"stray\"; usage: coracle serve --id=NAME [flags]\n"},
+    {"--id=a\n--api-port", "", NULL, "--api-port: missing value; use --api-port=PORT\n"},
+    {"--id=a\n--api-port\n--rpc-port=1", "", NULL, "--api-port: missing value; use --api-port=PORT\n"},
+    {"--id=a\n--config-file", "", NULL, "--config-file: missing value; use --config-file=PATH\n"},
     /* the file */
     {"--id=a\n--config-file=missing.json", "", NULL,
      "config_file: can't be read (\"missing.json\": No such file or directory); give the path of a JSON file\n"},
-    {"--id=a\n--config-file=c.json", "", "[1]", "config_file: isn't an object (\"c.json\"); write {\"node_id\": …}\n"},
+    {"--id=a\n--config-file=c.json", "", "[1]",
+     "config_file: isn't a JSON object (\"c.json\"); write {\"node_id\": …}\n"},
     {"--id=a\n--config-file=c.json", "", "{\"api_prot\": 1}",
-     "api_prot: there is no such field (in c.json); did you mean api_port?\n"},
+     "api_prot: unknown field (in c.json); did you mean api_port?\n"},
     {"--id=a\n--config-file=c.json", "", "{\"heartbeats\": 1}",
-     "heartbeats: there is no such field (in c.json); did you mean heartbeat_interval_in_millis?\n"},
+     "heartbeats: unknown field (in c.json); did you mean heartbeat_interval_in_millis?\n"},
     {"--id=a\n--config-file=c.json", "", "{\"x\": 1}",
-     "x: there is no such field (in c.json); `coracle serve --print-config` shows all fields\n"},
+     "x: unknown field (in c.json); `coracle serve --print-config` shows all fields\n"},
     {"--id=a\n--config-file=c.json", "", "{\"api_port\": \"7777\"}",
-     "api_port: has the wrong type (\"7777\", in c.json); give a whole number, without quotes\n"},
+     "api_port: has the wrong type (\"7777\", in c.json); give an integer, without quotes\n"},
     {"--id=a\n--config-file=c.json", "", "{\"api_port\": 1.5}",
-     "api_port: has the wrong type (1.5, in c.json); give a whole number, without quotes\n"},
+     "api_port: has the wrong type (1.5, in c.json); give an integer, without quotes\n"},
     {"--id=a\n--config-file=c.json", "", "{\"api_port\": null}",
-     "api_port: has the wrong type (null, in c.json); give a whole number, without quotes\n"},
+     "api_port: has the wrong type (null, in c.json); give an integer, without quotes\n"},
     {"--config-file=c.json", "", "{\"node_id\": 5}",
-     "node_id: has the wrong type (5, in c.json); give a text in quotes\n"
+     "node_id: has the wrong type (5, in c.json); give a string\n"
      "node_id: is required (not set); give --id or NODE_ID\n"},
     {"--id=a\n--config-file=c.json", "", "{\"force_start\": \"true\"}",
      "force_start: has the wrong type (\"true\", in c.json); give true or false, without quotes\n"},
     {"--id=a\n--config-file=c.json", "", "{\"log_cache_bytes\": []}",
-     "log_cache_bytes: has the wrong type ([], in c.json); give a whole number, or a text such as \"64MiB\"\n"},
+     "log_cache_bytes: has the wrong type ([], in c.json); give an integer, or a string such as \"64MiB\"\n"},
     {"--id=a\n--config-file=c.json", "", "{\"api_port\": -5}",
-     "api_port: is not a whole number (-5, from c.json); give a port from 1 to 65535\n"},
+     "api_port: is not an integer (-5, from c.json); give a port from 1 to 65535\n"},
     /* retention of history */
     {"--id=a\n--auto-compaction-retention=5x", "", NULL,
      "auto_compaction_retention: isn't a valid duration (\"5x\", from --auto-compaction-retention); give hours as a "
-     "number, or "
-     "a duration such as 30m or 1h30m, "
-     "of at most ten years\n"},
+     "number, or a duration such as 30m or 1h30m, of at most ten years\n"},
     {"--id=a\n--auto-compaction-mode=revision\n--auto-compaction-retention=5m", "", NULL,
-     "auto_compaction_retention: isn't a number of revisions (\"5m\", from --auto-compaction-retention); give a whole "
-     "number; durations are for "
-     "auto_compaction_mode periodic\n"},
+     "auto_compaction_retention: isn't a number of revisions (\"5m\", from --auto-compaction-retention); give an "
+     "integer; durations require auto_compaction_mode periodic\n"},
     {"--id=a\n--auto-compaction-mode=hourly", "", NULL,
-     "auto_compaction_mode: is not one of its values (\"hourly\", from --auto-compaction-mode); give one of periodic, "
+     "auto_compaction_mode: is not a valid choice (\"hourly\", from --auto-compaction-mode); give one of periodic, "
      "revision\n"},
     /* paths */
     {"--id=a\n--raft-state-path=D/x\n--log-metadata-path=D/x", "", NULL,
      "raft_state_path: has the same path as a file or directory of write_ahead_log_metadata_path (\"D/x\", from "
-     "--raft-state-path); "
-     "give each its own path\n"},
+     "--raft-state-path); use a different path for each\n"},
     {"--id=a\n--log-entry-path=D\n--snapshot-path=D\n--log-metadata-path=D/metadata", "", NULL,
      "write_ahead_log_metadata_path: has the same path as a file or directory of snapshot_path (\"D/metadata\", from "
-     "--log-metadata-path); give each its own path\n"},
+     "--log-metadata-path); use a different path for each\n"},
     {"--id=a\n--raft-state-path=D/log\n--log-entry-path=D/log/", "", NULL,
      "raft_state_path: has the same path as a file or directory of write_ahead_log_entry_path (\"D/log\", from "
-     "--raft-state-path); "
-     "give each its own path\n"},
+     "--raft-state-path); use a different path for each\n"},
 };
 
 static void bad_input_is_named_by_field(void **state)
@@ -409,18 +399,17 @@ static void all_problems_come_at_once(void **state)
         "CORACLE_LOG_FORMAT=xml");
     assert_string_equal(
         problems,
-        "--electoin-timeout: there is no such flag; did you mean --election-timeout?\n"
-        "arguments: there is one too many (\"stray\"); usage: coracle serve --id=NAME [flags]\n"
-        "aip_port: there is no such field (in c.json); did you mean api_port?\n"
-        "rpc_port: has the wrong type (\"x\", in c.json); give a whole number, without quotes\n"
+        "--electoin-timeout: unknown flag; did you mean --election-timeout?\n"
+        "arguments: unexpected argument \"stray\"; usage: coracle serve --id=NAME [flags]\n"
+        "aip_port: unknown field (in c.json); did you mean api_port?\n"
+        "rpc_port: has the wrong type (\"x\", in c.json); give an integer, without quotes\n"
         "api_port: is out of range (0, from --api-port); give a port from 1 to 65535\n"
-        "log_format: is not one of its values (\"xml\", from CORACLE_LOG_FORMAT); give one of text, json, etcd, "
+        "log_format: is not a valid choice (\"xml\", from CORACLE_LOG_FORMAT); give one of text, json, etcd, "
         "etcd-console\n"
         "node_id: is required (not set); give --id or NODE_ID\n"
         "heartbeat_interval_in_millis: is more than a third of election_timeout_in_millis, 1000 (900, from "
-        "--heartbeat); "
-        "shorten it, or lengthen the election timeout; a tenth of it is usual\n"
-        "cluster_config_path: is required in mode k8s (not set); give the directory that the downward API fills\n");
+        "--heartbeat); shorten it, or increase the election timeout; a tenth of the timeout is typical\n"
+        "cluster_config_path: is required in mode k8s (not set); give the mount path of the downward API volume\n");
     mem_free(problems);
     config_free(&config);
 }
@@ -441,7 +430,7 @@ static void limits_are_inclusive(void **state)
     config_free(&config);
     id[5 + NODE_ID_BYTES_MAX] = 'x';
     problems = load(&config, id, "");
-    assert_non_null(strstr(problems, "node_id: is not a node's name"));
+    assert_non_null(strstr(problems, "node_id: is not a valid node name"));
     mem_free(problems);
     config_free(&config);
 }
@@ -553,12 +542,10 @@ static void paths_that_cant_be_used_are_named(void **state)
     assert_string_equal(
         (char *)problems.data,
         "write_ahead_log_entry_path: can't be used: file/log: Not a directory (\"file/log\", from --log-entry-path); a "
-        "part of "
-        "the path is a file; choose another path\n"
+        "component of the path is not a directory; choose another path\n"
         "raft_state_path: is not a regular file (\"pipe\", from --raft-state-path); choose another path\n"
-        "snapshot_path: can't be used: file: Not a directory (\"file\", from --snapshot-path); a part of the path is a "
-        "file; "
-        "choose another path\n");
+        "snapshot_path: can't be used: file: Not a directory (\"file\", from --snapshot-path); a component of the path "
+        "is not a directory; choose another path\n");
     assert_int_not_equal(access("fine", F_OK), 0);
     buffer_free(&problems);
     config_free(&config);
@@ -572,7 +559,7 @@ static void a_duplicate_path_is_not_blamed_for_the_existing_file(void **state)
     char *text = load(&config, "--id=a\n--log-entry-path=same\n--log-metadata-path=same", "");
     assert_string_equal(
         text, "write_ahead_log_metadata_path: has the same path as a file or directory of write_ahead_log_entry_path "
-              "(\"same\", from --log-metadata-path); give each its own path\n");
+              "(\"same\", from --log-metadata-path); use a different path for each\n");
     assert_true(config_check_paths(&config, &problems));
     assert_int_equal(problems.size, 0);
     mem_free(text);

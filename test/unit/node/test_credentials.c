@@ -114,7 +114,7 @@ static void a_truncated_or_mistyped_token_is_rejected(void **state)
     struct node_credentials credentials;
     text[strlen(text) - 1] = '\0';
     assert_int_equal(read_flag("join-token", text, false, &credentials), ERR_CONFIG);
-    assert_non_null(strstr(message, "join_token: is incomplete"));
+    assert_non_null(strstr(message, "join_token: is truncated"));
     assert_null(strstr(message, "0102fe"));
 }
 

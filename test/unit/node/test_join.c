@@ -176,43 +176,42 @@ static void a_cluster_file_names_the_members(void **state)
 static const struct {
     const char *text, *problems;
 } bad_files[] = {
-    {"{}",
-     "cluster_config_path: isn't a list (in c.json); write [{\"node_id\": …, \"rpc_url\": …, \"api_url\": …}, …]\n"},
-    {"[]",
-     "cluster_config_path: names no members (in c.json); write one {\"node_id\": …, \"rpc_url\": …, \"api_url\": …} "
-     "for each\n"},
-    {"[1,1,1,1,1,1,1,1]", "cluster_config_path: names 8 members, more than 7 (in c.json); three or five are usual\n"},
+    {"{}", "cluster_config_path: isn't a JSON array (in c.json); write [{\"node_id\": …, \"rpc_url\": …, \"api_url\": "
+           "…}, …]\n"},
+    {"[]", "cluster_config_path: lists no members (in c.json); write one {\"node_id\": …, \"rpc_url\": …, \"api_url\": "
+           "…} per member\n"},
+    {"[1,1,1,1,1,1,1,1]",
+     "cluster_config_path: lists 8 members, but the maximum is 7 (in c.json); three or five members are typical\n"},
     {"[5]", "cluster_config_path: member 1: isn't an object (5, in c.json); write {\"node_id\": …, \"rpc_url\": …, "
             "\"api_url\": …}\n"},
     {"[{\"node_id\":\"a\",\"rpc_url\":7}]",
-     "cluster_config_path: member 1: rpc_url isn't a text (7, in c.json); write it as a text in quotes\n"
-     "cluster_config_path: member 1: api_url is missing (not set, in c.json); write it as a text in quotes\n"},
-    {"[" ROW("-a", "h:1", "h:2") "]", "cluster_config_path: member 1: node_id is not a node's name (\"-a\", in "
-                                      "c.json); use at most 255 letters, digits, '-', "
-                                      "'_' and '.', beginning with a letter or digit\n"},
-    {"[" ROW("a", "h:1", "h") "]",
-     "cluster_config_path: member 1: api_url isn't a valid address (\"h\", in c.json); write it as host:port or "
-     "http://host:port\n"},
+     "cluster_config_path: member 1: rpc_url isn't a string (7, in c.json); write it as a quoted string\n"
+     "cluster_config_path: member 1: api_url is missing (not set, in c.json); write it as a quoted string\n"},
+    {"[" ROW("-a", "h:1", "h:2") "]",
+     "cluster_config_path: member 1: node_id is not a valid node name (\"-a\", in c.json); use at most 255 letters, "
+     "digits, '-', '_' and '.', beginning with a letter or digit\n"},
+    {"[" ROW("a", "h:1", "h") "]", "cluster_config_path: member 1: api_url isn't a valid address (\"h\", in c.json); "
+                                   "write it as host:port or http://host:port\n"},
     {"[{\"node_id\":\"a\",\"rpc_url\":[],\"api_url\":[\"h:1\",2]}]",
      "cluster_config_path: member 1: rpc_url has 0 addresses ([], in c.json); give one to four\n"
-     "cluster_config_path: member 1: api_url isn't a text (2, in c.json); write it as a text in quotes\n"},
+     "cluster_config_path: member 1: api_url isn't a string (2, in c.json); write it as a quoted string\n"},
     {"[{\"node_id\":\"a\",\"rpc_url\":\"h:1\",\"api_url\":\"h:2\",\"role\":\"x\"}]",
-     "cluster_config_path: member 1: there is no such field (\"role\", in c.json); remove it\n"},
-    {"[" ROW("a", "[::1]:1", "[::1]:1") "]",
-     "cluster_config_path: member 1: api_url is its rpc_url too (\"[::1]:1\", in c.json); give each its own address\n"},
-    {"[" ROW("a", "h:1", "h:1") "]",
-     "cluster_config_path: member 1: api_url is its rpc_url too (\"h:1\", in c.json); give each its own address\n"},
+     "cluster_config_path: member 1: unknown field (\"role\", in c.json); remove it\n"},
+    {"[" ROW("a", "[::1]:1", "[::1]:1") "]", "cluster_config_path: member 1: api_url is the same as its rpc_url "
+                                             "(\"[::1]:1\", in c.json); use different addresses\n"},
+    {"[" ROW("a", "h:1", "h:1") "]", "cluster_config_path: member 1: api_url is the same as its rpc_url (\"h:1\", in "
+                                     "c.json); use different addresses\n"},
     /* every duplicate at once */
     {"[" ROW("a", "h:1", "h:2") "," ROW("b", "h:1", "g:2") "," ROW("a", "h:3", "h:2") "," ROW("c", "h:2", "h:9") "]",
-     "cluster_config_path: member 2: rpc_url is that of member 1 too (\"h:1\", in c.json); give each member its own "
+     "cluster_config_path: member 2: rpc_url is also used by member 1 (\"h:1\", in c.json); give each member its own "
      "address\n"
-     "cluster_config_path: member 3: node_id is that of member 1 too (\"a\", in c.json); give each member its own\n"
-     "cluster_config_path: member 3: api_url is that of member 1 too (\"h:2\", in c.json); give each member its own "
+     "cluster_config_path: member 3: node_id is also used by member 1 (\"a\", in c.json); give each member a unique "
+     "node_id\n"
+     "cluster_config_path: member 3: api_url is also used by member 1 (\"h:2\", in c.json); give each member its own "
      "address\n"
-     "cluster_config_path: member 4: rpc_url is the api_url of member 1 (\"h:2\", in c.json); give each its own "
-     "address\n"
-     "cluster_config_path: member 4: rpc_url is the api_url of member 3 (\"h:2\", in c.json); give each its own "
-     "address\n"},
+     "cluster_config_path: member 4: rpc_url is the api_url of member 1 (\"h:2\", in c.json); use different addresses\n"
+     "cluster_config_path: member 4: rpc_url is the api_url of member 3 (\"h:2\", in c.json); use different "
+     "addresses\n"},
 };
 
 static void bad_cluster_files_are_explained(void **state)
@@ -247,9 +246,8 @@ static void a_missing_or_huge_file_is_named(void **state)
     struct configuration cluster;
     struct buffer problems = {0};
     assert_false(join_static_read("gone.json", &cluster, &problems));
-    assert_string_equal(text_of(&problems),
-                        "cluster_config_path: can't be read (\"gone.json\": No such file or directory); "
-                        "give the file or directory that lists the members\n");
+    assert_string_equal(text_of(&problems), "cluster_config_path: can't be read (\"gone.json\": No such file or "
+                                            "directory); give the file or directory that lists the members\n");
     buffer_clear(&problems);
     assert_int_equal(mkdir("d", 0700), 0);
     assert_false(join_static_read("d", &cluster, &problems));
@@ -294,43 +292,37 @@ static const struct {
     const char *labels, *name_space, *problems;
 } bad_labels[] = {
     {"", "prod",
-     "cluster_config_path: labels: a label is missing (\"raft-cluster/id\"); add it to the pod's labels\n"
-     "cluster_config_path: labels: a label is missing (\"raft-cluster/size\"); add it to the pod's labels\n"
-     "cluster_config_path: labels: a label is missing (\"raft-cluster/svcName\"); add it to the pod's labels\n"},
+     "cluster_config_path: labels: missing label (\"raft-cluster/id\"); add it to the pod's labels\n"
+     "cluster_config_path: labels: missing label (\"raft-cluster/size\"); add it to the pod's labels\n"
+     "cluster_config_path: labels: missing label (\"raft-cluster/svcName\"); add it to the pod's labels\n"},
     {LABELS, "",
-     "cluster_config_path: k8s-ns: isn't a valid namespace (\"\"); let the downward API write metadata.namespace "
-     "there\n"},
+     "cluster_config_path: k8s-ns: isn't a valid namespace (\"\"); expose metadata.namespace in that file through the "
+     "downward API\n"},
     {LABELS, "Not A Name",
-     "cluster_config_path: k8s-ns: isn't a valid namespace (\"Not A Name\"); let the downward API write "
-     "metadata.namespace "
-     "there\n"},
+     "cluster_config_path: k8s-ns: isn't a valid namespace (\"Not A Name\"); expose metadata.namespace in that file "
+     "through the downward API\n"},
     {"raft-cluster/id=\"x\"\nraft-cluster/size=\"0\"\nraft-cluster/svcName=\"y\"", "prod",
-     "cluster_config_path: labels: raft-cluster/size isn't a valid size for a cluster (\"0\"); give a number from 1 to "
-     "7\n"},
+     "cluster_config_path: labels: raft-cluster/size isn't a valid cluster size (\"0\"); give a number from 1 to 7\n"},
     {"raft-cluster/id=\"x\"\nraft-cluster/size=\"8\"\nraft-cluster/svcName=\"y\"", "prod",
-     "cluster_config_path: labels: raft-cluster/size isn't a valid size for a cluster (\"8\"); give a number from 1 to "
-     "7\n"},
+     "cluster_config_path: labels: raft-cluster/size isn't a valid cluster size (\"8\"); give a number from 1 to 7\n"},
     {"raft-cluster/id=\"x\"\nraft-cluster/size=\"33\"\nraft-cluster/svcName=\"y\"", "prod",
-     "cluster_config_path: labels: raft-cluster/size isn't a valid size for a cluster (\"33\"); give a number from 1 "
-     "to 7\n"},
+     "cluster_config_path: labels: raft-cluster/size isn't a valid cluster size (\"33\"); give a number from 1 to 7\n"},
     {"raft-cluster/id=\"x\"\nraft-cluster/size=\"three\"\nraft-cluster/svcName=\"y\"", "prod",
-     "cluster_config_path: labels: raft-cluster/size isn't a valid size for a cluster (\"three\"); give a number from "
-     "1 to "
+     "cluster_config_path: labels: raft-cluster/size isn't a valid cluster size (\"three\"); give a number from 1 to "
      "7\n"},
     {"raft-cluster/id=\"X_\"\nraft-cluster/size=\"3\"\nraft-cluster/svcName=\"-y\"", "prod",
-     "cluster_config_path: labels: raft-cluster/id can't be part of a host name (\"X_\"); give the StatefulSet's name: "
-     "lower-case letters, digits and '-', at most 61\n"
-     "cluster_config_path: labels: raft-cluster/svcName can't be part of a host name (\"-y\"); give the headless "
-     "service's "
-     "name\n"},
+     "cluster_config_path: labels: raft-cluster/id isn't valid in a DNS name (\"X_\"); give the StatefulSet's name: at "
+     "most 61 lowercase letters, digits and '-'\n"
+     "cluster_config_path: labels: raft-cluster/svcName isn't valid in a DNS name (\"-y\"); give the headless "
+     "service's name\n"},
     {LABELS "raft-cluster/id=\"again\"\n", "prod",
-     "cluster_config_path: labels: this label comes twice (\"raft-cluster/id\"); remove one\n"},
+     "cluster_config_path: labels: duplicate label (\"raft-cluster/id\"); remove one\n"},
     {"raft-cluster/id=x\nraft-cluster/size=\"3\"\nraft-cluster/svcName=\"y\"", "prod",
-     "cluster_config_path: labels: this label's value is malformed (\"raft-cluster/id\"); write key=\"value\", as the "
-     "downward API does\n"},
+     "cluster_config_path: labels: malformed label value (\"raft-cluster/id\"); write key=\"value\", as the downward "
+     "API does\n"},
     {"raft-cluster/id=\"\"\nraft-cluster/size=\"3\"\nraft-cluster/svcName=\"y\"", "prod",
-     "cluster_config_path: labels: raft-cluster/id can't be part of a host name (\"\"); give the StatefulSet's name: "
-     "lower-case letters, digits and '-', at most 61\n"},
+     "cluster_config_path: labels: raft-cluster/id isn't valid in a DNS name (\"\"); give the StatefulSet's name: at "
+     "most 61 lowercase letters, digits and '-'\n"},
 };
 
 static void bad_labels_are_explained(void **state)
@@ -357,7 +349,7 @@ static void values_that_end_early_are_malformed(void **state)
         snprintf(labels, sizeof labels, "raft-cluster/size=\"3\"\nraft-cluster/svcName=\"y\"\nraft-cluster/id=%s",
                  values[i]);
         assert_false(join_k8s_parse(bytes_of_string(labels), bytes_of_string("prod"), 1, 2, &cluster, &problems));
-        assert_non_null(strstr(text_of(&problems), "this label's value is malformed (\"raft-cluster/id\")"));
+        assert_non_null(strstr(text_of(&problems), "malformed label value (\"raft-cluster/id\")"));
         buffer_free(&problems);
     }
 }
@@ -479,8 +471,9 @@ static void ports_left_at_their_defaults_are_the_files(void **state)
     assert_int_equal(config_number(&resolved.config, SETTING_RPC_PORT), 7102);
     assert_string_equal(resolved.config.values[SETTING_RPC_PORT].origin, "cluster_config_path");
     assert_int_equal(config_number(&resolved.config, SETTING_API_PORT), 9);
-    assert_string_equal(text_of(&resolved.config.warnings), "api_port: differs from the cluster configuration, which "
-                                                            "the others use (9, from --api-port; there it is 7202)\n");
+    assert_string_equal(text_of(&resolved.config.warnings),
+                        "api_port: differs from the cluster configuration, which the other members use (9, from "
+                        "--api-port; the cluster configuration has 7202)\n");
     release(&resolved);
 }
 
@@ -499,7 +492,7 @@ static void a_node_is_named_after_its_host(void **state)
 
     own_directory_write("c.json", "[" ROW("another", "localhost:1", "localhost:2") "]");
     assert_false(resolve(&resolved, ARGUMENTS("--cluster-config-path=c.json")));
-    const char *problem = "this machine's name); give one of another, or add it to c.json\n";
+    const char *problem = "the host name); give one of another, or add it to c.json\n";
     assert_non_null(strstr(text_of(&resolved.problems), problem));
     release(&resolved);
 }
@@ -512,7 +505,7 @@ static void an_even_number_of_members_is_warned_of(void **state)
                         "[" ROW("a", "localhost:1", "localhost:2") "," ROW("b", "localhost:3", "localhost:4") "]");
     assert_true(resolve(&resolved, ARGUMENTS("--id=b", "--cluster-config-path=c.json")));
     assert_string_equal(text_of(&resolved.config.warnings),
-                        "cluster_config_path: 2 members survive no more failures than 1; an odd number is better\n");
+                        "cluster_config_path: 2 members tolerate no more failures than 1; use an odd number\n");
     release(&resolved);
 }
 
@@ -524,27 +517,26 @@ static void problems_of_settings_and_cluster_come_together(void **state)
     assert_false(resolve(&resolved, ARGUMENTS("--id=z", "--cluster-config-path=c.json", "--heartbeat=0")));
     assert_string_equal(
         text_of(&resolved.problems),
-        "heartbeat_interval_in_millis: is out of range (0, from --heartbeat); give milliseconds from 5 to "
-        "3600000, without a unit\n"
+        "heartbeat_interval_in_millis: is out of range (0, from --heartbeat); give milliseconds from 5 to 3600000, "
+        "without a unit\n"
         "node_id: is not in the cluster configuration (\"z\", from --id); give one of a, or add it to c.json\n");
     release(&resolved);
 
     own_directory_write("c.json", "[" ROW("a", "localhost:1", "nonsense") "]");
     assert_false(
         resolve(&resolved, ARGUMENTS("--id=a", "--api-port=5", "--rpc-port=5", "--cluster-config-path=c.json")));
-    assert_string_equal(
-        text_of(&resolved.problems),
-        "cluster_config_path: member 1: api_url isn't a valid address (\"nonsense\", in c.json); write it as host:port "
-        "or http://host:port\n"
-        "rpc_port: is the same as api_port (5, from --rpc-port); give two different ports\n");
+    assert_string_equal(text_of(&resolved.problems),
+                        "cluster_config_path: member 1: api_url isn't a valid address (\"nonsense\", in c.json); write "
+                        "it as host:port or http://host:port\n"
+                        "rpc_port: is the same as api_port (5, from --rpc-port); give two different ports\n");
     release(&resolved);
 
     assert_false(resolve(&resolved, ARGUMENTS("--id=a", "--join-mode=zookeeper", "--cluster-config-path=gone")));
-    assert_string_equal(text_of(&resolved.problems),
-                        "cluster_mode: is not one of its values (\"zookeeper\", from --join-mode); "
-                        "give one of static, cluster-file, k8s\n"
-                        "cluster_config_path: can't be read (\"gone\": No such file or directory); give the file or "
-                        "directory that lists the members\n");
+    assert_string_equal(
+        text_of(&resolved.problems),
+        "cluster_mode: is not a valid choice (\"zookeeper\", from --join-mode); give one of static, cluster-file, k8s\n"
+        "cluster_config_path: can't be read (\"gone\": No such file or directory); give the file or directory that "
+        "lists the members\n");
     release(&resolved);
 
     /* Errors in other members don't hide that this node isn't in the list. */
@@ -582,9 +574,9 @@ static void problems_of_both_files_of_a_pod_come_together(void **state)
         text_of(&resolved.problems),
         "cluster_config_path: can't be read (\"half/k8s-ns\": No such file or directory); give the file or directory "
         "that lists the members\n"
-        "cluster_config_path: labels: a label is missing (\"raft-cluster/svcName\"); add it to the pod's labels\n"
-        "cluster_config_path: labels: raft-cluster/size isn't a valid size for a cluster (\"9\"); give a number from 1 "
-        "to 7\n");
+        "cluster_config_path: labels: missing label (\"raft-cluster/svcName\"); add it to the pod's labels\n"
+        "cluster_config_path: labels: raft-cluster/size isn't a valid cluster size (\"9\"); give a number from 1 to "
+        "7\n");
     release(&resolved);
 
     own_directory_write("half/labels", "raft-cluster/id=\"x\"\nraft-cluster/size=\"1\"\n");
@@ -592,9 +584,9 @@ static void problems_of_both_files_of_a_pod_come_together(void **state)
     assert_false(resolve(&resolved, ARGUMENTS("--id=y-0", "--join-mode=k8s", "--cluster-config-path=half")));
     assert_string_equal(
         text_of(&resolved.problems),
-        "cluster_config_path: labels: a label is missing (\"raft-cluster/svcName\"); add it to the pod's labels\n"
-        "cluster_config_path: k8s-ns: isn't a valid namespace (\"\"); let the downward API write metadata.namespace "
-        "there\n"
+        "cluster_config_path: labels: missing label (\"raft-cluster/svcName\"); add it to the pod's labels\n"
+        "cluster_config_path: k8s-ns: isn't a valid namespace (\"\"); expose metadata.namespace in that file through "
+        "the downward API\n"
         "node_id: is not in the cluster configuration (\"y-0\", from --id); give one of x-0, or add it to half\n");
     release(&resolved);
 }
@@ -606,9 +598,9 @@ static void a_port_of_the_file_may_collide_with_one_given(void **state)
     own_directory_write("c.json", "[" ROW("a", "localhost:7777", "localhost:80") "]");
     /* The file's rpc_port is the same as the requested api_port. */
     assert_false(resolve(&resolved, ARGUMENTS("--id=a", "--cluster-config-path=c.json", "--api-port=7777")));
-    assert_string_equal(text_of(&resolved.problems),
-                        "rpc_port: is the same as api_port (7777, from cluster_config_path); give "
-                        "two different ports\n");
+    assert_string_equal(
+        text_of(&resolved.problems),
+        "rpc_port: is the same as api_port (7777, from cluster_config_path); give two different ports\n");
     release(&resolved);
     /* api_port may equal the default rpc_port if the file changes rpc_port. */
     own_directory_write("c.json", "[" ROW("a", "localhost:7101", "localhost:6666") "]");
@@ -671,10 +663,10 @@ static void addresses_with_https_need_a_certificate(void **state)
     struct resolved resolved;
     own_directory_write("c.json", "[" ROW("a", "https://localhost:1", "localhost:2") "]");
     assert_false(resolve(&resolved, ARGUMENTS("--id=a", "--cluster-config-path=c.json")));
-    assert_non_null(strstr(text_of(&resolved.problems), "peer_cert_file: is needed, since members have https://"));
+    assert_non_null(strstr(text_of(&resolved.problems), "peer_cert_file: is required, because members have https://"));
     release(&resolved);
     assert_false(resolve(&resolved, ARGUMENTS("--id=a", "--join=https://b:1")));
-    assert_non_null(strstr(text_of(&resolved.problems), "peer_cert_file: is needed"));
+    assert_non_null(strstr(text_of(&resolved.problems), "peer_cert_file: is required"));
     release(&resolved);
     assert_true(
         resolve(&resolved, ARGUMENTS("--id=a", "--cluster-config-path=c.json", "--peer-auto-tls", "--auto-tls")));
@@ -698,7 +690,7 @@ static void invalid_join_addresses_are_explained(void **state)
         struct resolved resolved;
         char text[128];
         snprintf(text, sizeof text, "%s", bad[i]);
-        if (resolve(&resolved, ARGUMENTS("--id=a", text))) fail_msg("%s is taken", bad[i]);
+        if (resolve(&resolved, ARGUMENTS("--id=a", text))) fail_msg("%s is accepted", bad[i]);
         if (strncmp(text_of(&resolved.problems), "join: ", 6) != 0) fail_msg("%s", text_of(&resolved.problems));
         release(&resolved);
     }

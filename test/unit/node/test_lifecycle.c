@@ -76,15 +76,14 @@ static const struct {
     {"", true, true, "+a +b +c | -c -b -a ", "", ERR_OK},
     {"+a", false, true, "+a | ", "could not start part a cause=\"+a went wrong\"\n", ERR_IO},
     {"+b", false, true, "+a +b -a | ", "could not start part b cause=\"+b went wrong\"\n", ERR_IO},
-    {"+c", false, true, "+a +b +c -b -a | ", "could not start part c cause=\"reading or writing a file failed\"\n",
-     ERR_IO},
+    {"+c", false, true, "+a +b +c -b -a | ", "could not start part c cause=\"file I/O error\"\n", ERR_IO},
     {"+c -b", false, true, "+a +b +c -b -a | ",
-     "could not start part c cause=\"reading or writing a file failed\"\ncould not stop part b cause=\"-b went "
-     "wrong\"\n",
+     "could not start part c cause=\"file I/O error\"\n"
+     "could not stop part b cause=\"-b went wrong\"\n",
      ERR_IO},
     {"+c -b -a", false, true, "+a +b +c -b -a | ",
-     "could not start part c cause=\"reading or writing a file failed\"\ncould not stop part b cause=\"-b went "
-     "wrong\"\n"
+     "could not start part c cause=\"file I/O error\"\n"
+     "could not stop part b cause=\"-b went wrong\"\n"
      "could not stop part a cause=\"-a went wrong\"\n",
      ERR_IO},
     {"-b", true, false, "+a +b +c | -c -b -a ", "could not stop part b cause=\"-b went wrong\"\n", ERR_NETWORK},

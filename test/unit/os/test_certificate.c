@@ -156,7 +156,7 @@ static void a_client_cannot_pretend_to_be_a_server(void **state)
     /* A client's certificate can't sign others. */
     struct certificate_pair mallory;
     assert_int_equal(certificate_create(&client, &alice, &mallory, text), ERR_CONFIG);
-    assert_string_equal(text, "CN=alice,O=Boats is no certificate authority, so it can't sign");
+    assert_string_equal(text, "CN=alice,O=Boats is not a CA, so it can't sign certificates");
     certificate_pair_free(&alice);
     certificate_pair_free(&shop);
     certificate_pair_free(&ca);
@@ -200,8 +200,7 @@ static void it_is_valid_a_little_before_it_was_made(void **state)
     certificate_pair_free(&node);
     request.now_s = ca.certificate->end_s;
     assert_int_equal(certificate_create(&request, &ca, &node, text), ERR_CONFIG);
-    assert_string_equal(text,
-                        "the authority CN=harbour,O=Boats ended on 2036-12-29 00:00 UTC; renew its certificate first");
+    assert_string_equal(text, "the CA CN=harbour,O=Boats expired on 2036-12-29 00:00 UTC; renew its certificate first");
     certificate_pair_free(&ca);
 }
 
@@ -370,7 +369,7 @@ static void invalid_hosts_are_rejected(void **state)
         struct certificate_request request = request_of("a", CERTIFICATE_SERVER, &hosts[i], 1);
         char expected[ERROR_TEXT_BYTES];
         snprintf(expected, sizeof expected,
-                 "\"%s\" is neither a DNS name nor an IP address; name a host without scheme and port", hosts[i]);
+                 "\"%s\" is neither a DNS name nor an IP address; specify a host without scheme or port", hosts[i]);
         assert_int_equal(certificate_create(&request, NULL, &pair, text), ERR_CONFIG);
         assert_string_equal(text, expected);
         assert_null(pair.certificate);
@@ -408,7 +407,7 @@ static void names_are_unicode_and_have_a_limit(void **state)
 
     request.common_name = long_name;
     assert_int_equal(certificate_create(&request, NULL, &pair, text), ERR_CONFIG);
-    assert_non_null(strstr(text, "can't be a common name of a certificate, which has 1 to 64 characters"));
+    assert_non_null(strstr(text, "is invalid as the common name of a certificate; use 1 to 64 characters"));
     long_name[64] = '\0';
     pair = make(&request, NULL);
     assert_string_equal(pair.certificate->common_name, long_name);
@@ -420,7 +419,7 @@ static void names_are_unicode_and_have_a_limit(void **state)
     request.common_name = "a";
     request.days = 0;
     assert_int_equal(certificate_create(&request, NULL, &pair, text), ERR_CONFIG);
-    assert_string_equal(text, "a certificate is valid for 1 to 36500 days");
+    assert_string_equal(text, "a certificate's validity must be 1 to 36500 days");
     request.days = CERTIFICATE_DAYS_MAX + 1;
     assert_int_equal(certificate_create(&request, NULL, &pair, text), ERR_CONFIG);
 }
@@ -509,7 +508,7 @@ static void a_file_is_replaced_only_on_request(void **state)
     assert_int_equal(certificate_write(first.certificate, certificate, false, text), ERR_OK);
     assert_int_equal(certificate_write_key(first.key, key, false, text), ERR_OK);
     assert_int_equal(certificate_write_key(second.key, key, false, text), ERR_EXISTS);
-    snprintf(expected, sizeof expected, "%s is there already, and is left as it is", key);
+    snprintf(expected, sizeof expected, "%s already exists, and was not overwritten", key);
     assert_string_equal(text, expected);
     assert_int_equal(certificate_write(second.certificate, certificate, false, text), ERR_EXISTS);
     assert_int_equal(certificate_pair_read(certificate, key, &read, text), ERR_OK);
@@ -518,9 +517,8 @@ static void a_file_is_replaced_only_on_request(void **state)
 
     assert_int_equal(certificate_write(second.certificate, certificate, true, text), ERR_OK);
     assert_int_equal(certificate_pair_read(certificate, key, &read, text), ERR_CONFIG);
-    snprintf(expected, sizeof expected,
-             "the key in %s doesn't belong to the certificate in %s; name two files that were made together", key,
-             certificate);
+    snprintf(expected, sizeof expected, "the key in %s doesn't match the certificate in %s; specify a matching pair",
+             key, certificate);
     assert_string_equal(text, expected);
     assert_int_equal(certificate_write_key(second.key, key, true, text), ERR_OK);
     assert_int_equal(mode_of(key), 0600);
@@ -594,11 +592,11 @@ static void unusable_files_have_distinct_errors(void **state)
     assert_rejected(bytes_of(NULL, 0), "a.pem is empty");
     assert_rejected(bytes_of_string("hello\n"), "has no certificate and no key in PEM form");
     assert_rejected(bytes_of_string("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"),
-                    "certificate 1 in a.pem is damaged");
+                    "certificate 1 in a.pem is corrupt");
     assert_rejected(bytes_of_string("-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n"),
-                    "the key in a.pem is damaged");
+                    "the key in a.pem is corrupt");
     assert_rejected(bytes_of_string("-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n"),
-                    "the revocation list in a.pem is damaged");
+                    "the revocation list in a.pem is corrupt");
 
     unsigned char *der = NULL;
     int der_size = i2d_X509(ca.certificate->x509, &der);
@@ -610,7 +608,7 @@ static void unusable_files_have_distinct_errors(void **state)
     PEM_write_bio_X509_REQ(out, request);
     X509_REQ_free(request);
     append_pem(&pem, out);
-    assert_rejected(buffer_bytes(&pem), "is a request for a certificate; have an authority sign it first");
+    assert_rejected(buffer_bytes(&pem), "is a certificate signing request; have a CA sign it first");
 
     /* Both formats of encrypted keys. */
     buffer_clear(&pem);
@@ -631,7 +629,7 @@ static void unusable_files_have_distinct_errors(void **state)
     PEM_write_bio_X509(out, ca.certificate->x509);
     append_pem(&pem, out);
     for (size_t size = strlen("-----BEGIN CERTIFICATE-----\n"); size < pem.size - strlen("-----\n"); size += 7) {
-        assert_rejected(bytes_of(pem.data, size), "a block in it isn't whole");
+        assert_rejected(bytes_of(pem.data, size), "a PEM block is incomplete");
     }
     buffer_free(&pem);
     certificate_pair_free(&ca);

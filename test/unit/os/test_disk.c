@@ -102,7 +102,7 @@ static void compare_with_model(bool avoid_direct, unsigned flags, uint64_t seed)
         size_t length = random_below(&random, MODEL_BYTES_MAX - offset + 1);
         if (random_chance(&random, 500)) length %= 5000;
         size_t got = 12345;
-        uint64_t told;
+        uint64_t reported;
         unsigned what = (unsigned)random_below(&random, 5);
         if (what == 1 && random_chance(&random, 500)) {
             offset -= offset % DISK_ALIGNMENT;
@@ -125,8 +125,8 @@ static void compare_with_model(bool avoid_direct, unsigned flags, uint64_t seed)
             break;
         case 3:
             assert_int_equal(disk_sync(disk, file), ERR_OK);
-            assert_int_equal(disk_size(disk, file, &told), ERR_OK);
-            assert_int_equal(told, size);
+            assert_int_equal(disk_size(disk, file, &reported), ERR_OK);
+            assert_int_equal(reported, size);
             break;
         default:
             if (flags & DISK_UNCACHED) {

@@ -333,7 +333,7 @@ static void a_slow_reader_never_blocks_the_logger(void **state)
         logger_info(logger, "next", "");
         char expected[256];
         snprintf(expected, sizeof expected,
-                 PREFIX "0.123Z WARN the log is read too slowly, lines are missing lines=%u\n" PREFIX
+                 PREFIX "0.123Z WARN dropped log lines because the log reader is too slow lines=%u\n" PREFIX
                         "0.123Z INFO next\n",
                  10000 - written);
         assert_string_equal(output(), expected);

@@ -335,17 +335,17 @@ struct recorded_task {
 
 static void record_task(struct os_task *task)
 {
-    struct recorded_task *told = (struct recorded_task *)task;
-    record(told->recorder, told->word);
-    if (told->defers != NULL) os_loop_defer(told->recorder->loop, &told->defers->task);
-    mem_free(told);
+    struct recorded_task *recorded = (struct recorded_task *)task;
+    record(recorded->recorder, recorded->word);
+    if (recorded->defers != NULL) os_loop_defer(recorded->recorder->loop, &recorded->defers->task);
+    mem_free(recorded);
 }
 
 static struct recorded_task *new_task(struct recorder *recorder, const char *word)
 {
-    struct recorded_task *told = mem_alloc_zero(sizeof *told);
-    *told = (struct recorded_task){.task = {.run = record_task}, .recorder = recorder, .word = word};
-    return told;
+    struct recorded_task *recorded = mem_alloc_zero(sizeof *recorded);
+    *recorded = (struct recorded_task){.task = {.run = record_task}, .recorder = recorder, .word = word};
+    return recorded;
 }
 
 static void defer_three(struct recorder *recorder)

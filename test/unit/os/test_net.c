@@ -378,7 +378,7 @@ static void write_to_the_reset_stream(void)
     assert_int_equal(send(failing_plain, "last words", 10, 0), 10);
     reset_plain(failing_plain);
     failing_plain = -1;
-    write_text(&test.servers[0], "answer");
+    write_text(&test.servers[0], "result");
     write_text(&test.servers[0], "more");
     assert_false(test.servers[0].closed);
 }
@@ -401,7 +401,7 @@ static void write_to_the_ended_stream(void)
     assert_int_equal(send(failing_plain, "goodbye", 7, 0), 7);
     close(failing_plain);
     failing_plain = -1;
-    write_text(&test.servers[0], "answer"); /* the peer responds with a reset */
+    write_text(&test.servers[0], "result"); /* the peer responds with a reset */
     write_text(&test.servers[0], "more");   /* this write fails */
 }
 
@@ -517,13 +517,13 @@ static void a_half_close_is_reported(void **state)
     assert_int_equal(test.servers[0].received_count, 7);
     run_iterations(20); /* one callback, and the loop doesn't spin */
     assert_false(test.servers[0].closed);
-    write_bytes(&test.servers[0], "answer", 6);
+    write_bytes(&test.servers[0], "result", 6);
     close_end(&test.servers[0]);
     char got[16];
     ssize_t last;
     assert_int_equal(read_plain(fd, (uint8_t *)got, sizeof got, &last), 6);
     assert_int_equal(last, 0);
-    assert_memory_equal(got, "answer", 6);
+    assert_memory_equal(got, "result", 6);
     assert_true(nothing_is_open());
     close(fd);
 
@@ -532,7 +532,7 @@ static void a_half_close_is_reported(void **state)
     run_until(one_accepted);
     close(fd);
     run_until(second_ended);
-    write_bytes(&test.servers[1], "answer", 6);
+    write_bytes(&test.servers[1], "result", 6);
     run_iterations(3);
     if (!test.servers[1].closed) write_bytes(&test.servers[1], "more", 4);
     run_until(second_closed);

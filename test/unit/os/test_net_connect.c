@@ -342,8 +342,8 @@ static void running_out_of_descriptors_pauses_accepting(void **state)
 
     assert_int_equal(test.warnings, 1);
     char warning[200];
-    snprintf(warning, sizeof warning, "too many open files, new connections wait limit=%d remedy=\"%s\"", next + 1,
-             OS_OPEN_FILES_REMEDY);
+    snprintf(warning, sizeof warning, "too many open files, paused accepting connections limit=%d remedy=\"%s\"",
+             next + 1, OS_OPEN_FILES_REMEDY);
     assert_string_equal(test.warning, warning);
     assert_int_equal(test.server_count, 1);
     assert_in_range(rounds, 2, 20);
@@ -385,7 +385,7 @@ static void closed_and_rejected_streams_leave_files_for_others(void **state)
     run_iterations(20);
     assert_int_equal(test.server_count, 10);
     char warning[200];
-    snprintf(warning, sizeof warning, "too many open files, refusing connections limit=%d reserved=20 remedy=\"%s\"",
+    snprintf(warning, sizeof warning, "too many open files, rejecting connections limit=%d reserved=20 remedy=\"%s\"",
              (int)small.rlim_cur, OS_OPEN_FILES_REMEDY);
     assert_string_equal(test.warning, warning);
     int others[20];
@@ -501,7 +501,7 @@ static int iterations_before;
 
 static void write_in_first_iteration(void)
 {
-    if (test.iterations == iterations_before + 1) write_text(&test.servers[0], "from turn_end");
+    if (test.iterations == iterations_before + 1) write_text(&test.servers[0], "from the hook");
 }
 
 static bool client_has_received(void)
@@ -518,7 +518,7 @@ static void writing_in_iteration_end_needs_no_further_event(void **state)
     iterations_before = test.iterations;
     test.on_iteration_end = write_in_first_iteration;
     run_events_until(client_has_received);
-    assert_memory_equal(client->received.data, "from turn_end", 13);
+    assert_memory_equal(client->received.data, "from the hook", 13);
     assert_int_equal(test.iterations, iterations_before + 2);
 }
 

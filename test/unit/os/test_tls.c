@@ -38,30 +38,29 @@ static void each_end_reports_the_handshake_error(void **state)
         {"server", "server", "ca", "127.0.0.1", NULL, NULL, NULL, "db.example,localhost"},
         {"server", "client", "other-ca", "localhost",
          "the certificate of CN=server was issued by CN=ca, which isn't in ",
-         "the client doesn't know the authority that "
+         "the client doesn't trust the CA that "
          "issued ",
          NULL, NULL},
-        {"server", "stranger", "ca", "localhost", "the server doesn't know the authority that issued ",
-         "the certificate of CN=stranger was issued by CN=other-ca, which isn't in ", NULL, NULL},
-        {"server", NULL, "ca", "localhost", "the server wants a certificate", "the client showed no certificate", NULL,
-         NULL},
-        {"ended", "client", "ca", "localhost", "the certificate of CN=ended ended on ", "the client says that ", NULL,
-         NULL},
-        {"server", "ended", "ca", "localhost", "the server says that ", "the certificate of CN=ended ended on ", NULL,
-         NULL},
-        {"future", "client", "ca", "localhost", "correct the clocks of both machines", "the client refuses", NULL,
-         NULL},
-        {"elsewhere", "client", "ca", "localhost", "is for db.example, and not for localhost", "the client refuses",
+        {"server", "untrusted", "ca", "localhost", "the server doesn't trust the CA that issued ",
+         "the certificate of CN=untrusted was issued by CN=other-ca, which isn't in ", NULL, NULL},
+        {"server", NULL, "ca", "localhost", "the server requires a client certificate",
+         "the client presented no certificate", NULL, NULL},
+        {"ended", "client", "ca", "localhost", "the certificate of CN=ended expired on ", "the client reports that ",
          NULL, NULL},
-        {"elsewhere", "client", "ca", "127.0.0.1", "is for db.example, and not for 127.0.0.1", "the client refuses",
+        {"server", "ended", "ca", "localhost", "the server reports that ", "the certificate of CN=ended expired on ",
          NULL, NULL},
-        {"nameless", "client", "ca", "localhost", "names no host; make one with localhost as subject alternative name",
-         "the client refuses", NULL, NULL},
-        {"server", "only-server", "ca", "localhost", "the server refuses", "has clientAuth", NULL, NULL},
-        {"server", "client", "ca", "localhost", "the server refuses",
+        {"future", "client", "ca", "localhost", "check the clocks of both hosts", "the client rejected", NULL, NULL},
+        {"elsewhere", "client", "ca", "localhost", "is valid for db.example, not for localhost", "the client rejected",
+         NULL, NULL},
+        {"elsewhere", "client", "ca", "127.0.0.1", "is valid for db.example, not for 127.0.0.1", "the client rejected",
+         NULL, NULL},
+        {"nameless", "client", "ca", "localhost",
+         "lists no hosts; issue one with localhost as a subject alternative name", "the client rejected", NULL, NULL},
+        {"server", "only-server", "ca", "localhost", "the server rejected", "includes clientAuth", NULL, NULL},
+        {"server", "client", "ca", "localhost", "the server rejected",
          "the certificate's common name is client, and only boss may connect", "boss", NULL},
-        {"server", "server", "ca", "localhost", "the server refuses", "and only those for db.example may connect", NULL,
-         "db.example"},
+        {"server", "server", "ca", "localhost", "the server rejected",
+         "but only certificates for db.example may connect", NULL, "db.example"},
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         const struct handshake_case *handshake_case = &cases[i];
@@ -72,14 +71,14 @@ static void each_end_reports_the_handshake_error(void **state)
         server.allowed_hosts = handshake_case->allowed_hosts;
         tls_fixture_begin(&server, &client);
         bool good = can_exchange_data(handshake_case->host);
-        if (good != (handshake_case->at_client == NULL)) fail_msg("meeting %zu: %s", i, client_net->error_text);
+        if (good != (handshake_case->at_client == NULL)) fail_msg("case %zu: %s", i, client_net->error_text);
         if (good) {
             assert_string_equal(net_common_name(test.net, test.servers[0].stream), handshake_case->client);
             assert_string_equal(net_common_name(client_net, test.clients[0].stream), handshake_case->server);
         } else {
             assert_int_equal(waiting->reason, NET_UNTRUSTED);
             if (strstr(client_net->error_text, handshake_case->at_client) == NULL) {
-                fail_msg("meeting %zu, client: %s", i, client_net->error_text);
+                fail_msg("case %zu, client: %s", i, client_net->error_text);
             }
             await_line(handshake_case->at_server);
             assert_int_equal(test.server_count, 0);
@@ -170,7 +169,7 @@ static struct certificate_pair ca_without_key_id(void)
 static void cas_with_the_same_name_are_distinguished(void **state)
 {
     (void)state;
-    static const char *const names[] = {"by-old", "by-new", "by-stranger"};
+    static const char *const names[] = {"by-old", "by-new", "by-untrusted"};
     FILE *trusted = fopen(tls_files_path("both.crt"), "w");
     for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
         struct certificate_pair ca = ca_without_key_id();
@@ -182,7 +181,7 @@ static void cas_with_the_same_name_are_distinguished(void **state)
     fclose(trusted);
     assert_true(members_can_connect("both", "by-old"));
     assert_true(members_can_connect("both", "by-new"));
-    assert_false(members_can_connect("both", "by-stranger"));
+    assert_false(members_can_connect("both", "by-untrusted"));
 }
 
 static void certificates_are_optional(void **state)
@@ -222,7 +221,7 @@ static void another_certificate_is_shown_when_connecting(void **state)
     char text[ERROR_TEXT_BYTES];
     server.client_key_file = tls_files_path("server.key");
     assert_null(os_tls_new(&server, &logger_none, text));
-    assert_non_null(strstr(text, "doesn't belong to the certificate"));
+    assert_non_null(strstr(text, "doesn't match the certificate"));
 }
 
 /* Compares hosts with the peer's certificate, depending on the port's settings. */
@@ -240,8 +239,8 @@ static void certificates_cover_hosts(void **state)
     assert_false(net_certificate_covers_host(test.net, stream, "a.b.db.example"));
     assert_false(net_certificate_covers_host(test.net, stream, "10.1.2.4"));
     assert_false(net_certificate_covers_host(test.net, stream, "wild")); /* only the certificate's common name */
-    assert_string_equal(test.net->error_text, "the certificate of CN=wild is for *.db.example, 10.1.2.3, 2001:db8::1, "
-                                              "and not for wild");
+    assert_string_equal(test.net->error_text,
+                        "the certificate of CN=wild is valid for *.db.example, 10.1.2.3, 2001:db8::1, not for wild");
     assert_true(net_certificate_covers_host(client_net, test.clients[0].stream,
                                             "anything")); /* this port asks for no certificate */
     tls_fixture_end();
@@ -322,8 +321,8 @@ static void a_protocol_mismatch_is_reported(void **state)
     ssize_t last;
     read_plain(fd, response, sizeof response - 1, &last);
     assert_int_equal(last, 0);
-    assert_non_null(strstr((char *)response, "write https:// instead of http:"));
-    assert_true(was_logged("the client speaks HTTP without TLS"));
+    assert_non_null(strstr((char *)response, "use https:// instead of http:"));
+    assert_true(was_logged("the client sent plain HTTP to a TLS port"));
     close(fd);
     tls_fixture_end();
 
@@ -331,8 +330,7 @@ static void a_protocol_mismatch_is_reported(void **state)
     test.on_accepted = echo_all;
     assert_false(can_exchange_data("localhost"));
     assert_string_equal(client_net->error_text,
-                        "the server doesn't speak TLS; connect without it, or give the server a "
-                        "certificate");
+                        "the server doesn't use TLS; connect without TLS, or give the server a certificate");
     tls_fixture_end();
 }
 
@@ -367,7 +365,7 @@ static void peers_have_a_name_only_if_it_was_verified(void **state)
 {
     (void)state;
     struct os_tls_settings strict = peer_settings("server"), moving = strict, other_rule = strict;
-    struct os_tls_settings foreign = peer_settings("stranger"), expired = peer_settings("ended");
+    struct os_tls_settings foreign = peer_settings("untrusted"), expired = peer_settings("ended");
     moving.allows_self_signed = other_rule.allows_self_signed = true;
     other_rule.allowed_names = "somebody-else";
     const struct {
@@ -482,15 +480,15 @@ static void changed_files_are_reloaded_and_connections_stay(void **state)
     /* The new certificate doesn't match the old key. */
     copy_file("ending.crt", "now.crt");
     await_line("changed certificates were rejected, the old ones stay in use");
-    assert_true(was_logged("doesn't belong to the certificate"));
+    assert_true(was_logged("doesn't match the certificate"));
     assert_true(os_tls_report(server_tls).has_rejected);
     assert_int_equal(os_tls_report(server_tls).rejected_reloads, 1);
     assert_true(can_exchange_data("localhost"));
     assert_string_equal(net_common_name(client_net, waiting->stream), "server");
 
     copy_file("ending.key", "now.key");
-    await_line("certificates were renewed");
-    await_line("certificate ends soon");
+    await_line("certificates were reloaded");
+    await_line("certificate expires soon");
     assert_false(os_tls_report(server_tls).has_rejected);
     assert_int_equal(os_tls_report(server_tls).rejected_reloads, 1);
     assert_in_range(os_tls_report(server_tls).ends_at, time(NULL) + 19 * DAY_S, time(NULL) + 20 * DAY_S);
@@ -515,7 +513,7 @@ static void a_link_that_points_elsewhere_is_a_change(void **state)
     unlink(tls_files_path("link.key"));
     assert_int_equal(symlink("ending.crt", tls_files_path("link.crt")), 0);
     assert_int_equal(symlink("ending.key", tls_files_path("link.key")), 0);
-    await_line("certificates were renewed");
+    await_line("certificates were reloaded");
     assert_true(can_exchange_data("localhost"));
     assert_string_equal(net_common_name(client_net, waiting->stream), "ending");
     tls_fixture_end();
@@ -525,8 +523,8 @@ static void bad_settings_name_the_file(void **state)
 {
     (void)state;
     struct os_tls_settings good = tls_files_settings("ca", "server"), bad[6] = {good, good, good, good, good, good};
-    static const char *const texts[] = {"missing.crt", "doesn't belong",           "ca.key",
-                                        "missing.crl", "there is no cipher suite", "has no private key"};
+    static const char *const texts[] = {"missing.crt", "doesn't match",        "ca.key",
+                                        "missing.crl", "unknown cipher suite", "has no private key"};
     bad[0].certificate_file = tls_files_path("missing.crt");
     bad[1].key_file = tls_files_path("client.key");
     bad[2].ca_file = tls_files_path("ca.key");
@@ -548,7 +546,7 @@ static void an_open_key_is_a_warning(void **state)
     assert_int_equal(chmod(tls_files_path("open.key"), 0644), 0);
     struct os_tls_settings server = tls_files_settings("ca", "open");
     tls_fixture_begin(&server, NULL);
-    assert_true(was_logged("every user of this machine can read the key"));
+    assert_true(was_logged("every user on this host can read the key"));
     tls_fixture_end();
 }
 
@@ -579,7 +577,7 @@ static void versions_and_cipher_suites_are_as_set(void **state)
         client.cipher_suites = cases[i].client_suites;
         tls_fixture_begin(&server, &client);
         if (can_exchange_data("localhost") != cases[i].good) fail_msg("case %zu: %s", i, client_net->error_text);
-        if (!cases[i].good) await_line("both ends have no ");
+        if (!cases[i].good) await_line("the two sides have no ");
         tls_fixture_end();
     }
 }
@@ -895,7 +893,7 @@ static void a_silent_handshake_times_out(void **state)
     struct os_tls_settings server = tls_files_settings("ca", "server");
     tls_fixture_begin(&server, NULL);
     int fd = connect_plain();
-    await_line("it took longer than 10 s");
+    await_line("timed out after 10 s");
     run_iterations(2);
     uint8_t byte;
     assert_int_equal(recv(fd, &byte, 1, 0), 0);

@@ -115,7 +115,7 @@ int tls_fixture_create_files(void **state)
     int64_t now = (int64_t)time(NULL);
     tls_files_certificate("server", &ca, "localhost,127.0.0.1", BOTH);
     tls_files_certificate("client", &ca, NULL, CERTIFICATE_CLIENT);
-    tls_files_certificate("stranger", &other, "localhost,127.0.0.1", BOTH);
+    tls_files_certificate("untrusted", &other, "localhost,127.0.0.1", BOTH);
     tls_files_certificate("elsewhere", &ca, "db.example", BOTH);
     tls_files_certificate("wild", &ca, "*.db.example,10.1.2.3,2001:db8::1", BOTH);
     tls_files_certificate("nameless", &ca, NULL, BOTH);

@@ -366,7 +366,7 @@ static void show(const struct cost *cost, struct choices choices)
 {
     struct buffer requests = {0};
     append_requests(&choices, &requests);
-    printf("%8llu units a byte, turn %9llu units %9llu ns, polite %u, %zu bytes: ",
+    printf("%8llu units per byte, iteration %9llu units %9llu ns, light client %u, %zu bytes: ",
            (unsigned long long)(cost->work / (cost->bytes + 1)), (unsigned long long)cost->iteration_work,
            (unsigned long long)cost->iteration_ns, cost->light_iterations, cost->bytes);
     for (size_t i = 0; i < requests.size && i < 400; i++) {

@@ -186,5 +186,5 @@ int main(void)
         cmocka_unit_test(an_unauthenticated_client_is_denied_once_authentication_is_enabled),
         cmocka_unit_test(an_administrator_has_only_the_current_permissions),
     };
-    return cmocka_run_group_tests_name("rights", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("permissions", tests, NULL, NULL);
 }

@@ -333,14 +333,14 @@ static void test_found_by_the_scrub(void **state)
             leader();
             write_more(600);
             run_for(2 * TIME_NS_PER_S);
-            assert_true(count_logged("snapshot counts") >= 3);
-            assert_int_equal(count_logged("damage is repaired"), 0);
+            assert_true(count_logged("snapshot saved") >= 3);
+            assert_int_equal(count_logged("repaired corruption"), 0);
             unsigned number = variant & 1 ? leader() : (leader() + 1) % 3;
             corrupt_file(number, location);
             if (variant & 2) write_more(150);
             run_for(4 * TIME_NS_PER_S);
             /* With concurrent writes, the corrupt data may be overwritten or removed before it is read. */
-            unsigned repaired = count_logged("damage is repaired");
+            unsigned repaired = count_logged("repaired corruption");
             assert_in_range(repaired, variant & 2 ? 0 : 1, 1);
             bool file = location >= OLDEST_SEGMENT;
             /* A corrupt segment that was removed is also set aside, instead of being reused. */
@@ -350,10 +350,11 @@ static void test_found_by_the_scrub(void **state)
             for (unsigned i = 0; i < 3; i++) take_down(i);
             for (unsigned i = 0; i < 3; i++) sim_cluster_start(&scene->cluster, i);
             assert_healthy();
-            assert_int_equal(count_logged("log is complete again"), 0); /* no node was recovering */
-            assert_int_equal(count_logged("raft state slot is damaged or older"), 0);
+            assert_int_equal(count_logged("recovery finished: the log has caught up with the leader"),
+                             0); /* no node was recovering */
+            assert_int_equal(count_logged("one slot of the raft state is corrupt or outdated"), 0);
             run_for(3 * TIME_NS_PER_S);
-            assert_int_equal(count_logged("damage is repaired"), repaired);
+            assert_int_equal(count_logged("repaired corruption"), repaired);
             end();
         }
     }
@@ -369,7 +370,7 @@ static void test_found_by_the_scrub_alone(void **state)
         run_for(2 * TIME_NS_PER_S);
         corrupt_file(0, location);
         run_for(4 * TIME_NS_PER_S);
-        assert_int_equal(count_logged("damage is repaired"), 1);
+        assert_int_equal(count_logged("repaired corruption"), 1);
         take_down(0);
         sim_cluster_start(&scene->cluster, 0);
         assert_healthy();
@@ -418,11 +419,11 @@ static void test_found_by_a_follower_that_lags(void **state)
         take_down(behind);
         write_more(600);
         run_for(2 * TIME_NS_PER_S); /* a snapshot in progress would replace the corrupt one */
-        if (!snapshot) assert_int_equal(count_logged("snapshot counts"), 0);
+        if (!snapshot) assert_int_equal(count_logged("snapshot saved"), 0);
         corrupt_file(leader(), locations[i]);
         sim_cluster_start(&scene->cluster, behind);
         run_for(10 * TIME_NS_PER_S);
-        assert_int_equal(count_logged("damage is repaired"), 1);
+        assert_int_equal(count_logged("repaired corruption"), 1);
         assert_healthy();
         end();
     }
@@ -462,8 +463,8 @@ static void test_a_lost_raft_state(void **state)
             sim_cluster_start(&scene->cluster, number);
             write_more(50);
             assert_healthy();
-            assert_int_equal(count_logged("log is complete again"), 1);
-            assert_int_equal(count_logged("snapshot is sent"), 0); /* the node's log was good */
+            assert_int_equal(count_logged("recovery finished: the log has caught up with the leader"), 1);
+            assert_int_equal(count_logged("sending snapshot"), 0); /* the node's log was good */
             /* The node counts as a full member again: with another one down, there is still a quorum. */
             take_down((number + 1) % 3);
             write_more(50);
@@ -492,9 +493,9 @@ static void test_a_lost_raft_state_and_identity(void **state)
                 take_down(other);
                 sim_cluster_start(&scene->cluster, 0);
                 run_for(10 * TIME_NS_PER_S);
-                assert_true(count_logged(
-                                "the raft state was lost: waiting until a majority of others has founded the cluster") >
-                            0);
+                assert_true(
+                    count_logged(
+                        "the Raft state was lost; waiting for a majority of the other members to be in a cluster") > 0);
                 assert_false(has_leader());
                 sim_cluster_start(&scene->cluster, other);
             } else {
@@ -502,7 +503,7 @@ static void test_a_lost_raft_state_and_identity(void **state)
             }
             write_more(50);
             assert_healthy();
-            assert_int_equal(count_logged("founded the cluster"), 3);
+            assert_int_equal(count_logged("bootstrapped the cluster"), 3);
             end();
         }
     }
@@ -522,9 +523,8 @@ static void test_all_lost_their_raft_states(void **state)
     for (unsigned i = 0; i < 3; i++) sim_cluster_start(&scene->cluster, i);
     run_for(70 * TIME_NS_PER_S);
     assert_false(has_leader());
-    assert_true(
-        count_logged("this member lost data and can't vote: waiting for a leader that the others elect without it") >=
-        6);
+    assert_true(count_logged("this member lost data and can't vote; waiting for the other members to elect a leader") >=
+                6);
     for (unsigned i = 0; i < 3; i++) take_down(i);
     scene->cluster.config.member.force_start = true;
     for (unsigned i = 0; i < 3; i++) {
@@ -559,7 +559,7 @@ static void test_all_lost_their_identities(void **state)
         for (unsigned i = 0; i < 3; i++) sim_cluster_start(&scene->cluster, i);
         run_for(60 * TIME_NS_PER_S);
         assert_false(has_leader());
-        assert_int_equal(count_logged("founded the cluster"), 3);
+        assert_int_equal(count_logged("bootstrapped the cluster"), 3);
         end();
     }
 }
@@ -588,7 +588,7 @@ static void fail_during_snapshot(void *user, unsigned number, enum logger_level 
     (void)user;
     (void)level;
     (void)fields;
-    if (strcmp(event, "snapshot begins") != 0) return;
+    if (strcmp(event, "creating snapshot") != 0) return;
     node(number)->queue.normal_held_until = scene->world.now + 60 * TIME_NS_PER_S;
     node(number)->may_fail = true;
     node(number)->disk.fail_at = node(number)->disk.counters.operations + 1;
@@ -597,7 +597,7 @@ static void fail_during_snapshot(void *user, unsigned number, enum logger_level 
 
 static bool has_failed(void)
 {
-    return count_logged("stopping: this node can't go on") > 0;
+    return count_logged("stopping after a fatal error") > 0;
 }
 
 /* Runs the jobs that are still queued when the node has exited, as os_disk_queue_free does. */

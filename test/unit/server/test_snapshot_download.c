@@ -154,7 +154,7 @@ static void test_corruption_is_found(void **state)
         read_all(&reading);
         assert_int_equal(reading.error, ERR_CORRUPT_FILE);
         assert_int_equal(node.suspect_count, 1);
-        assert_true(disk_fixture_logged(&node.disk_fixture, "snapshot can't be read for a client"));
+        assert_true(disk_fixture_logged(&node.disk_fixture, "failed to read the snapshot for a client download"));
         close_download(&reading);
         /* A snapshot that is known to be corrupt isn't offered. */
         snapshot_store_mark_bad(node.handler, snapshot_store_current(node.handler)->epoch, true);

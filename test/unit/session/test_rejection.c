@@ -22,8 +22,8 @@ static void ranges_are_named_as_people_mean_them(void **state)
     } cases[] = {
         {{(const uint8_t *)"motto", 5}, {NULL, 0}, "\"motto\""},
         {{(const uint8_t *)"a\nb", 3}, {NULL, 0}, "\"a\\x0ab\""},
-        {{(const uint8_t *)"config/", 7}, {(const uint8_t *)"config0", 7}, "keys that begin with \"config/\""},
-        {{(const uint8_t *)"a", 1}, {(const uint8_t *)"c", 1}, "keys from \"a\" up to \"c\", without that one"},
+        {{(const uint8_t *)"config/", 7}, {(const uint8_t *)"config0", 7}, "keys with prefix \"config/\""},
+        {{(const uint8_t *)"a", 1}, {(const uint8_t *)"c", 1}, "keys from \"a\" up to \"c\" (exclusive)"},
         {{(const uint8_t *)"a", 1}, {(const uint8_t *)"", 1}, "keys from \"a\" on"},
         {{(const uint8_t *)"", 1}, {(const uint8_t *)"", 1}, "all keys"},
         {{NULL, 0}, {(const uint8_t *)"", 1}, "all keys"},
@@ -56,7 +56,7 @@ static void a_denial_names_the_user_and_the_permission(void **state)
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
     range.key = proto_binary(bytes_of_string("a"));
     expect(&alice, ETCD_RANGE, &range.base, ERR_DENIED,
-           "user \"alice\" may not read \"a\"; `coracle user get alice --detail` shows what it may do");
+           "user \"alice\" may not read \"a\"; `coracle user get alice --detail` shows the user's permissions");
     expect(&token, ETCD_RANGE, &range.base, ERR_DENIED, "the user of this token may not read \"a\"");
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
     put.key = range.key;
@@ -65,13 +65,12 @@ static void a_denial_names_the_user_and_the_permission(void **state)
     V3lockpb__LockRequest lock = V3LOCKPB__LOCK_REQUEST__INIT;
     lock.name = range.key;
     expect(&token, ETCD_LOCK, &lock.base, ERR_DENIED,
-           "the user of this token may not read and write keys that begin with \"a/\"");
+           "the user of this token may not read and write keys with prefix \"a/\"");
     /* All other requests need the role root. */
     expect(&alice, ETCD_SNAPSHOT, NULL, ERR_DENIED,
-           "user \"alice\" may not read all keys (an etcd wants the role root for this request); `coracle user get "
-           "alice --detail` shows what it may do");
-    expect(&alice, ETCD_MEMBER_ADD, NULL, ERR_DENIED,
-           "user \"alice\" may not do this; only users with the role root may");
+           "user \"alice\" may not read all keys (etcd requires the root role for this request); `coracle user get "
+           "alice --detail` shows the user's permissions");
+    expect(&alice, ETCD_MEMBER_ADD, NULL, ERR_DENIED, "user \"alice\" may not do this; it requires the root role");
 }
 
 static void users_and_roles_are_named(void **state)
@@ -82,15 +81,14 @@ static void users_and_roles_are_named(void **state)
     grant.user = (char *)"alice";
     grant.role = (char *)"reader";
     expect(&root, ETCD_USER_GRANT_ROLE, &grant.base, ERR_USER_NOT_FOUND,
-           "there is no user \"alice\"; `coracle user list` shows them");
+           "unknown user \"alice\"; `coracle user list` shows them");
     expect(&root, ETCD_USER_GRANT_ROLE, &grant.base, ERR_ROLE_NOT_FOUND,
-           "there is no role \"reader\"; `coracle role list` shows them");
+           "unknown role \"reader\"; `coracle role list` shows them");
     /* For a request about a single object, the message contains its name. */
     Etcdserverpb__AuthRoleAddRequest add = ETCDSERVERPB__AUTH_ROLE_ADD_REQUEST__INIT;
     add.name = (char *)"reader";
-    expect(&root, ETCD_ROLE_ADD, &add.base, ERR_ROLE_EXISTS, "there is a role \"reader\" already");
-    expect(&root, ETCD_ROLE_ADD, &add.base, ERR_BAD_PASSWORD,
-           "the password of \"root\" is wrong, or there is no such user");
+    expect(&root, ETCD_ROLE_ADD, &add.base, ERR_ROLE_EXISTS, "role \"reader\" already exists");
+    expect(&root, ETCD_ROLE_ADD, &add.base, ERR_BAD_PASSWORD, "the password of \"root\" is wrong, or user not found");
     expect(&root, ETCD_ROLE_ADD, &add.base, ERR_TOO_LARGE, NULL);
 }
 
